@@ -2,8 +2,8 @@
 
     bundle.py PACKAGE.deb LAUNCHER OUT [SYSROOT]
 
-Writes the image and the archive that scripts/package.sh lists, and OUT/image, the same root file system for the Dockerfile. The libraries
-are those of this machine, or those of a sysroot of scripts/get-arm64-sysroot.sh.
+Writes the image and the archive that scripts/package.sh lists, and OUT/image, the same root file system for the
+Dockerfile. The libraries are those of this machine, or those of a sysroot of scripts/get-arm64-sysroot.sh.
 All files get the time SOURCE_DATE_EPOCH, so the same commit gives the same bytes on the same version of Debian.
 """
 import gzip
@@ -24,8 +24,11 @@ import licenses
 
 SECONDS = int(os.environ.get("SOURCE_DATE_EPOCH", "0"))
 # Instructions of the last stage of the Dockerfile, which are the settings of the image.
-SETTINGS = dict(line.split(" ", 1) for line in pathlib.Path(__file__).parents[1].joinpath("Dockerfile").read_text(encoding="ascii").splitlines()
-                if line and line[0] != "#")
+SETTINGS = dict(
+    line.split(" ", 1)
+    for line in pathlib.Path(__file__).parents[1].joinpath("Dockerfile").read_text(encoding="ascii").splitlines()
+    if line and line[0] != "#"
+)
 USER = int(SETTINGS["USER"].split(":")[0])
 DATA = json.loads(SETTINGS["VOLUME"])[0][1:]
 IMAGE_FILES = {
@@ -102,21 +105,58 @@ def make_image_layout(layer, version, revision, architecture, layout):
 
     (layout / "blobs/sha256").mkdir(parents=True)
     layers = [blob("layer.v1.tar+gzip", gzip.compress(layer, 6, mtime=0))]
-    config = blob("config.v1+json", json.dumps({
-        "created": date, "architecture": architecture, "os": "linux",
-        "config": {"User": SETTINGS["USER"], "Entrypoint": json.loads(SETTINGS["ENTRYPOINT"]), "Cmd": json.loads(SETTINGS["CMD"]),
-                   "Env": SETTINGS["ENV"].split(), "ExposedPorts": {SETTINGS["EXPOSE"]: {}}, "Volumes": {"/" + DATA: {}},
-                   "Labels": {"org.opencontainers.image.title": "Tidemark", "org.opencontainers.image.version": version,
-                              "org.opencontainers.image.revision": revision, "org.opencontainers.image.licenses": "Apache-2.0"}},
-        "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]}}).encode())
-    manifest = blob("manifest.v1+json", json.dumps({
-        "schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json", "config": config, "layers": layers}).encode())
+    config = blob(
+        "config.v1+json",
+        json.dumps(
+            {
+                "created": date,
+                "architecture": architecture,
+                "os": "linux",
+                "config": {
+                    "User": SETTINGS["USER"],
+                    "Entrypoint": json.loads(SETTINGS["ENTRYPOINT"]),
+                    "Cmd": json.loads(SETTINGS["CMD"]),
+                    "Env": SETTINGS["ENV"].split(),
+                    "ExposedPorts": {SETTINGS["EXPOSE"]: {}},
+                    "Volumes": {"/" + DATA: {}},
+                    "Labels": {
+                        "org.opencontainers.image.title": "Tidemark",
+                        "org.opencontainers.image.version": version,
+                        "org.opencontainers.image.revision": revision,
+                        "org.opencontainers.image.licenses": "Apache-2.0",
+                    },
+                },
+                "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]},
+            }
+        ).encode(),
+    )
+    manifest = blob(
+        "manifest.v1+json",
+        json.dumps(
+            {
+                "schemaVersion": 2,
+                "mediaType": "application/vnd.oci.image.manifest.v1+json",
+                "config": config,
+                "layers": layers,
+            }
+        ).encode(),
+    )
     reference = "tidemark:" + version
-    manifest["annotations"] = {"org.opencontainers.image.ref.name": reference}  # Podman takes this as the whole name, not as the tag.
+    # Podman takes this as the whole name, not as the tag.
+    manifest["annotations"] = {"org.opencontainers.image.ref.name": reference}
     index = {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": [manifest]}
-    docker = [{"Config": "blobs/sha256/" + config["digest"][7:], "RepoTags": [reference],
-               "Layers": ["blobs/sha256/" + layers[0]["digest"][7:]]}]
-    for name, content in (("oci-layout", {"imageLayoutVersion": "1.0.0"}), ("index.json", index), ("manifest.json", docker)):
+    docker = [
+        {
+            "Config": "blobs/sha256/" + config["digest"][7:],
+            "RepoTags": [reference],
+            "Layers": ["blobs/sha256/" + layers[0]["digest"][7:]],
+        }
+    ]
+    for name, content in (
+        ("oci-layout", {"imageLayoutVersion": "1.0.0"}),
+        ("index.json", index),
+        ("manifest.json", docker),
+    ):
         (layout / name).write_text(json.dumps(content), encoding="ascii")
 
 
@@ -146,10 +186,13 @@ def main():
         version, revision = re.match(r"tidemark (\S+) \(commit ([^,]+),", about).groups()
         make_image_root(package, sysroot, image_root)
         make_image_layout(tar(image_root), version, revision, architecture, layout)
-        (out / ("tidemark-%s-image%s.tar" % (version, "" if architecture == "amd64" else "-" + architecture))).write_bytes(tar(layout))
+        (
+            out / ("tidemark-%s-image%s.tar" % (version, "" if architecture == "amd64" else "-" + architecture))
+        ).write_bytes(tar(layout))
         make_archive_root(package, launcher, sysroot, archive)
         (out / ("tidemark-%s-linux-%s.tar.gz" % (version, architecture))).write_bytes(
-            gzip.compress(tar(archive, "tidemark-%s/" % version), 6, mtime=0))
+            gzip.compress(tar(archive, "tidemark-%s/" % version), 6, mtime=0)
+        )
 
 
 if __name__ == "__main__":

@@ -2,8 +2,9 @@
 
     licenses.py DEPENDENCY_FILE OUT [SYSROOT]
 
-The dependency file is the linker's list of all that it has read. It covers static libraries, and also those whose headers have inline code.
-Files in the sysroot of a cross build are of the packages that scripts/get-arm64-sysroot.sh has unpacked, and the others of this machine.
+The dependency file is the linker's list of all that it has read. It covers static libraries, and also those whose
+headers have inline code. Files in the sysroot of a cross build are of the packages that scripts/get-arm64-sysroot.sh
+has unpacked, and the others of this machine.
 """
 import os
 import pathlib
@@ -15,13 +16,18 @@ COMMON = pathlib.Path("/usr/share/common-licenses")
 
 
 def dpkg_query(root, *arguments, check):
-    return subprocess.run(["dpkg-query", "--admindir=%s/var/lib/dpkg" % root, *arguments], check=check, capture_output=True, text=True).stdout
+    return subprocess.run(
+        ["dpkg-query", "--admindir=%s/var/lib/dpkg" % root, *arguments], check=check, capture_output=True, text=True
+    ).stdout
 
 
 def owners(files, root):
-    """Returns the names of the packages that have the files. Exits if a file is of no package, because its licence is then unknown."""
+    """Returns the names of the packages that have the files. Exits if a file is of no package, because its licence is
+    then unknown."""
+
     def merged(path):
-        return os.path.normpath(path).removeprefix(root).removeprefix("/usr")  # Debian 12 lists some files under /lib and some under /usr/lib.
+        # Debian 12 lists some files under /lib and some under /usr/lib.
+        return os.path.normpath(path).removeprefix(root).removeprefix("/usr")
 
     wanted = {merged(file) for file in files}
     # It fails for the spelling that a package does not have.
@@ -33,16 +39,27 @@ def owners(files, root):
 
 
 def notice(introduction, files, sysroot):
-    """Returns a text with the source packages of the files and their versions, their copyright files, and the licences to which these refer."""
+    """Returns a text with the source packages of the files and their versions, their copyright files, and the licences
+    to which these refer."""
     by_root, texts = {}, {}
     for file in files:
         by_root.setdefault(sysroot if file.startswith(sysroot) else "", []).append(file)
     for root, its_files in by_root.items():
-        lines = dpkg_query(root, "-W", "-f", "${Package} ${source:Package} ${source:Version}\n", *owners(its_files, root), check=True)
+        lines = dpkg_query(
+            root, "-W", "-f", "${Package} ${source:Package} ${source:Version}\n", *owners(its_files, root), check=True
+        )
         for package, source in (line.split(" ", 1) for line in lines.splitlines()):
-            texts.setdefault(source, pathlib.Path(root + "/usr/share/doc", package, "copyright").read_text(encoding="utf-8", errors="replace"))
+            texts.setdefault(
+                source,
+                pathlib.Path(root + "/usr/share/doc", package, "copyright").read_text(
+                    encoding="utf-8", errors="replace"
+                ),
+            )
     sections = sorted(texts.items())
-    summary = "%s\n`apt-get source NAME=VERSION` downloads their source code.\n\n%s\n" % (introduction, "\n".join(sorted(texts)))
+    summary = "%s\n`apt-get source NAME=VERSION` downloads their source code.\n\n%s\n" % (
+        introduction,
+        "\n".join(sorted(texts)),
+    )
     # Outside of Debian, the files to which the copyright files refer do not exist. LGPL-3 builds on GPL-3.
     named = set(re.findall(r"common-licenses/([\w.-]*\w)", "".join(texts.values()))) | {"GPL-3"}
     sections += [(file, file.read_text(encoding="utf-8")) for file in sorted(COMMON.iterdir()) if file.name in named]

@@ -71,7 +71,9 @@ def uses(script, path):
         return True
     if '"%s/*%s"' % (path.parent.relative_to(ROOT), path.suffix) in code:
         return True
-    if path.name in code and (script.parent in path.parents or "%s/%s" % path.parts[-2:] in code or '"%s"' % path.name in code):
+    if path.name in code and (
+        script.parent in path.parents or "%s/%s" % path.parts[-2:] in code or '"%s"' % path.name in code
+    ):
         return True
     if script.suffix == ".sh" and script.parent != ROOT / "scripts" and script.parent in path.parents:
         return True
@@ -88,8 +90,11 @@ def affected(build, changed):
     dependents = read_dependents(build)
     stale = reachable([str(path) for path in changed], lambda path: dependents.get(path, ()))
     data = [path for path in changed if str(path) not in dependents]
-    scripts = {ROOT / name for name in output("git", "ls-files", "--cached", "--others", "--exclude-standard").splitlines()
-               if name.endswith(SCRIPT_SUFFIXES) and (ROOT / name).exists()}
+    scripts = {
+        ROOT / name
+        for name in output("git", "ls-files", "--cached", "--others", "--exclude-standard").splitlines()
+        if name.endswith(SCRIPT_SUFFIXES) and (ROOT / name).exists()
+    }
     used_by = functools.cache(lambda script: [other for other in scripts if uses(script, other)])
 
     def is_affected(test):
@@ -99,7 +104,12 @@ def affected(build, changed):
             return True
         own_scripts = reachable([path for path in map(pathlib.Path, words) if path in scripts], used_by)
         if own_scripts:
-            return any(uses(script, path) for script in own_scripts for path in changed if path in data or path.suffix not in (".c", ".h"))
+            return any(
+                uses(script, path)
+                for script in own_scripts
+                for path in changed
+                if path in data or path.suffix not in (".c", ".h")
+            )
         folders = [pathlib.Path(properties["WORKING_DIRECTORY"], "test"), *map(pathlib.Path, words)]
         return any(folder in path.parents for folder in folders for path in data)
 

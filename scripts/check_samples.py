@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Waits some seconds, then compares every sample that a Prometheus holds with what each Tidemark answers: the same series, the same
-timestamps, the same values. What Prometheus holds and has sent is what was acknowledged to it.
+"""Waits some seconds, then compares every sample that a Prometheus holds with what each Tidemark answers: the same
+series, the same timestamps, the same values. What Prometheus holds and has sent is what was acknowledged to it.
 
 Exits 0 only if nothing is missing and nothing differs."""
 import argparse
@@ -11,7 +11,8 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-# Samples older than this have been sent and acknowledged once writes work again, because Prometheus' queue sends at least every second.
+# Samples older than this have been sent and acknowledged once writes work again, because Prometheus' queue sends at
+# least every second.
 SETTLE_SECONDS = 5
 # How long Prometheus may take to resend the samples that waited while a shard had no leader.
 CATCH_UP_SECONDS = 180
@@ -24,15 +25,19 @@ def ask(base, query, at):
 
 
 def samples(base, start, end):
-    """Returns {series: {time: value}} for (start, end]. The window begins a second earlier, because Prometheus 2 includes a sample
-    exactly at its left border, and Tidemark does not."""
-    return {json.dumps(series["metric"], sort_keys=True): {at: value for at, value in series["values"] if at > start}
-            for series in ask(base, '{__name__!=""}[%dms]' % ((end - start + 1) * 1000), end)}
+    """Returns {series: {time: value}} for (start, end]. The window begins a second earlier, because Prometheus 2
+    includes a sample exactly at its left border, and Tidemark does not."""
+    return {
+        json.dumps(series["metric"], sort_keys=True): {at: value for at, value in series["values"] if at > start}
+        for series in ask(base, '{__name__!=""}[%dms]' % ((end - start + 1) * 1000), end)
+    }
 
 
 def differences(theirs, ours):
     missing = sum(t not in ours.get(series, {}) for series, values in theirs.items() for t in values)
-    other = sum(ours[series].get(t, v) != v for series, values in theirs.items() if series in ours for t, v in values.items())
+    other = sum(
+        ours[series].get(t, v) != v for series, values in theirs.items() if series in ours for t, v in values.items()
+    )
     return missing, other
 
 
@@ -66,8 +71,11 @@ def main():
                 break
             time.sleep(1)
         count = sum(len(values) for values in theirs.values())
-        print("   %s: of %d samples of %d series since the start, %s are missing, %d differ" % (
-            base, count, len(theirs), missing, other), flush=True)
+        print(
+            "   %s: of %d samples of %d series since the start, %s are missing, %d differ"
+            % (base, count, len(theirs), missing, other),
+            flush=True,
+        )
         bad = bad or bool(missing) or bool(other) or count == 0
     return 1 if bad else 0
 

@@ -14,8 +14,14 @@ once=false
 case "${1:-}" in
 "") ;;
 --once) once=true ;;
--h | --help) sed -n '2,11s/^# \{0,1\}//p' "$0"; exit 0 ;;
-*) echo "cluster: unknown option \"$1\"; see --help" >&2; exit 2 ;;
+-h | --help)
+    sed -n '2,11s/^# \{0,1\}//p' "$0"
+    exit 0
+    ;;
+*)
+    echo "cluster: unknown option \"$1\"; see --help" >&2
+    exit 2
+    ;;
 esac
 
 cd "$(dirname "$0")/.."
@@ -90,7 +96,10 @@ tidemark cluster status --address "$seeds" --wait --timeout 180s >"$dir/status" 
 sed -n 1,6p "$dir/status"
 check scripts/check_samples.py --prometheus "http://$prom" --from "$from" --seconds 5 "http://$q1" "http://$q2"
 echo "== All replicas of each shard are equal, bit for bit"
-tidemark cluster digest --address "$seeds" --timeout 120s >"$dir/digest" || { cat "$dir/digest" >&2; exit 1; }
+tidemark cluster digest --address "$seeds" --timeout 120s >"$dir/digest" || {
+    cat "$dir/digest" >&2
+    exit 1
+}
 head -n 2 "$dir/digest" && echo "… $(wc -l <"$dir/digest") shards"
 $once && exit 0
 

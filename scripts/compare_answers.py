@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Sends the same queries to Tidemark and to the Prometheus that writes to it, prints both results and compares them.
 
-Waits until samples arrive. Exits with 0 only if all results have the same series, and values with a relative difference below 1e-9.
+Waits until samples arrive. Exits with 0 only if all results have the same series, and values with a relative difference
+below 1e-9.
 """
 import argparse
 import json
@@ -16,10 +17,15 @@ import urllib.request
 PANELS = [
     ("targets up", "up"),
     ("request rate", "sum by (job, handler) (rate(prometheus_http_requests_total[20s]))"),
-    ("error ratio", 'sum by (job) (rate(prometheus_http_requests_total{code!~"2.."}[20s]))'
-                    " / sum by (job) (rate(prometheus_http_requests_total[20s]))"),
-    ("p99 latency", "histogram_quantile(0.99, sum by (job, le)"
-                    " (rate(prometheus_http_request_duration_seconds_bucket[20s])))"),
+    (
+        "error ratio",
+        'sum by (job) (rate(prometheus_http_requests_total{code!~"2.."}[20s]))'
+        " / sum by (job) (rate(prometheus_http_requests_total[20s]))",
+    ),
+    (
+        "p99 latency",
+        "histogram_quantile(0.99, sum by (job, le)" " (rate(prometheus_http_request_duration_seconds_bucket[20s])))",
+    ),
     ("CPU by mode", "sum by (mode) (rate(node_cpu_seconds_total[20s]))"),
 ]
 JOBS = {"prometheus", "node", "tidemark"}
@@ -38,7 +44,8 @@ def ask(base, query, at):
 
 def same(a, b):
     return a.keys() == b.keys() and all(
-        (math.isnan(a[k]) and math.isnan(b[k])) or math.isclose(a[k], b[k], rel_tol=1e-9, abs_tol=1e-15) for k in a)
+        (math.isnan(a[k]) and math.isnan(b[k])) or math.isclose(a[k], b[k], rel_tol=1e-9, abs_tol=1e-15) for k in a
+    )
 
 
 def cause_an_error(prometheus):
@@ -50,8 +57,8 @@ def cause_an_error(prometheus):
 
 
 def wait_for_samples(tidemark, prometheus, seconds):
-    """Waits until both have samples of all three targets for longer than the longest window. Prometheus does not send the samples of its
-    first seconds, so a window that includes them would differ."""
+    """Waits until both have samples of all three targets for longer than the longest window. Prometheus does not send
+    the samples of its first seconds, so a window that includes them would differ."""
     deadline = time.monotonic() + seconds
     reason = "nothing was tried"
     while time.monotonic() < deadline:
@@ -62,7 +69,9 @@ def wait_for_samples(tidemark, prometheus, seconds):
                 found = ask(base, "count_over_time(up[30s]) >= 25", at)
                 if {json.loads(k)["job"] for k in found} != JOBS:
                     reason = "%s has no steady samples of %s yet" % (
-                        base, ", ".join(sorted(JOBS - {json.loads(k)["job"] for k in found})))
+                        base,
+                        ", ".join(sorted(JOBS - {json.loads(k)["job"] for k in found})),
+                    )
                     break
             else:
                 return
@@ -95,8 +104,8 @@ def main():
     print("== Waiting for samples of all three targets in Prometheus and Tidemark")
     sys.stdout.flush()
     wait_for_samples(args.tidemark, args.prometheus, args.wait)
-    # Prometheus 2 includes a sample exactly at the left border of a window; Prometheus 3 and Tidemark do not. Each attempt is for a
-    # different time, which excludes this cause of a difference, and for one that is longer ago.
+    # Prometheus 2 includes a sample exactly at the left border of a window; Prometheus 3 and Tidemark do not. Each
+    # attempt is for a different time, which excludes this cause of a difference, and for one that is longer ago.
     begin, good = time.time(), False
     while not good and time.time() < begin + TRY_SECONDS:
         late = time.time() - begin

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Regenerates docs/configuration-reference.md, and the schema of the value `config` of the Helm chart, from the program's table of keys.
+"""Regenerates docs/configuration-reference.md, and the schema of the value `config` of the Helm chart, from the
+program's table of keys.
 
 Usage: scripts/config_reference.py [PROGRAM]
 tests/api/test_docs.py checks that both are current."""
@@ -16,11 +17,16 @@ CHART_SCHEMA = ROOT / "helm/tidemark/values.schema.json"
 
 def generate(program):
     """Returns the text that each file should have, by its path."""
+
     def output(*options):
-        return subprocess.run([program, "config-reference", *options], check=True, capture_output=True, encoding="utf-8").stdout
+        return subprocess.run(
+            [program, "config-reference", *options], check=True, capture_output=True, encoding="utf-8"
+        ).stdout
 
     definition = textwrap.indent('"configuration": ' + output("--json-schema").rstrip() + ",\n", "    ")
-    schema, count = re.subn(r'(?ms)^    "configuration": .*?^    }},\n', lambda _: definition, CHART_SCHEMA.read_text(encoding="utf-8"))
+    schema, count = re.subn(
+        r'(?ms)^    "configuration": .*?^    }},\n', lambda _: definition, CHART_SCHEMA.read_text(encoding="utf-8")
+    )
     if count != 1:
         raise SystemExit('%s lacks the definition "configuration"' % CHART_SCHEMA)
     return {REFERENCE: output(), CHART_SCHEMA: schema}

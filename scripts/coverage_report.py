@@ -19,7 +19,15 @@ def export(build):
     merged = build / "coverage.profdata"
     # A process that was killed while it started may leave an incomplete file.
     subprocess.run(["llvm-profdata", "merge", "-failure-mode=all", "-o", merged, build / "profiles"], check=True)
-    command = ["llvm-cov", "export", "-format=lcov", "-skip-functions", "-instr-profile", merged, build / "bin/tidemark"]
+    command = [
+        "llvm-cov",
+        "export",
+        "-format=lcov",
+        "-skip-functions",
+        "-instr-profile",
+        merged,
+        build / "bin/tidemark",
+    ]
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 

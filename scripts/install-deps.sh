@@ -23,7 +23,10 @@ libraries="
     libsimdjson-dev libsnappy-dev liblz4-dev zlib1g-dev libisal-dev libzstd-dev libevent-dev libnghttp2-dev libwslay-dev libxxhash-dev libroaring-dev
     libre2-dev libutf8proc-dev libyaml-dev libjansson-dev libjemalloc-dev libuv1-dev libgrpc-dev libssl-dev
     libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev librocksdb-dev"
-[ "${1:-}" != --libraries ] || { echo "$libraries"; exit 0; }
+[ "${1:-}" != --libraries ] || {
+    echo "$libraries"
+    exit 0
+}
 packages="cmake ninja-build gcc g++ pkg-config git python3 ca-certificates protobuf-c-compiler $libraries"
 # Some machines have Node.js from another source, which conflicts with Debian's npm.
 command -v npm >/dev/null || packages="$packages nodejs npm"
@@ -39,7 +42,10 @@ for group in "$@"; do
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
     coverage) more="llvm" ;;
     arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
-    *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
+    *)
+        echo "install-deps: unknown group \"$group\"" >&2
+        exit 2
+        ;;
     esac
     packages="$packages $more"
 done
@@ -76,7 +82,10 @@ if [ ! -e "$policy" ]; then
 fi
 
 if ! raft_installed; then
-    mirror=$("$(dirname "$0")/debian-mirror.sh") || { echo "install-deps: the apt sources have no Debian 12 mirror" >&2; exit 1; }
+    mirror=$("$(dirname "$0")/debian-mirror.sh") || {
+        echo "install-deps: the apt sources have no Debian 12 mirror" >&2
+        exit 1
+    }
     list=/etc/apt/sources.list.d/tidemark-backports.list
     keyring=/usr/share/keyrings/debian-archive-keyring.gpg
     echo "deb [signed-by=$keyring] $mirror bookworm-backports main" | as_root tee "$list" >/dev/null
@@ -91,5 +100,8 @@ if ! raft_installed; then
     echo "install-deps: installing libraft-dev from bookworm-backports"
     as_root apt-get install -y -qq --no-install-recommends -t bookworm-backports libraft-dev >/dev/null
 fi
-raft_installed || { echo "install-deps: libraft-dev $raft_version.x is not available" >&2; exit 1; }
+raft_installed || {
+    echo "install-deps: libraft-dev $raft_version.x is not available" >&2
+    exit 1
+}
 echo "install-deps: done"

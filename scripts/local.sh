@@ -17,7 +17,10 @@ trap 'exit 130' INT TERM
 
 build() {
     echo "== Installing packages and building (takes a few minutes the first time)"
-    { scripts/install-deps.sh quickstart && scripts/build.sh; } >"$dir/build.log" 2>&1 || { cat "$dir/build.log" >&2; exit 1; }
+    { scripts/install-deps.sh quickstart && scripts/build.sh; } >"$dir/build.log" 2>&1 || {
+        cat "$dir/build.log" >&2
+        exit 1
+    }
 }
 
 # free_ports N FIRST: prints N different free ports of the 500 from FIRST on. Nothing reserves them, and tests run at the same time. So each
@@ -45,7 +48,10 @@ start() {
 
 # show_logs NAME...: prints the last lines of each log.
 show_logs() {
-    for name in "$@"; do echo "-- $name.log"; tail -n 5 "$dir/$name.log"; done >&2
+    for name in "$@"; do
+        echo "-- $name.log"
+        tail -n 5 "$dir/$name.log"
+    done >&2
 }
 
 # prometheus_config PROMETHEUS NODE_EXPORTER TIDEMARK WRITE...: prints a configuration that scrapes the first three addresses and writes

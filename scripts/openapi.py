@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Regenerates docs/openapi.json. Usage: [TIDEMARK=PROGRAM] scripts/openapi.py
 
-The program lists its routes with their methods and permissions. This script adds what they mean, and fails if a route has no description or a
-description has no route. tests/api/test_openapi.py checks that the file is current, and compares it with responses."""
+The program lists its routes with their methods and permissions. This script adds what they mean, and fails if a route
+has no description or a description has no route. tests/api/test_openapi.py checks that the file is current, and
+compares it with responses."""
 import collections
 import json
 import pathlib
@@ -13,17 +14,32 @@ import urllib.parse
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 OUTPUT = ROOT / "docs/openapi.json"
 CONFIG = "http: {status_flags: true}\n"  # With it, a single process has all routes.
-INTRODUCTION = ("Every path is also served below `/prometheus`. HEAD works wherever GET does. In a cluster, a process serves the paths of its roles. "
-                "Credentials are only needed if users are configured, and a client certificate may replace them; `x-permission` is what the user "
-                "needs. Responses may have more fields than their schemas. The documents of the tags have the details.")
-TAGS = {"write": "api.md#writing", "promql": "api.md#queries", "status": "api.md#endpoints", "rules": "api.md#managing-rules",
-        "dashboards": "dashboards.md#http-api", "admin": "api.md#endpoints", "backup": "api.md#backups", "send logs": "logs/sending.md",
-        "loki": "logs/api.md", "send traces": "traces/sending.md", "tempo": "traces/api.md#tempos-api", "jaeger": "traces/api.md#jaegers-apis",
-        "stubs": "api.md#endpoints"}
+INTRODUCTION = (
+    "Every path is also served below `/prometheus`. HEAD works wherever GET does. In a cluster, a process serves the paths of its roles. "
+    "Credentials are only needed if users are configured, and a client certificate may replace them; `x-permission` is what the user "
+    "needs. Responses may have more fields than their schemas. The documents of the tags have the details."
+)
+TAGS = {
+    "write": "api.md#writing",
+    "promql": "api.md#queries",
+    "status": "api.md#endpoints",
+    "rules": "api.md#managing-rules",
+    "dashboards": "dashboards.md#http-api",
+    "admin": "api.md#endpoints",
+    "backup": "api.md#backups",
+    "send logs": "logs/sending.md",
+    "loki": "logs/api.md",
+    "send traces": "traces/sending.md",
+    "tempo": "traces/api.md#tempos-api",
+    "jaeger": "traces/api.md#jaegers-apis",
+    "stubs": "api.md#endpoints",
+}
 
 # ---- Schemas ----
 
-STRING, INTEGER, NUMBER, BOOLEAN, OBJECT = ({"type": name} for name in ("string", "integer", "number", "boolean", "object"))
+STRING, INTEGER, NUMBER, BOOLEAN, OBJECT = (
+    {"type": name} for name in ("string", "integer", "number", "boolean", "object")
+)
 
 
 def ref(kind, name):
@@ -45,18 +61,34 @@ def enum(*values):
 def record(**fields):
     """Returns the schema of an object. A field whose name ends with _ is optional."""
     required = [name for name in fields if not name.endswith("_")]
-    return {**OBJECT, **({"required": required} if required else {}), "properties": {name.rstrip("_"): field for name, field in fields.items()}}
+    return {
+        **OBJECT,
+        **({"required": required} if required else {}),
+        "properties": {name.rstrip("_"): field for name, field in fields.items()},
+    }
 
 
 LABELS, STRINGS, OBJECTS = ref("schemas", "Labels"), array(STRING), array(OBJECT)
-POINT = {"type": "array", "minItems": 2, "maxItems": 2, "description": "Unix seconds, and the value as a string or a histogram."}
+POINT = {
+    "type": "array",
+    "minItems": 2,
+    "maxItems": 2,
+    "description": "Unix seconds, and the value as a string or a histogram.",
+}
 SCHEMAS = {
     "Labels": mapping(STRING),
     "Series": record(metric=LABELS, value_=POINT, histogram_=POINT, values_=array(POINT), histograms_=array(POINT)),
-    "Stream": record(stream=LABELS, values=array({"type": "array", "description": "Unix nanoseconds as a string, the line, and optional labels."})),
-    "Result": {"oneOf": [record(resultType=enum("vector", "matrix"), result=array(ref("schemas", "Series")), stats_=OBJECT),
-                         record(resultType=enum("streams"), result=array(ref("schemas", "Stream")), stats_=OBJECT),
-                         record(resultType=enum("scalar", "string"), result=POINT, stats_=OBJECT)]},
+    "Stream": record(
+        stream=LABELS,
+        values=array({"type": "array", "description": "Unix nanoseconds as a string, the line, and optional labels."}),
+    ),
+    "Result": {
+        "oneOf": [
+            record(resultType=enum("vector", "matrix"), result=array(ref("schemas", "Series")), stats_=OBJECT),
+            record(resultType=enum("streams"), result=array(ref("schemas", "Stream")), stats_=OBJECT),
+            record(resultType=enum("scalar", "string"), result=POINT, stats_=OBJECT),
+        ]
+    },
     "BuildInfo": record(application=STRING, version=STRING, revision=STRING, buildDate=STRING),
     "Success": record(status=enum("success"), warnings_=STRINGS, infos_=STRINGS),
     "Error": record(status=enum("error"), errorType=STRING, error=STRING),
@@ -87,66 +119,129 @@ PROTOBUF, NDJSON = content("application/x-protobuf"), content("application/x-ndj
 OTLP = content("application/x-protobuf", "application/json")
 RESULT, BUILD_INFO = data(ref("schemas", "Result")), ref("schemas", "BuildInfo")
 RESPONSES = {
-    "Error": {"description": "4xx: do not repeat the request, except after 408 and 429. 5xx: repeat it.", "content": as_json(ref("schemas", "Error"))},
-    "OtherError": {"description": "The same statuses, with that body or the one that clients of this protocol expect.", "content": {**TEXT, **OTLP}},
+    "Error": {
+        "description": "4xx: do not repeat the request, except after 408 and 429. 5xx: repeat it.",
+        "content": as_json(ref("schemas", "Error")),
+    },
+    "OtherError": {
+        "description": "The same statuses, with that body or the one that clients of this protocol expect.",
+        "content": {**TEXT, **OTLP},
+    },
 }
-FORM = {"description": "The parameters may be sent as a form instead.", "content": content("application/x-www-form-urlencoded")}
+FORM = {
+    "description": "The parameters may be sent as a form instead.",
+    "content": content("application/x-www-form-urlencoded"),
+}
 
 # ---- Parameters ----
 
-# A name with a prefix such as "loki-" is a parameter whose meaning differs in that API. Each has a schema, a description, and maybe an example.
+# A name with a prefix such as "loki-" is a parameter whose meaning differs in that API. Each has a schema, a
+# description, and maybe an example.
 TIME, DURATION = "Unix seconds or RFC 3339.", "Seconds, or a duration such as 5m."
 LOKI_TIME = "Unix seconds, Unix nanoseconds (more than ten digits) or RFC 3339."
 PARAMETERS = {
-    "query": (STRING, "PromQL.", "up"), "time": (STRING, TIME + " Default: now."), "step": (STRING, DURATION, "60"),
-    "start": (STRING, TIME, "1700000000"), "end": (STRING, TIME, "1700000600"), "lookback_delta": (STRING, DURATION),
-    "match[]": (STRINGS, "Selectors.", ['{job="api"}']), "limit": (INTEGER, "The most items to return."), "timeout": (STRING, DURATION),
+    "query": (STRING, "PromQL.", "up"),
+    "time": (STRING, TIME + " Default: now."),
+    "step": (STRING, DURATION, "60"),
+    "start": (STRING, TIME, "1700000000"),
+    "end": (STRING, TIME, "1700000600"),
+    "lookback_delta": (STRING, DURATION),
+    "match[]": (STRINGS, "Selectors.", ['{job="api"}']),
+    "limit": (INTEGER, "The most items to return."),
+    "timeout": (STRING, DURATION),
     "max_source_resolution": (STRING, "The coarsest downsampled data to use: 0, 5m, 1h or auto."),
-    "nocache": (STRING, "1 bypasses the results cache."), "browse": (STRING, "1: the query does not count as a use of its metrics."),
+    "nocache": (STRING, "1 bypasses the results cache."),
+    "browse": (STRING, "1: the query does not count as a use of its metrics."),
     "stats": (STRING, "Any value adds statistics, and `all` those of each step."),
     "partial_response": (BOOLEAN, "Omit unavailable shards instead of failing."),
     "consistency": (STRING, "strong (default), bounded, bounded:DURATION or any."),
     "token": (STRING, "The header X-Tidemark-Token of a write that the query must see."),
-    "metric": (STRING, "The name of a metric."), "limit_per_metric": (INTEGER, "The most records of each metric."),
-    "wait": (BOOLEAN, "Respond when the work is finished."), "version": (INTEGER, "Fail with 409 unless the stored dashboard has this version."),
-    "extra_label": (STRINGS, "NAME=VALUE: a label for all that is written."), "db": (STRING, "Becomes the label db."),
+    "metric": (STRING, "The name of a metric."),
+    "limit_per_metric": (INTEGER, "The most records of each metric."),
+    "wait": (BOOLEAN, "Respond when the work is finished."),
+    "version": (INTEGER, "Fail with 409 unless the stored dashboard has this version."),
+    "extra_label": (STRINGS, "NAME=VALUE: a label for all that is written."),
+    "db": (STRING, "Becomes the label db."),
     "precision": (enum("ns", "us", "ms", "s", "m", "h"), "The unit of timestamps."),
-    "label_fields": (STRING, "Fields that become labels, separated by commas."), "time_field": (STRING, "The field that has the time."),
-    "type": (enum("alert", "record"), "The kind of rules."), "exclude_alerts": (BOOLEAN, "Omit the alerts of the rules."),
-    "rule_name[]": (STRINGS, "Names of rules."), "rule_group[]": (STRINGS, "Names of groups."), "file[]": (STRINGS, "Files or namespaces."),
-    "group_limit": (INTEGER, "Groups on a page."), "group_next_token": (STRING, "From the previous page."),
-    "file": (STRING, "A file or namespace."), "group": (STRING, "The name of a group."), "rule": (STRING, "The name of a rule."),
+    "label_fields": (STRING, "Fields that become labels, separated by commas."),
+    "time_field": (STRING, "The field that has the time."),
+    "type": (enum("alert", "record"), "The kind of rules."),
+    "exclude_alerts": (BOOLEAN, "Omit the alerts of the rules."),
+    "rule_name[]": (STRINGS, "Names of rules."),
+    "rule_group[]": (STRINGS, "Names of groups."),
+    "file[]": (STRINGS, "Files or namespaces."),
+    "group_limit": (INTEGER, "Groups on a page."),
+    "group_next_token": (STRING, "From the previous page."),
+    "file": (STRING, "A file or namespace."),
+    "group": (STRING, "The name of a group."),
+    "rule": (STRING, "The name of a rule."),
     "logql": (BOOLEAN, "Whether it is a group of LogQL rules."),
-    "loki-query": (STRING, "LogQL.", '{job="api"}'), "metric-query": (STRING, "A metric query in LogQL.", 'rate({job="api"}[5m])'),
-    "loki-start": (STRING, LOKI_TIME + " Inclusive.", "1700000000"), "loki-end": (STRING, LOKI_TIME + " Exclusive. Default: now.", "1700000600"),
-    "loki-time": (STRING, LOKI_TIME + " Default: now."), "since": (STRING, "The length of the range without `start`. Default: 1h."),
-    "direction": (enum("backward", "forward"), "The order of the entries."), "interval": (STRING, "The least time between two entries."),
-    "targetLabels": (STRING, "Labels to group by, separated by commas."), "aggregateBy": (enum("series", "labels"), "What a volume is of."),
-    "line_limit": (INTEGER, "The lines to look at."), "delay_for": (INTEGER, "Seconds between two looks for new entries, at most 5."),
-    "q": (STRING, "TraceQL.", "{}"), "metrics-q": (STRING, "A metrics query in TraceQL.", "{} | rate()"),
-    "spss": (INTEGER, "Spans of each span set."), "tempo-tags": (STRING, "Instead of q: attributes in logfmt."),
-    "minDuration": (STRING, "A duration such as 100ms."), "maxDuration": (STRING, "A duration such as 100ms."),
-    "scope": (STRING, "The scope of attributes, such as span or resource."), "exemplars": (INTEGER, "The most exemplars to return."),
-    "service": (STRING, "The name of a service.", "api"), "monitor-service": (STRINGS, "Names of services.", ["api"]),
-    "operation": (STRING, "The name of a span."), "spanKind": (STRING, "The kind of a span, such as server."),
-    "tags": (STRING, "Attributes as a JSON object."), "tag": (STRINGS, "KEY:VALUE."), "traceID": (STRINGS, "Instead of a search: trace ids."),
-    "jaeger-start": (INTEGER, "Unix microseconds.", 1700000000000000), "jaeger-end": (INTEGER, "Unix microseconds.", 1700000600000000),
-    "endTs": (INTEGER, "Unix milliseconds. Default: now.", 1700000600000), "lookback": (INTEGER, "Milliseconds."),
-    "jaeger-step": (INTEGER, "Milliseconds."), "ratePer": (INTEGER, "Milliseconds."),
-    "groupByOperation": (BOOLEAN, "Return a series for each operation."), "quantile": (NUMBER, "From 0 to 1.", 0.95),
-    "startTime": (STRING, "RFC 3339.", "2023-11-14T22:00:00Z"), "endTime": (STRING, "RFC 3339.", "2023-11-14T23:00:00Z"),
-    "query.startTimeMin": (STRING, "RFC 3339.", "2023-11-14T22:00:00Z"), "query.startTimeMax": (STRING, "RFC 3339.", "2023-11-14T23:00:00Z"),
-    "query.serviceName": (STRING, "The name of a service."), "query.operationName": (STRING, "The name of a span."),
-    "query.durationMin": (STRING, "A duration such as 100ms."), "query.durationMax": (STRING, "A duration such as 100ms."),
-    "query.attributes": (STRING, "A JSON object."), "query.searchDepth": (INTEGER, "The most traces to return."),
+    "loki-query": (STRING, "LogQL.", '{job="api"}'),
+    "metric-query": (STRING, "A metric query in LogQL.", 'rate({job="api"}[5m])'),
+    "loki-start": (STRING, LOKI_TIME + " Inclusive.", "1700000000"),
+    "loki-end": (STRING, LOKI_TIME + " Exclusive. Default: now.", "1700000600"),
+    "loki-time": (STRING, LOKI_TIME + " Default: now."),
+    "since": (STRING, "The length of the range without `start`. Default: 1h."),
+    "direction": (enum("backward", "forward"), "The order of the entries."),
+    "interval": (STRING, "The least time between two entries."),
+    "targetLabels": (STRING, "Labels to group by, separated by commas."),
+    "aggregateBy": (enum("series", "labels"), "What a volume is of."),
+    "line_limit": (INTEGER, "The lines to look at."),
+    "delay_for": (INTEGER, "Seconds between two looks for new entries, at most 5."),
+    "q": (STRING, "TraceQL.", "{}"),
+    "metrics-q": (STRING, "A metrics query in TraceQL.", "{} | rate()"),
+    "spss": (INTEGER, "Spans of each span set."),
+    "tempo-tags": (STRING, "Instead of q: attributes in logfmt."),
+    "minDuration": (STRING, "A duration such as 100ms."),
+    "maxDuration": (STRING, "A duration such as 100ms."),
+    "scope": (STRING, "The scope of attributes, such as span or resource."),
+    "exemplars": (INTEGER, "The most exemplars to return."),
+    "service": (STRING, "The name of a service.", "api"),
+    "monitor-service": (STRINGS, "Names of services.", ["api"]),
+    "operation": (STRING, "The name of a span."),
+    "spanKind": (STRING, "The kind of a span, such as server."),
+    "tags": (STRING, "Attributes as a JSON object."),
+    "tag": (STRINGS, "KEY:VALUE."),
+    "traceID": (STRINGS, "Instead of a search: trace ids."),
+    "jaeger-start": (INTEGER, "Unix microseconds.", 1700000000000000),
+    "jaeger-end": (INTEGER, "Unix microseconds.", 1700000600000000),
+    "endTs": (INTEGER, "Unix milliseconds. Default: now.", 1700000600000),
+    "lookback": (INTEGER, "Milliseconds."),
+    "jaeger-step": (INTEGER, "Milliseconds."),
+    "ratePer": (INTEGER, "Milliseconds."),
+    "groupByOperation": (BOOLEAN, "Return a series for each operation."),
+    "quantile": (NUMBER, "From 0 to 1.", 0.95),
+    "startTime": (STRING, "RFC 3339.", "2023-11-14T22:00:00Z"),
+    "endTime": (STRING, "RFC 3339.", "2023-11-14T23:00:00Z"),
+    "query.startTimeMin": (STRING, "RFC 3339.", "2023-11-14T22:00:00Z"),
+    "query.startTimeMax": (STRING, "RFC 3339.", "2023-11-14T23:00:00Z"),
+    "query.serviceName": (STRING, "The name of a service."),
+    "query.operationName": (STRING, "The name of a span."),
+    "query.durationMin": (STRING, "A duration such as 100ms."),
+    "query.durationMax": (STRING, "A duration such as 100ms."),
+    "query.attributes": (STRING, "A JSON object."),
+    "query.searchDepth": (INTEGER, "The most traces to return."),
 }
 # The variables of paths, with an example.
-VARIABLES = {"name": ("The name of a label or field.", "job"), "field": ("A field of TraceQL.", "name"), "service": ("The name of a service.", "api"),
-             "traceId": ("Hexadecimal.", "1"), "id": ("The id of a query.", "1"), "uid": ("The uid of a dashboard.", "home"),
-             "namespace": ("A namespace of rule groups.", "team"), "group": ("The name of a rule group.", "api"), "index": ("An index.", "logs"),
-             "job": ("The label job. More labels may follow as /NAME/VALUE.", "api"), "path": ("One segment or more.", "_license")}
-TENANT = {"name": "X-Scope-OrgID", "in": "header", "schema": STRING,
-          "description": "The tenant. Default: the user's only tenant, or `anonymous`. Queries of metrics may name several, separated by |."}
+VARIABLES = {
+    "name": ("The name of a label or field.", "job"),
+    "field": ("A field of TraceQL.", "name"),
+    "service": ("The name of a service.", "api"),
+    "traceId": ("Hexadecimal.", "1"),
+    "id": ("The id of a query.", "1"),
+    "uid": ("The uid of a dashboard.", "home"),
+    "namespace": ("A namespace of rule groups.", "team"),
+    "group": ("The name of a rule group.", "api"),
+    "index": ("An index.", "logs"),
+    "job": ("The label job. More labels may follow as /NAME/VALUE.", "api"),
+    "path": ("One segment or more.", "_license"),
+}
+TENANT = {
+    "name": "X-Scope-OrgID",
+    "in": "header",
+    "schema": STRING,
+    "description": "The tenant. Default: the user's only tenant, or `anonymous`. Queries of metrics may name several, separated by |.",
+}
 
 READ = " timeout consistency token"
 PARTIAL = READ + " partial_response"
@@ -154,14 +249,18 @@ PROMQL = " limit lookback_delta max_source_resolution nocache browse stats" + PA
 RANGE = " loki-start loki-end since" + PARTIAL
 LOG_FIELDS = "extra_label label_fields time_field"
 MONITOR = "monitor-service! spanKind groupByOperation endTs lookback jaeger-step ratePer" + PARTIAL
-JAEGER_SEARCH = ("query.startTimeMin! query.startTimeMax! query.serviceName query.operationName query.attributes query.durationMin "
-                 "query.durationMax query.searchDepth" + PARTIAL)
+JAEGER_SEARCH = (
+    "query.startTimeMin! query.startTimeMax! query.serviceName query.operationName query.attributes query.durationMin "
+    "query.durationMax query.searchDepth" + PARTIAL
+)
 
 # ---- Operations ----
 
-# paths: one or several, maybe after the methods if the description is not for all methods of the route. parameters: a required one ends with !.
-# response: the body of the usual response, whose status is `status`.
-Operation = collections.namedtuple("Operation", "paths summary response parameters body status", defaults=(None, "", None, 200))
+# paths: one or several, maybe after the methods if the description is not for all methods of the route. parameters: a
+# required one ends with !. response: the body of the usual response, whose status is `status`.
+Operation = collections.namedtuple(
+    "Operation", "paths summary response parameters body status", defaults=(None, "", None, 200)
+)
 
 
 def rule_groups(language, *prefixes):
@@ -170,76 +269,194 @@ def rule_groups(language, *prefixes):
 
     return [
         # /api/v1/rules itself is Prometheus' list.
-        Operation(" ".join(prefix for prefix in prefixes if prefix != "/api/v1/rules"), "List the %s rule groups of all namespaces" % language, YAML),
+        Operation(
+            " ".join(prefix for prefix in prefixes if prefix != "/api/v1/rules"),
+            "List the %s rule groups of all namespaces" % language,
+            YAML,
+        ),
         Operation("GET " + below("/{namespace}"), "List the %s rule groups of a namespace" % language, YAML),
-        Operation("POST " + below("/{namespace}"), "Create or replace a %s rule group" % language, body=YAML, status=202),
+        Operation(
+            "POST " + below("/{namespace}"), "Create or replace a %s rule group" % language, body=YAML, status=202
+        ),
         Operation("DELETE " + below("/{namespace}"), "Delete a namespace of %s rules" % language, status=202),
         Operation("GET " + below("/{namespace}/{group}"), "Get a %s rule group" % language, YAML),
-        Operation("DELETE " + below("/{namespace}/{group}"), "Delete a %s rule group" % language, status=202)]
+        Operation("DELETE " + below("/{namespace}/{group}"), "Delete a %s rule group" % language, status=202),
+    ]
 
 
 def otlp(signal):
-    return Operation("/v1/{0} /otlp/v1/{0} /api/v1/otlp/v1/{0}".format(signal), "Send %s by OTLP" % signal, OTLP, body=OTLP)
+    return Operation(
+        "/v1/{0} /otlp/v1/{0} /api/v1/otlp/v1/{0}".format(signal), "Send %s by OTLP" % signal, OTLP, body=OTLP
+    )
 
 
 OPERATIONS = {
     "write": [
-        Operation("/api/v1/write /api/v1/push", "Remote write 1.0 or 2.0, by default compressed with Snappy", body=PROTOBUF, status=204),
+        Operation(
+            "/api/v1/write /api/v1/push",
+            "Remote write 1.0 or 2.0, by default compressed with Snappy",
+            body=PROTOBUF,
+            status=204,
+        ),
         otlp("metrics"),
         Operation("/api/v1/import/prometheus", "Send the text format or OpenMetrics", None, "extra_label", TEXT, 204),
-        Operation("POST,PUT /metrics/job/{job} /api/v1/import/prometheus/metrics/job/{job}", "Push as to a Pushgateway", None, "extra_label", TEXT),
-        Operation("/write /api/v2/write", "Send InfluxDB line protocol", None, "precision db extra_label", TEXT, 204)],
+        Operation(
+            "POST,PUT /metrics/job/{job} /api/v1/import/prometheus/metrics/job/{job}",
+            "Push as to a Pushgateway",
+            None,
+            "extra_label",
+            TEXT,
+        ),
+        Operation("/write /api/v2/write", "Send InfluxDB line protocol", None, "precision db extra_label", TEXT, 204),
+    ],
     "promql": [
         Operation("/api/v1/query", "Instant query", RESULT, "query! time" + PROMQL),
         Operation("/api/v1/query_range", "Range query", RESULT, "query! start! end! step!" + PROMQL),
-        Operation("/api/v1/explain", "What a query would read", data(record(steps=INTEGER, seriesMax=INTEGER, samplesMax=INTEGER, tree=OBJECT)),
-                  "query! time start end step" + READ),
-        Operation("/api/v1/query_exemplars", "Exemplars", data(array(record(seriesLabels=LABELS, exemplars=OBJECTS))), "query! start end" + READ),
+        Operation(
+            "/api/v1/explain",
+            "What a query would read",
+            data(record(steps=INTEGER, seriesMax=INTEGER, samplesMax=INTEGER, tree=OBJECT)),
+            "query! time start end step" + READ,
+        ),
+        Operation(
+            "/api/v1/query_exemplars",
+            "Exemplars",
+            data(array(record(seriesLabels=LABELS, exemplars=OBJECTS))),
+            "query! start end" + READ,
+        ),
         Operation("/api/v1/format_query", "Format a query", data(STRING), "query!"),
         Operation("/api/v1/parse_query", "The syntax tree of a query", data(record(type=STRING)), "query!"),
         Operation("/api/v1/series", "Label sets", data(array(LABELS)), "match[]! start end limit" + PARTIAL),
         Operation("/api/v1/labels", "Label names", data(STRINGS), "match[] start end limit" + PARTIAL),
         Operation("/api/v1/label/{name}/values", "Label values", data(STRINGS), "match[] start end limit" + PARTIAL),
-        Operation("/api/v1/metadata", "Metadata by metric", data(mapping(array(record(type=STRING, help=STRING, unit=STRING)))),
-                  "metric limit limit_per_metric"),
-        Operation("/api/v1/read", "Remote read", content("application/x-protobuf", "application/x-streamed-protobuf"), body=PROTOBUF),
-        Operation("/federate", "The newest sample of each series", content("text/plain", "application/vnd.google.protobuf"), "match[]!"),
-        Operation("/api/v1/slos", "Objectives and their error budgets", data(record(slos=OBJECTS)), "time")],
+        Operation(
+            "/api/v1/metadata",
+            "Metadata by metric",
+            data(mapping(array(record(type=STRING, help=STRING, unit=STRING)))),
+            "metric limit limit_per_metric",
+        ),
+        Operation(
+            "/api/v1/read",
+            "Remote read",
+            content("application/x-protobuf", "application/x-streamed-protobuf"),
+            body=PROTOBUF,
+        ),
+        Operation(
+            "/federate",
+            "The newest sample of each series",
+            content("text/plain", "application/vnd.google.protobuf"),
+            "match[]!",
+        ),
+        Operation("/api/v1/slos", "Objectives and their error budgets", data(record(slos=OBJECTS)), "time"),
+    ],
     "status": [
         Operation("/-/healthy", "Whether the process responds", TEXT),
         Operation("/-/ready /ready", "Whether the process is ready; otherwise 503", TEXT),
         Operation("/metrics", "The metrics of the process", TEXT),
         Operation("/", "The web UI", content("text/html")),
-        Operation("GET /graph /query", "Redirect to the web UI; /query with the parameter q responds as to POST", status=302),
-        Operation("/version /loki/api/v1/status/buildinfo /tempo/api/status/buildinfo", "Version and commit", as_json(BUILD_INFO)),
+        Operation(
+            "GET /graph /query", "Redirect to the web UI; /query with the parameter q responds as to POST", status=302
+        ),
+        Operation(
+            "/version /loki/api/v1/status/buildinfo /tempo/api/status/buildinfo",
+            "Version and commit",
+            as_json(BUILD_INFO),
+        ),
         Operation("/api/v1/status/buildinfo", "Version and commit", data(BUILD_INFO)),
         Operation("/api/v1/status/runtimeinfo", "When the process started", data(record(startTime=STRING))),
-        Operation("/api/v1/status/flags", "Some of Prometheus' flags; only with http.status_flags", data(mapping(STRING))),
+        Operation(
+            "/api/v1/status/flags", "Some of Prometheus' flags; only with http.status_flags", data(mapping(STRING))
+        ),
         Operation("/api/v1/features", "Supported features", data(mapping(mapping(BOOLEAN)))),
-        Operation("/api/v1/status/routes", "The routes of the process", data(array(record(methods=STRING, path=STRING, permission=STRING)))),
-        Operation("/api/v1/status/cluster", "Nodes and shards; null in a single process", data({"type": ["object", "null"]})),
+        Operation(
+            "/api/v1/status/routes",
+            "The routes of the process",
+            data(array(record(methods=STRING, path=STRING, permission=STRING))),
+        ),
+        Operation(
+            "/api/v1/status/cluster", "Nodes and shards; null in a single process", data({"type": ["object", "null"]})
+        ),
         Operation("/api/v1/status/blocks", "The tenant's blocks", data({"type": ["object", "null"]})),
-        Operation("/api/v1/status/tsdb", "Cardinality", data(record(headStats=OBJECT, seriesCountByMetricName=OBJECTS)), "start end limit"),
-        Operation("/api/v1/status/unused_metrics", "Metrics by their last query", data(record(since=NUMBER, metrics=OBJECTS)), "start end limit"),
-        Operation("/api/v1/status/limits", "The tenant's limits and usage", data(array(record(limit=STRING, refused=INTEGER)))),
-        Operation("/api/v1/status/senders", "The clients that write", data(array(record(address=STRING, userAgent=STRING, requests=INTEGER)))),
-        Operation("/api/v1/status/top_queries", "The queries that took the most time", data(array(record(query=STRING, totalSeconds=NUMBER)))),
-        Operation("/api/v1/status/active_queries", "Running and queued queries", data(array(record(id=STRING, state=STRING)))),
-        Operation("/api/v1/status/active_queries/{id}", "Cancel a query", data(record(id=STRING)))],
+        Operation(
+            "/api/v1/status/tsdb",
+            "Cardinality",
+            data(record(headStats=OBJECT, seriesCountByMetricName=OBJECTS)),
+            "start end limit",
+        ),
+        Operation(
+            "/api/v1/status/unused_metrics",
+            "Metrics by their last query",
+            data(record(since=NUMBER, metrics=OBJECTS)),
+            "start end limit",
+        ),
+        Operation(
+            "/api/v1/status/limits", "The tenant's limits and usage", data(array(record(limit=STRING, refused=INTEGER)))
+        ),
+        Operation(
+            "/api/v1/status/senders",
+            "The clients that write",
+            data(array(record(address=STRING, userAgent=STRING, requests=INTEGER))),
+        ),
+        Operation(
+            "/api/v1/status/top_queries",
+            "The queries that took the most time",
+            data(array(record(query=STRING, totalSeconds=NUMBER))),
+        ),
+        Operation(
+            "/api/v1/status/active_queries", "Running and queued queries", data(array(record(id=STRING, state=STRING)))
+        ),
+        Operation("/api/v1/status/active_queries/{id}", "Cancel a query", data(record(id=STRING))),
+    ],
     "rules": [
-        Operation("/api/v1/rules", "Rule groups with their state", data(record(groups=OBJECTS)),
-                  "type rule_name[] rule_group[] file[] match[] exclude_alerts group_limit group_next_token"),
+        Operation(
+            "/api/v1/rules",
+            "Rule groups with their state",
+            data(record(groups=OBJECTS)),
+            "type rule_name[] rule_group[] file[] match[] exclude_alerts group_limit group_next_token",
+        ),
         Operation("GET /api/v1/alerts", "Pending and firing alerts", data(record(alerts=OBJECTS))),
-        Operation("/api/v1/alertmanagers", "Discovered Alertmanagers", data(record(activeAlertmanagers=OBJECTS, droppedAlertmanagers=OBJECTS))),
+        Operation(
+            "/api/v1/alertmanagers",
+            "Discovered Alertmanagers",
+            data(record(activeAlertmanagers=OBJECTS, droppedAlertmanagers=OBJECTS)),
+        ),
         *rule_groups("PromQL", "/config/v1/rules", "/rules", "/api/v1/rules"),
         *rule_groups("LogQL", "/loki/api/v1/rules", "/api/prom/rules"),
-        Operation("GET /api/v1/ruler/backfill", "Groups in the order for a backfill", data(record(groups=OBJECTS)), "file group rule"),
-        Operation("POST /api/v1/ruler/backfill", "Backfill a part of a range", data(record(nextMs=INTEGER)), "file! group! rule logql start! end!")],
+        Operation(
+            "GET /api/v1/ruler/backfill",
+            "Groups in the order for a backfill",
+            data(record(groups=OBJECTS)),
+            "file group rule",
+        ),
+        Operation(
+            "POST /api/v1/ruler/backfill",
+            "Backfill a part of a range",
+            data(record(nextMs=INTEGER)),
+            "file! group! rule logql start! end!",
+        ),
+    ],
     "dashboards": [
-        Operation("GET /api/v1/dashboards", "List dashboards", data(array(record(uid=STRING, title=STRING, source=enum("file", "api"))))),
-        Operation("POST /api/v1/dashboards", "Upload a dashboard", data(record(uid=STRING, version=INTEGER)), "version", as_json(OBJECT)),
-        Operation("GET /api/v1/dashboards/{uid}", "Get a dashboard", data(record(uid=STRING, version=INTEGER, dashboard=OBJECT))),
-        Operation("DELETE /api/v1/dashboards/{uid}", "Delete an uploaded dashboard", as_json(ref("schemas", "Success")))],
+        Operation(
+            "GET /api/v1/dashboards",
+            "List dashboards",
+            data(array(record(uid=STRING, title=STRING, source=enum("file", "api")))),
+        ),
+        Operation(
+            "POST /api/v1/dashboards",
+            "Upload a dashboard",
+            data(record(uid=STRING, version=INTEGER)),
+            "version",
+            as_json(OBJECT),
+        ),
+        Operation(
+            "GET /api/v1/dashboards/{uid}",
+            "Get a dashboard",
+            data(record(uid=STRING, version=INTEGER, dashboard=OBJECT)),
+        ),
+        Operation(
+            "DELETE /api/v1/dashboards/{uid}", "Delete an uploaded dashboard", as_json(ref("schemas", "Success"))
+        ),
+    ],
     "admin": [
         Operation("/-/reload", "Reload the configuration"),
         Operation("/api/v1/admin/blocks", "Blocks of all tenants, and compactions", data({"type": ["object", "null"]})),
@@ -247,90 +464,225 @@ OPERATIONS = {
         Operation("/api/v1/admin/tsdb/delete_series", "Delete samples", None, "match[]! start end", status=204),
         Operation("/api/v1/admin/tsdb/clean_tombstones", "Erase deleted samples from blocks", status=204),
         Operation("POST,PUT /loki/api/v1/delete", "Delete log lines", None, "loki-query! start! end", status=204),
-        Operation("/api/v1/admin/traces/delete", "Delete spans", None, "start! end", status=204)],
+        Operation("/api/v1/admin/traces/delete", "Delete spans", None, "start! end", status=204),
+    ],
     "backup": [
-        Operation(" ".join("/api/v1/admin/" + path for path in ("backup", "backup/block", "backup/state", "restore/block", "restore/push",
-                                                               "restore/rule_state")), "Internal, for tidemark backup and restore", status="2XX")],
+        Operation(
+            " ".join(
+                "/api/v1/admin/" + path
+                for path in (
+                    "backup",
+                    "backup/block",
+                    "backup/state",
+                    "restore/block",
+                    "restore/push",
+                    "restore/rule_state",
+                )
+            ),
+            "Internal, for tidemark backup and restore",
+            status="2XX",
+        )
+    ],
     "send logs": [
         Operation("/loki/api/v1/push /api/prom/push", "Loki's push API", body=OTLP, status=204),
         otlp("logs"),
         Operation("/api/v1/import/logs", "Send lines of text or NDJSON", None, LOG_FIELDS, {**TEXT, **NDJSON}, 204),
-        Operation("/_bulk /{index}/_bulk /elasticsearch/_bulk /elasticsearch/{index}/_bulk", "Elasticsearch's bulk API",
-                  as_json(record(errors=BOOLEAN, items=OBJECTS)), LOG_FIELDS, NDJSON)],
+        Operation(
+            "/_bulk /{index}/_bulk /elasticsearch/_bulk /elasticsearch/{index}/_bulk",
+            "Elasticsearch's bulk API",
+            as_json(record(errors=BOOLEAN, items=OBJECTS)),
+            LOG_FIELDS,
+            NDJSON,
+        ),
+    ],
     "loki": [
         Operation("/loki/api/v1/query", "Instant metric query", RESULT, "metric-query! loki-time nocache" + PARTIAL),
-        Operation("/loki/api/v1/query_range", "Log query or metric query", RESULT, "loki-query! step limit direction interval nocache" + RANGE),
+        Operation(
+            "/loki/api/v1/query_range",
+            "Log query or metric query",
+            RESULT,
+            "loki-query! step limit direction interval nocache" + RANGE,
+        ),
         Operation("/loki/api/v1/explain", "What a query would read", data({}), "loki-query! loki-time step" + RANGE),
-        Operation("/loki/api/v1/format_query", "Format a query", as_json(record(status=STRING, data=STRING)), "loki-query!"),
+        Operation(
+            "/loki/api/v1/format_query", "Format a query", as_json(record(status=STRING, data=STRING)), "loki-query!"
+        ),
         Operation("/loki/api/v1/labels /loki/api/v1/label", "Label names", data(STRINGS), "loki-query" + RANGE),
         Operation("/loki/api/v1/label/{name}/values", "Label values", data(STRINGS), "loki-query" + RANGE),
         Operation("/loki/api/v1/series", "Label sets of streams", data(array(LABELS)), "match[]" + RANGE),
-        Operation("/loki/api/v1/index/stats", "The size of streams", as_json(record(streams=INTEGER, chunks=INTEGER, entries=INTEGER, bytes=INTEGER)),
-                  "loki-query" + RANGE),
-        Operation("/loki/api/v1/index/volume", "Bytes by labels", RESULT, "loki-query! targetLabels aggregateBy limit" + RANGE),
-        Operation("/loki/api/v1/index/volume_range", "Bytes by labels and step", RESULT, "loki-query! targetLabels aggregateBy limit step" + RANGE),
-        Operation("/loki/api/v1/detected_labels", "Labels with their number of values", as_json(record(detectedLabels=OBJECTS)), "loki-query" + RANGE),
-        Operation("/loki/api/v1/detected_fields", "Fields of the newest lines", as_json(record(fields=OBJECTS)), "loki-query! line_limit limit" + RANGE),
-        Operation("/loki/api/v1/detected_field/{name}/values", "Values of a field", as_json(record(values=STRINGS)),
-                  "loki-query! line_limit limit" + RANGE),
-        Operation("/loki/api/v1/tail", "Live tail, as a WebSocket or a response without an end", NDJSON, "loki-query! loki-start limit delay_for")],
+        Operation(
+            "/loki/api/v1/index/stats",
+            "The size of streams",
+            as_json(record(streams=INTEGER, chunks=INTEGER, entries=INTEGER, bytes=INTEGER)),
+            "loki-query" + RANGE,
+        ),
+        Operation(
+            "/loki/api/v1/index/volume", "Bytes by labels", RESULT, "loki-query! targetLabels aggregateBy limit" + RANGE
+        ),
+        Operation(
+            "/loki/api/v1/index/volume_range",
+            "Bytes by labels and step",
+            RESULT,
+            "loki-query! targetLabels aggregateBy limit step" + RANGE,
+        ),
+        Operation(
+            "/loki/api/v1/detected_labels",
+            "Labels with their number of values",
+            as_json(record(detectedLabels=OBJECTS)),
+            "loki-query" + RANGE,
+        ),
+        Operation(
+            "/loki/api/v1/detected_fields",
+            "Fields of the newest lines",
+            as_json(record(fields=OBJECTS)),
+            "loki-query! line_limit limit" + RANGE,
+        ),
+        Operation(
+            "/loki/api/v1/detected_field/{name}/values",
+            "Values of a field",
+            as_json(record(values=STRINGS)),
+            "loki-query! line_limit limit" + RANGE,
+        ),
+        Operation(
+            "/loki/api/v1/tail",
+            "Live tail, as a WebSocket or a response without an end",
+            NDJSON,
+            "loki-query! loki-start limit delay_for",
+        ),
+    ],
     "send traces": [otlp("traces")],
     "tempo": [
-        Operation("/tempo/api/traces/{traceId}", "A trace", {**as_json(record(batches=OBJECTS)), **content("application/protobuf")}, READ),
-        Operation("/tempo/api/v2/traces/{traceId}", "A trace", {**as_json(record(trace=OBJECT)), **content("application/protobuf")}, READ),
-        Operation("/tempo/api/search", "Search", as_json(record(traces=array(record(traceID=STRING)))),
-                  "q limit spss tempo-tags minDuration maxDuration" + RANGE),
-        Operation("/tempo/api/search/tags", "Names of attributes", as_json(record(tagNames=STRINGS)), "scope q limit" + RANGE),
-        Operation("/tempo/api/v2/search/tags", "Names of attributes by scope", as_json(record(scopes=array(record(name=STRING, tags=STRINGS)))),
-                  "scope q limit" + RANGE),
-        Operation("/tempo/api/search/tag/{field}/values", "Values of a field", as_json(record(tagValues=STRINGS)), "q limit" + RANGE),
-        Operation("/tempo/api/v2/search/tag/{field}/values", "Values of a field, with types",
-                  as_json(record(tagValues=array(record(type=STRING, value=STRING)))), "q limit" + RANGE),
-        Operation("/tempo/api/metrics/query", "Instant metrics query", as_json(record(series=OBJECTS)), "metrics-q!" + RANGE),
-        Operation("/tempo/api/metrics/query_range", "Metrics query", as_json(record(series=OBJECTS)), "metrics-q! step exemplars" + RANGE)],
+        Operation(
+            "/tempo/api/traces/{traceId}",
+            "A trace",
+            {**as_json(record(batches=OBJECTS)), **content("application/protobuf")},
+            READ,
+        ),
+        Operation(
+            "/tempo/api/v2/traces/{traceId}",
+            "A trace",
+            {**as_json(record(trace=OBJECT)), **content("application/protobuf")},
+            READ,
+        ),
+        Operation(
+            "/tempo/api/search",
+            "Search",
+            as_json(record(traces=array(record(traceID=STRING)))),
+            "q limit spss tempo-tags minDuration maxDuration" + RANGE,
+        ),
+        Operation(
+            "/tempo/api/search/tags", "Names of attributes", as_json(record(tagNames=STRINGS)), "scope q limit" + RANGE
+        ),
+        Operation(
+            "/tempo/api/v2/search/tags",
+            "Names of attributes by scope",
+            as_json(record(scopes=array(record(name=STRING, tags=STRINGS)))),
+            "scope q limit" + RANGE,
+        ),
+        Operation(
+            "/tempo/api/search/tag/{field}/values",
+            "Values of a field",
+            as_json(record(tagValues=STRINGS)),
+            "q limit" + RANGE,
+        ),
+        Operation(
+            "/tempo/api/v2/search/tag/{field}/values",
+            "Values of a field, with types",
+            as_json(record(tagValues=array(record(type=STRING, value=STRING)))),
+            "q limit" + RANGE,
+        ),
+        Operation(
+            "/tempo/api/metrics/query", "Instant metrics query", as_json(record(series=OBJECTS)), "metrics-q!" + RANGE
+        ),
+        Operation(
+            "/tempo/api/metrics/query_range",
+            "Metrics query",
+            as_json(record(series=OBJECTS)),
+            "metrics-q! step exemplars" + RANGE,
+        ),
+    ],
     "jaeger": [
         Operation("/jaeger/api/services", "Names of services", jaeger(STRINGS), PARTIAL),
         Operation("/jaeger/api/services/{service}/operations", "Names of a service's spans", jaeger(STRINGS), PARTIAL),
-        Operation("/jaeger/api/operations", "The same with their kinds", jaeger(OBJECTS), "service! spanKind" + PARTIAL),
-        Operation("/jaeger/api/traces/{traceId}", "A trace", jaeger(array(record(traceID=STRING, spans=OBJECTS))), READ),
-        Operation("/jaeger/api/traces", "Search", jaeger(array(record(traceID=STRING, spans=OBJECTS))),
-                  "service operation tags tag minDuration maxDuration jaeger-start jaeger-end limit traceID" + PARTIAL),
-        Operation("/jaeger/api/dependencies", "Calls between services", jaeger(OBJECTS), "endTs lookback service" + PARTIAL),
+        Operation(
+            "/jaeger/api/operations", "The same with their kinds", jaeger(OBJECTS), "service! spanKind" + PARTIAL
+        ),
+        Operation(
+            "/jaeger/api/traces/{traceId}", "A trace", jaeger(array(record(traceID=STRING, spans=OBJECTS))), READ
+        ),
+        Operation(
+            "/jaeger/api/traces",
+            "Search",
+            jaeger(array(record(traceID=STRING, spans=OBJECTS))),
+            "service operation tags tag minDuration maxDuration jaeger-start jaeger-end limit traceID" + PARTIAL,
+        ),
+        Operation(
+            "/jaeger/api/dependencies", "Calls between services", jaeger(OBJECTS), "endTs lookback service" + PARTIAL
+        ),
         Operation("/jaeger/api/metrics/calls", "Calls per second", as_json(record(metrics=OBJECTS)), MONITOR),
         Operation("/jaeger/api/metrics/errors", "The share of errors", as_json(record(metrics=OBJECTS)), MONITOR),
-        Operation("/jaeger/api/metrics/latencies", "A quantile of durations", as_json(record(metrics=OBJECTS)), "quantile! " + MONITOR),
+        Operation(
+            "/jaeger/api/metrics/latencies",
+            "A quantile of durations",
+            as_json(record(metrics=OBJECTS)),
+            "quantile! " + MONITOR,
+        ),
         Operation("/jaeger/api/metrics/minstep", "The smallest step", jaeger(INTEGER)),
         Operation("/jaeger/api/v3/services", "Names of services", as_json(record(services=STRINGS)), PARTIAL),
-        Operation("/jaeger/api/v3/operations", "Operations of a service", as_json(record(operations=OBJECTS)), "service! spanKind" + PARTIAL),
+        Operation(
+            "/jaeger/api/v3/operations",
+            "Operations of a service",
+            as_json(record(operations=OBJECTS)),
+            "service! spanKind" + PARTIAL,
+        ),
         Operation("/jaeger/api/v3/traces/{traceId}", "A trace in OTLP", as_json(record(result=OBJECT)), READ),
         Operation("/jaeger/api/v3/traces", "Search", as_json(record(result=OBJECT)), JAEGER_SEARCH),
-        Operation("/jaeger/api/v3/trace-summaries", "Search for summaries", as_json(record(summaries=OBJECTS)), JAEGER_SEARCH),
-        Operation("/jaeger/api/v3/dependencies", "Calls between services", as_json(record(dependencies=OBJECTS)), "startTime! endTime!" + PARTIAL)],
+        Operation(
+            "/jaeger/api/v3/trace-summaries", "Search for summaries", as_json(record(summaries=OBJECTS)), JAEGER_SEARCH
+        ),
+        Operation(
+            "/jaeger/api/v3/dependencies",
+            "Calls between services",
+            as_json(record(dependencies=OBJECTS)),
+            "startTime! endTime!" + PARTIAL,
+        ),
+    ],
     # What clients of other programs ask, and what has no effect here.
     "stubs": [
-        Operation("/api/v1/notifications /api/v1/targets /api/v1/targets/metadata /api/v1/scrape_pools /api/v1/status/config /api/v1/status/walreplay",
-                  "Prometheus' response, with nothing in it", data({})),
+        Operation(
+            "/api/v1/notifications /api/v1/targets /api/v1/targets/metadata /api/v1/scrape_pools /api/v1/status/config /api/v1/status/walreplay",
+            "Prometheus' response, with nothing in it",
+            data({}),
+        ),
         Operation("POST,DELETE /api/v1/alerts", "Refused: Tidemark has no Alertmanager", status=400),
         Operation("/api/v1/upload/block/{path} /api/v1/backfill/{path}", "Refused: use tidemark import", status=400),
-        Operation("DELETE /metrics/job/{job} /api/v1/import/prometheus/metrics/job/{job}", "Deletes nothing", status=202),
+        Operation(
+            "DELETE /metrics/job/{job} /api/v1/import/prometheus/metrics/job/{job}", "Deletes nothing", status=202
+        ),
         Operation("/ping", "For clients of InfluxDB", status=204),
         Operation("POST /query", "An empty result for any InfluxQL query", as_json(record(results=OBJECTS))),
         Operation("/health", "Readiness, for clients of InfluxDB", as_json(record(status=enum("pass")))),
         Operation("GET /loki/api/v1/delete", "Pending deletions, of which there are none", as_json(OBJECTS)),
         Operation("DELETE /loki/api/v1/delete", "Refused: deletions take effect at once", status=404),
-        Operation("/elasticsearch /elasticsearch/ /elasticsearch/{path} /elasticsearch/{index}/_refresh /{index}/_refresh",
-                  "What clients of Elasticsearch ask around their writes", as_json(OBJECT)),
-        Operation("/tempo/api/echo", "For Grafana's test of the data source", TEXT)],
+        Operation(
+            "/elasticsearch /elasticsearch/ /elasticsearch/{path} /elasticsearch/{index}/_refresh /{index}/_refresh",
+            "What clients of Elasticsearch ask around their writes",
+            as_json(OBJECT),
+        ),
+        Operation("/tempo/api/echo", "For Grafana's test of the data source", TEXT),
+    ],
 }
 
 # ---- The document ----
 
 
 def routes_of(template, permissions):
-    """Returns the routes that serve a path, as (method, pattern): those with the same pattern, or else with a prefix and **."""
+    """Returns the routes that serve a path, as (method, pattern): those with the same pattern, or else with a prefix
+    and **."""
     pattern = re.sub(r"\{\w+\}", "*", template)
-    return ([route for route in permissions if route[1] == pattern] or
-            [route for route in permissions if route[1].endswith("/**") and pattern.startswith(route[1][:-2])])
+    return [route for route in permissions if route[1] == pattern] or [
+        route for route in permissions if route[1].endswith("/**") and pattern.startswith(route[1][:-2])
+    ]
 
 
 def shared_parameter(word, shared):
@@ -338,8 +690,14 @@ def shared_parameter(word, shared):
     key, required = word.rstrip("!"), word.endswith("!")
     schema, description, *example = PARAMETERS[key]
     name = key.replace("[]", "-list") + ("-required" if required else "")
-    shared[name] = {"name": key.split("-")[-1], "in": "query", "required": required, "description": description, "schema": schema,
-                    **({"example": example[0]} if example else {})}
+    shared[name] = {
+        "name": key.split("-")[-1],
+        "in": "query",
+        "required": required,
+        "description": description,
+        "schema": schema,
+        **({"example": example[0]} if example else {}),
+    }
     return ref("parameters", name)
 
 
@@ -351,30 +709,54 @@ def describe(operation, tag, method, permission, parameters):
     if permission != "nothing":
         used.append(ref("parameters", "tenant"))
     usual = {"description": "The usual response.", **({"content": operation.response} if operation.response else {})}
-    fields = {"tags": [tag], "summary": operation.summary, "x-permission": permission, "parameters": used,
-              "requestBody": ref("requestBodies", "Form") if takes_form else operation.body and {"content": operation.body},
-              "responses": {str(operation.status): usual, "default": ref("responses", "Error" if tag in ("promql", "dashboards", "backup") else "OtherError")}}
-    return {**{key: value for key, value in fields.items() if value}, **({"security": []} if permission == "nothing" else {})}
+    fields = {
+        "tags": [tag],
+        "summary": operation.summary,
+        "x-permission": permission,
+        "parameters": used,
+        "requestBody": ref("requestBodies", "Form") if takes_form else operation.body and {"content": operation.body},
+        "responses": {
+            str(operation.status): usual,
+            "default": ref("responses", "Error" if tag in ("promql", "dashboards", "backup") else "OtherError"),
+        },
+    }
+    return {
+        **{key: value for key, value in fields.items() if value},
+        **({"security": []} if permission == "nothing" else {}),
+    }
 
 
 def without_repetition(paths):
-    """Returns the paths with the parameters that all methods have in one place, and with a reference to its original for each alias."""
+    """Returns the paths with the parameters that all methods have in one place, and with a reference to its original
+    for each alias."""
     first, shorter = {}, {}
     for template, item in paths.items():
         operations = [operation for key, operation in item.items() if key != "parameters"]
-        if len(operations) > 1 and all(operation.get("parameters") == operations[0].get("parameters", []) for operation in operations):
-            item = {"parameters": item.get("parameters", []) + operations[0]["parameters"], **{k: v for k, v in item.items() if k != "parameters"}}
+        if len(operations) > 1 and all(
+            operation.get("parameters") == operations[0].get("parameters", []) for operation in operations
+        ):
+            item = {
+                "parameters": item.get("parameters", []) + operations[0]["parameters"],
+                **{k: v for k, v in item.items() if k != "parameters"},
+            }
             for operation in operations:
                 del operation["parameters"]
         original = first.setdefault(json.dumps(item), template)
-        shorter[template] = item if original == template else {"$ref": "#/paths/" + urllib.parse.quote(original.replace("/", "~1"))}
+        shorter[template] = (
+            item if original == template else {"$ref": "#/paths/" + urllib.parse.quote(original.replace("/", "~1"))}
+        )
     return shorter
 
 
 def document(routes, version):
-    """Returns the description of the routes that /api/v1/status/routes has listed. Raises LookupError if they differ from OPERATIONS."""
-    permissions = {(method, route["path"]): route["permission"] for route in routes for method in route["methods"].split(",")
-                   if method != "HEAD" and not route["path"].startswith(("/assets/", "/icon.svg"))}
+    """Returns the description of the routes that /api/v1/status/routes has listed. Raises LookupError if they differ
+    from OPERATIONS."""
+    permissions = {
+        (method, route["path"]): route["permission"]
+        for route in routes
+        for method in route["methods"].split(",")
+        if method != "HEAD" and not route["path"].startswith(("/assets/", "/icon.svg"))
+    }
     parameters, paths, described = {"tenant": TENANT}, {}, set()
     for tag, operation in ((tag, operation) for tag, operations in OPERATIONS.items() for operation in operations):
         templates = operation.paths.split()
@@ -383,20 +765,43 @@ def document(routes, version):
             served = dict(routes_of(template, permissions))
             if not served or set(methods) - set(served):
                 raise LookupError("the program has no route for " + " ".join([*methods, template]))
-            variables = [{"name": name, "in": "path", "required": True, "description": VARIABLES[name][0], "schema": STRING,
-                          "example": VARIABLES[name][1]} for name in re.findall(r"\{(\w+)\}", template)]
+            variables = [
+                {
+                    "name": name,
+                    "in": "path",
+                    "required": True,
+                    "description": VARIABLES[name][0],
+                    "schema": STRING,
+                    "example": VARIABLES[name][1],
+                }
+                for name in re.findall(r"\{(\w+)\}", template)
+            ]
             item = paths.setdefault(template, {"parameters": variables} if variables else {})
             for method in methods or served:
                 described.add((method, served[method]))
                 item[method.lower()] = describe(operation, tag, method, permissions[method, served[method]], parameters)
     if set(permissions) - described:
         raise LookupError("scripts/openapi.py does not describe %s" % sorted(set(permissions) - described))
-    return {"openapi": "3.1.0",
-            "info": {"title": "Tidemark", "version": version, "description": INTRODUCTION, "license": {"name": "Apache-2.0"}},
-            "servers": [{"url": "http://localhost:9009"}], "security": [{}, {"basic": []}, {"bearer": []}],
-            "tags": [{"name": name, "externalDocs": {"url": url}} for name, url in TAGS.items()], "paths": without_repetition(paths),
-            "components": {"parameters": parameters, "requestBodies": {"Form": FORM}, "responses": RESPONSES, "schemas": SCHEMAS,
-                           "securitySchemes": {scheme: {"type": "http", "scheme": scheme} for scheme in ("basic", "bearer")}}}
+    return {
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Tidemark",
+            "version": version,
+            "description": INTRODUCTION,
+            "license": {"name": "Apache-2.0"},
+        },
+        "servers": [{"url": "http://localhost:9009"}],
+        "security": [{}, {"basic": []}, {"bearer": []}],
+        "tags": [{"name": name, "externalDocs": {"url": url}} for name, url in TAGS.items()],
+        "paths": without_repetition(paths),
+        "components": {
+            "parameters": parameters,
+            "requestBodies": {"Form": FORM},
+            "responses": RESPONSES,
+            "schemas": SCHEMAS,
+            "securitySchemes": {scheme: {"type": "http", "scheme": scheme} for scheme in ("basic", "bearer")},
+        },
+    }
 
 
 def layout(value, depth=0):
@@ -409,11 +814,15 @@ def layout(value, depth=0):
 
 def generate(tide):
     """Returns the text that the file should have, from a running Tidemark of tests/support with CONFIG."""
-    return layout(document(tide.get("/api/v1/status/routes").json()["data"], tide.get("/version").json()["version"])) + "\n"
+    return (
+        layout(document(tide.get("/api/v1/status/routes").json()["data"], tide.get("/version").json()["version"]))
+        + "\n"
+    )
 
 
 if __name__ == "__main__":
     sys.path.insert(0, str(ROOT / "tests/support"))
     from tidemark import Tidemark
+
     with Tidemark(config=CONFIG) as process:
         OUTPUT.write_text(generate(process), encoding="utf-8")

@@ -10,7 +10,10 @@ set -eu
 
 package=${1:-}
 case $package in
--h | --help) sed -n '2,8s/^# \{0,1\}//p' "$0"; exit 0 ;;
+-h | --help)
+    sed -n '2,8s/^# \{0,1\}//p' "$0"
+    exit 0
+    ;;
 "" | /*) ;;
 *) package=$(pwd)/$package ;;
 esac

@@ -31,7 +31,10 @@ SOURCE_DATE_EPOCH=$(date -d "$commit_date" +%s 2>/dev/null || echo 0)
 export SOURCE_DATE_EPOCH
 mkdir -p "$out"
 rm -rf "$out"/tidemark[-_]*
-cpack --config "$build/CPackConfig.cmake" -B "$out" >"$out/cpack.log" 2>&1 || { cat "$out/cpack.log" >&2; exit 1; }
+cpack --config "$build/CPackConfig.cmake" -B "$out" >"$out/cpack.log" 2>&1 || {
+    cat "$out/cpack.log" >&2
+    exit 1
+}
 rm -rf "$out/_CPack_Packages" "$out/cpack.log"
 python3 packaging/bundle.py "$out"/tidemark_*.deb "$build/bin/launcher" "$out" "$sysroot"
 (cd "$out" && sha256sum tidemark[-_]* >SHA256SUMS)

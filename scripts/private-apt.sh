@@ -14,8 +14,14 @@ mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$apt/preferences.d" "$apt
 : >"$apt/preferences"
 if [ -n "$suite" ]; then
     keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-    [ -r "$keyring" ] || { echo "the keyring of the Debian archive is not installed" >&2; exit 1; }
-    mirror=$("$(dirname "$0")/debian-mirror.sh") || { echo "the apt sources have no Debian 12 mirror" >&2; exit 1; }
+    [ -r "$keyring" ] || {
+        echo "the keyring of the Debian archive is not installed" >&2
+        exit 1
+    }
+    mirror=$("$(dirname "$0")/debian-mirror.sh") || {
+        echo "the apt sources have no Debian 12 mirror" >&2
+        exit 1
+    }
     echo "deb [signed-by=$keyring] $mirror $suite main" >"$apt/sources.list"
     set -- -o "Dir::Etc::sourcelist=$apt/sources.list" -o "Dir::Etc::sourceparts=$apt/sources.d" "$@"
 fi

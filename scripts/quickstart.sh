@@ -14,8 +14,14 @@ once=false
 case "${1:-}" in
 "") ;;
 --once) once=true ;;
--h | --help) sed -n '2,10s/^# \{0,1\}//p' "$0"; exit 0 ;;
-*) echo "quickstart: unknown option \"$1\"; see --help" >&2; exit 2 ;;
+-h | --help)
+    sed -n '2,10s/^# \{0,1\}//p' "$0"
+    exit 0
+    ;;
+*)
+    echo "quickstart: unknown option \"$1\"; see --help" >&2
+    exit 2
+    ;;
 esac
 
 cd "$(dirname "$0")/.."

@@ -28,9 +28,18 @@ cd "$(dirname "$0")/.."
 
 since=""
 case ${1:-} in
--h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
---changed) since=HEAD; shift ;;
---changed=*) since=$(git rev-parse --verify "${1#*=}^{commit}"); shift ;;
+-h | --help)
+    sed -n '2,/^set /s/^# \{0,1\}//p' "$0"
+    exit 0
+    ;;
+--changed)
+    since=HEAD
+    shift
+    ;;
+--changed=*)
+    since=$(git rev-parse --verify "${1#*=}^{commit}")
+    shift
+    ;;
 esac
 steps=${*:-format unit system}
 cores=$(nproc)
@@ -45,7 +54,10 @@ finish() {
     status=$?
     [ -z "$tidy_pid" ] || kill "$tidy_pid" 2>/dev/null || true
     scripts/test_report.py "$results"
-    [ ! -f "$results/steps" ] || { printf '\n== Minutes of the steps\n'; cat "$results/steps"; }
+    [ ! -f "$results/steps" ] || {
+        printf '\n== Minutes of the steps\n'
+        cat "$results/steps"
+    }
     rm -rf "$results"
     [ "$status" -ne 0 ] || say "${skipped:+SKIPPED:$skipped. }All${skipped:+ other} tests passed"
 }
@@ -209,7 +221,10 @@ tidy_start() {
 
 step_tidy() {
     say "clang-tidy on all sources of the program"
-    wait "$tidy_pid" || { cat "$results/tidy.log"; exit 1; }
+    wait "$tidy_pid" || {
+        cat "$results/tidy.log"
+        exit 1
+    }
     tidy_pid=""
     echo "clang-tidy has no warnings for $(wc -l <"$results/tidy.files") files"
 }
@@ -227,7 +242,10 @@ for step in $steps; do
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
     fuzz | tidy) packages="$packages clang" ;;
-    *) echo "test: unknown step \"$step\"; see --help" >&2; exit 2 ;;
+    *)
+        echo "test: unknown step \"$step\"; see --help" >&2
+        exit 2
+        ;;
     esac
 done
 for step in install $steps; do

@@ -11,8 +11,11 @@ SLOWEST_COUNT = 20
 
 
 def main(folder):
-    tests = [(float(case.get("time")), case.get("name"), path.suffixes[0][1:], case.get("status") == "run")
-             for path in sorted(pathlib.Path(folder).glob("*.xml")) for case in ElementTree.parse(path).iter("testcase")]
+    tests = [
+        (float(case.get("time")), case.get("name"), path.suffixes[0][1:], case.get("status") == "run")
+        for path in sorted(pathlib.Path(folder).glob("*.xml"))
+        for case in ElementTree.parse(path).iter("testcase")
+    ]
     if not tests:
         return
     print("\n== The slowest tests")

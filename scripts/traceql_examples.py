@@ -2,7 +2,8 @@
 """Checks that Tidemark accepts and refuses the TraceQL queries that Tempo's tests do.
 
 Usage: traceql_examples.py CLONE URL
-CLONE is a Git repository of grafana/tempo, which may be bare. URL is that of a running Tidemark, such as http://127.0.0.1:9009.
+CLONE is a Git repository of grafana/tempo, which may be bare. URL is that of a running Tidemark, such as
+http://127.0.0.1:9009.
 """
 import json
 import re

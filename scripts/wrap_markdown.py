@@ -3,8 +3,9 @@
 
     scripts/wrap_markdown.py [--check] [FILE...]
 
-The default is all Markdown files of the repository. Only paragraphs with a line that is too long are changed. Tables, headings, code and
-HTML stay as they are, as do generated files, and no code span or link is divided. --check changes nothing, and fails if a file would change."""
+The default is all Markdown files of the repository. Only paragraphs with a line that is too long are changed. Tables,
+headings, code and HTML stay as they are, as do generated files, and no code span or link is divided. --check changes
+nothing, and fails if a file would change."""
 import pathlib
 import re
 import subprocess
@@ -24,7 +25,7 @@ def wrap_paragraph(lines):
         return lines
     prefix = (ITEM.match(lines[0]) or re.match(r"\s*", lines[0]))[0]
     words = []
-    for word in WORD.findall(" ".join([lines[0][len(prefix):], *map(str.strip, lines[1:])])):
+    for word in WORD.findall(" ".join([lines[0][len(prefix) :], *map(str.strip, lines[1:])])):
         if words and MARKER.match(word):
             words[-1] += " " + word
         else:
@@ -42,7 +43,12 @@ def wrap(text):
     done, paragraph, fenced = [], [], False
     for line in text.split("\n"):
         fence = line.lstrip().startswith("```")
-        verbatim = fenced or fence or VERBATIM.match(line) or (not paragraph and line.startswith("    ") and not ITEM.match(line))
+        verbatim = (
+            fenced
+            or fence
+            or VERBATIM.match(line)
+            or (not paragraph and line.startswith("    ") and not ITEM.match(line))
+        )
         fenced ^= fence
         if verbatim or ITEM.match(line):
             done += wrap_paragraph(paragraph)
@@ -52,7 +58,9 @@ def wrap(text):
 
 
 def markdown_files():
-    names = subprocess.check_output(["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.md"], cwd=ROOT, text=True)
+    names = subprocess.check_output(
+        ["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.md"], cwd=ROOT, text=True
+    )
     return [ROOT / name for name in names.splitlines() if (ROOT / name).exists()]
 
 
@@ -63,7 +71,9 @@ def main(arguments):
         text = path.read_text(encoding="utf-8")
         wrapped = text if "<!-- Generated" in text else wrap(text)
         if wrapped != text and check:
-            print("%s has lines of more than %d columns; run scripts/wrap_markdown.py" % (path, COLUMNS), file=sys.stderr)
+            print(
+                "%s has lines of more than %d columns; run scripts/wrap_markdown.py" % (path, COLUMNS), file=sys.stderr
+            )
             failed = True
         elif wrapped != text:
             path.write_text(wrapped, encoding="utf-8")

@@ -13,8 +13,15 @@ const stylesInModules = {
   setup(bundler) {
     bundler.onLoad({ filter: /\/src\/.*\.css$/ }, async ({ path }) => {
       if (path === resolve("src/style.css")) return undefined;
-      const { code } = await transform(readFileSync(path, "utf8"), { loader: "css", minify: true, target: TARGET, sourcefile: path });
-      return { contents: `const sheet = new CSSStyleSheet(); sheet.replaceSync(${JSON.stringify(code)}); document.adoptedStyleSheets.push(sheet);` };
+      const { code } = await transform(readFileSync(path, "utf8"), {
+        loader: "css",
+        minify: true,
+        target: TARGET,
+        sourcefile: path,
+      });
+      return {
+        contents: `const sheet = new CSSStyleSheet(); sheet.replaceSync(${JSON.stringify(code)}); document.adoptedStyleSheets.push(sheet);`,
+      };
     });
   },
 };
@@ -22,8 +29,13 @@ const stylesInModules = {
 /* Returns a package's name, version and licence, with the texts and notices that it has. */
 function licence(folder) {
   const { name, version, license } = JSON.parse(readFileSync(folder + "/package.json", "utf8"));
-  const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file)).sort();
-  return [`======== ${name} ${version}: ${license}\n`, ...files.map((file) => readFileSync(`${folder}/${file}`, "utf8"))].join("\n");
+  const files = readdirSync(folder)
+    .filter((file) => /^(licen[cs]e|notice)/i.test(file))
+    .sort();
+  return [
+    `======== ${name} ${version}: ${license}\n`,
+    ...files.map((file) => readFileSync(`${folder}/${file}`, "utf8")),
+  ].join("\n");
 }
 
 const out = process.argv[2];
@@ -54,14 +66,16 @@ const entry = (source) => files.find((file) => metafile.outputs[file].entryPoint
 /* Returns the files of some sources, with all that they import at once. */
 function needed(...sources) {
   const found = new Set(sources.map(entry));
-  for (const file of found) for (const { path, kind } of metafile.outputs[file].imports) if (kind === "import-statement") found.add(path);
+  for (const file of found)
+    for (const { path, kind } of metafile.outputs[file].imports) if (kind === "import-statement") found.add(path);
   return [...found];
 }
 
 /* The browser fetches the modules of the first page while it paints the frame. */
 const modules = needed("src/main.tsx", "src/query.tsx");
-const links = Object.entries(JSON.parse(readFileSync("src/pages.json", "utf8")))
-  .flatMap(([group, pages]) => Object.entries(pages).map(([name, title]) => `<a class="nav-${group}" href="#${name}">${title}</a>`));
+const links = Object.entries(JSON.parse(readFileSync("src/pages.json", "utf8"))).flatMap(([group, pages]) =>
+  Object.entries(pages).map(([name, title]) => `<a class="nav-${group}" href="#${name}">${title}</a>`),
+);
 
 const parts = {
   "begin.js": address(entry("src/begin.ts")),
@@ -69,14 +83,27 @@ const parts = {
   "<!-- modules -->": modules.map((file) => `<link rel="modulepreload" href="${address(file)}">`).join("\n"),
   "<!-- pages -->": links.join(""),
 };
-writeFileSync(out + "/index.html", Object.entries(parts).reduce((page, [from, to]) => page.replace(from, to), readFileSync("src/index.html", "utf8")));
+writeFileSync(
+  out + "/index.html",
+  Object.entries(parts).reduce((page, [from, to]) => page.replace(from, to), readFileSync("src/index.html", "utf8")),
+);
 copyFileSync("src/icon.svg", out + "/icon.svg");
 
 /* The licences ask for a copy beside the program. */
-const packages = [...new Set(Object.keys(metafile.inputs).flatMap((file) => file.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0] ?? []))].sort();
+const packages = [
+  ...new Set(
+    Object.keys(metafile.inputs).flatMap((file) => file.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0] ?? []),
+  ),
+].sort();
 writeFileSync(out + "/../licences.txt", packages.map(licence).join("\n"));
 
 const compressed = (some) => some.reduce((sum, file) => sum + gzipSync(readFileSync(file)).length, 0);
-const first = compressed([out + "/index.html", ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.ts")]);
-console.log(`web: ${files.length} files, ${Math.round(compressed(files) / 1000)} KB compressed, ${Math.round(first / 1000)} KB for the first page`);
-if (first > FIRST_PAGE_BYTES_MAX) throw new Error(`the first page has ${first} bytes compressed, more than ${FIRST_PAGE_BYTES_MAX}`);
+const first = compressed([
+  out + "/index.html",
+  ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.ts"),
+]);
+console.log(
+  `web: ${files.length} files, ${Math.round(compressed(files) / 1000)} KB compressed, ${Math.round(first / 1000)} KB for the first page`,
+);
+if (first > FIRST_PAGE_BYTES_MAX)
+  throw new Error(`the first page has ${first} bytes compressed, more than ${FIRST_PAGE_BYTES_MAX}`);

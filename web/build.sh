@@ -12,7 +12,11 @@ sum=$(find build.mjs package-lock.json src ../docs/dashboards -type f | sort | x
 [ "$(cat "$out/sum" 2>/dev/null)" != "$sum" ] || exit 0
 if ! cmp -s package-lock.json node_modules/installed-lock.json; then
     npm ci --loglevel=error >"$out/npm.log" 2>&1 ||
-        { cat "$out/npm.log" >&2; echo "web: npm could not install the packages. cmake -DTIDE_WEB=OFF builds without the web application." >&2; exit 1; }
+        {
+            cat "$out/npm.log" >&2
+            echo "web: npm could not install the packages. cmake -DTIDE_WEB=OFF builds without the web application." >&2
+            exit 1
+        }
     cp package-lock.json node_modules/installed-lock.json
 fi
 node build.mjs "$out/site"

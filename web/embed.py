@@ -3,14 +3,20 @@
 import pathlib
 import sys
 
-TYPES = {".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8",
-         ".svg": "image/svg+xml"}
+TYPES = {
+    ".html": "text/html; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8",
+    ".css": "text/css; charset=utf-8",
+    ".svg": "image/svg+xml",
+}
 # A string literal compiles much faster than a list of numbers. Three octal digits always end an escape.
 ESCAPES = [chr(byte) if 32 <= byte < 127 and byte not in b'"\\?' else "\\%03o" % byte for byte in range(256)]
 
 
 def literal(data):
-    return "\n".join('    "%s"' % "".join(ESCAPES[byte] for byte in data[at:at + 120]) for at in range(0, len(data), 120))
+    return "\n".join(
+        '    "%s"' % "".join(ESCAPES[byte] for byte in data[at : at + 120]) for at in range(0, len(data), 120)
+    )
 
 
 def main():
@@ -19,9 +25,19 @@ def main():
     for n, file in enumerate(sorted(path for path in folder.rglob("*") if path.is_file())):
         lines.append("static const char file_%d[] =\n%s;" % (n, literal(file.read_bytes())))
         path = "/" if file.name == "index.html" else "/" + file.relative_to(folder).as_posix()
-        table.append('    {"%s", "%s", (const unsigned char *)file_%d, sizeof(file_%d) - 1},' % (path, TYPES[file.suffix], n, n))
-    lines += ["", "const struct tide_web_file tide_web_files[] = {", *table, "    {0},", "};", "",
-              '_Static_assert(%d <= TIDE_WEB_FILES_MAX, "the web application has too many files");' % len(table), ""]
+        table.append(
+            '    {"%s", "%s", (const unsigned char *)file_%d, sizeof(file_%d) - 1},' % (path, TYPES[file.suffix], n, n)
+        )
+    lines += [
+        "",
+        "const struct tide_web_file tide_web_files[] = {",
+        *table,
+        "    {0},",
+        "};",
+        "",
+        '_Static_assert(%d <= TIDE_WEB_FILES_MAX, "the web application has too many files");' % len(table),
+        "",
+    ]
     pathlib.Path(out).write_text("\n".join(lines), encoding="ascii")
 
 

@@ -7,7 +7,8 @@ const port = Number(process.argv[2] ?? 9010);
 const api = new URL(process.argv[3] ?? "http://localhost:9009");
 const site = new URL("../build/web/site/", import.meta.url);
 /* That of the server, in tidemark/src/http_routes.c. */
-const POLICY = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'";
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'";
 const TYPES = { html: "text/html", js: "text/javascript", css: "text/css", svg: "image/svg+xml" };
 
 createServer(async (asked, answer) => {
@@ -15,7 +16,10 @@ createServer(async (asked, answer) => {
   const file = path === "/" ? "index.html" : path.slice(1);
   if (/^(index\.html|icon\.svg|assets\/[\w.-]+)$/.test(file)) {
     const bytes = await readFile(new URL(file, site)).catch(() => null);
-    answer.writeHead(bytes ? 200 : 404, { "Content-Type": TYPES[file.split(".").pop()], "Content-Security-Policy": POLICY });
+    answer.writeHead(bytes ? 200 : 404, {
+      "Content-Type": TYPES[file.split(".").pop()],
+      "Content-Security-Policy": POLICY,
+    });
     answer.end(bytes);
     return;
   }

@@ -1,77 +1,114 @@
 // Renders the chart, and has the files that its pods need.
 import assert from "node:assert/strict";
-import {execFile, execFileSync} from "node:child_process";
-import {mkdirSync, mkdtempSync, rmSync, writeFileSync} from "node:fs";
-import {tmpdir} from "node:os";
-import {join} from "node:path";
-import {after} from "node:test";
-import {parseAllDocuments} from "yaml";
-import {startKubernetes} from "./kubernetes.mjs";
+import { execFile, execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after } from "node:test";
+import { parseAllDocuments } from "yaml";
+import { startKubernetes } from "./kubernetes.mjs";
 
-const {HELM} = process.env;
+const { HELM } = process.env;
 const chart = join(import.meta.dirname ?? new URL(".", import.meta.url).pathname, "../tidemark");
 /** Stands for /etc/tidemark. */
 export const dir = mkdtempSync(join(tmpdir(), "tidemark-chart-"));
-after(() => rmSync(dir, {recursive: true}));
+after(() => rmSync(dir, { recursive: true }));
 
 /** Runs a program, and returns its exit code and output. */
 export function run(program, args, env = {}) {
-    return new Promise((resolve, reject) => {
-        execFile(program, args, {env: {PATH: process.env.PATH, HOME: dir, ...env}}, (error, stdout, stderr) => {
-            if (typeof (error?.code ?? 0) === "number") resolve({status: error?.code ?? 0, stdout, stderr});
-            else reject(error);
-        });
+  return new Promise((resolve, reject) => {
+    execFile(program, args, { env: { PATH: process.env.PATH, HOME: dir, ...env } }, (error, stdout, stderr) => {
+      if (typeof (error?.code ?? 0) === "number") resolve({ status: error?.code ?? 0, stdout, stderr });
+      else reject(error);
     });
+  });
 }
 
 /** Runs a command of Helm for the chart with these values. */
 export function helm(command, values, options = []) {
-    const file = join(dir, "values.json");
-    writeFileSync(file, JSON.stringify(values));
-    return run(HELM, [...command, chart, "--values", file, ...options]);
+  const file = join(dir, "values.json");
+  writeFileSync(file, JSON.stringify(values));
+  return run(HELM, [...command, chart, "--values", file, ...options]);
 }
 
 /** Returns the objects that the chart makes of these values. */
 export async function render(values, options) {
-    const {status, stdout, stderr} = await helm(["template", "metrics"], values, options);
-    assert.equal(status, 0, stderr);
-    return parseAllDocuments(stdout).map((document) => {
-        assert.deepEqual(document.errors, []);
-        return document.toJS();
-    }).filter(Boolean);
+  const { status, stdout, stderr } = await helm(["template", "metrics"], values, options);
+  assert.equal(status, 0, stderr);
+  return parseAllDocuments(stdout)
+    .map((document) => {
+      assert.deepEqual(document.errors, []);
+      return document.toJS();
+    })
+    .filter(Boolean);
 }
 
 /** Returns the objects of an upgrade to these values, while the objects `running` exist. */
 export async function renderUpgrade(values, running) {
-    const {address, stop} = await startKubernetes(running);
-    try {
-        return await render(values, ["--is-upgrade", "--dry-run=server", "--disable-openapi-validation", "--kube-apiserver", address]);
-    } finally {
-        stop();
-    }
+  const { address, stop } = await startKubernetes(running);
+  try {
+    return await render(values, [
+      "--is-upgrade",
+      "--dry-run=server",
+      "--disable-openapi-validation",
+      "--kube-apiserver",
+      address,
+    ]);
+  } finally {
+    stop();
+  }
 }
 
 /** Returns the text of the configuration, which is the same for all roles. */
-export const configFile = (objects) => objects.find((o) => o.kind === "StatefulSet").spec.template.metadata.annotations["tidemark/config"];
+export const configFile = (objects) =>
+  objects.find((o) => o.kind === "StatefulSet").spec.template.metadata.annotations["tidemark/config"];
 
 /** Writes the configuration and the rules to `dir`, where pods have /etc/tidemark. */
 export function writeFiles(objects) {
-    const files = {config: {"tidemark.yaml": configFile(objects)}, rules: objects.find((o) => o.kind === "ConfigMap")?.data ?? {}};
-    for (const [volume, data] of Object.entries(files)) {
-        const folder = join(dir, volume);
-        rmSync(folder, {recursive: true, force: true});
-        mkdirSync(folder);
-        for (const [name, text] of Object.entries(data)) writeFileSync(join(folder, name), text.replaceAll("/etc/tidemark/", `${dir}/`));
-    }
+  const files = {
+    config: { "tidemark.yaml": configFile(objects) },
+    rules: objects.find((o) => o.kind === "ConfigMap")?.data ?? {},
+  };
+  for (const [volume, data] of Object.entries(files)) {
+    const folder = join(dir, volume);
+    rmSync(folder, { recursive: true, force: true });
+    mkdirSync(folder);
+    for (const [name, text] of Object.entries(data))
+      writeFileSync(join(folder, name), text.replaceAll("/etc/tidemark/", `${dir}/`));
+  }
 }
 
 /** Writes the files of the Secrets `tls`, `join` and `web`, and an empty folder of dashboards. */
 export function writeSecrets() {
-    for (const name of ["tls", "join", "web", "dashboards"]) mkdirSync(join(dir, name));
-    const tls = (name) => join(dir, "tls", name);
-    execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2", "-subj", "/CN=tidemark",
-        "-addext", "subjectAltName=DNS:tidemark", "-keyout", tls("tls.key"), "-out", tls("tls.crt")], {stdio: "pipe"});
-    execFileSync("cp", [tls("tls.crt"), tls("ca.crt")]);
-    writeFileSync(join(dir, "join/token"), "0123456789abcdef\n");
-    writeFileSync(join(dir, "web/web.yaml"), `tls_server_config: {cert_file: ${tls("tls.crt")}, key_file: ${tls("tls.key")}}\n`);
+  for (const name of ["tls", "join", "web", "dashboards"]) mkdirSync(join(dir, name));
+  const tls = (name) => join(dir, "tls", name);
+  execFileSync(
+    "openssl",
+    [
+      "req",
+      "-x509",
+      "-newkey",
+      "ec",
+      "-pkeyopt",
+      "ec_paramgen_curve:prime256v1",
+      "-nodes",
+      "-days",
+      "2",
+      "-subj",
+      "/CN=tidemark",
+      "-addext",
+      "subjectAltName=DNS:tidemark",
+      "-keyout",
+      tls("tls.key"),
+      "-out",
+      tls("tls.crt"),
+    ],
+    { stdio: "pipe" },
+  );
+  execFileSync("cp", [tls("tls.crt"), tls("ca.crt")]);
+  writeFileSync(join(dir, "join/token"), "0123456789abcdef\n");
+  writeFileSync(
+    join(dir, "web/web.yaml"),
+    `tls_server_config: {cert_file: ${tls("tls.crt")}, key_file: ${tls("tls.key")}}\n`,
+  );
 }

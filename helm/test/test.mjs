@@ -1,209 +1,370 @@
 // Renders the chart with many values, and checks every object and every configuration.
 import assert from "node:assert/strict";
-import test, {before} from "node:test";
-import {parseAllDocuments} from "yaml";
-import {configFile, dir, helm, render, renderUpgrade, run, writeFiles, writeSecrets} from "./chart.mjs";
-import {addressErrors, podOf, referenceErrors, schemaErrors, securityErrors} from "./objects.mjs";
+import test, { before } from "node:test";
+import { parseAllDocuments } from "yaml";
+import { configFile, dir, helm, render, renderUpgrade, run, writeFiles, writeSecrets } from "./chart.mjs";
+import { addressErrors, podOf, referenceErrors, schemaErrors, securityErrors } from "./objects.mjs";
 
 before(writeSecrets);
 
 /** Checks the configuration with the command line of each pod that runs Tidemark. */
 async function configErrors(objects) {
-    writeFiles(objects);
-    const errors = [];
-    for (const object of objects.filter((o) => ["Deployment", "StatefulSet"].includes(o.kind))) {
-        const [container] = podOf(object).spec.containers;
-        const variables = {POD_NAME: `${object.metadata.name}-0`, ZONE: "zone-1"};
-        const [program, command, config, ...options] = container.command.map((word) => word.replace(/\$\((\w+)\)/g, (_, name) => {
-            assert.ok(container.env.some((variable) => variable.name === name), `${name} is not set`);
-            return variables[name];
-        }));
-        assert.deepEqual([program, command], ["/usr/bin/tidemark", "run"]);
-        const file = config.replace("--config.file=/etc/tidemark", dir);
-        const keys = container.envFrom ? {AWS_ACCESS_KEY_ID: "key", AWS_SECRET_ACCESS_KEY: "secret"} : {};
-        const {status, stderr} = await run(process.env.TIDEMARK, ["check-config", file, ...options.map((option) => option.replace("/etc/tidemark", dir))], keys);
-        if (status !== 0) errors.push(`${object.metadata.name}: ${stderr}`);
-        const advertised = options.find((option) => option.startsWith("--advertise="));
-        if (advertised) errors.push(...addressErrors(advertised.slice("--advertise=".length), objects));
-    }
-    return errors;
+  writeFiles(objects);
+  const errors = [];
+  for (const object of objects.filter((o) => ["Deployment", "StatefulSet"].includes(o.kind))) {
+    const [container] = podOf(object).spec.containers;
+    const variables = { POD_NAME: `${object.metadata.name}-0`, ZONE: "zone-1" };
+    const [program, command, config, ...options] = container.command.map((word) =>
+      word.replace(/\$\((\w+)\)/g, (_, name) => {
+        assert.ok(
+          container.env.some((variable) => variable.name === name),
+          `${name} is not set`,
+        );
+        return variables[name];
+      }),
+    );
+    assert.deepEqual([program, command], ["/usr/bin/tidemark", "run"]);
+    const file = config.replace("--config.file=/etc/tidemark", dir);
+    const keys = container.envFrom ? { AWS_ACCESS_KEY_ID: "key", AWS_SECRET_ACCESS_KEY: "secret" } : {};
+    const { status, stderr } = await run(
+      process.env.TIDEMARK,
+      ["check-config", file, ...options.map((option) => option.replace("/etc/tidemark", dir))],
+      keys,
+    );
+    if (status !== 0) errors.push(`${object.metadata.name}: ${stderr}`);
+    const advertised = options.find((option) => option.startsWith("--advertise="));
+    if (advertised) errors.push(...addressErrors(advertised.slice("--advertise=".length), objects));
+  }
+  return errors;
 }
 
 const configOf = (objects) => parseAllDocuments(configFile(objects))[0].toJS();
 
 async function allErrors(objects) {
-    return [
-        ...objects.flatMap(schemaErrors), ...objects.flatMap(securityErrors), ...referenceErrors(objects), ...await configErrors(objects),
-        ...(configOf(objects).cluster?.seeds ?? []).flatMap((address) => addressErrors(address, objects)),
-    ];
+  return [
+    ...objects.flatMap(schemaErrors),
+    ...objects.flatMap(securityErrors),
+    ...referenceErrors(objects),
+    ...(await configErrors(objects)),
+    ...(configOf(objects).cluster?.seeds ?? []).flatMap((address) => addressErrors(address, objects)),
+  ];
 }
 
-const s3 = {bucket: "metrics", prefix: "blocks", endpoint: "https://minio.storage:9000", region: "eu-1", pathStyle: true, secret: "s3"};
-const role = {s3: {bucket: "metrics", region: "eu-1"}, serviceAccount: {annotations: {"eks.amazonaws.com/role-arn": "arn:aws:iam::123456789012:role/tidemark"}}};
-const rules = {"node.yml": {groups: [{name: "node", rules: [{record: "job:up:sum", expr: "sum by (job) (up)"}]}]}};
-const scaled = {autoscaling: {enabled: true}};
-const placed = {
-    spread: "DoNotSchedule", nodeSelector: {disk: "fast"}, tolerations: [{key: "metrics", operator: "Exists"}], priorityClassName: "high", podAnnotations: {a: "b"},
-    affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: "arch", operator: "In", values: ["amd64"]}]}]}}},
+const s3 = {
+  bucket: "metrics",
+  prefix: "blocks",
+  endpoint: "https://minio.storage:9000",
+  region: "eu-1",
+  pathStyle: true,
+  secret: "s3",
 };
-const secrets = {tls: {secret: "tls"}, joinToken: {secret: "join"}, web: {secret: "web", https: true}, test: {secret: "http"}};
+const role = {
+  s3: { bucket: "metrics", region: "eu-1" },
+  serviceAccount: { annotations: { "eks.amazonaws.com/role-arn": "arn:aws:iam::123456789012:role/tidemark" } },
+};
+const rules = {
+  "node.yml": { groups: [{ name: "node", rules: [{ record: "job:up:sum", expr: "sum by (job) (up)" }] }] },
+};
+const scaled = { autoscaling: { enabled: true } };
+const placed = {
+  spread: "DoNotSchedule",
+  nodeSelector: { disk: "fast" },
+  tolerations: [{ key: "metrics", operator: "Exists" }],
+  priorityClassName: "high",
+  podAnnotations: { a: "b" },
+  affinity: {
+    nodeAffinity: {
+      requiredDuringSchedulingIgnoredDuringExecution: {
+        nodeSelectorTerms: [{ matchExpressions: [{ key: "arch", operator: "In", values: ["amd64"] }] }],
+      },
+    },
+  },
+};
+const secrets = {
+  tls: { secret: "tls" },
+  joinToken: { secret: "join" },
+  web: { secret: "web", https: true },
+  test: { secret: "http" },
+};
 const outside = {
-    ingress: {enabled: true, className: "nginx", hosts: ["metrics.example"], tls: [{secretName: "metrics", hosts: ["metrics.example"]}], annotations: {a: "b"}},
-    networkPolicy: {enabled: true, from: [{namespaceSelector: {}}]},
-    serviceMonitor: {enabled: true, labels: {release: "prometheus"}, endpoint: {authorization: {credentials: {name: "token", key: "token"}}}},
+  ingress: {
+    enabled: true,
+    className: "nginx",
+    hosts: ["metrics.example"],
+    tls: [{ secretName: "metrics", hosts: ["metrics.example"] }],
+    annotations: { a: "b" },
+  },
+  networkPolicy: { enabled: true, from: [{ namespaceSelector: {} }] },
+  serviceMonitor: {
+    enabled: true,
+    labels: { release: "prometheus" },
+    endpoint: { authorization: { credentials: { name: "token", key: "token" } } },
+  },
 };
 const sets = {
-    "no values": {},
-    "a single process": {mode: "single"},
-    "a single process with everything": {mode: "single", s3, rules, ...outside, web: secrets.web, config: {otlp: {grpc_listen: ":4317"}}},
-    "a bucket": {s3},
-    "a bucket of Amazon's": {s3: {bucket: "metrics", secret: "s3"}},
-    "a role for the bucket": role,
-    "a single process with a role for the bucket": {mode: "single", ...role},
-    "secrets": secrets,
-    "access from outside": outside,
-    "access to everybody": {networkPolicy: {enabled: true}, config: {otlp: {grpc_listen: "0.0.0.0:4317"}, jaeger: {thrift_compact_listen: ":6831"}}},
-    "rules and dashboards": {rules, dashboards: {configMap: "dashboards"}, config: {ruler: {alertmanagers: ["http://alertmanager:9093"]}}},
-    "autoscaling": {s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled},
-    "one ingester": {ingester: {replicas: 1}, config: {cluster: {replication_factor: 1}}},
-    "nine ingesters and five replicas": {ingester: {replicas: 9, ...placed}, config: {cluster: {replication_factor: 5}}},
-    "places": {ingester: {persistence: {size: "1Ti", storageClass: "fast", annotations: {a: "b"}}, ...placed}, distributor: placed, querier: placed, ruler: placed},
-    "more for all pods": {
-        env: [{name: "TZ", value: "UTC"}], envFrom: [{secretRef: {name: "more"}}], podLabels: {team: "a"}, imagePullSecrets: [{name: "registry"}],
-        volumes: [{name: "passwords", secret: {secretName: "passwords"}}], volumeMounts: [{name: "passwords", mountPath: "/etc/passwords"}],
-        serviceAccount: {create: false, name: "mine"}, fullnameOverride: "a-name-that-is-much-longer-than-the-names-of-pods-may-be",
+  "no values": {},
+  "a single process": { mode: "single" },
+  "a single process with everything": {
+    mode: "single",
+    s3,
+    rules,
+    ...outside,
+    web: secrets.web,
+    config: { otlp: { grpc_listen: ":4317" } },
+  },
+  "a bucket": { s3 },
+  "a bucket of Amazon's": { s3: { bucket: "metrics", secret: "s3" } },
+  "a role for the bucket": role,
+  "a single process with a role for the bucket": { mode: "single", ...role },
+  secrets: secrets,
+  "access from outside": outside,
+  "access to everybody": {
+    networkPolicy: { enabled: true },
+    config: { otlp: { grpc_listen: "0.0.0.0:4317" }, jaeger: { thrift_compact_listen: ":6831" } },
+  },
+  "rules and dashboards": {
+    rules,
+    dashboards: { configMap: "dashboards" },
+    config: { ruler: { alertmanagers: ["http://alertmanager:9093"] } },
+  },
+  autoscaling: { s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled },
+  "one ingester": { ingester: { replicas: 1 }, config: { cluster: { replication_factor: 1 } } },
+  "nine ingesters and five replicas": {
+    ingester: { replicas: 9, ...placed },
+    config: { cluster: { replication_factor: 5 } },
+  },
+  places: {
+    ingester: { persistence: { size: "1Ti", storageClass: "fast", annotations: { a: "b" } }, ...placed },
+    distributor: placed,
+    querier: placed,
+    ruler: placed,
+  },
+  "more for all pods": {
+    env: [{ name: "TZ", value: "UTC" }],
+    envFrom: [{ secretRef: { name: "more" } }],
+    podLabels: { team: "a" },
+    imagePullSecrets: [{ name: "registry" }],
+    volumes: [{ name: "passwords", secret: { secretName: "passwords" } }],
+    volumeMounts: [{ name: "passwords", mountPath: "/etc/passwords" }],
+    serviceAccount: { create: false, name: "mine" },
+    fullnameOverride: "a-name-that-is-much-longer-than-the-names-of-pods-may-be",
+  },
+  "large numbers": {
+    config: {
+      limits: { max_global_series_per_user: 5000000, tenants: [{ name: "a", max_global_series_per_user: 123456789 }] },
+      shards: 64,
     },
-    "large numbers": {config: {limits: {max_global_series_per_user: 5000000, tenants: [{name: "a", max_global_series_per_user: 123456789}]}, shards: 64}},
+  },
 };
 
 for (const [name, values] of Object.entries(sets)) {
-    test(`renders valid objects with ${name}`, async () => {
-        const {status, stdout} = await helm(["lint", "--strict"], values);
-        assert.equal(status, 0, stdout);
-        assert.deepEqual(await allErrors(await render(values)), []);
-    });
+  test(`renders valid objects with ${name}`, async () => {
+    const { status, stdout } = await helm(["lint", "--strict"], values);
+    assert.equal(status, 0, stdout);
+    assert.deepEqual(await allErrors(await render(values)), []);
+  });
 }
 
 test("config is merged into what the chart sets", async () => {
-    const config = configOf(await render({...secrets, config: {retention: "90d", http: {shutdown_delay: "3s"}, cluster: {dead_node_timeout: "1h", tls: {server_name: "other"}}}}));
-    assert.equal(config.retention, "90d");
-    assert.deepEqual(config.http, {shutdown_delay: "3s", web_config_file: "/etc/tidemark/web/web.yaml"});
-    assert.equal(config.cluster.dead_node_timeout, "1h");
-    assert.equal(config.cluster.seeds.length, 3);
-    assert.equal(config.cluster.tls.server_name, "other");
-    assert.equal(config.cluster.tls.ca_file, "/etc/tidemark/tls/ca.crt");
+  const config = configOf(
+    await render({
+      ...secrets,
+      config: {
+        retention: "90d",
+        http: { shutdown_delay: "3s" },
+        cluster: { dead_node_timeout: "1h", tls: { server_name: "other" } },
+      },
+    }),
+  );
+  assert.equal(config.retention, "90d");
+  assert.deepEqual(config.http, { shutdown_delay: "3s", web_config_file: "/etc/tidemark/web/web.yaml" });
+  assert.equal(config.cluster.dead_node_timeout, "1h");
+  assert.equal(config.cluster.seeds.length, 3);
+  assert.equal(config.cluster.tls.server_name, "other");
+  assert.equal(config.cluster.tls.ca_file, "/etc/tidemark/tls/ca.crt");
 });
 
 test("pods use the role of the service account", async () => {
-    for (const mode of ["cluster", "single"]) {
-        const objects = await render({mode, ...role});
-        const {metadata} = objects.find((o) => o.kind === "ServiceAccount");
-        assert.deepEqual(metadata.annotations, role.serviceAccount.annotations);
-        for (const object of objects.filter((o) => ["Deployment", "StatefulSet"].includes(o.kind))) {
-            const {serviceAccountName, containers} = podOf(object).spec;
-            assert.equal(serviceAccountName, metadata.name);
-            assert.equal(containers[0].envFrom, undefined);
-        }
+  for (const mode of ["cluster", "single"]) {
+    const objects = await render({ mode, ...role });
+    const { metadata } = objects.find((o) => o.kind === "ServiceAccount");
+    assert.deepEqual(metadata.annotations, role.serviceAccount.annotations);
+    for (const object of objects.filter((o) => ["Deployment", "StatefulSet"].includes(o.kind))) {
+      const { serviceAccountName, containers } = podOf(object).spec;
+      assert.equal(serviceAccountName, metadata.name);
+      assert.equal(containers[0].envFrom, undefined);
     }
+  }
 });
 
 test("compactors exist only with a store that needs them", async () => {
-    const compactors = async (values) => (await render(values)).filter((o) => o.kind === "Deployment" && o.metadata.name.endsWith("-compactor")).length;
-    const counts = [];
-    for (const values of [{}, {s3}, {config: {blocks: {store: "/mnt/blocks"}}}, {config: {blocks: {store: "none"}}}]) counts.push(await compactors(values));
-    assert.deepEqual(counts, [0, 1, 1, 0]);
+  const compactors = async (values) =>
+    (await render(values)).filter((o) => o.kind === "Deployment" && o.metadata.name.endsWith("-compactor")).length;
+  const counts = [];
+  for (const values of [
+    {},
+    { s3 },
+    { config: { blocks: { store: "/mnt/blocks" } } },
+    { config: { blocks: { store: "none" } } },
+  ])
+    counts.push(await compactors(values));
+  assert.deepEqual(counts, [0, 1, 1, 0]);
 });
 
 /** Returns the StatefulSet of a release with these values, of which so many pods are ready. */
 async function running(values, readyReplicas = values.ingester?.replicas ?? 3) {
-    return {...(await render(values)).find((o) => o.kind === "StatefulSet"), status: {readyReplicas}};
+  return { ...(await render(values)).find((o) => o.kind === "StatefulSet"), status: { readyReplicas } };
 }
 
 /** Returns the hooks of an upgrade as {command of `tidemark cluster`: events}. */
 async function hooksOf(values, objects) {
-    const jobs = (await renderUpgrade(values, objects)).filter((o) => o.kind === "Job");
-    assert.deepEqual([...jobs.flatMap(schemaErrors), ...jobs.flatMap(securityErrors)], []);
-    return Object.fromEntries(jobs.map((job) => [podOf(job).spec.containers[0].command[2], job.metadata.annotations["helm.sh/hook"]]));
+  const jobs = (await renderUpgrade(values, objects)).filter((o) => o.kind === "Job");
+  assert.deepEqual([...jobs.flatMap(schemaErrors), ...jobs.flatMap(securityErrors)], []);
+  return Object.fromEntries(
+    jobs.map((job) => [podOf(job).spec.containers[0].command[2], job.metadata.annotations["helm.sh/hook"]]),
+  );
 }
 
 test("a rollback, and an upgrade that removes ingesters, drain all that do not stay", async () => {
-    const five = await running({...secrets, ingester: {replicas: 5}});
-    const hooks = (replicas) => hooksOf({...secrets, ingester: {replicas}}, [five]);
-    assert.deepEqual(await hooks(5), {drain: "pre-rollback"});
-    assert.deepEqual(await hooks(6), {drain: "pre-rollback"});
-    assert.deepEqual(await hooks(3), {drain: "pre-rollback,pre-upgrade"});
-    const {command} = podOf((await render({ingester: {replicas: 4}})).find((o) => o.kind === "Job")).spec.containers[0];
-    const address = (n) => `metrics-tidemark-ingester-${n}.metrics-tidemark-ingester:9095`;
-    assert.deepEqual(command.slice(3, 6), [address("*"), `--except=${[0, 1, 2, 3].map(address)}`, "--wait"]);
+  const five = await running({ ...secrets, ingester: { replicas: 5 } });
+  const hooks = (replicas) => hooksOf({ ...secrets, ingester: { replicas } }, [five]);
+  assert.deepEqual(await hooks(5), { drain: "pre-rollback" });
+  assert.deepEqual(await hooks(6), { drain: "pre-rollback" });
+  assert.deepEqual(await hooks(3), { drain: "pre-rollback,pre-upgrade" });
+  const { command } = podOf((await render({ ingester: { replicas: 4 } })).find((o) => o.kind === "Job")).spec
+    .containers[0];
+  const address = (n) => `metrics-tidemark-ingester-${n}.metrics-tidemark-ingester:9095`;
+  assert.deepEqual(command.slice(3, 6), [address("*"), `--except=${[0, 1, 2, 3].map(address)}`, "--wait"]);
 });
 
 test("an upgrade that restarts ingesters waits while one is down, unless that is the last one", async () => {
-    const two = await running({}, 2);
-    const last = (ready) => ({apiVersion: "v1", kind: "Pod", metadata: {name: "metrics-tidemark-ingester-2"}, status: {containerStatuses: [{ready}]}});
-    const restart = {config: {retention: "90d"}};
-    assert.equal((await hooksOf(restart, [two, last(true)])).status, "pre-upgrade");
-    assert.equal((await hooksOf(restart, [two, last(false)])).status, undefined);
-    assert.equal((await hooksOf({querier: {replicas: 3}}, [two, last(true)])).status, undefined);
+  const two = await running({}, 2);
+  const last = (ready) => ({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "metrics-tidemark-ingester-2" },
+    status: { containerStatuses: [{ ready }] },
+  });
+  const restart = { config: { retention: "90d" } };
+  assert.equal((await hooksOf(restart, [two, last(true)])).status, "pre-upgrade");
+  assert.equal((await hooksOf(restart, [two, last(false)])).status, undefined);
+  assert.equal((await hooksOf({ querier: { replicas: 3 } }, [two, last(true)])).status, undefined);
 });
 
 test("an upgrade is refused if the running pods cannot follow it", async () => {
-    const started = await running({});
-    await assert.rejects(renderUpgrade({ingester: {persistence: {size: "1Ti"}}}, [started]), /Larger volumes/);
-    await assert.rejects(renderUpgrade({mode: "single"}, [started]), /has the data/);
+  const started = await running({});
+  await assert.rejects(renderUpgrade({ ingester: { persistence: { size: "1Ti" } } }, [started]), /Larger volumes/);
+  await assert.rejects(renderUpgrade({ mode: "single" }, [started]), /has the data/);
 });
 
 test("TLS and the join token are turned on and off one step at a time", async () => {
-    const step = (mode, optional) => ({tls: {...secrets.tls, mode}, joinToken: {...secrets.joinToken, optional}});
-    const [off, first, second, last] = [{}, step("allow", true), step("prefer", false), step("require", false)];
-    const pod = async (name, values, more) => ({apiVersion: "v1", kind: "Pod", metadata: {...podOf(await running(values)).metadata, name, ...more}});
-    const [a, b, c, d] = [await pod("a", off), await pod("b", first), await pod("c", second), await pod("d", last)];
-    await renderUpgrade(first, [a, c]);
-    await renderUpgrade(second, [b, d]);
-    await assert.rejects(renderUpgrade({tls: secrets.tls}, [a]), /"off" of `tls`, and cannot talk to pods with "require"/);
-    await assert.rejects(renderUpgrade({joinToken: secrets.joinToken}, [a]), /"off" of `joinToken`/);
-    await assert.rejects(renderUpgrade(first, [d]), /"require" of `tls`/);
-    await assert.rejects(renderUpgrade(last, [b, c]), /the pod b /); // The upgrade before has not finished.
-    await renderUpgrade(last, [await pod("stopping", off, {deletionTimestamp: "2026-01-01T00:00:00Z"}), await pod("foreign", off, {labels: {}})]);
+  const step = (mode, optional) => ({ tls: { ...secrets.tls, mode }, joinToken: { ...secrets.joinToken, optional } });
+  const [off, first, second, last] = [{}, step("allow", true), step("prefer", false), step("require", false)];
+  const pod = async (name, values, more) => ({
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { ...podOf(await running(values)).metadata, name, ...more },
+  });
+  const [a, b, c, d] = [await pod("a", off), await pod("b", first), await pod("c", second), await pod("d", last)];
+  await renderUpgrade(first, [a, c]);
+  await renderUpgrade(second, [b, d]);
+  await assert.rejects(
+    renderUpgrade({ tls: secrets.tls }, [a]),
+    /"off" of `tls`, and cannot talk to pods with "require"/,
+  );
+  await assert.rejects(renderUpgrade({ joinToken: secrets.joinToken }, [a]), /"off" of `joinToken`/);
+  await assert.rejects(renderUpgrade(first, [d]), /"require" of `tls`/);
+  await assert.rejects(renderUpgrade(last, [b, c]), /the pod b /); // The upgrade before has not finished.
+  await renderUpgrade(last, [
+    await pod("stopping", off, { deletionTimestamp: "2026-01-01T00:00:00Z" }),
+    await pod("foreign", off, { labels: {} }),
+  ]);
 });
 
 test("new rules restart only the pods that evaluate them", async () => {
-    const pods = (objects) => new Map(objects.filter((o) => o.kind !== "Pod" && podOf(o)).map((o) => [o.metadata.name, JSON.stringify(podOf(o))]));
-    const [before, after] = [pods(await render({rules})), pods(await render({rules: {...rules, "more.yml": {groups: []}}}))];
-    assert.deepEqual([...before.keys()].filter((name) => before.get(name) !== after.get(name)), ["metrics-tidemark-ruler"]);
+  const pods = (objects) =>
+    new Map(
+      objects.filter((o) => o.kind !== "Pod" && podOf(o)).map((o) => [o.metadata.name, JSON.stringify(podOf(o))]),
+    );
+  const [before, after] = [
+    pods(await render({ rules })),
+    pods(await render({ rules: { ...rules, "more.yml": { groups: [] } } })),
+  ];
+  assert.deepEqual(
+    [...before.keys()].filter((name) => before.get(name) !== after.get(name)),
+    ["metrics-tidemark-ruler"],
+  );
 });
 
 const wrong = {
-    "an unknown key": [{ingestr: {replicas: 3}}, /ingestr/],
-    "an unknown key of a role": [{querier: {replica: 3}}, /replica/],
-    "a word for a number": [{ingester: {replicas: "three"}}, /replicas/],
-    "autoscaled ingesters": [{ingester: scaled}, /autoscaling/],
-    "an address that the chart sets": [{config: {http: {listen: ":80"}}}, /listen/],
-    "an unknown key of the configuration": [{config: {query: {timeot: "1m"}}}, /timeot/],
-    "a malformed duration": [{config: {retention: "soon"}}, /retention/],
-    "too few ingesters": [{ingester: {replicas: 2}}, /ingester.replicas must be at least config.cluster.replication_factor, which is 3/],
+  "an unknown key": [{ ingestr: { replicas: 3 } }, /ingestr/],
+  "an unknown key of a role": [{ querier: { replica: 3 } }, /replica/],
+  "a word for a number": [{ ingester: { replicas: "three" } }, /replicas/],
+  "autoscaled ingesters": [{ ingester: scaled }, /autoscaling/],
+  "an address that the chart sets": [{ config: { http: { listen: ":80" } } }, /listen/],
+  "an unknown key of the configuration": [{ config: { query: { timeot: "1m" } } }, /timeot/],
+  "a malformed duration": [{ config: { retention: "soon" } }, /retention/],
+  "too few ingesters": [
+    { ingester: { replicas: 2 } },
+    /ingester.replicas must be at least config.cluster.replication_factor, which is 3/,
+  ],
 };
 for (const [name, [values, message]] of Object.entries(wrong)) {
-    test(`refuses ${name}`, async () => {
-        const {status, stderr} = await helm(["template", "metrics"], values);
-        assert.notEqual(status, 0);
-        assert.match(stderr, message);
-    });
+  test(`refuses ${name}`, async () => {
+    const { status, stderr } = await helm(["template", "metrics"], values);
+    assert.notEqual(status, 0);
+    assert.match(stderr, message);
+  });
 }
 
 // These show that the checks above can fail.
 const planted = {
-    "an invalid configuration": [{config: {retention: "13m"}}, () => {}, /retention/],
-    "an invalid rule": [{rules: {"a.yml": {groups: [{name: "a", rules: [{record: "a", expr: "sum("}]}]}}}, () => {}, /a\.yml/],
-    "an unknown key of an object": [{}, (set) => { set.spec.template.spec.containers[0].readinessProbe.httpGet.prot = 1; }, /httpGet\/prot is unknown/],
-    "a wrong type in an object": [{}, (set) => { set.spec.replicas = "3"; }, /\/spec\/replicas violates .*integer/],
-    "a pod that runs as root": [{}, (set) => { set.spec.template.spec.securityContext.runAsUser = 0; }, /may run as root/],
-    "a missing volume": [{}, (set) => { set.spec.template.spec.volumes = []; }, /no volume config/],
-    "a seed without a pod": [{}, (set) => { set.spec.replicas = 2; }, /metrics-tidemark-ingester-2.* leads nowhere/],
+  "an invalid configuration": [{ config: { retention: "13m" } }, () => {}, /retention/],
+  "an invalid rule": [
+    { rules: { "a.yml": { groups: [{ name: "a", rules: [{ record: "a", expr: "sum(" }] }] } } },
+    () => {},
+    /a\.yml/,
+  ],
+  "an unknown key of an object": [
+    {},
+    (set) => {
+      set.spec.template.spec.containers[0].readinessProbe.httpGet.prot = 1;
+    },
+    /httpGet\/prot is unknown/,
+  ],
+  "a wrong type in an object": [
+    {},
+    (set) => {
+      set.spec.replicas = "3";
+    },
+    /\/spec\/replicas violates .*integer/,
+  ],
+  "a pod that runs as root": [
+    {},
+    (set) => {
+      set.spec.template.spec.securityContext.runAsUser = 0;
+    },
+    /may run as root/,
+  ],
+  "a missing volume": [
+    {},
+    (set) => {
+      set.spec.template.spec.volumes = [];
+    },
+    /no volume config/,
+  ],
+  "a seed without a pod": [
+    {},
+    (set) => {
+      set.spec.replicas = 2;
+    },
+    /metrics-tidemark-ingester-2.* leads nowhere/,
+  ],
 };
 for (const [name, [values, change, message]] of Object.entries(planted)) {
-    test(`finds ${name}`, async () => {
-        const objects = await render(values);
-        change(objects.find((o) => o.kind === "StatefulSet"));
-        assert.match((await allErrors(objects)).join("\n"), message);
-    });
+  test(`finds ${name}`, async () => {
+    const objects = await render(values);
+    change(objects.find((o) => o.kind === "StatefulSet"));
+    assert.match((await allErrors(objects)).join("\n"), message);
+  });
 }

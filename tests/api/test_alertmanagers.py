@@ -1,4 +1,5 @@
-"""Alertmanagers are found by files and DNS, and reached with TLS and passwords, as in Prometheus. The first test uses a real Alertmanager."""
+"""Alertmanagers are found by files and DNS, and reached with TLS and passwords, as in Prometheus. The first test uses a
+real Alertmanager."""
 import json
 import os
 import shutil
@@ -67,11 +68,20 @@ class NameServer:
             except OSError:
                 return
             end = question.index(b"\0", 12) + 5
-            kind = struct.unpack(">H", question[end - 4:end - 2])[0]
-            found = [data for name, (k, data) in self.records.items() if (name_bytes(name), k) == (question[12:end - 4], kind)]
+            kind = struct.unpack(">H", question[end - 4 : end - 2])[0]
+            found = [
+                data
+                for name, (k, data) in self.records.items()
+                if (name_bytes(name), k) == (question[12 : end - 4], kind)
+            ]
             answers = b"".join(b"\xc0\x0c" + struct.pack(">HHIH", kind, 1, 0, len(data)) + data for data in found)
-            self.socket.sendto(question[:2] + struct.pack(">HHHHH", 0x8180 if found else 0x8183, 1, len(found), 0, 0) + question[12:end]
-                               + answers, sender)
+            self.socket.sendto(
+                question[:2]
+                + struct.pack(">HHHHH", 0x8180 if found else 0x8183, 1, len(found), 0, 0)
+                + question[12:end]
+                + answers,
+                sender,
+            )
 
 
 class Alertmanagers(unittest.TestCase):
@@ -105,9 +115,20 @@ class Alertmanagers(unittest.TestCase):
         port = free_port()
         address, stranger = "127.0.0.1:%d" % port, "https://localhost:%d/api/v2/alerts" % port
         with open(self.dir + "/log", "w") as log:
-            manager = subprocess.Popen(["prometheus-alertmanager", "--config.file=am.yml", "--storage.path=data", "--web.config.file=web.yml",
-                                        "--web.listen-address=" + address, "--web.route-prefix=/alerts", "--cluster.listen-address="],
-                                       cwd=self.dir, stdout=log, stderr=log)
+            manager = subprocess.Popen(
+                [
+                    "prometheus-alertmanager",
+                    "--config.file=am.yml",
+                    "--storage.path=data",
+                    "--web.config.file=web.yml",
+                    "--web.listen-address=" + address,
+                    "--web.route-prefix=/alerts",
+                    "--cluster.listen-address=",
+                ],
+                cwd=self.dir,
+                stdout=log,
+                stderr=log,
+            )
         self.addCleanup(manager.wait)
         self.addCleanup(manager.kill)
         deadline = time.monotonic() + TIMEOUT_S
@@ -120,7 +141,9 @@ class Alertmanagers(unittest.TestCase):
         self.until(lambda: "url=%s status=0" % stranger in self.tide.log())
         self.tide.wait_for_log("certificate")
         self.assertEqual(self.shown(), [stranger])
-        self.write("targets1.json", json.dumps([{"targets": [address]}, {"targets": ["far:9093"], "labels": {"zone": "far"}}]))
+        self.write(
+            "targets1.json", json.dumps([{"targets": [address]}, {"targets": ["far:9093"], "labels": {"zone": "far"}}])
+        )
         url = "https://%s/alerts/api/v2/alerts" % address
         self.until(lambda: self.shown() == [url, stranger])
         self.assertEqual(self.shown("droppedAlertmanagers"), ["https://far:9093/alerts/api/v2/alerts"])
@@ -128,13 +151,28 @@ class Alertmanagers(unittest.TestCase):
         self.write("password", "secret\n")
 
         def alerts():
-            done = subprocess.run(["curl", "-sk", "--cert", self.dir + "/cert.pem", "--key", self.dir + "/cert.key", "-u", "tidemark:secret", url],
-                                  capture_output=True, text=True)
+            done = subprocess.run(
+                [
+                    "curl",
+                    "-sk",
+                    "--cert",
+                    self.dir + "/cert.pem",
+                    "--key",
+                    self.dir + "/cert.key",
+                    "-u",
+                    "tidemark:secret",
+                    url,
+                ],
+                capture_output=True,
+                text=True,
+            )
             return json.loads(done.stdout or "[]")
 
         # The alert expires if it is not sent again for some seconds, so a second request might miss it.
-        self.assertEqual([(a["labels"], a["annotations"]) for a in self.until(alerts)],
-                         [({"alertname": "Down", "severity": "page", "team": "a"}, {"summary": "value 1"})])
+        self.assertEqual(
+            [(a["labels"], a["annotations"]) for a in self.until(alerts)],
+            [({"alertname": "Down", "severity": "page", "team": "a"}, {"summary": "value 1"})],
+        )
         # A reload does not begin without the Alertmanagers that were looked up.
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.shown(), [url, stranger])
@@ -154,8 +192,14 @@ class Alertmanagers(unittest.TestCase):
         managers = [Alertmanager(outside), Alertmanager(outside)]
         for manager in managers:
             self.addCleanup(manager.close)
-        records = {"_alerts._tcp.test.example": (33, struct.pack(">HHH", 0, 0, managers[0].port) + name_bytes("one.test.example")),
-                   "one.test.example": (1, socket.inet_aton(outside)), "alerts.test.example": (1, socket.inet_aton(outside))}
+        records = {
+            "_alerts._tcp.test.example": (
+                33,
+                struct.pack(">HHH", 0, 0, managers[0].port) + name_bytes("one.test.example"),
+            ),
+            "one.test.example": (1, socket.inet_aton(outside)),
+            "alerts.test.example": (1, socket.inet_aton(outside)),
+        }
         server = NameServer(outside, records)
         self.addCleanup(server.socket.close)
         # `ip netns exec` shows this file to the process as /etc/resolv.conf.
@@ -166,7 +210,10 @@ class Alertmanagers(unittest.TestCase):
             f.write("nameserver %s\n" % outside)
         self.start(DNS % managers[1].port, host=address, port=9009, prefix=prefix)
         self.until(lambda: all(manager.told("Down") for manager in managers))
-        self.assertEqual(self.shown(), ["http://one.test.example:%d/api/v2/alerts" % managers[0].port, managers[1].url + "/api/v2/alerts"])
+        self.assertEqual(
+            self.shown(),
+            ["http://one.test.example:%d/api/v2/alerts" % managers[0].port, managers[1].url + "/api/v2/alerts"],
+        )
         self.assertEqual([manager.told("Down")[0]["labels"]["team"] for manager in managers], ["a;anonymous", "a"])
         self.assertEqual([manager.authorization for manager in managers], [None, "Bearer a token"])
         del records["alerts.test.example"]

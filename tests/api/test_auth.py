@@ -88,7 +88,11 @@ def export(address, headers, context=None):
 
 def user(name, rights, tenants):
     return "  - {username: %s, rights: [%s], tenants: ['%s'], bearer_token: %s}\n" % (
-        name, ", ".join(rights), "', '".join(tenants), hashlib.sha256(name.encode()).hexdigest())
+        name,
+        ", ".join(rights),
+        "', '".join(tenants),
+        hashlib.sha256(name.encode()).hexdigest(),
+    )
 
 
 class Folder(unittest.TestCase):
@@ -133,8 +137,10 @@ class Rights(Folder):
                 if route["permission"] == "nothing" or method == "HEAD":
                     continue
                 with self.subTest(method=method, path=path):
+
                     def status(headers):
                         return tide.request(method, path, b"" if method != "GET" else None, headers).status
+
                     self.assertEqual(status({}), 401)
                     self.assertEqual(status(bearer(stale)), 401, "an expired token")
                     if route["permission"] == "user":
@@ -145,7 +151,11 @@ class Rights(Folder):
                     self.assertEqual(status(dict(bearer("of-a"), **of_b)), 403, "another tenant's")
 
     def test_users_do_what_they_may(self):
-        tide = self.tide("basic_auth_users: {root: %s}\nusers:\n" % SECRET + user("writer", ["write"], ["a"]) + user("reader", ["read"], ["a", "b"])).start()
+        tide = self.tide(
+            "basic_auth_users: {root: %s}\nusers:\n" % SECRET
+            + user("writer", ["write"], ["a"])
+            + user("reader", ["read"], ["a", "b"])
+        ).start()
         sample = snappy(v1_series({"__name__": "x"}, [(NOW * 1000, 1.0)]))
         query = "/api/v1/query?query=x&time=%d" % NOW
         self.assertEqual(tide.request("POST", "/api/v1/write", sample, bearer("writer")).status, 204)
@@ -153,7 +163,9 @@ class Rights(Folder):
         of_a = dict(bearer("reader"), **{"X-Scope-OrgID": "a"})
         self.assertEqual(len(tide.request("GET", query, headers=of_a).json()["data"]["result"]), 1)
         refused = tide.request("GET", query)
-        self.assertEqual((refused.status, refused.headers["WWW-Authenticate"]), (401, 'Basic realm="Tidemark", charset="UTF-8"'))
+        self.assertEqual(
+            (refused.status, refused.headers["WWW-Authenticate"]), (401, 'Basic realm="Tidemark", charset="UTF-8"')
+        )
         delete = "/api/v1/admin/tsdb/delete_series?match[]=x"
         self.assertEqual(tide.request("POST", delete, headers=of_a).status, 403)
         # With users, their rights decide, and not the address that a call comes from.
@@ -163,15 +175,27 @@ class Rights(Folder):
         tide.wait_for_log("msg=changed user=root")
         log = tide.whole_log()
         self.assertRegex(log, r'component=audit msg="rejected a change" user=reader .*status=403')
-        self.assertRegex(log, r"component=audit msg=changed user=root address=127.0.0.1 tenant=a method=POST .*match\[\]=x.* status=204")
+        self.assertRegex(
+            log,
+            r"component=audit msg=changed user=root address=127.0.0.1 tenant=a method=POST .*match\[\]=x.* status=204",
+        )
         self.assertNotIn("secret", log)
 
     def test_clients_of_influxdb_log_in(self):
-        tide = self.tide("basic_auth_users: {root: %s}\nusers:\n" % SECRET + user("a:b", ["write"], ["a"]).replace("username: a:b", "username: a")).start()
-        for path, token, status in (("/write?db=d&u=root&p=s%65cret", None, 204), ("/query?p=secret&q=SHOW+DATABASES&u=root", None, 200),
-                                    ("/api/v2/write", "root:secret", 204), ("/api/v2/write", "a:b", 204),
-                                    ("/write?u=root&p=wrong", None, 401), ("/write?u=root", None, 401), ("/api/v2/write", "root:wrong", 401),
-                                    ("/api/v1/query?query=1&u=root&p=secret", None, 401)):
+        tide = self.tide(
+            "basic_auth_users: {root: %s}\nusers:\n" % SECRET
+            + user("a:b", ["write"], ["a"]).replace("username: a:b", "username: a")
+        ).start()
+        for path, token, status in (
+            ("/write?db=d&u=root&p=s%65cret", None, 204),
+            ("/query?p=secret&q=SHOW+DATABASES&u=root", None, 200),
+            ("/api/v2/write", "root:secret", 204),
+            ("/api/v2/write", "a:b", 204),
+            ("/write?u=root&p=wrong", None, 401),
+            ("/write?u=root", None, 401),
+            ("/api/v2/write", "root:wrong", 401),
+            ("/api/v1/query?query=1&u=root&p=secret", None, 401),
+        ):
             with self.subTest(path=path, token=token):
                 reply = tide.request("POST", path, b"m v=1", {"Authorization": "Token " + token} if token else {})
                 self.assertEqual(reply.status, status, reply)
@@ -185,23 +209,35 @@ class Rights(Folder):
 
         def data(path, tenants="a|b"):
             return ask("some", tenants, "GET", path).json()["data"]
+
         for i, tenant in enumerate("abc"):
             sample = snappy(v1_series({"__name__": "x", "job": "j"}, [(NOW * 1000, float(i))]))
             self.assertEqual(ask("all", tenant, "POST", "/api/v1/write", sample).status, 204)
         query = "/api/v1/query?time=%d&query=" % NOW
         series = [{"__name__": "x", "job": "j", "__tenant_id__": tenant} for tenant in "ab"]
-        self.assertEqual([(r["metric"], r["value"][1]) for r in data(query + "x", "b|a|b")["result"]], [(series[0], "0"), (series[1], "1")])
+        self.assertEqual(
+            [(r["metric"], r["value"][1]) for r in data(query + "x", "b|a|b")["result"]],
+            [(series[0], "0"), (series[1], "1")],
+        )
         self.assertEqual([r["metric"] for r in data(query + 'x{__tenant_id__!="a"}')["result"]], series[1:])
-        self.assertEqual([r["metric"] for r in data(query + "sum+by(__tenant_id__)(x)")["result"]], [{"__tenant_id__": "a"}, {"__tenant_id__": "b"}])
+        self.assertEqual(
+            [r["metric"] for r in data(query + "sum+by(__tenant_id__)(x)")["result"]],
+            [{"__tenant_id__": "a"}, {"__tenant_id__": "b"}],
+        )
         self.assertEqual(sorted(data("/api/v1/series?match[]=x"), key=str), sorted(series, key=str))
         self.assertEqual(data("/api/v1/labels"), ["__name__", "__tenant_id__", "job"])
         self.assertEqual(data("/api/v1/label/__tenant_id__/values"), ["a", "b"])
         self.assertEqual(data("/api/v1/labels", "a"), ["__name__", "job"])
         for tenant, objective in (("a", 0.9), ("b", 0.99)):
-            sample = snappy(v1_series({"__name__": "slo:objective:ratio", "sloth_id": "web"}, [(NOW * 1000, objective)]))
+            sample = snappy(
+                v1_series({"__name__": "slo:objective:ratio", "sloth_id": "web"}, [(NOW * 1000, objective)])
+            )
             self.assertEqual(ask("all", tenant, "POST", "/api/v1/write", sample).status, 204)
         slos = data("/api/v1/slos?time=%d" % NOW)["slos"]
-        self.assertEqual([(slo["labels"], slo["objective"]) for slo in slos], [({"__tenant_id__": "a"}, 0.9), ({"__tenant_id__": "b"}, 0.99)])
+        self.assertEqual(
+            [(slo["labels"], slo["objective"]) for slo in slos],
+            [({"__tenant_id__": "a"}, 0.9), ({"__tenant_id__": "b"}, 0.99)],
+        )
         self.assertEqual(ask("some", "a|c", "GET", query + "x").status, 403)
         self.assertEqual(ask("some", "a||b", "GET", query + "x").status, 403)
         self.assertEqual(ask("all", "a|", "GET", query + "x").status, 400)
@@ -210,8 +246,12 @@ class Rights(Folder):
 
     def test_grpc_needs_them_too(self):
         address = "127.0.0.1:%d" % free_port()
-        tide = self.tide("basic_auth_users: {root: %s}\nusers:\n" % SECRET + user("writer", ["write"], ["a"]) + user("reader", ["read"], ["a"]),
-                         config="otlp: {grpc_listen: '%s'}\n" % address).start()
+        tide = self.tide(
+            "basic_auth_users: {root: %s}\nusers:\n" % SECRET
+            + user("writer", ["write"], ["a"])
+            + user("reader", ["read"], ["a"]),
+            config="otlp: {grpc_listen: '%s'}\n" % address,
+        ).start()
         self.assertTrue(export(address, bearer("writer")))
         self.assertTrue(export(address, basic("root")))
         for headers in ({}, basic("root", "wrong"), bearer("reader"), dict(bearer("writer"), **{"X-Scope-OrgID": "b"})):
@@ -224,7 +264,9 @@ class Rights(Folder):
         self.path("key", KEY.decode())
         tide = self.tide("jwt:\n  - {secret_file: key}\n", config="otlp: {grpc_listen: '%s'}\n" % address).start()
         for turn in range(5):
-            tokens = [jwt(sub="%d-%d" % (turn, i), exp=NOW + 86400, tenants=["*"], rights=["write"]) for i in range(120)]
+            tokens = [
+                jwt(sub="%d-%d" % (turn, i), exp=NOW + 86400, tenants=["*"], rights=["write"]) for i in range(120)
+            ]
             with Connection(address) as connection:
                 calls = [connection.call(EXPORT, b"", bearer(token)) for token in tokens]
                 self.assertEqual([connection.result(call) for call in calls], [(0, "")] * len(calls))
@@ -246,8 +288,12 @@ class Rights(Folder):
         refused = tide.request("POST", "/-/reload", headers=basic("b"))
         self.assertEqual(refused.status, 500)
         self.assertIn(b"not a bcrypt hash", refused.body)
-        checked = subprocess.run([PROGRAM, "check-config", self.path("t.yaml", "http: {web_config_file: %s}\n" % self.path("web.yaml"))],
-                                 capture_output=True, text=True, timeout=60)
+        checked = subprocess.run(
+            [PROGRAM, "check-config", self.path("t.yaml", "http: {web_config_file: %s}\n" % self.path("web.yaml"))],
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         self.assertEqual(checked.returncode, 1)
         self.assertIn("not a bcrypt hash", checked.stderr)
 
@@ -281,11 +327,15 @@ class Https(Folder):
             connection.close()
 
     def serial(self, tide):
-        with self.context().wrap_socket(socket.create_connection(("127.0.0.1", tide.port), 20), server_hostname="localhost") as s:
+        with self.context().wrap_socket(
+            socket.create_connection(("127.0.0.1", tide.port), 20), server_hostname="localhost"
+        ) as s:
             return int(s.getpeercert()["serialNumber"], 16)
 
     def launch(self, web, **options):
-        tide = self.tide("tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + web, **options).launch()
+        tide = self.tide(
+            "tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + web, **options
+        ).launch()
         deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             with socket.socket() as s:
@@ -329,13 +379,17 @@ class Https(Folder):
         if curve:
             context.set_ecdh_curve(curve)
         with contextlib.suppress(ssl.SSLError, ConnectionResetError):
-            with context.wrap_socket(socket.create_connection(("127.0.0.1", tide.port), 20), server_hostname="localhost") as s:
+            with context.wrap_socket(
+                socket.create_connection(("127.0.0.1", tide.port), 20), server_hostname="localhost"
+            ) as s:
                 return s.cipher()[0]
         return None
 
     def test_max_version_and_cipher_suites(self):
-        tide = self.launch("  max_version: TLS12\n"
-                           "  cipher_suites: [TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305]\n")
+        tide = self.launch(
+            "  max_version: TLS12\n"
+            "  cipher_suites: [TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305]\n"
+        )
         for suite in ("ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-CHACHA20-POLY1305"):
             self.assertEqual(self.handshake(tide, ciphers=suite), suite)
         self.assertIsNone(self.handshake(tide, ciphers="ECDHE-ECDSA-AES256-GCM-SHA384"))
@@ -353,8 +407,10 @@ class Https(Folder):
         self.assertIsNone(self.handshake(tide))
 
     def test_addresses_as_allowed_names(self):
-        tide = self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
-                           "  client_allowed_sans: [192.0.2.1, '2001:db8::1']\n")
+        tide = self.launch(
+            "  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
+            "  client_allowed_sans: [192.0.2.1, '2001:db8::1']\n"
+        )
         for client, address in (("four", "192.0.2.1"), ("six", "2001:db8:0:0:0:0:0:1"), ("longer", "192.0.2.10")):
             certificate(self.path(client), self.path("ca"), 5, client, "IP:" + address)
         self.assertEqual([self.ask(tide, client=client)[0] for client in ("four", "six")], [200, 200])
@@ -363,17 +419,33 @@ class Https(Folder):
 
     def test_invalid_settings_are_named(self):
         config = self.path("t.yaml", "http: {web_config_file: %s}\n" % self.path("web.yaml"))
-        for key, value in (("key_file", "printer.key"), ("key_file", "server.pem"), ("client_auth_type", "Always"),
-                           ("client_auth_type", "RequireAndVerifyClientCert"), ("client_ca_file", "ca.pem"), ("client_allowed_sans", ["a"]),
-                           ("min_version", "SSL3"), ("max_version", "TLS11"), ("cipher_suites", ["ROT13"]), ("curve_preferences", ["P1"])):
+        for key, value in (
+            ("key_file", "printer.key"),
+            ("key_file", "server.pem"),
+            ("client_auth_type", "Always"),
+            ("client_auth_type", "RequireAndVerifyClientCert"),
+            ("client_ca_file", "ca.pem"),
+            ("client_allowed_sans", ["a"]),
+            ("min_version", "SSL3"),
+            ("max_version", "TLS11"),
+            ("cipher_suites", ["ROT13"]),
+            ("curve_preferences", ["P1"]),
+        ):
             with self.subTest(key=key, value=value):
-                self.path("web.yaml", json.dumps({"tls_server_config": {"cert_file": "server.pem", "key_file": "server.key", key: value}}))
+                self.path(
+                    "web.yaml",
+                    json.dumps(
+                        {"tls_server_config": {"cert_file": "server.pem", "key_file": "server.key", key: value}}
+                    ),
+                )
                 checked = subprocess.run([PROGRAM, "check-config", config], capture_output=True, text=True, timeout=60)
                 self.assertEqual(checked.returncode, 1)
                 self.assertIn("tls_server_config: " + key.replace("_file", ""), checked.stderr)
 
     def test_client_certificates(self):
-        tide = self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n  client_allowed_sans: [grafana]\n")
+        tide = self.launch(
+            "  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n  client_allowed_sans: [grafana]\n"
+        )
         self.assertEqual(self.ask(tide, client="grafana")[0], 200)
         for client in (None, "printer", "stranger"):
             with self.subTest(client=client), self.assertRaises(OSError):
@@ -387,8 +459,10 @@ class Https(Folder):
             self.ask(tide)
 
     def test_certificates_of_users(self):
-        tide = self.launch("  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\n"
-                           "users:\n  - {username: dashboards, certificate: grafana, tenants: [a], rights: [read]}\n")
+        tide = self.launch(
+            "  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\n"
+            "users:\n  - {username: dashboards, certificate: grafana, tenants: [a], rights: [read]}\n"
+        )
         self.assertEqual(self.ask(tide, client="grafana")[0], 200)
         self.assertEqual(self.ask(tide, "POST", "/api/v1/write", b"", client="grafana")[0], 403)
         self.assertEqual(self.ask(tide)[0], 401)
@@ -398,11 +472,15 @@ class Https(Folder):
 
     def test_grpc_uses_the_same_certificates(self):
         address = "127.0.0.1:%d" % free_port()
-        self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n  client_allowed_sans: [grafana]\n"
-                    "users:\n  - {username: x, certificate: grafana, tenants: [a], rights: [write]}\n",
-                    config="otlp: {grpc_listen: '%s'}\n" % address)
+        self.launch(
+            "  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n  client_allowed_sans: [grafana]\n"
+            "users:\n  - {username: x, certificate: grafana, tenants: [a], rights: [write]}\n",
+            config="otlp: {grpc_listen: '%s'}\n" % address,
+        )
         self.assertTrue(export(address, {}, self.context("grafana", ["h2"])))
-        for i, context in enumerate([None] + [self.context(client, ["h2"]) for client in ("printer", None, "stranger")]):
+        for i, context in enumerate(
+            [None] + [self.context(client, ["h2"]) for client in ("printer", None, "stranger")]
+        ):
             with contextlib.suppress(ssl.SSLError, ConnectionError):  # The handshake has failed.
                 self.assertFalse(export(address, {}, context), i)
 
@@ -414,9 +492,11 @@ class Https(Folder):
     def test_grpc_knows_users_by_their_common_name(self):
         address = "127.0.0.1:%d" % free_port()
         certificate(self.path("writer"), self.path("ca"), 5, "writer", "")
-        self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
-                    "users:\n  - {username: x, certificate: writer, tenants: [a], rights: [write]}\n",
-                    config="otlp: {grpc_listen: '%s'}\n" % address)
+        self.launch(
+            "  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
+            "users:\n  - {username: x, certificate: writer, tenants: [a], rights: [write]}\n",
+            config="otlp: {grpc_listen: '%s'}\n" % address,
+        )
         self.assertTrue(export(address, {}, self.context("writer", ["h2"])))
 
     def test_changes_reach_open_connections(self):
@@ -440,17 +520,25 @@ class Https(Folder):
             return by_https, grpc.result(grpc.call(EXPORT, b"")) == (0, "")
 
         self.assertEqual([served(*pair) for pair in connections.values()], [(True, True)] * 3)
-        self.path("web.yaml", "tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + web % ("ca.pem", "grafana"))
+        self.path(
+            "web.yaml",
+            "tls_server_config:\n  cert_file: server.pem\n  key_file: server.key\n" + web % ("ca.pem", "grafana"),
+        )
         self.assertEqual(self.ask(tide, "POST", "/-/reload", b"", client="grafana")[0], 200)
-        self.assertEqual([served(*pair) for pair in connections.values()], [(True, True), (False, False), (False, False)])
+        self.assertEqual(
+            [served(*pair) for pair in connections.values()], [(True, True), (False, False), (False, False)]
+        )
 
     def write_as_three_users(self, program, flags):
         """Runs a program until the tenants a, b and c have its samples."""
-        tide = self.launch("  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\nusers:\n" +
-                           user("b", ["write"], ["b"]) + user("b-or-d", ["write"], ["b", "d"]) +
-                           "  - {username: a, password: %s, tenants: [a], rights: [write]}\n" % SECRET +
-                           "  - {username: c, certificate: grafana, tenants: [c], rights: [write]}\n" +
-                           user("root-token", RIGHTS, ["*"]))
+        tide = self.launch(
+            "  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\nusers:\n"
+            + user("b", ["write"], ["b"])
+            + user("b-or-d", ["write"], ["b", "d"])
+            + "  - {username: a, password: %s, tenants: [a], rights: [write]}\n" % SECRET
+            + "  - {username: c, certificate: grafana, tenants: [c], rights: [write]}\n"
+            + user("root-token", RIGHTS, ["*"])
+        )
         places = {"dir": self.dir, "port": tide.port, "own": free_port()}
         self.path("scrape.yml", SCRAPE % places)
         self.path("prometheus.yml", (SCRAPE + PROMETHEUS) % places)
@@ -461,7 +549,9 @@ class Https(Folder):
                 headers = dict(bearer("root-token"), **{"X-Scope-OrgID": tenant})
                 deadline = time.monotonic() + TIMEOUT_S
                 while time.monotonic() < deadline:
-                    result = json.loads(self.ask(tide, path="/api/v1/query?query=up", headers=headers)[1])["data"]["result"]
+                    result = json.loads(self.ask(tide, path="/api/v1/query?query=up", headers=headers)[1])["data"][
+                        "result"
+                    ]
                     if result and result[0]["value"][1] == "1":
                         break
                     time.sleep(0.2)
@@ -472,7 +562,10 @@ class Https(Folder):
 
     @unittest.skipUnless(shutil.which("prometheus"), "no prometheus program here")
     def test_a_real_prometheus_logs_in(self):
-        self.write_as_three_users("prometheus", "--config.file=%(dir)s/prometheus.yml --storage.tsdb.path=%(dir)s/data --web.listen-address=127.0.0.1:%(own)d")
+        self.write_as_three_users(
+            "prometheus",
+            "--config.file=%(dir)s/prometheus.yml --storage.tsdb.path=%(dir)s/data --web.listen-address=127.0.0.1:%(own)d",
+        )
 
     def test_a_real_vmagent_logs_in(self):
         self.path("password", "secret\n")
@@ -484,25 +577,55 @@ class Https(Folder):
     @unittest.skipUnless(shutil.which("chromium"), "no chromium here")
     @own_loopback()
     def test_a_real_browser_logs_in(self):
-        tide = self.launch("  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\nusers:\n"
-                           "  - {username: reader, password: %s, tenants: [a, b], rights: [read]}\n"
-                           "  - {username: a, password: %s, tenants: [a], rights: [write]}\n"
-                           "  - {username: c, certificate: grafana, tenants: [c], rights: [read]}\n" % (SECRET, SECRET))
-        places = {"ADDRESS": "https://localhost:%d" % tide.port, "CERTIFICATE": self.path("grafana"), "CHROMIUM": shutil.which("chromium")}
-        done = subprocess.run(["node", "--test", "test/login.test.mjs"], cwd=WEB, env={**os.environ, **places}, capture_output=True, text=True, timeout=300)
+        tide = self.launch(
+            "  client_auth_type: VerifyClientCertIfGiven\n  client_ca_file: ca.pem\nusers:\n"
+            "  - {username: reader, password: %s, tenants: [a, b], rights: [read]}\n"
+            "  - {username: a, password: %s, tenants: [a], rights: [write]}\n"
+            "  - {username: c, certificate: grafana, tenants: [c], rights: [read]}\n" % (SECRET, SECRET)
+        )
+        places = {
+            "ADDRESS": "https://localhost:%d" % tide.port,
+            "CERTIFICATE": self.path("grafana"),
+            "CHROMIUM": shutil.which("chromium"),
+        }
+        done = subprocess.run(
+            ["node", "--test", "test/login.test.mjs"],
+            cwd=WEB,
+            env={**os.environ, **places},
+            capture_output=True,
+            text=True,
+            timeout=300,
+        )
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_import_and_export_log_in(self):
         tide = self.launch("basic_auth_users: {a: %s}\n" % SECRET)
         sample = snappy(v1_series({"__name__": "x"}, [(NOW * 1000, 1.0)]))
         self.assertEqual(self.ask(tide, "POST", "/api/v1/write", sample, basic("a"))[0], 204)
-        login = self.path("login.yaml", "basic_auth: {username: a, password_file: password}\ntls_config: {ca_file: ca.pem}\n")
+        login = self.path(
+            "login.yaml", "basic_auth: {username: a, password_file: password}\ntls_config: {ca_file: ca.pem}\n"
+        )
         self.path("password", "secret\n")
         url = "https://localhost:%d" % tide.port
-        words = [PROGRAM, "export", "--url", url, "--from", str(NOW - 60), "--http-config-file", login, self.path("out")]
+        words = [
+            PROGRAM,
+            "export",
+            "--url",
+            url,
+            "--from",
+            str(NOW - 60),
+            "--http-config-file",
+            login,
+            self.path("out"),
+        ]
         done = subprocess.run(words, capture_output=True, text=True, timeout=60)
         self.assertIn("wrote 1 samples", done.stdout, done.stderr)
-        done = subprocess.run([PROGRAM, "import", "--url", url, "--http.config.file", login, self.path("out")], capture_output=True, text=True, timeout=60)
+        done = subprocess.run(
+            [PROGRAM, "import", "--url", url, "--http.config.file", login, self.path("out")],
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("sent 1 samples, 0 of them refused", done.stdout)
 

@@ -25,23 +25,38 @@ RULES = "name: g\ninterval: 1m\nrules:\n- record: doubled\n  expr: 2 * m\n"
 def write(tide, tenant, first, end, seed):
     """Writes floats, stale markers and histograms, a sample a minute."""
     rng = random.Random(seed)
-    body = b"".join(v1_series({"__name__": "m", "i": str(i), "job": "a\u00fc\n\""},
-                              [(t * 1000 + i, STALE_BITS if rng.random() < 0.01 else rng.gauss(0, 9)) for t in range(first, end, 60)])
-                    for i in range(20))
-    records = [histogram(t * 1000, n + 1, 2.5 * n, positive=[(0, (n + 1,))]) for n, t in enumerate(range(first, end, 60))]
+    body = b"".join(
+        v1_series(
+            {"__name__": "m", "i": str(i), "job": 'a\u00fc\n"'},
+            [(t * 1000 + i, STALE_BITS if rng.random() < 0.01 else rng.gauss(0, 9)) for t in range(first, end, 60)],
+        )
+        for i in range(20)
+    )
+    records = [
+        histogram(t * 1000, n + 1, 2.5 * n, positive=[(0, (n + 1,))]) for n, t in enumerate(range(first, end, 60))
+    ]
     reply = tide.write(body + v1_series({"__name__": "h"}, [], histograms=records), tenant=tenant)
     assert reply.status == 204, reply
 
 
 def samples(tide, tenant):
     """Returns all raw samples by series."""
-    return {json.dumps(series["metric"], sort_keys=True): (series.get("values"), series.get("histograms"))
-            for series in tide.query('{__name__=~"m|h"}[100d]', START + 50 * DAY, tenant=tenant)}
+    return {
+        json.dumps(series["metric"], sort_keys=True): (series.get("values"), series.get("histograms"))
+        for series in tide.query('{__name__=~"m|h"}[100d]', START + 50 * DAY, tenant=tenant)
+    }
 
 
 def count(tide, tenant):
     """Counts the series of each hour by a query whose results are kept."""
-    reply = tide.get("/api/v1/query_range", tenant=tenant, query="count(last_over_time(m[1h]))", start=START + HOUR, end=START + 4 * HOUR, step=HOUR)
+    reply = tide.get(
+        "/api/v1/query_range",
+        tenant=tenant,
+        query="count(last_over_time(m[1h]))",
+        start=START + HOUR,
+        end=START + 4 * HOUR,
+        step=HOUR,
+    )
     return [int(value) for series in reply.json()["data"]["result"] for _, value in series["values"]]
 
 
@@ -90,7 +105,9 @@ class Backups(unittest.TestCase):
                 for tenant in expected:
                     self.assertEqual(samples(other, tenant), expected[tenant])
                 write(other, "a", START + 30 * DAY, START + 30 * DAY + HOUR, 3)
-                self.assertGreater(len(samples(other, "a")['{"__name__": "h"}'][1]), len(expected["a"]['{"__name__": "h"}'][1]))
+                self.assertGreater(
+                    len(samples(other, "a")['{"__name__": "h"}'][1]), len(expected["a"]['{"__name__": "h"}'][1])
+                )
 
     def test_metadata_exemplars_and_alerts_come_back(self):
         group = "{name: g, interval: 1s, rules: [{alert: %s, expr: vector(1), for: 6h}]}"
@@ -114,13 +131,23 @@ class Backups(unittest.TestCase):
                 time.sleep(0.1)
 
         def exemplars(tide, tenant):
-            return sorted(data(tide, "query_exemplars", tenant, query="paid"), key=lambda series: series["seriesLabels"]["i"])
+            return sorted(
+                data(tide, "query_exemplars", tenant, query="paid"), key=lambda series: series["seriesLabels"]["i"]
+            )
 
         tide = self.start(config + "2")
         self.assertEqual(tide.request("POST", "/config/v1/rules/team", group % "Managed").status, 202)
-        body = b"".join(v1_series({"__name__": "paid", "i": str(i)}, [(START * 1000, 1.0)], [({"id": str(k)}, k, START * 1000 + k) for k in range(3)])
-                        for i in range(20))
-        self.assertEqual(tide.write(body + v1_metadata("paid", 1, "Paid.") + v1_metadata("open", 2, "Old."), tenant="a").status, 204)
+        body = b"".join(
+            v1_series(
+                {"__name__": "paid", "i": str(i)},
+                [(START * 1000, 1.0)],
+                [({"id": str(k)}, k, START * 1000 + k) for k in range(3)],
+            )
+            for i in range(20)
+        )
+        self.assertEqual(
+            tide.write(body + v1_metadata("paid", 1, "Paid.") + v1_metadata("open", 2, "Old."), tenant="a").status, 204
+        )
         began = alerts(tide, lambda began: len(began) == 2)
         run("backup", tide, self.place)
 
@@ -129,7 +156,10 @@ class Backups(unittest.TestCase):
         self.assertNotEqual(alerts(other, len)["InFile"], began["InFile"])
         run("restore", other, self.place)
         alerts(other, lambda now: now == began)
-        self.assertEqual({name: entries[0]["help"] for name, entries in data(other, "metadata", "a").items()}, {"paid": "Paid.", "open": "New."})
+        self.assertEqual(
+            {name: entries[0]["help"] for name, entries in data(other, "metadata", "a").items()},
+            {"paid": "Paid.", "open": "New."},
+        )
         run("restore", other, self.place, "--tenant", "a", "--as", "b")
         self.assertEqual(data(other, "metadata", "b"), data(tide, "metadata", "a"))
         self.assertEqual([len(series["exemplars"]) for series in exemplars(tide, "a")], [3] * 20)
@@ -140,13 +170,24 @@ class Backups(unittest.TestCase):
         config = "otlp: {delta: cumulative}\nha: {replica_label: replica, cluster_label: i}\nshards: "
 
         def send(tide, second, change, replica, scrapes):
-            points = [{"timeUnixNano": str((START + second) * 10 ** 9), "asDouble": change, "attributes": [{"key": "i", "value": {"stringValue": str(i)}}]}
-                      for i in range(10)]
+            points = [
+                {
+                    "timeUnixNano": str((START + second) * 10**9),
+                    "asDouble": change,
+                    "attributes": [{"key": "i", "value": {"stringValue": str(i)}}],
+                }
+                for i in range(10)
+            ]
             metric = {"name": "open", "sum": {"aggregationTemporality": 1, "dataPoints": points}}
             body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]})
             self.assertEqual(tide.request("POST", "/v1/metrics", body, {"Content-Type": "application/json"}).json(), {})
-            body = b"".join(v1_series({"__name__": "m", "i": str(i), "replica": replica}, [((START + 15 * n) * 1000 + ord(replica), 1.0) for n in scrapes])
-                            for i in range(10))
+            body = b"".join(
+                v1_series(
+                    {"__name__": "m", "i": str(i), "replica": replica},
+                    [((START + 15 * n) * 1000 + ord(replica), 1.0) for n in scrapes],
+                )
+                for i in range(10)
+            )
             self.assertEqual(tide.write(body).status, 204)
 
         tide, other = self.start(config + "2"), self.start(config + "3")
@@ -219,7 +260,7 @@ class Backups(unittest.TestCase):
         with open(path, "rb") as f:
             good = f.read()
         name = os.path.relpath(path, self.place)
-        for bad in (good[:len(good) // 2] + b"?" + good[len(good) // 2 + 1:], good[:-1], good + b"0", None):
+        for bad in (good[: len(good) // 2] + b"?" + good[len(good) // 2 + 1 :], good[:-1], good + b"0", None):
             os.remove(path)
             if bad is not None:
                 with open(path, "wb") as f:
@@ -266,7 +307,13 @@ class Backups(unittest.TestCase):
             f.write(config % ("30d", ", retention_5m: 0s, retention_1h: 0s"))
         tide.start()
         wait_until(lambda: tide.block_stats("a")["samples"] <= 0)
-        query = {"query": "max_over_time(m[1h])", "start": now - 51 * DAY, "end": now - 48 * DAY, "step": HOUR, "tenant": "a"}
+        query = {
+            "query": "max_over_time(m[1h])",
+            "start": now - 51 * DAY,
+            "end": now - 48 * DAY,
+            "step": HOUR,
+            "tenant": "a",
+        }
         expected = tide.get("/api/v1/query_range", **query).json()["data"]
         self.assertEqual(len(expected["result"]), 20)
         run("backup", tide, self.place)
@@ -312,10 +359,13 @@ class Backups(unittest.TestCase):
             """The listing has the blocks of long ago, and instead of the new backup something else."""
             old = rb"(<Contents><Key>[^<]*\.block</Key><LastModified>)\d{4}"
             return status, headers, re.sub(old, rb"\g<1>2020", body).replace(b"x/backups/", b"x/others/")
+
         proxy = object_store.Proxy(server.port)
         self.addCleanup(proxy.close)
         proxy.always["GET"] = object_store.change_answer(hide)
-        run("backup", tide, "s3://blocks/x", "--keep", "1", env={"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % proxy.port})
+        run(
+            "backup", tide, "s3://blocks/x", "--keep", "1", env={"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % proxy.port}
+        )
         self.assertIn("are intact", run("restore", other, "s3://blocks/x", "--check", env=env))
 
     def test_what_is_wrong_is_named(self):

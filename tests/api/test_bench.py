@@ -17,11 +17,15 @@ SHORT = ("--interval", "1s", "--step", "1s", "--series", "2k", "--write-p99", "0
 
 
 def bench(*arguments, **options):
-    return subprocess.run([PROGRAM, "bench", *arguments], capture_output=True, text=True, timeout=300, check=False, **options)
+    return subprocess.run(
+        [PROGRAM, "bench", *arguments], capture_output=True, text=True, timeout=300, check=False, **options
+    )
 
 
 class Forgetful(http.server.BaseHTTPRequestHandler):
-    """A store with the paths of Mimir that acknowledges all samples. It shows the first ones, and forgets the others."""
+    """A store with the paths of Mimir that acknowledges all samples. It shows the first ones, and forgets the
+    others."""
+
     protocol_version = "HTTP/1.1"
 
     def reply(self, status, body=b""):
@@ -31,8 +35,11 @@ class Forgetful(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def do_GET(self):
-        self.reply(200, b'mimir_build_info{branch="x",goversion="go1",version="9.9.9"} 1\nprocess_cpu_seconds_total 3\n'
-                        b"process_resident_memory_bytes 1e+08\n")
+        self.reply(
+            200,
+            b'mimir_build_info{branch="x",goversion="go1",version="9.9.9"} 1\nprocess_cpu_seconds_total 3\n'
+            b"process_resident_memory_bytes 1e+08\n",
+        )
 
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
@@ -41,7 +48,9 @@ class Forgetful(http.server.BaseHTTPRequestHandler):
         elif not self.path.startswith("/prometheus/api/v1/query"):
             self.reply(404)
         else:
-            self.reply(200, b'{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"7"]}]}}')
+            self.reply(
+                200, b'{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"7"]}]}}'
+            )
 
     def log_message(self, *_):
         pass
@@ -88,8 +97,20 @@ class Bench(unittest.TestCase):
     def test_a_run_counts_what_is_there_and_makes_a_report(self):
         with Tidemark() as tide:
             url = "http://127.0.0.1:%d" % tide.port
-            done = bench(url, *SHORT, "--series-max", "4k", "--seed", "5", "--save", self.path("a.json"), "--data-dir", tide.data_dir,
-                         "--process", str(tide.process.pid))
+            done = bench(
+                url,
+                *SHORT,
+                "--series-max",
+                "4k",
+                "--seed",
+                "5",
+                "--save",
+                self.path("a.json"),
+                "--data-dir",
+                tide.data_dir,
+                "--process",
+                str(tide.process.pid),
+            )
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertIn("It holds 4,000 series", done.stdout)
             profile = self.read("a.json")
@@ -99,10 +120,14 @@ class Bench(unittest.TestCase):
             self.assertEqual(profile["check"]["missing"], 0)
             names = tide.get("/api/v1/label/__name__/values").json()["data"]
             self.assertGreater(len(names), 20)
-            counts = [tide.query('sum(count_over_time(%s{cluster="bench-5"}[10m]))' % name, time.time() + 1)
-                      for name in names if name != "tidemark_bench_probe"]
+            counts = [
+                tide.query('sum(count_over_time(%s{cluster="bench-5"}[10m]))' % name, time.time() + 1)
+                for name in names
+                if name != "tidemark_bench_probe"
+            ]
             stored = sum(int(count[0]["value"][1]) for count in counts)
-            self.assertGreaterEqual(stored, profile["steps"][-1]["samples_total"]) # Answers to the last requests may have been late.
+            # Answers to the last requests may have been late.
+            self.assertGreaterEqual(stored, profile["steps"][-1]["samples_total"])
             self.assertLess(stored, 1.5 * profile["steps"][-1]["samples_total"])
             process = profile["steps"][-1]["processes"][0]
             self.assertGreater(process["rss_bytes_max"], 1e6)
@@ -122,22 +147,37 @@ class Bench(unittest.TestCase):
 
     def test_a_report_says_nothing_about_loads_that_were_not_tried(self):
         def profile(label, steps, broke=False, **last):
-            steps = [{"series": series, "seconds": 1, "processes": [{"cpu_s": 1, "rss_bytes_max": 1e8}]} for series in steps]
+            steps = [
+                {"series": series, "seconds": 1, "processes": [{"cpu_s": 1, "rss_bytes_max": 1e8}]} for series in steps
+            ]
             steps[-1].update(last)
             with open(self.path(label), "w", encoding="utf-8") as file:
-                json.dump({"format": 1, "target": {"label": label}, "steps": steps,
-                           "broke": {"step": len(steps) - 1, "why": "Slow."} if broke else None}, file)
+                json.dump(
+                    {
+                        "format": 1,
+                        "target": {"label": label},
+                        "steps": steps,
+                        "broke": {"step": len(steps) - 1, "why": "Slow."} if broke else None,
+                    },
+                    file,
+                )
             return self.path(label)
 
         ended, large = profile("ended", [1000]), profile("large", [1000, 8000])
         broken, tool = profile("broken", [1000, 2000], True), profile("tool", [1000, 2000], True, tool_is_limit=True)
         for series, files, said, not_said in [
-                ("2M", [ended], ["ended holds 1 k series; 2 M were not tried", "more than 1 k series", "--history"], "objective broke at"),
-                ("8k", [broken], ["8 k were not tried", "not tried; an objective broke at 2 k"], "or more"),
-                ("2k", [broken], ["an objective broke at 2 k"], "not tried"),
-                ("2k", [tool], ["2 k were not tried", "1 k or more"], "objective broke at"),
-                ("8k", [ended, large], ["large holds 8 k series", "not tried"], "only one"),
-                ("8k", [broken, large], ["For 8 k series, take large", "only one"], "were not tried")]:
+            (
+                "2M",
+                [ended],
+                ["ended holds 1 k series; 2 M were not tried", "more than 1 k series", "--history"],
+                "objective broke at",
+            ),
+            ("8k", [broken], ["8 k were not tried", "not tried; an objective broke at 2 k"], "or more"),
+            ("2k", [broken], ["an objective broke at 2 k"], "not tried"),
+            ("2k", [tool], ["2 k were not tried", "1 k or more"], "objective broke at"),
+            ("8k", [ended, large], ["large holds 8 k series", "not tried"], "only one"),
+            ("8k", [broken, large], ["For 8 k series, take large", "only one"], "were not tried"),
+        ]:
             with self.subTest(series=series, files=files):
                 text = Page(bench("report", "--series", series, *files).stdout).text
                 for words in said:
@@ -146,8 +186,21 @@ class Bench(unittest.TestCase):
 
     def test_a_history_with_churn_is_written_and_queried(self):
         with Tidemark() as tide:
-            done = bench("http://127.0.0.1:%d" % tide.port, "--history", "1d", "--series", "184", "--lifetime", "2h", "--seed", "7",
-                         "--save", self.path("a.json"), "--report", self.path("a.html"))
+            done = bench(
+                "http://127.0.0.1:%d" % tide.port,
+                "--history",
+                "1d",
+                "--series",
+                "184",
+                "--lifetime",
+                "2h",
+                "--seed",
+                "7",
+                "--save",
+                self.path("a.json"),
+                "--report",
+                self.path("a.html"),
+            )
             self.assertEqual(done.returncode, 0, done.stderr)
             stored = tide.get("/api/v1/series?match[]=%7Bcluster%3D%22bench-7%22%7D&start=0").json()["data"]
             blocks = tide.block_stats()
@@ -183,7 +236,9 @@ class Bench(unittest.TestCase):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
-        done = bench("http://127.0.0.1:%d" % server.server_port, *SHORT, "--series-max", "2k", "--save", self.path("a.json"))
+        done = bench(
+            "http://127.0.0.1:%d" % server.server_port, *SHORT, "--series-max", "2k", "--save", self.path("a.json")
+        )
         self.assertEqual(done.returncode, 3, done.stderr)
         profile = self.read("a.json")
         self.assertEqual((profile["target"]["name"], profile["target"]["version"]), ("mimir", "9.9.9"))
@@ -192,7 +247,16 @@ class Bench(unittest.TestCase):
 
     def test_an_interrupted_run_tells_what_it_has_measured(self):
         with Tidemark() as tide:
-            command = [PROGRAM, "bench", "http://127.0.0.1:%d" % tide.port, *SHORT, "--grow", "1.01", "--save", self.path("a.json")]
+            command = [
+                PROGRAM,
+                "bench",
+                "http://127.0.0.1:%d" % tide.port,
+                *SHORT,
+                "--grow",
+                "1.01",
+                "--save",
+                self.path("a.json"),
+            ]
             with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
                 for line in process.stdout:
                     if line.split()[:1] == ["2,000"]:  # The first step is done.
@@ -205,22 +269,47 @@ class Bench(unittest.TestCase):
 
     def test_a_recording_is_replayed(self):
         with open(self.path("page"), "w", encoding="utf-8") as file:
-            file.write('# TYPE wheels_total counter\nwheels_total{axle="front"} 10\nwheels_total{axle="back"} 20\ntyre 1.5\n')
+            file.write(
+                '# TYPE wheels_total counter\nwheels_total{axle="front"} 10\nwheels_total{axle="back"} 20\ntyre 1.5\n'
+            )
         with Tidemark() as tide:
-            done = bench("http://127.0.0.1:%d" % tide.port, *SHORT, "--like", self.path("page"), "--series", "30", "--series-max", "30",
-                         "--seed", "6", "--churn", "0", "--save", self.path("a.json"))
+            done = bench(
+                "http://127.0.0.1:%d" % tide.port,
+                *SHORT,
+                "--like",
+                self.path("page"),
+                "--series",
+                "30",
+                "--series-max",
+                "30",
+                "--seed",
+                "6",
+                "--churn",
+                "0",
+                "--save",
+                self.path("a.json"),
+            )
             self.assertEqual(done.returncode, 0, done.stderr)
-            found = tide.query('count by (axle) (last_over_time(wheels_total{cluster="bench-6"}[10m]))', time.time() + 1)
+            found = tide.query(
+                'count by (axle) (last_over_time(wheels_total{cluster="bench-6"}[10m]))', time.time() + 1
+            )
             self.assertEqual({r["metric"]["axle"]: r["value"][1] for r in found}, {"front": "10", "back": "10"})
             self.assertEqual(self.read("a.json")["fleet"]["kind"], "recording")
 
     def test_wrong_calls_say_what_is_wrong(self):
         with open(self.path("x.json"), "w", encoding="utf-8") as file:
             file.write("{}")
-        for arguments, status, text in ((("http://x", "--series", "many"), 2, "--series"), (("http://x", "--no"), 2, "--no"), ((), 2, "one URL"),
-                                        (("http://127.0.0.1:1",), 1, "127.0.0.1"), (("report",), 2, "files"),
-                                        (("report", self.path("x.json")), 1, "profile"), (("load",), 2, "--url"),
-                                        (("http://x", "--history", "1m"), 2, "intervals"), (("http://x", "--lifetime", "1s"), 2, "live")):
+        for arguments, status, text in (
+            (("http://x", "--series", "many"), 2, "--series"),
+            (("http://x", "--no"), 2, "--no"),
+            ((), 2, "one URL"),
+            (("http://127.0.0.1:1",), 1, "127.0.0.1"),
+            (("report",), 2, "files"),
+            (("report", self.path("x.json")), 1, "profile"),
+            (("load",), 2, "--url"),
+            (("http://x", "--history", "1m"), 2, "intervals"),
+            (("http://x", "--lifetime", "1s"), 2, "live"),
+        ):
             done = bench(*arguments)
             self.assertEqual(done.returncode, status, (arguments, done.stderr))
             self.assertIn(text, done.stderr)

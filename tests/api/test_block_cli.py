@@ -68,7 +68,7 @@ class BlockFiles(unittest.TestCase):
         spoiled = os.path.join(self.folder.name, "spoiled")
         for at in (0, 50, len(good) // 2, len(good) - 40, len(good) - 1):
             with self.subTest(at=at), open(spoiled, "wb") as f:
-                f.write(good[:at] + bytes([good[at] ^ 16]) + good[at + 1:])
+                f.write(good[:at] + bytes([good[at] ^ 16]) + good[at + 1 :])
                 f.flush()
                 result = block("verify", spoiled, self.files[0])
                 self.assertEqual(result.returncode, 1)
@@ -76,10 +76,15 @@ class BlockFiles(unittest.TestCase):
                 self.assertIn(self.files[0] + ": sound", result.stdout)
 
     def test_what_is_wrong_is_named(self):
-        for args, code, word in ((["verify", "/nowhere/x.block"], 1, "/nowhere/x.block"), (["inspect", __file__], 1, __file__),
-                                 ([], 2, "inspect or verify"), (["inspect"], 2, "at least one file"),
-                                 (["look", "x"], 2, "inspect or verify"), (["verify", "--json", "x"], 2, "takes no options"),
-                                 (["inspect", "--jsn", "x"], 2, "--json")):
+        for args, code, word in (
+            (["verify", "/nowhere/x.block"], 1, "/nowhere/x.block"),
+            (["inspect", __file__], 1, __file__),
+            ([], 2, "inspect or verify"),
+            (["inspect"], 2, "at least one file"),
+            (["look", "x"], 2, "inspect or verify"),
+            (["verify", "--json", "x"], 2, "takes no options"),
+            (["inspect", "--jsn", "x"], 2, "--json"),
+        ):
             with self.subTest(args=args):
                 result = block(*args)
                 self.assertEqual(result.returncode, code)

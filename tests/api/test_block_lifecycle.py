@@ -1,5 +1,5 @@
-"""Queries return the same results after samples moved to blocks, blocks were merged, other samples were deleted, and the process
-restarted."""
+"""Queries return the same results after samples moved to blocks, blocks were merged, other samples were deleted, and
+the process restarted."""
 import glob
 import os
 import tempfile
@@ -70,8 +70,11 @@ class Conflicts(unittest.TestCase):
         at_ms = int(time.time()) // 86400 * 86400 * 1000 - 3_600_000
         nan = float("nan")
         with Tidemark(config=CONFIG % "true") as tide:
+
             def write_and_compact(*values):
-                body = v1_series({"__name__": "m", "job": "a"}, [(at_ms + 1000 * i, value) for i, value in enumerate(values)])
+                body = v1_series(
+                    {"__name__": "m", "job": "a"}, [(at_ms + 1000 * i, value) for i, value in enumerate(values)]
+                )
                 self.assertEqual(tide.write(body).status, 204)
                 self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
                 return tide.metrics()["tide_compactor_conflicting_samples_total"]
@@ -79,8 +82,13 @@ class Conflicts(unittest.TestCase):
             self.assertEqual(write_and_compact(1.0, 5.0, 5.0, 0.0, nan), 0)
             self.assertEqual(write_and_compact(1.0, 4.0, 6.0, -0.0, nan, 7.0), 2)
             self.assertEqual(write_and_compact(1.0, 5.0, 6.0), 2)
-            self.assertEqual([value for _, value in tide.query("m[1m]", at_ms / 1000 + 2)[0]["values"]], ["1", "5", "6"])
-            self.assertRegex(tide.log(), r"dropped samples with the same timestamp.*samples=2 first_ms=%d first_series=.*job" % (at_ms + 1000))
+            self.assertEqual(
+                [value for _, value in tide.query("m[1m]", at_ms / 1000 + 2)[0]["values"]], ["1", "5", "6"]
+            )
+            self.assertRegex(
+                tide.log(),
+                r"dropped samples with the same timestamp.*samples=2 first_ms=%d first_series=.*job" % (at_ms + 1000),
+            )
 
 
 class Exemplars(unittest.TestCase):
@@ -91,7 +99,9 @@ class Exemplars(unittest.TestCase):
 
     def write(self, name, trace, age_ms, sample=True):
         at = self.now - age_ms
-        body = v1_series({"__name__": name, "pod": "a"}, [(at, 1.0)] if sample else [], [({"trace_id": trace}, 0.5, at)])
+        body = v1_series(
+            {"__name__": name, "pod": "a"}, [(at, 1.0)] if sample else [], [({"trace_id": trace}, 0.5, at)]
+        )
         reply = self.tide.write(body)
         self.assertEqual((reply.status, reply.headers["X-Prometheus-Remote-Write-Exemplars-Written"]), (204, "1"))
 
@@ -122,7 +132,7 @@ class Exemplars(unittest.TestCase):
         self.tide.kill()
         self.tide.start()
         self.assertEqual(self.traces("a + b"), expected)
-        self.assertEqual(self.tide.stop(), 0) # With a checkpoint.
+        self.assertEqual(self.tide.stop(), 0)  # With a checkpoint.
         self.tide.start()
         self.assertEqual(self.traces("a + b"), expected)
         self.assertEqual(self.traces("a", start=(self.now - 8500) / 1000), [("a", ["a2"])])
@@ -148,6 +158,7 @@ class Exemplars(unittest.TestCase):
 
 class ExemplarsInBlocks(unittest.TestCase):
     """The ring is restored with room for one exemplar in each shard, so that the answers come from blocks."""
+
     SMALL_RING = "limits: {max_global_exemplars_per_user: 1}\n"
     MINUTE = 60000
 
@@ -163,8 +174,14 @@ class ExemplarsInBlocks(unittest.TestCase):
     def write(self, tide, minutes):
         """Writes a sample each minute. Two of three series have an exemplar with each."""
         times = [self.begin + minute * self.MINUTE for minute in minutes]
-        body = b"".join(v1_series({"__name__": "m", "i": str(i)}, [(at, 1.0) for at in times],
-                                  [({"trace_id": "%016x%016x" % (i, at)}, float(i), at) for at in times if i % 3]) for i in range(450))
+        body = b"".join(
+            v1_series(
+                {"__name__": "m", "i": str(i)},
+                [(at, 1.0) for at in times],
+                [({"trace_id": "%016x%016x" % (i, at)}, float(i), at) for at in times if i % 3],
+            )
+            for i in range(450)
+        )
         self.assertEqual(tide.write(body).status, 204)
         self.post(tide, "compact?wait=true")
 
@@ -185,7 +202,9 @@ class ExemplarsInBlocks(unittest.TestCase):
         for series in tide.get("/api/v1/query_exemplars", query=query, **span).json()["data"]:
             for exemplar in series["exemplars"]:
                 i, at = int(series["seriesLabels"]["i"]), round(exemplar["timestamp"] * 1000)
-                self.assertEqual((exemplar["labels"], exemplar["value"]), ({"trace_id": "%016x%016x" % (i, at)}, str(i)))
+                self.assertEqual(
+                    (exemplar["labels"], exemplar["value"]), ({"trace_id": "%016x%016x" % (i, at)}, str(i))
+                )
                 result.add((i, (at - self.begin) // self.MINUTE))
         return result
 

@@ -8,7 +8,18 @@ import time
 import unittest
 
 from moving import hours_pass
-from tidemark import OWN_TENANT, PROGRAM, Tidemark, block_paths, field_bytes, field_double, field_varint, histogram, v1_labels, v1_series
+from tidemark import (
+    OWN_TENANT,
+    PROGRAM,
+    Tidemark,
+    block_paths,
+    field_bytes,
+    field_double,
+    field_varint,
+    histogram,
+    v1_labels,
+    v1_series,
+)
 from waiting import wait_until
 
 HOUR = 3600 * 1000
@@ -45,8 +56,13 @@ class Blocks(unittest.TestCase):
         return [os.path.basename(path) for path in block_paths(self.tide.data_dir + "/blocks")]
 
     def test_everything_is_as_before_in_blocks(self):
-        queries = ["sum(count_over_time(c[60h]))", "sum by (instance) (rate(c[60h]))", "topk(3, c offset 46h)",
-                   "histogram_quantile(0.5, sum(last_over_time(h[60h])))", "quantile_over_time(0.3, c{s='7'}[55h])"]
+        queries = [
+            "sum(count_over_time(c[60h]))",
+            "sum by (instance) (rate(c[60h]))",
+            "topk(3, c offset 46h)",
+            "histogram_quantile(0.5, sum(last_over_time(h[60h])))",
+            "quantile_over_time(0.3, c{s='7'}[55h])",
+        ]
         fill(self.tide, self.old)
         fill(self.tide, self.old, 3, tenant="other")
         labels = self.tide.get("/api/v1/labels").json()["data"]
@@ -77,9 +93,15 @@ class Blocks(unittest.TestCase):
         return reply["samples"]
 
     def test_histograms_with_many_buckets_move_to_blocks(self):
-        """Together they are larger than a page may be. A failed flush would keep the samples of all tenants in memory."""
+        """Together they are larger than a page may be. A failed flush would keep the samples of all tenants in
+        memory."""
         rng = random.Random(1)
-        shapes = [histogram(0, 0, float(n), schema=8, positive=[(0, [rng.random() for _ in range(9000)])], integers=False, reset=3) for n in (0, 1)]
+        shapes = [
+            histogram(
+                0, 0, float(n), schema=8, positive=[(0, [rng.random() for _ in range(9000)])], integers=False, reset=3
+            )
+            for n in (0, 1)
+        ]
         first = self.old // (2 * HOUR) * 2 * HOUR
         records = [shapes[i % 2] + field_varint(15, first + i * 1000) for i in range(70)]
         self.assertEqual(self.tide.write(v1_series({"__name__": "h"}, [], (), records)).status, 204)
@@ -98,11 +120,11 @@ class Blocks(unittest.TestCase):
         half = (self.old + 1000 * 15000) / 1000
         fill(self.tide, self.old, 20)
         fill(self.tide, self.old, 2, tenant="other")
-        self.post("tsdb/delete_series?match[]=c{s=~\"1.?\"}&end=%f" % half)
-        self.assertEqual(self.value("sum(count_over_time(c{s=~\"1.?\"}[60h]))"), 11 * 1000)
+        self.post('tsdb/delete_series?match[]=c{s=~"1.?"}&end=%f' % half)
+        self.assertEqual(self.value('sum(count_over_time(c{s=~"1.?"}[60h]))'), 11 * 1000)
         left = self.value("sum(count_over_time(c[60h]))")
         self.assertEqual(self.value("count(count_over_time(c[60h]))"), 20)
-        self.post("tsdb/delete_series?match[]=c{s=\"3\"}&match[]=c{s=\"4\"}")
+        self.post('tsdb/delete_series?match[]=c{s="3"}&match[]=c{s="4"}')
         self.assertEqual(self.value("count(count_over_time(c[60h]))"), 18)
         self.post("tsdb/clean_tombstones")
         self.assertEqual(self.value("sum(count_over_time(c[60h]))"), left - 2 * 2000)
@@ -119,7 +141,9 @@ class Blocks(unittest.TestCase):
         for _ in range(30):
             self.assertEqual(write("x", "evil").status, 204)
             self.assertEqual(self.value("x", "evil"), 1)
-            response = self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=x", headers={"X-Scope-OrgID": "evil"})
+            response = self.tide.request(
+                "POST", "/api/v1/admin/tsdb/delete_series?match[]=x", headers={"X-Scope-OrgID": "evil"}
+            )
             self.assertEqual(response.status, 204, response)
             self.assertIsNone(self.value("x", "evil"))
         self.assertEqual(self.objects(), [])
@@ -137,8 +161,12 @@ class Blocks(unittest.TestCase):
             self.assertIn(b"blocks.store", tide.request("POST", "/api/v1/admin/compact?wait=true").body)
 
     def test_wrong_calls_say_what_is_wrong(self):
-        for path, text in (("tsdb/delete_series", b"match[]"), ("tsdb/delete_series?match[]={", b"match[]"),
-                           ("tsdb/delete_series?match[]=a&start=x", b"start"), ("compact?wait=perhaps", b"perhaps")):
+        for path, text in (
+            ("tsdb/delete_series", b"match[]"),
+            ("tsdb/delete_series?match[]={", b"match[]"),
+            ("tsdb/delete_series?match[]=a&start=x", b"start"),
+            ("compact?wait=perhaps", b"perhaps"),
+        ):
             response = self.tide.request("POST", "/api/v1/admin/" + path)
             self.assertEqual(response.status, 400, path)
             self.assertIn(text, response.body)
@@ -146,12 +174,24 @@ class Blocks(unittest.TestCase):
     def test_much_old_data_leaves_memory_by_itself(self):
         """After a backfill the old samples soon move to blocks, and new ones stay in memory."""
         with Tidemark(config="shards: 1\n") as tide:
-            command = [PROGRAM, "bench", "load", "--url", "http://127.0.0.1:%d/api/v1/write" % tide.port, "--series", "20000", "--scrapes", "150",
-                       "--retry", "--metrics", "http_requests_total"]
+            command = [
+                PROGRAM,
+                "bench",
+                "load",
+                "--url",
+                "http://127.0.0.1:%d/api/v1/write" % tide.port,
+                "--series",
+                "20000",
+                "--scrapes",
+                "150",
+                "--retry",
+                "--metrics",
+                "http_requests_total",
+            ]
             subprocess.run(command + ["--start-ms", str(self.old)], check=True, stdout=subprocess.DEVNULL)
             self.assertEqual(tide.write(v1_series({"__name__": "new"}, [(self.now, 1.0)])).status, 204)
             wait_until(lambda: tide.head_samples() <= 1000000)
-            self.assertLess(tide.head_samples(), 1000000) # What is left waits for more.
+            self.assertLess(tide.head_samples(), 1000000)  # What is left waits for more.
             self.assertEqual(tide.query("new", self.now / 1000)[0]["value"][1], "1")
             total = tide.query("sum(count_over_time(http_requests_total[60h]))", self.now / 1000)
             self.assertEqual(total[0]["value"][1], str(20000 * 150))
@@ -161,12 +201,12 @@ class Blocks(unittest.TestCase):
         self.post("compact?wait=true")
         store = os.path.join(self.tide.data_dir, "blocks")
         named = sorted(map(os.path.basename, self.tide.block_files()))
-        self.tide.kill() # It removes what it finds once it has run for a second.
+        self.tide.kill()  # It removes what it finds once it has run for a second.
         orphan = os.path.join(store, "anonymous", "0", "1-2-0-0123456789abcdef.block")
         os.makedirs(os.path.dirname(orphan), exist_ok=True)
         with open(orphan, "w") as file:
             file.write("left by a crash")
-        for path in glob.glob(store + "/*/*/*"): # They are as old as they have to be.
+        for path in glob.glob(store + "/*/*/*"):  # They are as old as they have to be.
             os.utime(path, (time.time() - 7200,) * 2)
         with Tidemark(config="blocks:\n  store: %s\n" % store) as other:
             fill(other, self.old, 3)
@@ -201,9 +241,13 @@ class Retention(unittest.TestCase):
         now = int(time.time() * 1000)
         config = "shards: 2\nlimits: {tenants: [{name: small, retention_size: 1}, {name: short, retention: 30h}]}\n"
         with Tidemark(config=config) as tide:
+
             def span(tenant):
-                result = tide.query("max(max_over_time(timestamp(c)[200h:1h])) - min(min_over_time(timestamp(c)[200h:1h]))", now / 1000,
-                                    tenant=tenant)
+                result = tide.query(
+                    "max(max_over_time(timestamp(c)[200h:1h])) - min(min_over_time(timestamp(c)[200h:1h]))",
+                    now / 1000,
+                    tenant=tenant,
+                )
                 return float(result[0]["value"][1]) / 3600 if result else None
 
             def blocks():
@@ -211,9 +255,15 @@ class Retention(unittest.TestCase):
 
             for age in (150, 100, 20):
                 for tenant in ("small", "short", "other"):
-                    body = b"".join(v1_series({"__name__": "c", "s": str(s)}, [(now - age * HOUR + i * 60000, s * i) for i in range(300)])
-                                    for s in range(30))
-                    self.assertEqual(tide.write(body, tenant=tenant).status, 400 if tenant == "short" and age > 30 else 204)
+                    body = b"".join(
+                        v1_series(
+                            {"__name__": "c", "s": str(s)}, [(now - age * HOUR + i * 60000, s * i) for i in range(300)]
+                        )
+                        for s in range(30)
+                    )
+                    self.assertEqual(
+                        tide.write(body, tenant=tenant).status, 400 if tenant == "short" and age > 30 else 204
+                    )
                 self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
             self.assertGreater(span("other"), 129)
             self.assertLess(span("small"), 6)
@@ -223,15 +273,22 @@ class Retention(unittest.TestCase):
             self.assertEqual(kept["small"]["samples"], 30 * 300)
             # Unlisted objects are removed after an hour. Set their times back.
             folder = os.path.join(tide.data_dir, "blocks")
-            files = [os.path.join(top, name) for top, _, names in os.walk(folder) for name in names if name.endswith(".block")]
+            files = [
+                os.path.join(top, name)
+                for top, _, names in os.walk(folder)
+                for name in names
+                if name.endswith(".block")
+            ]
             self.assertGreater(len(files), sum(t["blocks"] for t in kept.values()))
             hours_pass(folder)
             tide.stop()
             tide.start()
             wait_until(lambda: sum(map(os.path.exists, files)) <= sum(t["blocks"] for t in kept.values()))
-            self.assertEqual(sum(os.path.getsize(file) for file in files if os.path.exists(file)), sum(t["bytes"] for t in kept.values()))
+            self.assertEqual(
+                sum(os.path.getsize(file) for file in files if os.path.exists(file)),
+                sum(t["bytes"] for t in kept.values()),
+            )
             self.assertEqual(blocks(), kept)
-
 
     def test_a_bound_on_size_is_used_well(self):
         """Blocks must be small enough that little is deleted at once, and none may stay forever."""
@@ -239,8 +296,13 @@ class Retention(unittest.TestCase):
         with Tidemark(config="shards: 1\nretention_size: %d\n" % bound) as tide:
             most = 0
             for age in range(480, 0, -12):
-                body = b"".join(v1_series({"__name__": "c", "s": str(s)}, [(now - age * HOUR + i * 60000, random.random())
-                                                                          for i in range(300)]) for s in range(3))
+                body = b"".join(
+                    v1_series(
+                        {"__name__": "c", "s": str(s)},
+                        [(now - age * HOUR + i * 60000, random.random()) for i in range(300)],
+                    )
+                    for s in range(3)
+                )
                 self.assertEqual(tide.write(body).status, 204)
                 self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
                 data = tide.get("/api/v1/status/blocks").json()["data"]

@@ -1,5 +1,5 @@
-"""Real senders of logs and spans write to Tidemark with their default settings, and nothing is missing. A test is skipped if its sender is not
-available."""
+"""Real senders of logs and spans write to Tidemark with their default settings, and nothing is missing. A test is
+skipped if its sender is not available."""
 import filecmp
 import json
 import os
@@ -30,7 +30,9 @@ def npm_senders():
     if not installed.exists() or not filecmp.cmp(source / "package-lock.json", installed, shallow=False):
         if shutil.which("npm") is None:
             raise unittest.SkipTest("no npm here")
-        done = subprocess.run(["npm", "ci", "--prefer-offline"], cwd=folder, capture_output=True, text=True, timeout=600, check=False)
+        done = subprocess.run(
+            ["npm", "ci", "--prefer-offline"], cwd=folder, capture_output=True, text=True, timeout=600, check=False
+        )
         if done.returncode != 0:
             raise unittest.SkipTest("npm cannot install the senders: " + done.stderr[-300:])
         shutil.copy(source / "package-lock.json", installed)
@@ -41,7 +43,12 @@ class Senders(unittest.TestCase):
     def setUp(self):
         self.folder = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-senders-"))
         self.ports = free_port(), free_port()
-        self.tide = self.enterContext(Tidemark(config="otlp: {grpc_listen: '127.0.0.1:%d'}\njaeger: {thrift_binary_listen: '127.0.0.1:%d'}" % self.ports))
+        self.tide = self.enterContext(
+            Tidemark(
+                config="otlp: {grpc_listen: '127.0.0.1:%d'}\njaeger: {thrift_binary_listen: '127.0.0.1:%d'}"
+                % self.ports
+            )
+        )
 
     def start(self, *command, cwd):
         with open(self.folder + "/output", "w") as output:
@@ -54,26 +61,35 @@ class Senders(unittest.TestCase):
 
     def wait_for(self, condition):
         """Waits while the sender runs and nothing is rejected."""
+
         def is_true():
             self.assertIsNone(self.sender.poll(), self.output())
             metrics = self.tide.metrics()
             for name in ("log_requests", "log_entries", "trace_requests", "spans"):
                 self.assertEqual(metrics['tide_distributor_%s_total{outcome="refused"}' % name], 0, self.tide.log())
             return condition()
+
         return wait_until(is_true, self.output)
 
     def all_entries(self, selector):
         def complete():
             entries = logs.entries(self.tide, selector, time.time_ns() - DAY_NS, time.time_ns() + DAY_NS)
             return entries if len(entries) >= len(LINES) else None
+
         return self.wait_for(complete)
 
     def test_libraries_for_javascript(self):
         self.start("node", "logs.js", "http://127.0.0.1:%d" % self.tide.port, str(len(LINES)), cwd=npm_senders())
-        selectors = ['{service_name="%s"}' % name for name in ("otel-json", "otel-protobuf", "pino", "winston-json", "winston-protobuf")]
+        selectors = [
+            '{service_name="%s"}' % name
+            for name in ("otel-json", "otel-protobuf", "pino", "winston-json", "winston-protobuf")
+        ]
         for selector in selectors + ['{index="elastic"}']:
             with self.subTest(selector=selector):
-                levels = [(re.search(r"line \d+", line)[0], labels["detected_level"]) for _, line, labels in self.all_entries(selector)]
+                levels = [
+                    (re.search(r"line \d+", line)[0], labels["detected_level"])
+                    for _, line, labels in self.all_entries(selector)
+                ]
                 self.assertCountEqual(levels, [(line, "warn" if i % 2 else "info") for i, line in enumerate(LINES)])
         self.wait_for(lambda: "acknowledged" in self.output())
 
@@ -86,9 +102,17 @@ class Senders(unittest.TestCase):
             with self.subTest(service=service):
                 self.wait_for(lambda: len(traces.trace(self.tide, int(trace_id, 16))) == 2)
                 root, child = sorted(traces.trace(self.tide, int(trace_id, 16)), key=lambda span: span.name)
-                self.assertEqual((root.service, root.scope, root.name, root.kind, root.parent_id), (service, "shop", "GET /cart", traces.SERVER, 0))
-                self.assertLessEqual({"user": "ü", "items": 7, "amount": 99.5, "cached": False}.items(), root.attributes.items())
-                self.assertEqual((child.parent_id, child.kind, child.status, child.message), (root.span_id, traces.CLIENT, traces.ERROR, "timeout"))
+                self.assertEqual(
+                    (root.service, root.scope, root.name, root.kind, root.parent_id),
+                    (service, "shop", "GET /cart", traces.SERVER, 0),
+                )
+                self.assertLessEqual(
+                    {"user": "ü", "items": 7, "amount": 99.5, "cached": False}.items(), root.attributes.items()
+                )
+                self.assertEqual(
+                    (child.parent_id, child.kind, child.status, child.message),
+                    (root.span_id, traces.CLIENT, traces.ERROR, "timeout"),
+                )
                 self.assertEqual([event[1:] for event in child.events], [("retry", {"attempt": 2})])
                 self.assertEqual([link[:2] for link in child.links], [(root.trace_id, root.span_id)])
 
@@ -96,17 +120,23 @@ class Senders(unittest.TestCase):
         program = shutil.which("rsyslogd", path=os.environ["PATH"] + ":/usr/sbin")
         if program is None or not list(pathlib.Path("/usr/lib").glob("*/rsyslog/omelasticsearch.so")):
             self.skipTest("no rsyslog with omelasticsearch here")
-        example = re.search(r"```rsyslog\n(.*?)```", (ROOT / "docs/logs/sending.md").read_text(encoding="utf-8"), re.S)[1]
+        example = re.search(r"```rsyslog\n(.*?)```", (ROOT / "docs/logs/sending.md").read_text(encoding="utf-8"), re.S)[
+            1
+        ]
         path = self.folder + "/socket"
         pathlib.Path(self.folder, "rsyslog.conf").write_text(
             'module(load="imuxsock" SysSock.Use="off")\ninput(type="imuxsock" Socket="%s")\n' % path
-            + example.replace('"tidemark"', '"127.0.0.1"').replace("9009", str(self.tide.port)))
+            + example.replace('"tidemark"', '"127.0.0.1"').replace("9009", str(self.tide.port))
+        )
         self.start(program, "-n", "-i", "NONE", "-f", self.folder + "/rsyslog.conf", cwd=self.folder)
         self.wait_for(lambda: os.path.exists(path))
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as syslog:
             for line in LINES:
                 syslog.sendto(b"<13>test: " + line.encode(), path)
-        self.assertCountEqual([json.loads(line)["message"].strip() for _, line, _ in self.all_entries('{index="syslog"} |= "line "')], LINES)
+        self.assertCountEqual(
+            [json.loads(line)["message"].strip() for _, line, _ in self.all_entries('{index="syslog"} |= "line "')],
+            LINES,
+        )
 
 
 if __name__ == "__main__":

@@ -15,7 +15,12 @@ from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 GIB = 1 << 30
-PROFILE = {"format": 1, "made": "2026-12-24T07:00:00Z", "target": {"name": "tidemark"}, "machine": {"cores": 8, "processor": "Test CPU"}}
+PROFILE = {
+    "format": 1,
+    "made": "2026-12-24T07:00:00Z",
+    "target": {"name": "tidemark"},
+    "machine": {"cores": 8, "processor": "Test CPU"},
+}
 
 
 def run(*args):
@@ -30,16 +35,26 @@ def ask(*args):
 
 def profile(cpu_s, rss_bytes, name="tidemark"):
     """Returns a profile with one step of 100,000 series at 10,000 samples a second, for 100 s."""
-    step = {"series": 100000, "seconds": 100, "samples": 1e6, "samples_total": 2e6, "write_bytes": 2e7, "queries": 100, "samples_read": 1e6,
-            "processes": [{"role": "all", "cpu_s": cpu_s, "rss_bytes_max": rss_bytes}]}
+    step = {
+        "series": 100000,
+        "seconds": 100,
+        "samples": 1e6,
+        "samples_total": 2e6,
+        "write_bytes": 2e7,
+        "queries": 100,
+        "samples_read": 1e6,
+        "processes": [{"role": "all", "cpu_s": cpu_s, "rss_bytes_max": rss_bytes}],
+    }
     return dict(PROFILE, target={"name": name}, steps=[step])
 
 
 def in_turn(pages):
     """Answers each path with its pages, one after another. The last one stays."""
+
     def answer(path):
         found = pages.get(path, [None])
         return found.pop(0) if len(found) > 1 else found[0]
+
     return answer
 
 
@@ -77,18 +92,30 @@ class Capacity(unittest.TestCase):
         self.assertGreater(len(examples), 2)
         for args, printed in examples:
             with self.subTest(args=args):
-                done = subprocess.run([PROGRAM, "capacity", *shlex.split(args)], capture_output=True, text=True, cwd=ROOT, check=False)
+                done = subprocess.run(
+                    [PROGRAM, "capacity", *shlex.split(args)], capture_output=True, text=True, cwd=ROOT, check=False
+                )
                 self.assertEqual(done.stdout, printed)
 
     def test_the_documentation_has_the_costs_of_the_program(self):
         costs = ask("--series", "1M")["costs"]
-        rows = re.findall(r"^\| `(\w+)` \| (\S+) \| (\S+) \|", (ROOT / "docs/capacity.md").read_text(encoding="utf-8"), re.M)
-        self.assertEqual({key: ("%.3g" % alone, "%.3g" % costs["cluster"][key]) for key, alone in costs["alone"].items()},
-                         {key: (alone, cluster) for key, alone, cluster in rows})
+        rows = re.findall(
+            r"^\| `(\w+)` \| (\S+) \| (\S+) \|", (ROOT / "docs/capacity.md").read_text(encoding="utf-8"), re.M
+        )
+        self.assertEqual(
+            {key: ("%.3g" % alone, "%.3g" % costs["cluster"][key]) for key, alone in costs["alone"].items()},
+            {key: (alone, cluster) for key, alone, cluster in rows},
+        )
 
     def test_nodes_stay_within_the_headroom_after_a_failure(self):
-        for args in (["--series", "100k"], ["--series", "30M"], ["--series", "30M", "--zones", "3"], ["--series", "5M", "--disk", "500GiB"],
-                     ["--series", "5M", "--replicas", "5", "--queries", "5000"], ["--series", "3M", "--replicas", "1"]):
+        for args in (
+            ["--series", "100k"],
+            ["--series", "30M"],
+            ["--series", "30M", "--zones", "3"],
+            ["--series", "5M", "--disk", "500GiB"],
+            ["--series", "5M", "--replicas", "5", "--queries", "5000"],
+            ["--series", "3M", "--replicas", "1"],
+        ):
             with self.subTest(args=args):
                 plan = ask(*args)
                 rest, machine, full = plan["eachOtherNode"], plan["machine"], plan["fullAtMost"]
@@ -122,18 +149,38 @@ class Capacity(unittest.TestCase):
         spans = ("--spans", "10k", "--traces-retention", "9d")
         alone, logs, both = ask(*words, *spans), ask(*words, "--logs", "100GB"), ask(*words, *spans, "--logs", "100GB")
         self.assertAlmostEqual(alone["blocks"]["tracesBytes"], 10000 * 86400 * 10 * 20)
-        self.assertAlmostEqual(both["eachNode"]["blocksBytes"] - logs["eachNode"]["blocksBytes"], alone["blocks"]["tracesBytes"], delta=1)
+        self.assertAlmostEqual(
+            both["eachNode"]["blocksBytes"] - logs["eachNode"]["blocksBytes"], alone["blocks"]["tracesBytes"], delta=1
+        )
         for key in ("cores", "memoryBytes", "diskBytes", "receivedBytesPerSecond"):
             self.assertGreater(both["eachNode"][key], max(alone["eachNode"][key], logs["eachNode"][key]), key)
         self.assertEqual(ask(*words, *spans, "--store", "s3")["blocks"]["s3Bytes"], alone["blocks"]["tracesBytes"])
 
     def test_churn_costs_an_index_entry_for_each_new_series(self):
-        args = ("--series", "10k", "--interval", "5m", "--retention", "28d", "--long-range", "28d", "--long-series", "100",
-                "--cost", "block_bytes=1", "--cost", "chunk_bytes=5", "--cost", "index_bytes=20")
+        args = (
+            "--series",
+            "10k",
+            "--interval",
+            "5m",
+            "--retention",
+            "28d",
+            "--long-range",
+            "28d",
+            "--long-series",
+            "100",
+            "--cost",
+            "block_bytes=1",
+            "--cost",
+            "chunk_bytes=5",
+            "--cost",
+            "index_bytes=20",
+        )
         calm, churn = ask(*args, "--churn", "0"), ask(*args, "--lifetime", "2h")
         chunks = 288 / 480
         self.assertAlmostEqual(calm["blocks"]["samplesBytesPerDay"], 10000 * (288 + 5 * chunks + 20 / 14))
-        self.assertAlmostEqual(churn["blocks"]["samplesBytesPerDay"], 10000 * (288 + 5 * (chunks + 12) + 20 * (1 / 14 + 12)))
+        self.assertAlmostEqual(
+            churn["blocks"]["samplesBytesPerDay"], 10000 * (288 + 5 * (chunks + 12) + 20 * (1 / 14 + 12))
+        )
         self.assertEqual([round(plan["longQuery"]["series"]) for plan in (calm, churn)], [100, 100 * (1 + 28 * 12)])
         self.assertEqual(round(churn["longQuery"]["samples"]), 100 * 28 * 288)
         for key in ("cores", "memoryBytes", "diskBytes"):
@@ -141,18 +188,40 @@ class Capacity(unittest.TestCase):
         self.assertEqual(ask(*args, "--churn", "50%")["eachNode"], churn["eachNode"])
 
     def test_a_long_query_costs_what_it_selects(self):
-        args = ("--long-range", "1y", "--long-series", "100", "--churn", "0", "--interval", "1m", "--replicas", "1", "--series")
+        args = (
+            "--long-range",
+            "1y",
+            "--long-series",
+            "100",
+            "--churn",
+            "0",
+            "--interval",
+            "1m",
+            "--replicas",
+            "1",
+            "--series",
+        )
         small, large = ask(*args, "100k"), ask(*args, "2M")
         for key in ("coldCpuSeconds", "readBytes", "memoryBytes"):
             self.assertAlmostEqual(small["longQuery"][key] / large["longQuery"][key], 1, msg=key)
         self.assertLess(small["longQuery"]["warmCpuSeconds"], small["longQuery"]["coldCpuSeconds"])
         self.assertGreater(ask("--series", "2M", "--long-queries", "36000")["nodes"], ask("--series", "2M")["nodes"])
-        self.assertIn("query.timeout", run("--series", "2M", "--long-series", "2M", "--long-range", "1y", "--long-queries", "0",
-                                           "--churn", "0").stdout)
+        self.assertIn(
+            "query.timeout",
+            run(
+                "--series", "2M", "--long-series", "2M", "--long-range", "1y", "--long-queries", "0", "--churn", "0"
+            ).stdout,
+        )
         self.assertNotIn("Warning", run(*args, "2M").stdout)
-        for wrong, text in [(("--long-range", "2y"), "longer than the retention"), (("--long-series", "3M"), "more than all"),
-                            (("--long-offset", "1y"), "before the retention"), (("--targets", "3M"), "more than the series"),
-                            (("--cost", "long_query_bytes=1e11"), "a long query alone"), (("--cost", "bytes=1"), "names no cost"), (("--cost", "block_bytes"), "NAME=NUMBER")]:
+        for wrong, text in [
+            (("--long-range", "2y"), "longer than the retention"),
+            (("--long-series", "3M"), "more than all"),
+            (("--long-offset", "1y"), "before the retention"),
+            (("--targets", "3M"), "more than the series"),
+            (("--cost", "long_query_bytes=1e11"), "a long query alone"),
+            (("--cost", "bytes=1"), "names no cost"),
+            (("--cost", "block_bytes"), "NAME=NUMBER"),
+        ]:
             done = run("--series", "2M", *wrong)
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn(text, done.stderr)
@@ -167,7 +236,12 @@ class Capacity(unittest.TestCase):
 
     def test_a_long_query_opens_the_blocks_of_each_level(self):
         def blocks(series, *args):
-            return ask("--series", series, "--replicas", "1", "--memory", "1TiB", "--cores", "100", *args)["longQuery"]["blocks"] / 4
+            return (
+                ask("--series", series, "--replicas", "1", "--memory", "1TiB", "--cores", "100", *args)["longQuery"][
+                    "blocks"
+                ]
+                / 4
+            )
 
         self.assertEqual(blocks("100k", "--long-range", "12h"), 6)
         self.assertEqual(blocks("100k", "--long-range", "7d", "--long-offset", "1d"), 7)
@@ -176,66 +250,155 @@ class Capacity(unittest.TestCase):
         self.assertEqual(blocks("1600k", "--long-range", "28d", "--long-offset", "14d", "--cost", "block_bytes=1"), 5)
 
     def test_a_cluster_splits_its_shards(self):
-        for args, shards in [(("--series", "1k"), 1), (("--series", "100k"), 4), (("--series", "2M", "--churn", "0"), 4), (("--series", "2M"), 8),
-                             (("--series", "100k", "--shards", "16"), 16), (("--series", "3M", "--replicas", "1"), 4)]:
+        for args, shards in [
+            (("--series", "1k"), 1),
+            (("--series", "100k"), 4),
+            (("--series", "2M", "--churn", "0"), 4),
+            (("--series", "2M"), 8),
+            (("--series", "100k", "--shards", "16"), 16),
+            (("--series", "3M", "--replicas", "1"), 4),
+        ]:
             self.assertEqual(ask(*args)["shards"], shards, args)
 
     def test_a_node_has_whole_replicas(self):
-        plan = ask("--series", "1M", "--churn", "0", "--replicas", "1", "--memory", "1200MiB", "--cost", "series_bytes=1000",
-                   "--cost", "sample_bytes=0", "--long-series", "1")
+        plan = ask(
+            "--series",
+            "1M",
+            "--churn",
+            "0",
+            "--replicas",
+            "1",
+            "--memory",
+            "1200MiB",
+            "--cost",
+            "series_bytes=1000",
+            "--cost",
+            "sample_bytes=0",
+            "--long-series",
+            "1",
+        )
         self.assertEqual((plan["nodes"], plan["shards"], plan["longQuery"]["nodes"]), (2, 2, 2))
         # On three nodes, one would have two of four shards.
-        plan = ask("--series", "1M", "--churn", "0", "--replicas", "1", "--memory", "1GiB", "--cost", "series_bytes=1000",
-                   "--cost", "sample_bytes=0", "--long-series", "1")
+        plan = ask(
+            "--series",
+            "1M",
+            "--churn",
+            "0",
+            "--replicas",
+            "1",
+            "--memory",
+            "1GiB",
+            "--cost",
+            "series_bytes=1000",
+            "--cost",
+            "sample_bytes=0",
+            "--long-series",
+            "1",
+        )
         self.assertEqual((plan["nodes"], plan["shards"], plan["eachNode"]["seriesBytes"]), (4, 4, 250e6))
 
     def test_s3_has_one_copy_of_the_blocks_and_its_own_prices(self):
-        prices = self.file({"currency": "EUR", "machines": [{"name": "a", "cores": 4, "memory_gib": 16, "month": 50}],
-                            "s3_gib_month": 0.02, "s3_1000_writes": 0.005, "s3_1000_reads": 0.0004})
+        prices = self.file(
+            {
+                "currency": "EUR",
+                "machines": [{"name": "a", "cores": 4, "memory_gib": 16, "month": 50}],
+                "s3_gib_month": 0.02,
+                "s3_1000_writes": 0.005,
+                "s3_1000_reads": 0.0004,
+            }
+        )
         disk, s3 = (ask("--series", "1M", "--store", store, "--prices", prices) for store in ("disk", "s3"))
         blocks = s3["blocks"]
         self.assertAlmostEqual(disk["eachNode"]["blocksBytes"] * disk["nodes"] / blocks["s3Bytes"], 3)
         self.assertLess(s3["eachNode"]["diskBytes"], disk["eachNode"]["diskBytes"] / 20)
-        self.assertAlmostEqual(s3["costPerMonth"]["s3"], 0.02 * blocks["s3Bytes"] / GIB + 5e-6 * blocks["s3WritesPerMonth"] +
-                               4e-7 * blocks["s3ReadsPerMonth"])
+        self.assertAlmostEqual(
+            s3["costPerMonth"]["s3"],
+            0.02 * blocks["s3Bytes"] / GIB + 5e-6 * blocks["s3WritesPerMonth"] + 4e-7 * blocks["s3ReadsPerMonth"],
+        )
         self.assertGreater(blocks["s3ReadsPerMonth"], 60 * 730 * s3["longQuery"]["s3Requests"])
         self.assertGreater(s3["longQuery"]["s3WaitSeconds"], 0)
         self.assertEqual((disk["costPerMonth"]["s3"], disk["longQuery"]["s3Requests"]), (0, 0))
 
     def test_downsampling_keeps_and_reads_years_for_less(self):
         args = ("--series", "1M", "--long-range", "5y")
-        samples, rows = ask(*args, "--retention", "5y"), ask(*args, "--retention", "90d", "--downsample", "--retention-1h", "5y")
-        self.assertLess(rows["nodes"] * rows["eachNode"]["diskBytes"], samples["nodes"] * samples["eachNode"]["diskBytes"] / 4)
+        samples, rows = ask(*args, "--retention", "5y"), ask(
+            *args, "--retention", "90d", "--downsample", "--retention-1h", "5y"
+        )
+        self.assertLess(
+            rows["nodes"] * rows["eachNode"]["diskBytes"], samples["nodes"] * samples["eachNode"]["diskBytes"] / 4
+        )
         self.assertGreater(rows["blocks"]["rowsBytes"], 0)
         self.assertLess(rows["longQuery"]["samples"], samples["longQuery"]["samples"] / 50)
         # Aggregates cost more than samples, so five of these are read faster than an interval.
         month = ("--series", "1M", "--interval", "1m", "--churn", "0", "--long-offset", "14d")
-        self.assertGreater(ask(*month, "--downsample")["longQuery"]["warmCpuSeconds"], ask(*month)["longQuery"]["warmCpuSeconds"])
-        self.assertEqual([ask("--series", "1M", "--downsample", "--long-range", length)["longQuery"]["rowSeconds"]
-                          for length in ("7d", "30d", "1y")], [0, 300, 3600])
+        self.assertGreater(
+            ask(*month, "--downsample")["longQuery"]["warmCpuSeconds"], ask(*month)["longQuery"]["warmCpuSeconds"]
+        )
+        self.assertEqual(
+            [
+                ask("--series", "1M", "--downsample", "--long-range", length)["longQuery"]["rowSeconds"]
+                for length in ("7d", "30d", "1y")
+            ],
+            [0, 300, 3600],
+        )
 
     def test_a_profile_with_a_history_gives_the_size_of_blocks(self):
-        history = {"range_s": 30 * 86400, "series": 10000, "interval_s": 300, "churn_per_hour": 0.5, "blocks_bytes": 3e8,
-                   "processes": [{"role": "all", "cpu_s": 60}]}
-        blocks = ask("--series", "20k", "--interval", "5m", "--lifetime", "2h", "--replicas", "1",
-                     "--profile", self.file(dict(PROFILE, steps=[], history=history)))["blocks"]
+        history = {
+            "range_s": 30 * 86400,
+            "series": 10000,
+            "interval_s": 300,
+            "churn_per_hour": 0.5,
+            "blocks_bytes": 3e8,
+            "processes": [{"role": "all", "cpu_s": 60}],
+        }
+        blocks = ask(
+            "--series",
+            "20k",
+            "--interval",
+            "5m",
+            "--lifetime",
+            "2h",
+            "--replicas",
+            "1",
+            "--profile",
+            self.file(dict(PROFILE, steps=[], history=history)),
+        )["blocks"]
         self.assertAlmostEqual(blocks["samplesBytesPerDay"], 2e7, delta=1)
         self.assertAlmostEqual(blocks["importCpuSecondsPerDay"], 4)
 
     def test_a_retention_may_be_in_months_but_not_in_minutes(self):
-        self.assertEqual(ask("--series", "1M", "--retention", "13mo")["load"]["retentionSeconds"]["value"], 13 * 31 * 86400)
+        self.assertEqual(
+            ask("--series", "1M", "--retention", "13mo")["load"]["retentionSeconds"]["value"], 13 * 31 * 86400
+        )
         done = run("--series", "1M", "--retention", "13m")
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("13mo for months", done.stderr)
 
     def test_every_figure_says_where_it_is_from(self):
         plan = ask("--series", "1M", "--queries", "0")
-        self.assertEqual({key: field["from"] for key, field in plan["load"].items()},
-                         {"series": "given", "targets": "assumed", "intervalSeconds": "assumed", "retentionSeconds": "assumed", "churnPerHour": "assumed",
-                          "queriesPerSecond": "given", "samplesReadByQuery": "assumed", "longRangeSeconds": "assumed", "longSeries": "assumed",
-                          "longStepSeconds": "assumed", "longOffsetSeconds": "assumed", "longGroups": "assumed",
-                          "longQueriesPerHour": "assumed", "samplesPerSecond": "calculated"})
-        self.assertEqual([plan[key]["from"] for key in ("eachNode", "eachOtherNode", "costs")], ["calculated", "calculated", "measured"])
+        self.assertEqual(
+            {key: field["from"] for key, field in plan["load"].items()},
+            {
+                "series": "given",
+                "targets": "assumed",
+                "intervalSeconds": "assumed",
+                "retentionSeconds": "assumed",
+                "churnPerHour": "assumed",
+                "queriesPerSecond": "given",
+                "samplesReadByQuery": "assumed",
+                "longRangeSeconds": "assumed",
+                "longSeries": "assumed",
+                "longStepSeconds": "assumed",
+                "longOffsetSeconds": "assumed",
+                "longGroups": "assumed",
+                "longQueriesPerHour": "assumed",
+                "samplesPerSecond": "calculated",
+            },
+        )
+        self.assertEqual(
+            [plan[key]["from"] for key in ("eachNode", "eachOtherNode", "costs")],
+            ["calculated", "calculated", "measured"],
+        )
         self.assertTrue(plan["costs"]["reference"])
         self.assertIn("not on your machine", run("--series", "1M").stdout)
 
@@ -250,7 +413,13 @@ class Capacity(unittest.TestCase):
         self.assertGreater(large["eachNode"]["memoryBytes"], slow["eachNode"]["memoryBytes"])
         self.assertEqual(slow["costs"]["cluster"]["sent_bytes"], 20)
         disturbed = profile(4, 10**8)
-        disturbed["steps"].append(dict(disturbed["steps"][0], disturbed=True, processes=[{"role": "all", "cpu_s": 900, "rss_bytes_max": 10**9}]))
+        disturbed["steps"].append(
+            dict(
+                disturbed["steps"][0],
+                disturbed=True,
+                processes=[{"role": "all", "cpu_s": 900, "rss_bytes_max": 10**9}],
+            )
+        )
         self.assertEqual(ask(*args, self.file(disturbed))["costs"], slow["costs"])
 
     def test_wrong_files_are_explained(self):
@@ -260,16 +429,17 @@ class Capacity(unittest.TestCase):
         broken.flush()
         machine = {"name": "a", "cores": 4, "memory_gib": 16, "month": 50}
         for option, file, text in [
-                ("--profile", self.file(profile(1, 1, "prometheus")), "the profile of a prometheus"),
-                ("--profile", self.file(dict(PROFILE, steps=[])), "no step has samples"),
-                ("--profile", self.file(dict(profile(1, 1), format=2)), "its format is 2"),
-                ("--profile", self.file([1]), "no profile of tidemark bench"),
-                ("--profile", broken.name, "line 2"),
-                ("--profile", "/none", "/none"),
-                ("--prices", self.file({"currency": "EUR", "machines": []}), "1 to 64 items"),
-                ("--prices", self.file({"currency": "EUR", "machines": [dict(machine, cores=0)]}), 'machine "a"'),
-                ("--prices", self.file({"currency": "EUR", "machines": [dict(machine, core=1)]}), "core"),
-                ("--prices", self.file({"currency": "EUR", "machines": [machine], "disk_gib_month": -1}), "disk_gib_month")]:
+            ("--profile", self.file(profile(1, 1, "prometheus")), "the profile of a prometheus"),
+            ("--profile", self.file(dict(PROFILE, steps=[])), "no step has samples"),
+            ("--profile", self.file(dict(profile(1, 1), format=2)), "its format is 2"),
+            ("--profile", self.file([1]), "no profile of tidemark bench"),
+            ("--profile", broken.name, "line 2"),
+            ("--profile", "/none", "/none"),
+            ("--prices", self.file({"currency": "EUR", "machines": []}), "1 to 64 items"),
+            ("--prices", self.file({"currency": "EUR", "machines": [dict(machine, cores=0)]}), 'machine "a"'),
+            ("--prices", self.file({"currency": "EUR", "machines": [dict(machine, core=1)]}), "core"),
+            ("--prices", self.file({"currency": "EUR", "machines": [machine], "disk_gib_month": -1}), "disk_gib_month"),
+        ]:
             with self.subTest(file=text):
                 done = run("--series", "1M", option, file)
                 self.assertEqual(done.returncode, 1)
@@ -282,13 +452,21 @@ class Capacity(unittest.TestCase):
         self.assertIn("--json takes no value", run("--series=2M", "--json=1").stderr)
 
     def test_wrong_options_are_explained(self):
-        for args, text in [([], "--series"), (["--series", "0"], "--series"), (["--series", "1M", "--replicas", "2"], "1, 3 or 5"),
-                           (["--series", "1M", "--zones", "2"], "--zones"), (["--series", "1M", "--zones", "3", "--replicas", "1"], "--zones"),
-                           (["--series", "1M", "--shards", "5000"], "at most 4096"), (["--series", "1M", "more"], "more"), (["--series", "1M", "--cores", "0"], "--cores"),
-                           (["--series", "1M", "--churn", "2"], "such as 2%"), (["--series", "1M", "--store", "tape"], "disk or s3"),
-                           (["--series", "1M", "--churn", "1%", "--lifetime", "1h"], "either"),
-                           (["--series", "1M", "--retention-1h", "5y"], "--downsample"),
-                           (["--series", "1M", "--downsample", "--retention-1h", "13m"], "13mo")]:
+        for args, text in [
+            ([], "--series"),
+            (["--series", "0"], "--series"),
+            (["--series", "1M", "--replicas", "2"], "1, 3 or 5"),
+            (["--series", "1M", "--zones", "2"], "--zones"),
+            (["--series", "1M", "--zones", "3", "--replicas", "1"], "--zones"),
+            (["--series", "1M", "--shards", "5000"], "at most 4096"),
+            (["--series", "1M", "more"], "more"),
+            (["--series", "1M", "--cores", "0"], "--cores"),
+            (["--series", "1M", "--churn", "2"], "such as 2%"),
+            (["--series", "1M", "--store", "tape"], "disk or s3"),
+            (["--series", "1M", "--churn", "1%", "--lifetime", "1h"], "either"),
+            (["--series", "1M", "--retention-1h", "5y"], "--downsample"),
+            (["--series", "1M", "--downsample", "--retention-1h", "13m"], "13mo"),
+        ]:
             with self.subTest(args=args):
                 done = run(*args)
                 self.assertEqual(done.returncode, 2)
@@ -301,7 +479,12 @@ class Capacity(unittest.TestCase):
         self.assertNotIn("secret", done.stderr)
 
     def test_the_cheapest_machines_are_taken(self):
-        small, large = {"name": "small", "cores": 4, "memory_gib": 16, "month": 50}, {"name": "large", "cores": 16, "memory_gib": 64, "month": 180}
+        small, large = {"name": "small", "cores": 4, "memory_gib": 16, "month": 50}, {
+            "name": "large",
+            "cores": 16,
+            "memory_gib": 64,
+            "month": 180,
+        }
         prices = {"currency": "EUR", "machines": [large, small], "disk_gib_month": 0.1, "network_gib": 0.01}
         plan = ask("--series", "100k", "--prices", self.file(prices))
         money = plan["costPerMonth"]
@@ -313,12 +496,20 @@ class Capacity(unittest.TestCase):
 
     def test_reads_the_load_of_a_prometheus(self):
         def page(samples, queries):
-            return ('prometheus_build_info{version="3.5.0"} 1\nprometheus_tsdb_head_series 60000\n'
-                    'prometheus_tsdb_head_samples_appended_total{type="float"} %s\nprometheus_tsdb_head_samples_appended_total{type="histogram"} 5\n'
-                    'prometheus_engine_query_duration_seconds_count{slice="inner_eval"} %d\n' % (samples, queries))
+            return (
+                'prometheus_build_info{version="3.5.0"} 1\nprometheus_tsdb_head_series 60000\n'
+                'prometheus_tsdb_head_samples_appended_total{type="float"} %s\nprometheus_tsdb_head_samples_appended_total{type="histogram"} 5\n'
+                'prometheus_engine_query_duration_seconds_count{slice="inner_eval"} %d\n' % (samples, queries)
+            )
 
-        url = self.serve(in_turn({"/metrics": [page("1e+06", 10), page("1.5e+06", 10)],
-                                  "/api/v1/status/runtimeinfo": ['{"data":{"storageRetention":"15d or 10GB"}}']}))
+        url = self.serve(
+            in_turn(
+                {
+                    "/metrics": [page("1e+06", 10), page("1.5e+06", 10)],
+                    "/api/v1/status/runtimeinfo": ['{"data":{"storageRetention":"15d or 10GB"}}'],
+                }
+            )
+        )
         load = ask("--from", url, "--watch", "100ms")["load"]
         self.assertEqual(load["series"], {"value": 60000, "from": "measured"})
         self.assertEqual(load["retentionSeconds"], {"value": 15 * 86400, "from": "measured"})
@@ -330,7 +521,9 @@ class Capacity(unittest.TestCase):
 
     def test_reads_the_load_of_a_mimir(self):
         stats = '{"ingestionRate": 2000, "numSeries": 60000, "APIIngestionRate": 2000, "RuleIngestionRate": 0}'
-        url = self.serve(in_turn({"/metrics": ['cortex_build_info{version="2.17"} 1\n'], "/api/v1/user_stats": [stats]}))
+        url = self.serve(
+            in_turn({"/metrics": ['cortex_build_info{version="2.17"} 1\n'], "/api/v1/user_stats": [stats]})
+        )
         load = ask("--from", url, "--from", url, "--watch", "1ms", "--retention", "90d")["load"]
         self.assertEqual(load["series"]["value"], 120000)
         self.assertEqual(load["samplesPerSecond"]["value"], 4000)
@@ -364,16 +557,31 @@ class Capacity(unittest.TestCase):
 
     def test_a_cluster_tells_its_series_its_blocks_and_when_it_will_be_full(self):
         page = 'tide_build_info{version="1"} 1\ntide_head_series 9999\ntide_distributor_samples_total{outcome="stored"} %d\n'
-        nodes = [{"address": "a:9095", "diskFullAtMs": 1800000000000}, {"address": "b:9095", "memoryFullAtMs": 1790000000000}]
-        pages = {"/metrics": [page % 0, page % 100, page % 200], "/api/v1/admin/blocks": ['{"data":{"bytes":3000000,"samples":2000000}}'],
-                 "/api/v1/status/cluster": [json.dumps({"data": {"nodes": nodes, "shards": [{"series": 700}, {"series": 800}]}})]}
+        nodes = [
+            {"address": "a:9095", "diskFullAtMs": 1800000000000},
+            {"address": "b:9095", "memoryFullAtMs": 1790000000000},
+        ]
+        pages = {
+            "/metrics": [page % 0, page % 100, page % 200],
+            "/api/v1/admin/blocks": ['{"data":{"bytes":3000000,"samples":2000000}}'],
+            "/api/v1/status/cluster": [
+                json.dumps({"data": {"nodes": nodes, "shards": [{"series": 700}, {"series": 800}]}})
+            ],
+        }
         url = self.serve(in_turn(pages))
         plan = ask("--from", url, "--watch", "1ms")
         self.assertEqual(plan["load"]["series"]["value"], 1500)
         # Not exactly, because larger blocks reach their size limit after fewer days.
-        self.assertAlmostEqual(plan["blocks"]["samplesBytesPerDay"] / plan["load"]["samplesPerSecond"]["value"] / 86400, 1.5, places=3)
-        self.assertEqual(plan["running"]["full"], [{"what": "the memory of b:9095", "atMs": 1790000000000},
-                                                   {"what": "the disk of a:9095", "atMs": 1800000000000}])
+        self.assertAlmostEqual(
+            plan["blocks"]["samplesBytesPerDay"] / plan["load"]["samplesPerSecond"]["value"] / 86400, 1.5, places=3
+        )
+        self.assertEqual(
+            plan["running"]["full"],
+            [
+                {"what": "the memory of b:9095", "atMs": 1790000000000},
+                {"what": "the disk of a:9095", "atMs": 1800000000000},
+            ],
+        )
         pages["/metrics"][:] = [page % 200, page % 300]
         self.assertIn("the disk of a:9095 will be full on 2027-01-15", run("--from", url, "--watch", "1ms").stdout)
 

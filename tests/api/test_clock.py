@@ -34,7 +34,7 @@ class Senders(WithClock):
     def test_samples_of_the_future_are_refused_by_name(self):
         tide, now = self.run_tide(), now_ms()
         good = v1_series(name("good"), [(now, 1.0)])
-        for far in (now + 11 * MINUTE * 1000, now * 1000000, 2 ** 63 - 1):
+        for far in (now + 11 * MINUTE * 1000, now * 1000000, 2**63 - 1):
             reply = tide.write(good + v1_series(name("device", n="1"), [(now, 1.0), (far, 1.0)]))
             self.assertEqual(reply.status, 400, reply)
             self.assertIn(b'device{n="1"}', reply.body)
@@ -42,7 +42,9 @@ class Senders(WithClock):
             self.assertEqual(reply.headers["X-Prometheus-Remote-Write-Samples-Written"], "2")
         reply = tide.write(v1_series(name("h"), [], histograms=[histogram(now + HOUR * 1000, 1, 1.0)]))
         self.assertEqual(reply.status, 400, reply)
-        reply = tide.write(v1_series(name("good"), [(now + 9 * MINUTE * 1000, 1.0)], [({"id": "1"}, 1.0, now + HOUR * 1000)]))
+        reply = tide.write(
+            v1_series(name("good"), [(now + 9 * MINUTE * 1000, 1.0)], [({"id": "1"}, 1.0, now + HOUR * 1000)])
+        )
         self.assertEqual(reply.status, 204, reply)
         self.assertEqual(reply.headers["X-Prometheus-Remote-Write-Exemplars-Written"], "0")
 
@@ -51,7 +53,12 @@ class Senders(WithClock):
         times = [now - n * 14 * DAY * 1000 for n in range(3000)]  # From the newest back to 1911.
         self.assertEqual(tide.write(v1_series(name("far"), [(at, 1.0) for at in times])).status, 204)
         self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        files = [path for _, _, names in os.walk(os.path.join(tide.data_dir, "blocks")) for path in names if path.endswith(".block")]
+        files = [
+            path
+            for _, _, names in os.walk(os.path.join(tide.data_dir, "blocks"))
+            for path in names
+            if path.endswith(".block")
+        ]
         self.assertIn(len(files), range(1, 100))
         count = tide.query("count_over_time(far[%dd])" % (14 * 3000), now / 1000)[0]["value"][1]
         self.assertEqual(int(count), len(times))
@@ -68,7 +75,9 @@ class Servers(WithClock):
     def test_a_jump_ahead_deletes_nothing(self):
         """The clock jumps while samples arrive, and before a restart."""
         tide, now = self.run_tide("--retention", "30d"), now_ms()
-        old = b"".join(v1_series(name("r", i=str(i)), [(now - k * MINUTE * 1000, 1.0) for k in range(5)]) for i in range(40))
+        old = b"".join(
+            v1_series(name("r", i=str(i)), [(now - k * MINUTE * 1000, 1.0) for k in range(5)]) for i in range(40)
+        )
         self.assertEqual(tide.write(old).status, 204)
         self.clock.move(YEAR)
         tide.wait_for_log("the system clock jumped forward")
@@ -100,8 +109,8 @@ class Servers(WithClock):
         self.assertEqual(self.count(tide, "r"), 1)
 
     def test_a_new_store_with_a_wrong_clock(self):
-        """With a clock in 1970, senders keep their samples. With a clock that is a year ahead and then corrected, one wrong sample does
-        not block others."""
+        """With a clock in 1970, senders keep their samples. With a clock that is a year ahead and then corrected, one
+        wrong sample does not block others."""
         self.clock.move(-50 * YEAR)
         tide = self.run_tide()
         self.assertEqual(tide.write(v1_series(name("r"), [(now_ms(), 1.0)])).status, 503)
@@ -109,17 +118,21 @@ class Servers(WithClock):
         self.clock.move(YEAR)
         tide = self.run_tide()
         self.clock.move(0)
-        reply = tide.write(v1_series(name("r"), [(now_ms(), 1.0)]) + v1_series(name("device"), [(now_ms() * 1000000, 1.0)]))
+        reply = tide.write(
+            v1_series(name("r"), [(now_ms(), 1.0)]) + v1_series(name("device"), [(now_ms() * 1000000, 1.0)])
+        )
         self.assertEqual(reply.status, 400, reply)
         self.assertEqual(self.count(tide, "r"), 1)
 
     def test_the_memory_limit_holds_when_the_clock_is_set_back(self):
-        """The kernel's clock is an hour behind the one that the program reads. For a wait that uses the wall clock, this is like a clock
-        that was set back."""
+        """The kernel's clock is an hour behind the one that the program reads. For a wait that uses the wall clock,
+        this is like a clock that was set back."""
         self.clock.move(HOUR)
         tide, at = self.run_tide(config="storage: {memory_limit: 64MiB}\nblocks: {store: none}\n"), now_ms()
         for n in range(200):
-            reply = tide.write(b"".join(v1_series(name("m", i=("%d-%d" % (n, i)).rjust(1000)), [(at, 1.0)]) for i in range(500)))
+            reply = tide.write(
+                b"".join(v1_series(name("m", i=("%d-%d" % (n, i)).rjust(1000)), [(at, 1.0)]) for i in range(500))
+            )
             if reply.status != 204:
                 break
         self.assertEqual(reply.status, 503, reply)

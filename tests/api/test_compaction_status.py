@@ -19,7 +19,8 @@ class CompactionStatus(unittest.TestCase):
         self.addCleanup(self.tide.close)
 
     def add_block(self, offset_ms):
-        """The values do not compress, so reading a block takes seconds at the rate limit. Returns the paths of all blocks."""
+        """The values do not compress, so reading a block takes seconds at the rate limit. Returns the paths of all
+        blocks."""
         values = random.Random(offset_ms)
         samples = [(START_MS + offset_ms + 10 * i, values.random()) for i in range(SAMPLES)]
         self.assertEqual(self.tide.write(v1_series({"__name__": "x"}, samples), tenant="a").status, 204)
@@ -28,8 +29,13 @@ class CompactionStatus(unittest.TestCase):
 
     def compact_until(self, key):
         """Starts a compaction, and returns the tenant's first entry in a list of the status."""
+
         def entries():
-            return [entry for entry in self.tide.get("/api/v1/admin/blocks").json()["data"]["compactor"][key] if entry["tenant"] == "a"]
+            return [
+                entry
+                for entry in self.tide.get("/api/v1/admin/blocks").json()["data"]["compactor"][key]
+                if entry["tenant"] == "a"
+            ]
 
         connection = self.tide.connect(60)
         self.addCleanup(connection.close)
@@ -40,8 +46,10 @@ class CompactionStatus(unittest.TestCase):
         self.add_block(0)
         size = sum(os.path.getsize(path) for path in self.add_block(1))
         running = self.compact_until("running")
-        self.assertEqual([running[key] for key in ("blocks", "bytes", "minTimeMs", "maxTimeMs")],
-                         [2, size, START_MS, START_MS + 1 + 10 * (SAMPLES - 1)])
+        self.assertEqual(
+            [running[key] for key in ("blocks", "bytes", "minTimeMs", "maxTimeMs")],
+            [2, size, START_MS, START_MS + 1 + 10 * (SAMPLES - 1)],
+        )
         self.assertLessEqual(running["bytesRead"], size)
         self.assertTrue(self.began_ms <= running["sinceMs"] <= time.time() * 1000, running)
 

@@ -11,7 +11,12 @@ from tidemark import PROGRAM, Tidemark
 from waiting import wait_until
 
 PATH = "/api/v1/dashboards"
-SHOP = {"uid": "shop", "title": "Shop \u00fc", "tags": ["a"], "panels": [{"type": "stat", "gridPos": {"w": 4}, "max": 0.25, "targets": []}]}
+SHOP = {
+    "uid": "shop",
+    "title": "Shop \u00fc",
+    "tags": ["a"],
+    "panels": [{"type": "stat", "gridPos": {"w": 4}, "max": 0.25, "targets": []}],
+}
 
 
 def upload(tide, dashboard, tenant="anonymous", query=""):
@@ -34,8 +39,13 @@ class Dashboards(unittest.TestCase):
             wrapped = upload(tide, {"dashboard": {"title": "No uid"}}, "ab").json()["data"]["uid"]
             tide.kill()
             tide.start()
-            self.assertEqual(tide.get(PATH + "/shop", tenant="a").json()["data"], {"uid": "shop", "source": "api", "version": version, "dashboard": SHOP})
-            self.assertEqual(tide.get(PATH + "/" + wrapped, tenant="ab").json()["data"]["dashboard"], {"title": "No uid"})
+            self.assertEqual(
+                tide.get(PATH + "/shop", tenant="a").json()["data"],
+                {"uid": "shop", "source": "api", "version": version, "dashboard": SHOP},
+            )
+            self.assertEqual(
+                tide.get(PATH + "/" + wrapped, tenant="ab").json()["data"]["dashboard"], {"title": "No uid"}
+            )
             self.assertEqual((titles(tide, "a"), titles(tide, "ab"), titles(tide)), ([SHOP["title"]], ["No uid"], []))
             self.assertEqual(tide.get(PATH + "/shop", tenant="ab").status, 404)
 
@@ -43,8 +53,16 @@ class Dashboards(unittest.TestCase):
             self.assertEqual([upload(tide, SHOP, "a", query).status for query in changes], [409, 400, 200, 409, 200])
             self.assertEqual(tide.request("POST", PATH, "{").status, 400)
             self.assertEqual(upload(tide, SHOP, "a|ab").status, 400)
-            self.assertEqual(tide.request("POST", PATH, json.dumps(SHOP), {"Origin": "http://other.example"}).status, 403)
-            self.assertEqual([tide.request("DELETE", PATH + "/shop", headers={"X-Scope-OrgID": tenant}).status for tenant in ("ab", "a", "a")], [404, 200, 404])
+            self.assertEqual(
+                tide.request("POST", PATH, json.dumps(SHOP), {"Origin": "http://other.example"}).status, 403
+            )
+            self.assertEqual(
+                [
+                    tide.request("DELETE", PATH + "/shop", headers={"X-Scope-OrgID": tenant}).status
+                    for tenant in ("ab", "a", "a")
+                ],
+                [404, 200, 404],
+            )
 
     def test_files_are_shown_to_one_tenant_and_cannot_be_changed(self):
         config = "dashboards: {directory: '%s', tenant: a}" % self.folder
@@ -54,14 +72,21 @@ class Dashboards(unittest.TestCase):
             (self.folder / "broken.json").write_text("{}")
             (self.folder / "notes.txt").write_text("no dashboard")
             listed = tide.get(PATH, tenant="a").json()
-            self.assertEqual(listed["data"], [{"uid": "shop", "source": "file", "version": 0, "title": SHOP["title"], "tags": ["a"]}])
+            self.assertEqual(
+                listed["data"], [{"uid": "shop", "source": "file", "version": 0, "title": SHOP["title"], "tags": ["a"]}]
+            )
             self.assertRegex("\n".join(listed["warnings"]), r'^.*broken\.json: .*"title".*\n"Uploaded" is hidden.*$')
             self.assertEqual(tide.get(PATH + "/shop", tenant="a").json()["data"]["dashboard"], SHOP)
             self.assertEqual(titles(tide), [])
             self.assertEqual(upload(tide, SHOP, "a").status, 409)
-            self.assertEqual([tide.request("DELETE", PATH + "/shop", headers={"X-Scope-OrgID": "a"}).status for _ in range(2)], [200, 409])
+            self.assertEqual(
+                [tide.request("DELETE", PATH + "/shop", headers={"X-Scope-OrgID": "a"}).status for _ in range(2)],
+                [200, 409],
+            )
         (self.folder / "tidemark.yaml").write_text(config)
-        checked = subprocess.run([PROGRAM, "check-config", self.folder / "tidemark.yaml"], capture_output=True, text=True)
+        checked = subprocess.run(
+            [PROGRAM, "check-config", self.folder / "tidemark.yaml"], capture_output=True, text=True
+        )
         self.assertNotEqual(checked.returncode, 0)
         self.assertIn("broken.json", checked.stderr)
 

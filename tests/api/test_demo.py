@@ -12,7 +12,14 @@ from web import run_in_browser
 
 class Demo(Tidemark):
     def command(self):
-        return ["env", "TMPDIR=" + self.data_dir, self.program, "demo", "--web.listen-address", "%s:%d" % (self.host, self.port)]
+        return [
+            "env",
+            "TMPDIR=" + self.data_dir,
+            self.program,
+            "demo",
+            "--web.listen-address",
+            "%s:%d" % (self.host, self.port),
+        ]
 
     def values(self, query, label="service"):
         return {one["metric"].get(label): float(one["value"][1]) for one in self.query(query, time.time())}
@@ -28,17 +35,28 @@ class Shop(unittest.TestCase):
             self.assertGreater(len(requests), 100)
             # In the history, the counters of the services and the span metrics have the same requests.
             at = started - 1200
-            self.assertEqual(demo.query("sum(http_requests_total)", at), demo.query('sum(traces_spanmetrics_calls_total{span_kind="SPAN_KIND_SERVER"})', at))
+            self.assertEqual(
+                demo.query("sum(http_requests_total)", at),
+                demo.query('sum(traces_spanmetrics_calls_total{span_kind="SPAN_KIND_SERVER"})', at),
+            )
 
-            found = demo.get("/api/v1/query_exemplars", query='http_request_duration_seconds_bucket{service="payment"}', start=at - 3600, end=at)
+            found = demo.get(
+                "/api/v1/query_exemplars",
+                query='http_request_duration_seconds_bucket{service="payment"}',
+                start=at - 3600,
+                end=at,
+            )
             trace_id = found.json()["data"][0]["exemplars"][0]["labels"]["trace_id"]
             self.assertIn(b"POST /charges", demo.get("/jaeger/api/traces/" + trace_id).body)
 
             # The script waits for the alert.
             run_in_browser("demo.test.mjs", DEMO=demo)
-            self.assertEqual(set(demo.values('ALERTS{severity="critical"}')) - {"frontend", "checkout", "payment"}, set())
+            self.assertEqual(
+                set(demo.values('ALERTS{severity="critical"}')) - {"frontend", "checkout", "payment"}, set()
+            )
 
-            # Data keeps coming, and Tidemark counts the new spans, but not those of the history, which has 1,000 of this operation.
+            # Data keeps coming, and Tidemark counts the new spans, but not those of the history, which has 1,000 of
+            # this operation.
             wait_until(lambda: demo.values("max(timestamp(http_requests_total))").get(None, 0) > started)
             first = 'sum(min_over_time((traces_span_metrics_calls_total{service_name="frontend", span_name="GET /", span_kind="SPAN_KIND_SERVER"} > 0)[1h:15s]))'
             self.assertLess(wait_until(lambda: demo.values(first))[None], 500)

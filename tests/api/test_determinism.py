@@ -1,5 +1,6 @@
-"""The same samples give the same results, byte for byte. The number of shards and threads does not matter, and neither does the way of
-the samples into the head: in order, late, or from a checkpoint. Each process has a random seed for the order of its series."""
+"""The same samples give the same results, byte for byte. The number of shards and threads does not matter, and neither
+does the way of the samples into the head: in order, late, or from a checkpoint. Each process has a random seed for the
+order of its series."""
 import random
 import shutil
 import tempfile
@@ -23,7 +24,7 @@ QUERIES = [
     "max by (service) (quantile_over_time(0.37, load[30m]))",
     "avg(stddev_over_time(load[30m]))",
     "histogram_quantile(0.9, sum by (service, le) (rate(seconds_bucket[5m])))",
-    "count_values by (service) (\"v\", load > bool 50)",
+    'count_values by (service) ("v", load > bool 50)',
     "requests_total",
     "sum(load) by (service) + on (service) group_right avg by (service, instance) (load)",
     "max_over_time(sum(rate(requests_total[5m]))[1h:5m])",
@@ -110,8 +111,13 @@ class SameBytes(unittest.TestCase):
         late = bodies[:5] + bodies[9:] + bodies[5:9]
         want = self.load_and_ask(4, 1, bodies)
         self.assertEqual([key for key, body in want.items() if b'"result":[{' not in body], [])  # No result is empty.
-        for shards, threads, order, restart in ((1, 1, bodies, False), (4, 3, bodies, False), (16, 2, bodies, True),
-                                                (64, 4, late, False), (2, 3, late, True)):
+        for shards, threads, order, restart in (
+            (1, 1, bodies, False),
+            (4, 3, bodies, False),
+            (16, 2, bodies, True),
+            (64, 4, late, False),
+            (2, 3, late, True),
+        ):
             with self.subTest(shards=shards, threads=threads, late=order is late, restart=restart):
                 got = self.load_and_ask(shards, threads, order, restart)
                 for key, body in want.items():

@@ -21,7 +21,13 @@ def page(name):
 def route_paths():
     """Returns the paths in the route tables of the sources, and those of the web application."""
     paths = {"/", "/icon.svg"}
-    for source in ("querier/src/querier.c", "tidemark/admin/src/backup_api.c", "tidemark/src/http_routes.c", "distributor/src/prometheus/routes.c", "distributor/src/logs/routes.c"):
+    for source in (
+        "querier/src/querier.c",
+        "tidemark/admin/src/backup_api.c",
+        "tidemark/src/http_routes.c",
+        "distributor/src/prometheus/routes.c",
+        "distributor/src/logs/routes.c",
+    ):
         paths.update(re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / source).read_text(encoding="utf-8")))
     return paths
 
@@ -43,13 +49,20 @@ def dashboard_queries():
 class Docs(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        """Starts a process with every role of a cluster, with rules, which stores its own metrics. A single process has a few others."""
+        """Starts a process with every role of a cluster, with rules, which stores its own metrics. A single process has
+        a few others."""
         with Tidemark() as tide:
             text = tide.get("/metrics").body.decode()
-        cls.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=1, replication=1,
-                              more="tracing: {endpoint: 'http://127.0.0.1:9', sampling_fraction: 0}\n"
-                                   "limits: {max_global_series_per_user: 100000, ingestion_rate: 100000, max_total_query_length: 30d}\n"
-                                   "ruler: {rule_files: ['%s'], tenant: _tidemark}" % (ROOT / "docs/alerts.yaml"))
+        cls.cluster = Cluster(
+            ingesters=0,
+            distributors=0,
+            queriers=0,
+            all_roles=1,
+            replication=1,
+            more="tracing: {endpoint: 'http://127.0.0.1:9', sampling_fraction: 0}\n"
+            "limits: {max_global_series_per_user: 100000, ingestion_rate: 100000, max_total_query_length: 30d}\n"
+            "ruler: {rule_files: ['%s'], tenant: _tidemark}" % (ROOT / "docs/alerts.yaml"),
+        )
         cls.addClassCleanup(cls.cluster.close)
         cls.node = cls.cluster.nodes["a1"]
         cls.node.args += ["--self-scrape.interval", "1s"]
@@ -61,7 +74,11 @@ class Docs(unittest.TestCase):
         cls.names = set(re.findall(r"^# TYPE (\S+) ", cls.exposition, re.M))
         # Those that a process has only with other settings, such as S3, or in other builds.
         for source in ROOT.glob("*/**/src/**/*.c"):
-            cls.names.update(re.findall(r'TIDE_(?:COUNTER|GAUGE|HISTOGRAM_SECONDS)\(\s*\w+,\s*"(\w+)"', source.read_text(encoding="utf-8")))
+            cls.names.update(
+                re.findall(
+                    r'TIDE_(?:COUNTER|GAUGE|HISTOGRAM_SECONDS)\(\s*\w+,\s*"(\w+)"', source.read_text(encoding="utf-8")
+                )
+            )
         cls.names.add("tide_allocator_bytes")
 
     def test_every_metric_is_in_metrics_md(self):
@@ -80,8 +97,11 @@ class Docs(unittest.TestCase):
     def test_every_metric_of_metrics_md_is_there(self):
         names = set(re.findall(r"^# TYPE (\S+) ", self.exposition, re.M))
         table = page("metrics.md").split("## Metrics of clusters")[0]
-        written = {name for row in re.findall(r"^\|(.*?)\|", table, re.M)
-                   for name in re.findall(r"`((?:tide|process)_\w+)`", row)}
+        written = {
+            name
+            for row in re.findall(r"^\|(.*?)\|", table, re.M)
+            for name in re.findall(r"`((?:tide|process)_\w+)`", row)
+        }
         # Builds with sanitizers do not use jemalloc.
         self.assertEqual(written - names - {"tide_allocator_bytes"}, set())
 
@@ -96,27 +116,45 @@ class Docs(unittest.TestCase):
 
     def test_every_query_of_the_dashboards_returns_data(self):
         """They read what the process has stored of itself."""
-        wait_until(lambda: self.node.query("count_over_time(tide_querier_active_queries[1m]) > 2", time.time(), tenant="_tidemark"))
+        wait_until(
+            lambda: self.node.query(
+                "count_over_time(tide_querier_active_queries[1m]) > 2", time.time(), tenant="_tidemark"
+            )
+        )
         queries = list(dashboard_queries())
         self.assertGreater(len(queries), 60)
 
         def all_have_returned_data():
             """A metric that begins with its first event needs two further scrapes for a rate."""
-            queries[:] = [(dashboard, query) for dashboard, query in queries if not self.node.query(
-                query.replace("$__rate_interval", "1m").replace("$instance", ".*"), time.time(), tenant="_tidemark")]
+            queries[:] = [
+                (dashboard, query)
+                for dashboard, query in queries
+                if not self.node.query(
+                    query.replace("$__rate_interval", "1m").replace("$instance", ".*"), time.time(), tenant="_tidemark"
+                )
+            ]
             return not queries
 
         wait_until(all_have_returned_data, lambda: queries)
 
     def test_dashboards_are_what_the_script_writes(self):
         script = runpy.run_path(str(ROOT / "scripts/dashboards.py"))
-        self.assertEqual({file.name: file.read_text(encoding="utf-8") for file in (ROOT / "docs/dashboards").iterdir()}, script["texts"]())
+        self.assertEqual(
+            {file.name: file.read_text(encoding="utf-8") for file in (ROOT / "docs/dashboards").iterdir()},
+            script["texts"](),
+        )
 
     def test_every_metric_that_is_named_exists(self):
         """In dashboards, alerts and all pages."""
-        self.assertEqual(names_of("rate(tide_distributor_samplez_total[5m])") - self.names, {"tide_distributor_samplez_total"})
-        files = [file for ending in ("md", "yaml", "json", "yml") for file in (ROOT / "docs").glob("**/*." + ending)
-                 if file.name not in ("GLOSSARY.md", "LOCKS.md")]  # They name parts of the sources.
+        self.assertEqual(
+            names_of("rate(tide_distributor_samplez_total[5m])") - self.names, {"tide_distributor_samplez_total"}
+        )
+        files = [
+            file
+            for ending in ("md", "yaml", "json", "yml")
+            for file in (ROOT / "docs").glob("**/*." + ending)
+            if file.name not in ("GLOSSARY.md", "LOCKS.md")
+        ]  # They name parts of the sources.
         self.assertGreater(len(files), 20)
         for file in files:
             with self.subTest(file=file.name):
@@ -129,8 +167,11 @@ class Docs(unittest.TestCase):
             for source in (ROOT / part).glob("**/src/**/*.c"):
                 if {"block", "object"} & set(source.relative_to(ROOT).parts[1:3]):
                     continue  # Not parts of the program yet.
-                written.update(re.findall(r'"(tide_[a-z]+_[a-z_]+(?:_total|_seconds|_bytes|_info))"',
-                                          source.read_text(encoding="utf-8")))
+                written.update(
+                    re.findall(
+                        r'"(tide_[a-z]+_[a-z_]+(?:_total|_seconds|_bytes|_info))"', source.read_text(encoding="utf-8")
+                    )
+                )
         self.assertGreater(len(written), 30)
         self.assertEqual(written - names, set())
 
@@ -140,7 +181,9 @@ class Docs(unittest.TestCase):
 
     def test_the_reference_has_the_keys_that_the_ruler_reads(self):
         source = next((ROOT / "ruler/src").rglob("config_snapshot.c")).read_text(encoding="utf-8")
-        keys = re.findall(r'\{"(\w+)"', re.search(r"static enum tide_err read_section.*?keys\[\] = \{(.*?)\};", source, re.S).group(1))
+        keys = re.findall(
+            r'\{"(\w+)"', re.search(r"static enum tide_err read_section.*?keys\[\] = \{(.*?)\};", source, re.S).group(1)
+        )
         self.assertEqual(set(keys), set(re.findall(r"(?m)^\| `ruler\.(\w+)` ", page("configuration-reference.md"))))
 
     def test_every_path_is_in_api_md(self):
@@ -152,11 +195,17 @@ class Docs(unittest.TestCase):
                 self.assertTrue("`%s`" % path in text, "not in docs/api.md")
 
     def test_the_paths_of_the_api_for_logs_are_documented(self):
-        paths = re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / "querier/src/loki/request.c").read_text(encoding="utf-8"))
+        paths = re.findall(
+            r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / "querier/src/loki/request.c").read_text(encoding="utf-8")
+        )
         self.assertEqual(set(paths), set(re.findall(r"`(/loki/api/v1/[^` ]+)`", page("logs/api.md"))))
 
     def test_the_paths_of_the_apis_for_traces_are_documented(self):
-        paths = {route["path"] for route in self.node.get("/api/v1/status/routes").json()["data"] if route["path"].startswith(("/jaeger/", "/tempo/"))}
+        paths = {
+            route["path"]
+            for route in self.node.get("/api/v1/status/routes").json()["data"]
+            if route["path"].startswith(("/jaeger/", "/tempo/"))
+        }
         self.assertEqual(paths, set(re.findall(r"`(/(?:jaeger|tempo)/api/[^` ]+)`", page("traces/api.md"))))
 
     def test_every_path_of_api_md_is_served(self):

@@ -1,4 +1,5 @@
-"""Queries that use rows return the same results as with samples, as long as the samples exist. Afterwards, rows are the only data."""
+"""Queries that use rows return the same results as with samples, as long as the samples exist. Afterwards, rows are the
+only data."""
 import json
 import os
 import random
@@ -15,19 +16,52 @@ from waiting import answered, wait_until
 
 DAY = 86400000
 BLOCK_RANGE = 14 * DAY
-STEP = 60000 # Of scrapes.
+STEP = 60000  # Of scrapes.
 
 # Functions whose windows consist of whole rows.
-EXACT = ["min_over_time(g[1h])", "max_over_time(g[2h])", "count_over_time(g[1h])", "min_over_time(c[5m])", "last_over_time(g[1h])",
-         "first_over_time(g[1h])", "present_over_time(g[5m])", "g", "c", "timestamp(g)", "count_over_time(h[1h])", "h",
-         "max_over_time(g[1h] offset 1d)", "max_over_time(c[3h:1h])", "count(g)", "last_over_time(h[1h])"]
-ROUNDED = ["sum_over_time(g[1h])", "avg_over_time(g[1h])", "avg_over_time(c[1d])", "histogram_sum(sum_over_time(h[1h]))",
-           "histogram_avg(avg_over_time(h[3h]))"]
+EXACT = [
+    "min_over_time(g[1h])",
+    "max_over_time(g[2h])",
+    "count_over_time(g[1h])",
+    "min_over_time(c[5m])",
+    "last_over_time(g[1h])",
+    "first_over_time(g[1h])",
+    "present_over_time(g[5m])",
+    "g",
+    "c",
+    "timestamp(g)",
+    "count_over_time(h[1h])",
+    "h",
+    "max_over_time(g[1h] offset 1d)",
+    "max_over_time(c[3h:1h])",
+    "count(g)",
+    "last_over_time(h[1h])",
+]
+ROUNDED = [
+    "sum_over_time(g[1h])",
+    "avg_over_time(g[1h])",
+    "avg_over_time(c[1d])",
+    "histogram_sum(sum_over_time(h[1h]))",
+    "histogram_avg(avg_over_time(h[3h]))",
+]
 # The same, except where a series begins or ends within the window.
-GUESSED = ["delta(c[1h])", "increase(c[1h])", "rate(c[2h])", "sum by (i) (rate(c[10h]))", "rate(c[61m])", "histogram_count(increase(h[12h]))",
-           "rate(c[12h])"]
+GUESSED = [
+    "delta(c[1h])",
+    "increase(c[1h])",
+    "rate(c[2h])",
+    "sum by (i) (rate(c[10h]))",
+    "rate(c[61m])",
+    "histogram_count(increase(h[12h]))",
+    "rate(c[12h])",
+]
 # Functions that need samples.
-OF_SAMPLES = ["quantile_over_time(0.3, g[1h])", "stddev_over_time(g[1h])", "changes(g[1h])", "irate(c[1h])", "resets(c[1h])"]
+OF_SAMPLES = [
+    "quantile_over_time(0.3, g[1h])",
+    "stddev_over_time(g[1h])",
+    "changes(g[1h])",
+    "irate(c[1h])",
+    "resets(c[1h])",
+]
 
 
 def write_all(tide, start, end, tenant=None):
@@ -41,22 +75,29 @@ def write_all(tide, start, end, tenant=None):
             count = 0.0 if rng.random() < 0.002 else count + rng.randrange(50)
             counts.append((ms, count))
             if (ms // DAY + i) % 9 != 0 and rng.random() > 0.01:
-                value = STALE_BITS if rng.random() < 0.005 else float("nan") if rng.random() < 0.005 else rng.gauss(0, 100)
+                value = (
+                    STALE_BITS if rng.random() < 0.005 else float("nan") if rng.random() < 0.005 else rng.gauss(0, 100)
+                )
                 gauges.append((ms, value))
         # One request for every two days.
         for day in range(start, end, 2 * DAY):
-            body = b"".join(v1_series({"__name__": name, "i": str(i)}, [s for s in all_ if day <= s[0] < day + 2 * DAY])
-                            for name, all_ in (("c", counts), ("g", gauges)))
+            body = b"".join(
+                v1_series({"__name__": name, "i": str(i)}, [s for s in all_ if day <= s[0] < day + 2 * DAY])
+                for name, all_ in (("c", counts), ("g", gauges))
+            )
             reply = answered(lambda: tide.write(body, tenant=tenant))
             assert reply.status == 204, reply
-    records = [histogram(ms, n + 1, 2.5 * n, positive=[(0, (n + 1,))]) for n, ms in enumerate(range(start + 7, end, 5 * STEP))]
+    records = [
+        histogram(ms, n + 1, 2.5 * n, positive=[(0, (n + 1,))]) for n, ms in enumerate(range(start + 7, end, 5 * STEP))
+    ]
     assert answered(lambda: tide.write(v1_series({"__name__": "h"}, [], (), records), tenant=tenant)).status == 204
 
 
 class Downsample(unittest.TestCase):
     def setUp(self):
         now = int(time.time() * 1000)
-        self.first = (now // BLOCK_RANGE - 5) * BLOCK_RANGE + 9 * DAY # Five days of one block range, and the next whole.
+        # Five days of one block range, and the next whole.
+        self.first = (now // BLOCK_RANGE - 5) * BLOCK_RANGE + 9 * DAY
         self.end = (now // BLOCK_RANGE - 3) * BLOCK_RANGE
 
     def start(self, config, **options):
@@ -70,11 +111,24 @@ class Downsample(unittest.TestCase):
 
     def range(self, tide, query, step=3600, shift=0, start=None, end=None, **params):
         """Returns the points by labels and time, with histograms as text."""
-        reply = answered(lambda: tide.get("/api/v1/query_range", query=query, start=(start or self.first) / 1000 + shift,
-                                          end=(end or self.end + DAY) / 1000 + shift, step=step, stats="all", **params))
+        reply = answered(
+            lambda: tide.get(
+                "/api/v1/query_range",
+                query=query,
+                start=(start or self.first) / 1000 + shift,
+                end=(end or self.end + DAY) / 1000 + shift,
+                step=step,
+                stats="all",
+                **params,
+            )
+        )
         self.assertEqual(reply.status, 200, (query, reply))
         data = reply.json()["data"]
-        points = {(str(s["metric"]), at): value for s in data["result"] for at, value in s.get("values", []) + s.get("histograms", [])}
+        points = {
+            (str(s["metric"]), at): value
+            for s in data["result"]
+            for at, value in s.get("values", []) + s.get("histograms", [])
+        }
         return points, data["stats"]["samples"]["samplesRead"]
 
     def assert_same(self, one, other, query, rounded=False):
@@ -82,7 +136,9 @@ class Downsample(unittest.TestCase):
         self.assertEqual(one.keys(), other.keys(), query)
         for key, value in one.items():
             if rounded and value != other[key]:
-                self.assertAlmostEqual(float(other[key]), float(value), delta=1e-9 * max(1, abs(float(value))), msg=(query, key))
+                self.assertAlmostEqual(
+                    float(other[key]), float(value), delta=1e-9 * max(1, abs(float(value))), msg=(query, key)
+                )
             else:
                 self.assertEqual(value, other[key], (query, key))
 
@@ -165,14 +221,18 @@ class Downsample(unittest.TestCase):
         self.compact(tide)
         query, day = "sum(count_over_time({__name__=~'c|g|late'}[1d]))", {"step": 86400}
         before = self.range(tide, query, **day)[0]
-        # Some of these samples exist already and some are new. They are first in memory, then in a block, then in a merged block.
+        # Some of these samples exist already and some are new. They are first in memory, then in a block, then in a
+        # merged block.
         write_all(tide, self.first + 7 * DAY, self.first + 8 * DAY)
         new = [(self.first + 8 * DAY + i * STEP, float(i)) for i in range(100)]
         self.assertEqual(tide.write(v1_series({"__name__": "late"}, new)).status, 204)
         exact = self.range(tide, query, **day)[0]
         self.assertNotEqual(exact, before)
         self.assertEqual(self.range(tide, query.replace("|late", ""), max_source_resolution="auto", **day)[0], before)
-        self.assertEqual(self.instant(tide, "count_over_time(late[2d])", self.first + 9 * DAY, max_source_resolution="auto"), (100, []))
+        self.assertEqual(
+            self.instant(tide, "count_over_time(late[2d])", self.first + 9 * DAY, max_source_resolution="auto"),
+            (100, []),
+        )
         self.compact(tide)
         self.assertEqual(self.range(tide, query, **day)[0], exact)
         self.assertEqual(self.range(tide, query, max_source_resolution="auto", **day)[0], exact)
@@ -184,10 +244,12 @@ class Downsample(unittest.TestCase):
         tide = self.start(on % ("0s", ""), env=clock.env)
         write_all(tide, self.first, self.end)
         self.compact(tide)
-        self.assertEqual(self.row_blocks(tide), [5, 5, 60, 60]) # Of two block ranges.
+        self.assertEqual(self.row_blocks(tide), [5, 5, 60, 60])  # Of two block ranges.
         files = tide.block_files()
         self.assertEqual(subprocess.run([PROGRAM, "block", "verify", *files], stdout=subprocess.DEVNULL).returncode, 0)
-        told = subprocess.run([PROGRAM, "block", "inspect", "--json", *files], stdout=subprocess.PIPE, check=True).stdout
+        told = subprocess.run(
+            [PROGRAM, "block", "inspect", "--json", *files], stdout=subprocess.PIPE, check=True
+        ).stdout
         self.assertEqual({json.loads(line).get("rowMs") for line in told.splitlines()}, {None, 300000, 3600000})
         inside = {"start": self.first + DAY, "end": self.end}
         before = {query: self.range(tide, query, **inside)[0] for query in EXACT + ROUNDED + GUESSED}
@@ -196,9 +258,11 @@ class Downsample(unittest.TestCase):
         wait_until(lambda: self.status(tide)["samples"] == 0)
         for query, points in before.items():
             self.assert_same(points, self.range(tide, query, **inside)[0], query, query not in EXACT)
-        for query in OF_SAMPLES: # As if it had been scraped less often.
+        for query in OF_SAMPLES:  # As if it had been scraped less often.
             self.assertGreater(len(self.range(tide, query)[0]), 10, query)
-        self.assertEqual([tide.get("/api/v1/series", match="{i=~'.+'}").json(), tide.get("/api/v1/label/i/values").json()], names)
+        self.assertEqual(
+            [tide.get("/api/v1/series", match="{i=~'.+'}").json(), tide.get("/api/v1/label/i/values").json()], names
+        )
 
         # Deleted samples are invisible after the response, and also after they are erased with their whole rows.
         at, query = self.end - 5 * DAY, "count_over_time(c{i='1'}[1h])"
@@ -222,7 +286,9 @@ class Downsample(unittest.TestCase):
     def write_minutes(self, tide, name, first, hours):
         """Writes 1 every minute, in the series 0 to 7."""
         samples = [(first + 7000 + i * STEP, 1.0) for i in range(60 * hours)]
-        self.assertEqual(tide.write(b"".join(v1_series({"__name__": name, "i": str(i)}, samples) for i in range(8))).status, 204)
+        self.assertEqual(
+            tide.write(b"".join(v1_series({"__name__": name, "i": str(i)}, samples) for i in range(8))).status, 204
+        )
 
     def instant(self, tide, query, at, **params):
         """Returns the only value or None, and the warnings."""
@@ -230,7 +296,8 @@ class Downsample(unittest.TestCase):
         return next((float(s["value"][1]) for s in answer["data"]["result"]), None), answer.get("warnings", [])
 
     def only_rows(self, config):
-        """Turns on downsampling in a store with an old day of "theirs", together with a retention that is shorter. Returns the store."""
+        """Turns on downsampling in a store with an old day of "theirs", together with a retention that is shorter.
+        Returns the store."""
         tide = self.start("shards: 2\n")
         self.write_minutes(tide, "theirs", self.first, 24)
         config = "shards: 2\nretention: 30d\nblocks: {downsample: true, %s}\n" % config
@@ -243,7 +310,11 @@ class Downsample(unittest.TestCase):
 
     def test_a_window_shorter_than_a_row_gets_a_warning(self):
         tide, noon = self.only_rows("retention_1h: 0s"), self.first + DAY // 2
-        for query in ("sum(sum_over_time(theirs[5m]))", "sum(count_over_time(theirs[59m]))", "max(max_over_time(theirs[1m]))"):
+        for query in (
+            "sum(sum_over_time(theirs[5m]))",
+            "sum(count_over_time(theirs[59m]))",
+            "max(max_over_time(theirs[1m]))",
+        ):
             value, warnings = self.instant(tide, query, noon)
             self.assertEqual((value, len(warnings)), (None, 1), query)
             self.assertIn("resolution of 1h", warnings[0])
@@ -262,9 +333,15 @@ class Downsample(unittest.TestCase):
             run("restore", target, place)
         for _ in ("in memory", "in blocks"):
             for resolution in ("0", "1h"):
-                for query, at, value in (("sum(count_over_time(mine[2d]))", noon + DAY, 1440), ("sum(sum_over_time(theirs[2d]))", noon + DAY, 2160),
-                                         ("sum(sum_over_time(theirs[1h]))", noon + 3600000, 60), ("sum(avg_over_time(theirs[1d]))", noon, 1)):
-                    self.assertEqual(self.instant(target, query, at, max_source_resolution=resolution), (8 * value, []), query)
+                for query, at, value in (
+                    ("sum(count_over_time(mine[2d]))", noon + DAY, 1440),
+                    ("sum(sum_over_time(theirs[2d]))", noon + DAY, 2160),
+                    ("sum(sum_over_time(theirs[1h]))", noon + 3600000, 60),
+                    ("sum(avg_over_time(theirs[1d]))", noon, 1),
+                ):
+                    self.assertEqual(
+                        self.instant(target, query, at, max_source_resolution=resolution), (8 * value, []), query
+                    )
             # The window ends inside of a row that the target also has samples of.
             self.assertEqual(self.instant(target, "sum(sum_over_time(theirs[10m]))", noon + 32 * STEP), (8 * 10, []))
             self.compact(target)

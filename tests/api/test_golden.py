@@ -1,5 +1,5 @@
-"""The data directory, backup and configuration of each released version in tests/golden give the answers that this version gave. See
-tests/support/golden.py."""
+"""The data directory, backup and configuration of each released version in tests/golden give the answers that this
+version gave. See tests/support/golden.py."""
 import pathlib
 import tarfile
 import tempfile

@@ -43,7 +43,12 @@ class Otlp(unittest.TestCase):
             return connection.result(connection.call(EXPORT, message, **options))
 
     def test_calls_have_tenants_encodings_and_limits(self):
-        self.assertEqual(self.export(gzip.compress(point("packed")), compressed=True, headers={"grpc-encoding": "gzip", "x-scope-orgid": "a"}), (OK, ""))
+        self.assertEqual(
+            self.export(
+                gzip.compress(point("packed")), compressed=True, headers={"grpc-encoding": "gzip", "x-scope-orgid": "a"}
+            ),
+            (OK, ""),
+        )
         self.assertEqual(len(self.tide.query("packed", NOW, tenant="a")), 1)
         self.assertEqual(self.tide.query("packed", NOW), [])
         (sender,) = self.tide.get("/api/v1/status/senders", tenant="a").json()["data"]
@@ -67,15 +72,23 @@ class Otlp(unittest.TestCase):
         slow = gzip.compress(b"\x78\0" * (4 << 20))  # Unknown fields, which are skipped one by one.
         headers = {"grpc-encoding": "gzip", "x-scope-orgid": "slow"}
         with Connection(self.address) as connection:
-            calls = [connection.call(EXPORT, slow, headers=headers, compressed=True) for _ in range(min(400, 50 * os.cpu_count()))]
+            calls = [
+                connection.call(EXPORT, slow, headers=headers, compressed=True)
+                for _ in range(min(400, 50 * os.cpu_count()))
+            ]
             self.assertEqual(connection.result(connection.call(EXPORT, point("quick"))), (OK, ""))
             self.assertLess(len(connection.results), len(calls) // 2)
 
     def test_a_long_header_ends_the_connection(self):
         block = header(b"x", b"a" * 60000)
         with Connection(self.address) as connection:
-            connection.socket.sendall(frame(HEADERS, 0, 1, b"\x83\x86\x84" + header(b":authority", b"x")) + b"".join(
-                frame(CONTINUATION, END_HEADERS if at + 16000 > len(block) else 0, 1, block[at:at + 16000]) for at in range(0, len(block), 16000)))
+            connection.socket.sendall(
+                frame(HEADERS, 0, 1, b"\x83\x86\x84" + header(b":authority", b"x"))
+                + b"".join(
+                    frame(CONTINUATION, END_HEADERS if at + 16000 > len(block) else 0, 1, block[at : at + 16000])
+                    for at in range(0, len(block), 16000)
+                )
+            )
             self.assertIsNone(connection.result(1))
 
     def test_the_port_recovers_from_failed_accepts(self):
@@ -88,8 +101,15 @@ class BetweenProcesses(unittest.TestCase):
     def setUpClass(cls):
         cls.port = free_port()
         cls.address = "127.0.0.1:%d" % cls.port
-        cls.tide = Tidemark(config="shards: 1\ncluster: {seeds: ['%s'], advertise: '%s', listen: ':%d', replication_factor: 1}\n" % (cls.address, cls.address, cls.port),
-                            env={"TIDEMARK_JOIN_TOKEN": "a-token-of-sixteen-characters"}).start().wait_for("/-/ready")
+        cls.tide = (
+            Tidemark(
+                config="shards: 1\ncluster: {seeds: ['%s'], advertise: '%s', listen: ':%d', replication_factor: 1}\n"
+                % (cls.address, cls.address, cls.port),
+                env={"TIDEMARK_JOIN_TOKEN": "a-token-of-sixteen-characters"},
+            )
+            .start()
+            .wait_for("/-/ready")
+        )
 
     @classmethod
     def tearDownClass(cls):

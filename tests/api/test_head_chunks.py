@@ -1,4 +1,5 @@
-"""Sealed chunks leave the heap for the head chunk file, also after a start, and stay on the heap if the disk has no room for them."""
+"""Sealed chunks leave the heap for the head chunk file, also after a start, and stay on the heap if the disk has no
+room for them."""
 import os
 import random
 import subprocess
@@ -12,7 +13,9 @@ from waiting import wait_until
 SERIES, SCRAPES = 100, 800
 FILE_BYTES, HEAP_BYTES = "tide_head_chunk_file_bytes", 'tide_head_memory_bytes{purpose="sealed_chunks"}'
 BYTES_MIN = SERIES * SCRAPES * 6  # The values are random.
-FILE_SYSTEM = subprocess.run(["stat", "-f", "-c", "%T", tempfile.gettempdir()], capture_output=True, text=True, check=True).stdout.strip()
+FILE_SYSTEM = subprocess.run(
+    ["stat", "-f", "-c", "%T", tempfile.gettempdir()], capture_output=True, text=True, check=True
+).stdout.strip()
 
 
 @unittest.skipIf(FILE_SYSTEM == "tmpfs", "there is no head chunk file in a tmpfs")
@@ -20,7 +23,9 @@ class HeadChunks(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         values, cls.end_s = random.Random(1), int(time.time())
-        cls.samples = {str(i): [((cls.end_s - k) * 1000, values.random()) for k in range(SCRAPES, 0, -1)] for i in range(SERIES)}
+        cls.samples = {
+            str(i): [((cls.end_s - k) * 1000, values.random()) for k in range(SCRAPES, 0, -1)] for i in range(SERIES)
+        }
         cls.body = b"".join(v1_series({"__name__": "m", "i": i}, samples) for i, samples in cls.samples.items())
 
     def start(self, storage=""):
@@ -30,11 +35,16 @@ class HeadChunks(unittest.TestCase):
         return tide
 
     def check(self, tide):
-        found = {s["metric"]["i"]: [(round(at * 1000), float(value)) for at, value in s["values"]] for s in tide.query("m[1h]", self.end_s)}
+        found = {
+            s["metric"]["i"]: [(round(at * 1000), float(value)) for at, value in s["values"]]
+            for s in tide.query("m[1h]", self.end_s)
+        }
         self.assertTrue(found == self.samples)
 
     def check_mapped(self, tide):
-        wait_until(lambda: tide.metrics()[HEAP_BYTES] < BYTES_MIN / 3 and tide.metrics()[FILE_BYTES] > BYTES_MIN * 2 / 3)
+        wait_until(
+            lambda: tide.metrics()[HEAP_BYTES] < BYTES_MIN / 3 and tide.metrics()[FILE_BYTES] > BYTES_MIN * 2 / 3
+        )
         self.check(tide)
         self.assertEqual([name for name in os.listdir(tide.data_dir) if "chunks" in name], [])
 

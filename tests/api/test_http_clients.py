@@ -8,7 +8,12 @@ import urllib.parse
 from tidemark import Tidemark, snappy, v1_series
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
-PAGE = {"Origin": "https://evil.example", "Referer": "https://evil.example/", "Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}
+PAGE = {
+    "Origin": "https://evil.example",
+    "Referer": "https://evil.example/",
+    "Sec-Fetch-Site": "cross-site",
+    "Sec-Fetch-Mode": "no-cors",
+}
 
 
 class AdminCalls(unittest.TestCase):
@@ -21,17 +26,22 @@ class AdminCalls(unittest.TestCase):
         delete = "/api/v1/admin/tsdb/delete_series"
         with Tidemark() as tide:
             self.put(tide)
-            for path, body, headers in ((delete, "match[]=victim", dict(FORM, **PAGE)),
-                                        (delete + "?match[]=victim", "", {"Host": "attacker.example:9009"}),
-                                        ("/prometheus" + delete + "?match[]=victim", "", {"X-Forwarded-For": "192.0.2.7"}),
-                                        ("//prometheus/" + delete + "?match[]=victim", "", {"Forwarded": "for=192.0.2.7"}),
-                                        ("/api/v1/admin/compact", "", PAGE), ("/-/reload", "", {"Via": "1.1 proxy"}),
-                                        ("/api/v1/admin/tsdb/clean_tombstones", "", {"Host": "attacker.example"})):
+            for path, body, headers in (
+                (delete, "match[]=victim", dict(FORM, **PAGE)),
+                (delete + "?match[]=victim", "", {"Host": "attacker.example:9009"}),
+                ("/prometheus" + delete + "?match[]=victim", "", {"X-Forwarded-For": "192.0.2.7"}),
+                ("//prometheus/" + delete + "?match[]=victim", "", {"Forwarded": "for=192.0.2.7"}),
+                ("/api/v1/admin/compact", "", PAGE),
+                ("/-/reload", "", {"Via": "1.1 proxy"}),
+                ("/api/v1/admin/tsdb/clean_tombstones", "", {"Host": "attacker.example"}),
+            ):
                 with self.subTest(path=path, headers=headers):
                     reply = tide.request("POST", path, body, headers)
                     self.assertEqual(reply.status, 403, reply)
                     self.assertEqual(reply.json()["status"], "error")
-            planted = tide.request("POST", "/api/v1/write", snappy(v1_series({"__name__": "planted"}, [(1000, 666.0)])), PAGE)
+            planted = tide.request(
+                "POST", "/api/v1/write", snappy(v1_series({"__name__": "planted"}, [(1000, 666.0)])), PAGE
+            )
             self.assertEqual(planted.status, 403, planted)
             self.assertEqual(len(tide.query("victim", time.time())), 1)
             self.assertEqual(tide.request("POST", delete + "?match[]=victim").status, 204)
@@ -50,7 +60,12 @@ class Requests(unittest.TestCase):
         cls.addClassCleanup(cls.tide.close)
 
     def test_paths_are_taken_as_they_are_meant(self):
-        for path in ("//api/v1/query?query=1", "/prometheus//api/v1/query?query=1", "/api///v1/query?query=1", "/api/v1/quer%79?query=1"):
+        for path in (
+            "//api/v1/query?query=1",
+            "/prometheus//api/v1/query?query=1",
+            "/api///v1/query?query=1",
+            "/api/v1/quer%79?query=1",
+        ):
             with self.subTest(path=path):
                 self.assertEqual(self.tide.request("GET", path).status, 200)
         sample = v1_series({"__name__": "slashes"}, [(int(time.time() * 1000), 1.0)])
@@ -66,27 +81,49 @@ class Requests(unittest.TestCase):
         self.assertEqual(self.tide.request("GET", "/api/v1/query?query=1&source=100%&%zz=1").status, 200)
         self.assertEqual(self.tide.request("GET", "/api/v1/labels?query=%zz").status, 200)
         self.assertEqual(self.tide.request("POST", "/write?rp=%zz", b"escaped value=1").status, 204)
-        for method, path in (("GET", "/api/v1/query?query=1%zz"), ("GET", "/api/v1/metadata?metric=%zz"), ("POST", "/write?db=%zz"),
-                             ("POST", "/api/v1/admin/tsdb/delete_series?match[]={__name__=~%22escaped.*%22}&start=%zz")):
+        for method, path in (
+            ("GET", "/api/v1/query?query=1%zz"),
+            ("GET", "/api/v1/metadata?metric=%zz"),
+            ("POST", "/write?db=%zz"),
+            ("POST", "/api/v1/admin/tsdb/delete_series?match[]={__name__=~%22escaped.*%22}&start=%zz"),
+        ):
             with self.subTest(path=path):
                 reply = self.tide.request(method, path, b"escaped value=2" if method == "POST" else None)
                 self.assertEqual(reply.status, 400)
                 self.assertIn(b"percent-encoding in the parameter", reply.body)
-        self.assertEqual([series["value"][1] for series in self.tide.query('{__name__=~"escaped.*"}', time.time() + 1)], ["1"])
+        self.assertEqual(
+            [series["value"][1] for series in self.tide.query('{__name__=~"escaped.*"}', time.time() + 1)], ["1"]
+        )
 
     def test_restrictions_of_other_stores_are_never_ignored(self):
-        for parameter in ("extra_label=team=a", "extra_filters[]={team=%22a%22}", "extra_filters%5B%5D={team=%22a%22}", "extra_filters={a=%zz}",
-                          "extra_stream_filters={team=%22a%22}", "hidden_fields_filters=password"):
-            for method, path in (("GET", "/api/v1/query?query=up"), ("GET", "/api/v1/labels?"), ("GET", "/federate?match[]=up"), ("POST", "/api/v1/read?"),
-                                 ("GET", "/api/v1/rules?"), ("POST", "/api/v1/admin/tsdb/delete_series?match[]=up"), ("POST", "/api/v1/write?"),
-                                 ("POST", "/v1/metrics?")):
+        for parameter in (
+            "extra_label=team=a",
+            "extra_filters[]={team=%22a%22}",
+            "extra_filters%5B%5D={team=%22a%22}",
+            "extra_filters={a=%zz}",
+            "extra_stream_filters={team=%22a%22}",
+            "hidden_fields_filters=password",
+        ):
+            for method, path in (
+                ("GET", "/api/v1/query?query=up"),
+                ("GET", "/api/v1/labels?"),
+                ("GET", "/federate?match[]=up"),
+                ("POST", "/api/v1/read?"),
+                ("GET", "/api/v1/rules?"),
+                ("POST", "/api/v1/admin/tsdb/delete_series?match[]=up"),
+                ("POST", "/api/v1/write?"),
+                ("POST", "/v1/metrics?"),
+            ):
                 with self.subTest(parameter=parameter, path=path):
-                    reply = self.tide.request(method, path + "&" + parameter, headers={"Content-Type": "application/x-protobuf"})
+                    reply = self.tide.request(
+                        method, path + "&" + parameter, headers={"Content-Type": "application/x-protobuf"}
+                    )
                     self.assertEqual(reply.status, 400)
                     self.assertIn(parameter[:11].encode(), reply.body)
             self.assertEqual(self.tide.request("POST", "/api/v1/query", "query=up&" + parameter, FORM).status, 400)
             self.assertEqual(self.tide.request("GET", "/-/ready?" + parameter).status, 200)
-        for path in ("/api/v1/labels", "/loki/api/v1/labels", "/tempo/api/search/tags"):  # Grafana's access rules for teams.
+        # Grafana's access rules for teams.
+        for path in ("/api/v1/labels", "/loki/api/v1/labels", "/tempo/api/search/tags"):
             reply = self.tide.request("GET", path, headers={"X-Prom-Label-Policy": "anonymous:%7Bteam%3D%22a%22%7D"})
             self.assertEqual((reply.status, b"X-Prom-Label-Policy" in reply.body), (400, True), path)
 
@@ -97,7 +134,10 @@ class Requests(unittest.TestCase):
 
     def test_errors_are_json_at_every_length(self):
         for length in (8000, 33000, 70000, 1 << 20, 1200000, 3 << 20):
-            for path, headers in (("/api/v1/nosuch?x=" + "a" * length, {}), ("/api/v1/nosuch", {"Cookie": "a=" + "b" * length})):
+            for path, headers in (
+                ("/api/v1/nosuch?x=" + "a" * length, {}),
+                ("/api/v1/nosuch", {"Cookie": "a=" + "b" * length}),
+            ):
                 with self.subTest(length=length, headers=bool(headers)):
                     reply = self.tide.request("GET", path, headers=headers)
                     self.assertEqual(reply.status, 404 if length < 1 << 20 else 431 if headers else 414)
@@ -105,10 +145,15 @@ class Requests(unittest.TestCase):
 
     def test_a_long_regular_expression_in_a_query(self):
         self.tide.write(v1_series({"__name__": "up", "instance": "10.0.0.1:9100"}, [(int(time.time() * 1000), 1.0)]))
-        for pattern in ("|".join("10.0.%d.%d:9100" % (n // 250, n % 250 + 1) for n in range(50000)), "(?i)(%s)" % "|".join("h-%d" % n for n in range(9000))):
+        for pattern in (
+            "|".join("10.0.%d.%d:9100" % (n // 250, n % 250 + 1) for n in range(50000)),
+            "(?i)(%s)" % "|".join("h-%d" % n for n in range(9000)),
+        ):
             query = 'count({__name__="up",instance=~"%s|10.0.0.1:.*"})' % pattern
-            for method, path, body in (("GET", "/api/v1/query?query=" + urllib.parse.quote(query, safe="|:,()=~"), None),
-                                       ("POST", "/api/v1/query", urllib.parse.urlencode({"query": query}))):
+            for method, path, body in (
+                ("GET", "/api/v1/query?query=" + urllib.parse.quote(query, safe="|:,()=~"), None),
+                ("POST", "/api/v1/query", urllib.parse.urlencode({"query": query})),
+            ):
                 with self.subTest(method=method, bytes=len(query)):
                     reply = self.tide.request(method, path, body, FORM if body else {})
                     self.assertEqual(reply.status, 200, reply)
@@ -128,14 +173,30 @@ class Requests(unittest.TestCase):
     def test_a_timeout_bounds_many_selectors(self):
         for path in ("series", "labels"):
             with self.subTest(path=path):
-                reply = self.tide.request("POST", "/api/v1/" + path, "timeout=1s&" + "&".join(["match[]=a"] * 9999), FORM, timeout=20)
+                reply = self.tide.request(
+                    "POST", "/api/v1/" + path, "timeout=1s&" + "&".join(["match[]=a"] * 9999), FORM, timeout=20
+                )
                 self.assertIn(reply.status, (200, 503), reply)
 
     def test_long_answers_are_compressed_for_who_asks(self):
-        self.tide.write(b"".join(v1_series({"__name__": "many", "n": str(n)}, [(1000, float(n))]) for n in range(30000)))
-        script = "/" + re.search(r'modulepreload" href="(assets/main-\w+\.js)"', self.tide.get("/").body.decode()).group(1)
-        short, whole, streamed = "/api/v1/query?query=1", "/api/v1/label/n/values?limit=2000", "/api/v1/series?match[]=many&start=0"
-        for path, coding in ((short, None), (whole, "gzip"), (streamed, "gzip"), (script, "gzip"), ("/metrics", "gzip")):
+        self.tide.write(
+            b"".join(v1_series({"__name__": "many", "n": str(n)}, [(1000, float(n))]) for n in range(30000))
+        )
+        script = "/" + re.search(
+            r'modulepreload" href="(assets/main-\w+\.js)"', self.tide.get("/").body.decode()
+        ).group(1)
+        short, whole, streamed = (
+            "/api/v1/query?query=1",
+            "/api/v1/label/n/values?limit=2000",
+            "/api/v1/series?match[]=many&start=0",
+        )
+        for path, coding in (
+            (short, None),
+            (whole, "gzip"),
+            (streamed, "gzip"),
+            (script, "gzip"),
+            ("/metrics", "gzip"),
+        ):
             with self.subTest(path=path):
                 plain = self.tide.request("GET", path)
                 reply = self.tide.request("GET", path, headers={"Accept-Encoding": "gzip"})
@@ -151,32 +212,57 @@ class Requests(unittest.TestCase):
 
 class OtherOrigins(unittest.TestCase):
     def test_pages_of_named_origins_may_read_and_write(self):
-        config = "http: {cors_origins: 'https://dash.example, http://localhost:3000', status_flags: true}\nretention: 15d\n"
+        config = (
+            "http: {cors_origins: 'https://dash.example, http://localhost:3000', status_flags: true}\nretention: 15d\n"
+        )
         write = snappy(v1_series({"__name__": "x"}, [(1700000000000, 1.0)]))
         with Tidemark(config=config) as tide:
             self.assertEqual(tide.get("/api/v1/status/flags").json()["data"]["storage.tsdb.retention.time"], "15d")
-            for origin, allowed in (("https://dash.example", True), ("http://localhost:3000", True), ("https://evil.example", False),
-                                    ("https://dash.example.evil.example", False), ("http://dash.example", False), ("null", False)):
+            for origin, allowed in (
+                ("https://dash.example", True),
+                ("http://localhost:3000", True),
+                ("https://evil.example", False),
+                ("https://dash.example.evil.example", False),
+                ("http://dash.example", False),
+                ("null", False),
+            ):
                 with self.subTest(origin=origin):
                     told = origin if allowed else None
-                    for path, status in (("/api/v1/query?query=1", 200), ("/api/v1/query?query=", 400), ("/api/v1/nosuch", 404)):
+                    for path, status in (
+                        ("/api/v1/query?query=1", 200),
+                        ("/api/v1/query?query=", 400),
+                        ("/api/v1/nosuch", 404),
+                    ):
                         reply = tide.request("GET", path, headers={"Origin": origin})
                         self.assertEqual((reply.status, reply.headers["Access-Control-Allow-Origin"]), (status, told))
                         self.assertEqual(reply.headers["Vary"], "Origin")
-                    asks = {"Origin": origin, "Access-Control-Request-Method": "POST", "Access-Control-Request-Headers": "content-type,x-scope-orgid"}
+                    asks = {
+                        "Origin": origin,
+                        "Access-Control-Request-Method": "POST",
+                        "Access-Control-Request-Headers": "content-type,x-scope-orgid",
+                    }
                     reply = tide.request("OPTIONS", "/api/v1/query", headers=asks)
                     self.assertEqual((reply.status, reply.headers["Access-Control-Allow-Origin"]), (204, told))
                     self.assertEqual(reply.headers["Access-Control-Allow-Methods"], "GET,POST" if allowed else None)
-                    self.assertEqual(reply.headers["Access-Control-Allow-Headers"], "content-type,x-scope-orgid" if allowed else None)
-                    self.assertEqual(tide.request("POST", "/api/v1/write", write, {"Origin": origin}).status == 403, not allowed)
+                    self.assertEqual(
+                        reply.headers["Access-Control-Allow-Headers"], "content-type,x-scope-orgid" if allowed else None
+                    )
+                    self.assertEqual(
+                        tide.request("POST", "/api/v1/write", write, {"Origin": origin}).status == 403, not allowed
+                    )
                     self.assertEqual(tide.request("POST", "/-/reload", "", {"Origin": origin}).status, 403)
 
     def test_all_or_none(self):
         asks = {"Origin": "https://any.example"}
         with Tidemark(config="http: {cors_origins: '*'}\n") as tide:
-            self.assertEqual(tide.request("GET", "/api/v1/labels", headers=asks).headers["Access-Control-Allow-Origin"], asks["Origin"])
+            self.assertEqual(
+                tide.request("GET", "/api/v1/labels", headers=asks).headers["Access-Control-Allow-Origin"],
+                asks["Origin"],
+            )
         with Tidemark() as tide:
-            self.assertIsNone(tide.request("GET", "/api/v1/labels", headers=asks).headers["Access-Control-Allow-Origin"])
+            self.assertIsNone(
+                tide.request("GET", "/api/v1/labels", headers=asks).headers["Access-Control-Allow-Origin"]
+            )
 
 
 if __name__ == "__main__":

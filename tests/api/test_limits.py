@@ -15,7 +15,8 @@ class Limits(unittest.TestCase):
         self.at = int(time.time() * 1000)
 
     def send(self, body, tenant="team"):
-        """Sends again while the shards divide a limit: on a busy machine that may take longer than one request waits."""
+        """Sends again while the shards divide a limit: on a busy machine that may take longer than one request
+        waits."""
         deadline = time.monotonic() + TIMEOUT_S
         reply = self.tide.write(body, tenant=tenant)
         while b"rebalanced between shards" in reply.body:
@@ -31,7 +32,9 @@ class Limits(unittest.TestCase):
         return int(self.tide.query("count(%s)" % name, self.at / 1000, tenant=tenant)[0]["value"][1])
 
     def limits(self, tenant="team"):
-        return {item.pop("limit"): item for item in self.tide.get("/api/v1/status/limits", tenant=tenant).json()["data"]}
+        return {
+            item.pop("limit"): item for item in self.tide.get("/api/v1/status/limits", tenant=tenant).json()["data"]
+        }
 
     def change(self, text):
         """Reads other limits from the file, and waits until they are in force."""
@@ -43,13 +46,18 @@ class Limits(unittest.TestCase):
     def test_series_are_exact_and_change_at_once(self):
         reply = self.write("x", 80)
         self.assertEqual(reply.status, 400)
-        self.assertRegex(reply.body, rb"^30 of 80 samples refused; first in .*x\{n=.*series limit exceeded \(limits.max_global_series_per_user\)")
+        self.assertRegex(
+            reply.body,
+            rb"^30 of 80 samples refused; first in .*x\{n=.*series limit exceeded \(limits.max_global_series_per_user\)",
+        )
         self.assertEqual(self.count("x"), 50)
         self.assertEqual(self.write("x", 80, tenant="other").status, 204)
         here = self.limits()["max_global_series_per_user"]
         self.assertEqual((here["max"], here["used"], here["refused"]), (50, 50, 30))
         self.assertIn("30 of 80", here["lastError"])
-        self.assertEqual(self.tide.metrics()['tide_tenant_refused_total{tenant="team",limit="max_global_series_per_user"}'], 30)
+        self.assertEqual(
+            self.tide.metrics()['tide_tenant_refused_total{tenant="team",limit="max_global_series_per_user"}'], 30
+        )
         self.assertEqual(self.tide.metrics()['tide_ingester_tenant_series{tenant="team"}'], 50)
         self.change("max_global_series_per_user: 60")
         self.assertEqual(self.write("x", 80).status, 400)
@@ -59,7 +67,11 @@ class Limits(unittest.TestCase):
 
     def test_only_the_metric_with_too_many_series_is_refused(self):
         self.change("max_global_series_per_metric: 20")
-        body = b"".join(v1_series({"__name__": name, "n": str(n)}, [(self.at, 1.0)]) for n in range(30) for name in ("x", "y%d" % (n % 2)))
+        body = b"".join(
+            v1_series({"__name__": name, "n": str(n)}, [(self.at, 1.0)])
+            for n in range(30)
+            for name in ("x", "y%d" % (n % 2))
+        )
         reply = self.send(body)
         self.assertEqual(reply.status, 400)
         self.assertRegex(reply.body, rb"^10 of 60 samples refused; first in .*x\{.*per-metric series limit exceeded")

@@ -1,5 +1,5 @@
-"""Log lines in one process: crashes, flushes, compaction, deletion, retention and backups. tests/cluster/test_log_storage.py has the
-same for a cluster."""
+"""Log lines in one process: crashes, flushes, compaction, deletion, retention and backups.
+tests/cluster/test_log_storage.py has the same for a cluster."""
 import json
 import subprocess
 import unittest
@@ -43,7 +43,10 @@ class OneProcess(Lifecycle, unittest.TestCase):
         files = other.block_files()  # A crash may leave files that the catalog does not list.
         said = subprocess.run([PROGRAM, "block", "inspect", "--json", *files], capture_output=True, check=True).stdout
         described = [json.loads(line) for line in said.splitlines()]
-        self.assertEqual(sum(block.get("lines", 0) for block in described), other.get("/api/v1/admin/blocks").json()["data"]["logLines"])
+        self.assertEqual(
+            sum(block.get("lines", 0) for block in described),
+            other.get("/api/v1/admin/blocks").json()["data"]["logLines"],
+        )
         subprocess.run([PROGRAM, "block", "verify", *files], capture_output=True, check=True)
         damaged = next(block["file"] for block in described if "lines" in block)
         with open(damaged, "r+b") as file:
@@ -53,7 +56,9 @@ class OneProcess(Lifecycle, unittest.TestCase):
 
     def test_kills_between_flushes_lose_nothing(self):
         """With so many threads, several shards are flushed at once."""
-        tide = self.start("query: {threads: 8}\nlogs: {head_memory_limit: 64KiB}\nstorage: {checkpoint_threshold: 64KiB}\n")
+        tide = self.start(
+            "query: {threads: 8}\nlogs: {head_memory_limit: 64KiB}\nstorage: {checkpoint_threshold: 64KiB}\n"
+        )
         with LogWriter(lambda: [tide], steps_per_second=1000) as writer:
             for steps in (20, 50, 30):
                 writer.wait_for_progress(steps)
@@ -71,16 +76,27 @@ class OneProcess(Lifecycle, unittest.TestCase):
         for tenant in (None, "other"):
             send(tide, {"a": lines}, tenant)
         admin(tide, "tsdb/delete_series?match[]={app='a'}&start=%d" % (NOW - DAY))
-        for query, params, text in (('{app="a"}', {"start": ""}, b"start"), ('{app="a"', {}, b"parse error"), ('{app="a"} | json', {}, b"line filters"),
-                                    ('{app="a"} | level="x"', {}, b"line filters"), ('rate({app="a"}[1m])', {}, b""),
-                                    ('{app="a"}', {"start": 2, "end": 1}, b"after"), ('{app="a"}', {"end": NOW * 1000}, b"Unix seconds")):
+        for query, params, text in (
+            ('{app="a"}', {"start": ""}, b"start"),
+            ('{app="a"', {}, b"parse error"),
+            ('{app="a"} | json', {}, b"line filters"),
+            ('{app="a"} | level="x"', {}, b"line filters"),
+            ('rate({app="a"}[1m])', {}, b""),
+            ('{app="a"}', {"start": 2, "end": 1}, b"after"),
+            ('{app="a"}', {"end": NOW * 1000}, b"Unix seconds"),
+        ):
             reply = delete(tide, query, **params)
             self.assertEqual((reply.status, text in reply.body), (400, True), reply)
         self.assertEqual(delete(tide, "{}", tenant="anonymous|other").status, 400)
         self.assertEqual(tide.request("DELETE", "/loki/api/v1/delete?query={}&start=0").status, 404)
         self.assertEqual(tide.request("GET", "/loki/api/v1/delete?query={}&start=0").json(), [])
         self.assertEqual(stored(tide), {"a": lines})
-        for query in ('{app="a"} |= "a.b" or "c(d"', '{app="a"} |~ "two.lines"', '{app="a"} |~ "(?i)noise" != "2"', '{app="a"} !~ "x" or "e"'):
+        for query in (
+            '{app="a"} |= "a.b" or "c(d"',
+            '{app="a"} |~ "two.lines"',
+            '{app="a"} |~ "(?i)noise" != "2"',
+            '{app="a"} !~ "x" or "e"',
+        ):
             self.assertEqual(delete(tide, query).status, 204)
         self.assertEqual([line for _, line in stored(tide)["a"]], ["axb", "two\nlines", "keep"])
         self.assertEqual(delete(tide, "{}").status, 204)
@@ -95,7 +111,9 @@ class OneProcess(Lifecycle, unittest.TestCase):
             self.assertEqual(tide.write(SAMPLE, tenant=tenant).status, 204)
             send(tide, {"a": older + old + new, "b": older + old + new, "c": older}, tenant)
         admin(tide, "compact?wait=true")
-        self.configure(tide, """shards: 1
+        self.configure(
+            tide,
+            """shards: 1
 logs: {retention: 7d, retention_selectors: [{match: '{app="a"}', retention: 3d}, {match: '{app="c"}', retention: 1y}]}
 limits:
   tenants:
@@ -103,7 +121,8 @@ limits:
       retention: 2d
       retention_selectors: [{match: '{app="b"}', retention: 1d}]
       logs_retention_selectors: [{match: '{app="none"}', retention: 1d}]
-""")
+""",
+        )
         send(tide, {"a": entries(4, 1)})  # This stays in the head for now.
         self.assertEqual(len(stored(tide)["a"]), 7, "nothing is deleted during the grace period")
         clock.pass_grace_period(tide)
@@ -123,8 +142,11 @@ limits:
     def test_s3(self):
         server = object_store.Server()
         self.addCleanup(server.close)
-        tide = self.start("shards: 1\nblocks: {store: 's3://blocks/logs', s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n" % server.port,
-                          env=backups.ENV)
+        tide = self.start(
+            "shards: 1\nblocks: {store: 's3://blocks/logs', s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
+            % server.port,
+            env=backups.ENV,
+        )
         for lines in (entries(0, 3), entries(0, 6)):
             send(tide, {"a": lines})
             admin(tide, "compact?wait=true")

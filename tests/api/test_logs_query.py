@@ -23,7 +23,13 @@ RANGE = {"start": T0, "end": T0 + 600 * S}
 CATEGORIZE = {"X-Loki-Response-Encoding-Flags": "categorize-labels"}
 API_PROD, API_DEV, WEB = {"app": "api", "env": "prod"}, {"app": "api", "env": "dev"}, {"app": "web"}
 STREAMS = [
-    (API_PROD, [(T0 + i * S, json.dumps({"n": i, "took": "%dms" % i, "ok": i % 2 == 0}), {"trace": "t%d" % (i % 2)}) for i in range(200)]),
+    (
+        API_PROD,
+        [
+            (T0 + i * S, json.dumps({"n": i, "took": "%dms" % i, "ok": i % 2 == 0}), {"trace": "t%d" % (i % 2)})
+            for i in range(200)
+        ],
+    ),
     (API_DEV, [(T0 + i * 10 * S + 1, "n=%d.5 size=%dkB app=inner" % (i, i % 3)) for i in range(10)]),
     (WEB, [(T0 + 5, "\x1b[2Jcleared\nsecond \u009b")]),
 ]
@@ -47,7 +53,9 @@ class Shared(unittest.TestCase):
         assert logs.push(cls.tide, STREAMS).status == 204
 
     def get(self, path, headers=None, **params):
-        return self.tide.request("GET", API + path + "?" + urllib.parse.urlencode({**RANGE, **params}, doseq=True), headers=headers)
+        return self.tide.request(
+            "GET", API + path + "?" + urllib.parse.urlencode({**RANGE, **params}, doseq=True), headers=headers
+        )
 
     def json(self, path, headers=None, **params):
         reply = self.get(path, headers, **params)
@@ -86,12 +94,27 @@ class Queries(Shared):
         params = {"query": '{env="prod"} | json ok', "limit": 3, "direction": "forward"}
         values = [[str(ns), line] for ns, line, _ in STREAMS[0][1]]
         data = self.json("query_range", **params)["data"]
-        self.assertEqual(data["result"], [{"stream": dict(API_PROD, ok="false", trace="t1"), "values": [values[1]]},
-                                          {"stream": dict(API_PROD, ok="true", trace="t0"), "values": [values[0], values[2]]}])
+        self.assertEqual(
+            data["result"],
+            [
+                {"stream": dict(API_PROD, ok="false", trace="t1"), "values": [values[1]]},
+                {"stream": dict(API_PROD, ok="true", trace="t0"), "values": [values[0], values[2]]},
+            ],
+        )
         self.assertEqual(data["stats"]["summary"]["totalEntriesReturned"], 3)
         data = self.json("query_range", CATEGORIZE, **dict(params, limit=1))["data"]
-        self.assertEqual(list(data), ["resultType", "encodingFlags", "result", "stats"], "Grafana reads them in this order")
-        self.assertEqual(data["result"], [{"stream": API_PROD, "values": [values[0] + [{"structuredMetadata": {"trace": "t0"}, "parsed": {"ok": "true"}}]]}])
+        self.assertEqual(
+            list(data), ["resultType", "encodingFlags", "result", "stats"], "Grafana reads them in this order"
+        )
+        self.assertEqual(
+            data["result"],
+            [
+                {
+                    "stream": API_PROD,
+                    "values": [values[0] + [{"structuredMetadata": {"trace": "t0"}, "parsed": {"ok": "true"}}]],
+                }
+            ],
+        )
 
     def test_a_long_response_is_streamed_and_valid_utf8(self):
         self.push("long", [(T0 + i, b"%d \xff" % i + b"x" * 1000) for i in range(400)], protobuf=True, tenant="long")
@@ -103,11 +126,14 @@ class Queries(Shared):
     def test_metric_queries(self):
         query = 'sum by (env) (count_over_time({env="prod"}[1m]))'
         for step in (60, "1m", "60000ms"):
-            self.assertEqual(self.json("query_range", query=query, end=T0 + 60 * S, step=step, limit=10 ** 6)["data"]["result"],
-                             [{"metric": {"env": "prod"}, "values": [[T0 // S, "1"], [T0 // S + 60, "60"]]}])
+            self.assertEqual(
+                self.json("query_range", query=query, end=T0 + 60 * S, step=step, limit=10**6)["data"]["result"],
+                [{"metric": {"env": "prod"}, "values": [[T0 // S, "1"], [T0 // S + 60, "60"]]}],
+            )
         values = self.json("query_range", query="vector(1)", end=T0 + 1000 * S)["data"]["result"][0]["values"]
         self.assertEqual(len(values), 251)
-        data = self.json("query", query="vector(1)+vector(1)", time=4000000000)["data"]  # Grafana's test of a data source.
+        # Grafana's test of a data source.
+        data = self.json("query", query="vector(1)+vector(1)", time=4000000000)["data"]
         self.assertEqual((data["resultType"], data["result"]), ("vector", [{"metric": {}, "value": [4000000000, "2"]}]))
         self.assertEqual(self.json("query", query="1+1", time=7)["data"]["result"], [7, "2"])
 
@@ -116,9 +142,18 @@ class Queries(Shared):
         self.refused(400, "parse error at line 1, col", "query_range", query='{app="api"')
         self.refused(400, "instant", "query", query=query)
         self.refused(400, "JSONParserErr", "query", query='count_over_time({env="dev"} | json [1h])')
-        for words, params in (("before", {"end": T0 - 1}), ("limit", {"limit": 0}), ("direction", {"direction": "up"}), ("start", {"start": "soon"}),
-                              ("step", {"step": 0}), ("11,000", {"step": 0.01}), ("interval", {"interval": -1}), ("5000", {"limit": 5001}),
-                              ("consistency", {"consistency": "some"}), ("extra_label", {"extra_label": "a=b"})):
+        for words, params in (
+            ("before", {"end": T0 - 1}),
+            ("limit", {"limit": 0}),
+            ("direction", {"direction": "up"}),
+            ("start", {"start": "soon"}),
+            ("step", {"step": 0}),
+            ("11,000", {"step": 0.01}),
+            ("interval", {"interval": -1}),
+            ("5000", {"limit": 5001}),
+            ("consistency", {"consistency": "some"}),
+            ("extra_label", {"extra_label": "a=b"}),
+        ):
             self.refused(400, words, "query_range", query=query, **params)
         self.refused(504, "timed out", "query_range", query=query, timeout=-1)
         self.refused(404, "not found", "patterns", query=query)
@@ -142,7 +177,10 @@ class Queries(Shared):
         for tenant in "ab":
             self.push("own", [(T0, tenant)], tenant=tenant)
         self.assertEqual(logs.lines(self.tide, '{app=~".+"}', T0, T0 + S, tenant="a"), ["a"])
-        self.assertEqual(self.json("series", {"X-Scope-OrgID": "a|b"})["data"], [{"__tenant_id__": tenant, "app": "own"} for tenant in "ab"])
+        self.assertEqual(
+            self.json("series", {"X-Scope-OrgID": "a|b"})["data"],
+            [{"__tenant_id__": tenant, "app": "own"} for tenant in "ab"],
+        )
 
     def test_labels_and_series(self):
         self.assertEqual(self.json("labels")["data"], ["app", "env"])
@@ -150,36 +188,64 @@ class Queries(Shared):
         self.assertEqual(self.json("label/app/values", query='{env=~".+"}')["data"], ["api"])
         self.assertEqual(self.json("label/none/values")["data"], [])
         self.assertEqual(self.json("labels", start=T0 - 9000 * S, end=T0 - 8000 * S)["data"], [])
-        self.assertEqual(self.json("series", **{"match[]": ['{app="api"}', '{env="dev"}']})["data"], [API_DEV, API_PROD])
+        self.assertEqual(
+            self.json("series", **{"match[]": ['{app="api"}', '{env="dev"}']})["data"], [API_DEV, API_PROD]
+        )
         self.assertEqual(self.json("series", match="{}")["data"], [API_DEV, API_PROD, WEB])
-        self.assertEqual(self.json("detected_labels"), {"detectedLabels": [{"label": "app", "cardinality": 2}, {"label": "env", "cardinality": 2}]})
+        self.assertEqual(
+            self.json("detected_labels"),
+            {"detectedLabels": [{"label": "app", "cardinality": 2}, {"label": "env", "cardinality": 2}]},
+        )
 
     def test_statistics_and_volumes(self):
         stats = self.json("index/stats", query='{app="api"}')
         self.assertEqual((stats["streams"], stats["entries"]), (2, 210))
-        self.assertEqual(self.json("index/stats", query='{app="none"}'), {"streams": 0, "chunks": 0, "entries": 0, "bytes": 0})
-        plan, = self.json("explain", query='sum(rate({app="api"}[1m]))')["data"]
+        self.assertEqual(
+            self.json("index/stats", query='{app="none"}'), {"streams": 0, "chunks": 0, "entries": 0, "bytes": 0}
+        )
+        (plan,) = self.json("explain", query='sum(rate({app="api"}[1m]))')["data"]
         self.assertEqual((plan["streams"], plan["entries"]), (2, 210))
 
         def volumes(**params):
-            return [(item["metric"], int(item["value"][1])) for item in self.json("index/volume", **params)["data"]["result"]]
+            return [
+                (item["metric"], int(item["value"][1]))
+                for item in self.json("index/volume", **params)["data"]["result"]
+            ]
 
         self.assertEqual(volumes(query='{app=~".+"}', limit=1), [({"app": "api"}, stats["bytes"])])
-        self.assertEqual([labels for labels, _ in volumes(query='{app=~".+"}', targetLabels="env")], [{"env": "prod"}, {"env": "dev"}])
+        self.assertEqual(
+            [labels for labels, _ in volumes(query='{app=~".+"}', targetLabels="env")],
+            [{"env": "prod"}, {"env": "dev"}],
+        )
         self.assertEqual([labels for labels, _ in volumes(query='{app=~".+", env!="prod"}')], [API_DEV, WEB])
-        self.assertEqual(volumes(query='{app="api"}', aggregateBy="labels"), [({"app": ""}, stats["bytes"]), ({"env": ""}, stats["bytes"])])
-        series, = self.json("index/volume_range", query='{app="api"}', step=60)["data"]["result"]
+        self.assertEqual(
+            volumes(query='{app="api"}', aggregateBy="labels"),
+            [({"app": ""}, stats["bytes"]), ({"env": ""}, stats["bytes"])],
+        )
+        (series,) = self.json("index/volume_range", query='{app="api"}', step=60)["data"]["result"]
         self.assertEqual([at - T0 // S for at, _ in series["values"]], [60, 120, 180, 240])
         self.assertAlmostEqual(sum(int(size) for _, size in series["values"]), stats["bytes"], delta=10)
 
     def test_detected_fields(self):
         fields = self.json("detected_fields", query='{app="api"}', line_limit=1000)["fields"]
-        self.assertEqual([(f["label"], f["type"], f["cardinality"], f["parsers"]) for f in fields],
-                         [("app_extracted", "string", 1, ["logfmt"]), ("n", "float", 210, ["json", "logfmt"]), ("ok", "boolean", 2, ["json"]),
-                          ("size", "bytes", 3, ["logfmt"]), ("took", "duration", 200, ["json"]), ("trace", "string", 2, None)])
-        self.assertEqual(self.json("detected_fields", query='{env="prod"}', limit=1),
-                         {"fields": [{"label": "n", "type": "int", "cardinality": 100, "parsers": ["json"]}], "limit": 1})
-        self.assertEqual(self.json("detected_field/size/values", query='{app="api"} |= "size"')["values"], ["0kB", "1kB", "2kB"])
+        self.assertEqual(
+            [(f["label"], f["type"], f["cardinality"], f["parsers"]) for f in fields],
+            [
+                ("app_extracted", "string", 1, ["logfmt"]),
+                ("n", "float", 210, ["json", "logfmt"]),
+                ("ok", "boolean", 2, ["json"]),
+                ("size", "bytes", 3, ["logfmt"]),
+                ("took", "duration", 200, ["json"]),
+                ("trace", "string", 2, None),
+            ],
+        )
+        self.assertEqual(
+            self.json("detected_fields", query='{env="prod"}', limit=1),
+            {"fields": [{"label": "n", "type": "int", "cardinality": 100, "parsers": ["json"]}], "limit": 1},
+        )
+        self.assertEqual(
+            self.json("detected_field/size/values", query='{app="api"} |= "size"')["values"], ["0kB", "1kB", "2kB"]
+        )
 
     def test_format_query_and_status(self):
         self.assertEqual(self.json("format_query", query='{a = "b"}|="c"')["data"], '{a="b"} |= "c"')
@@ -190,8 +256,13 @@ class Queries(Shared):
 
     def test_queries_are_among_the_top_queries(self):
         self.json("query_range", {"X-Scope-OrgID": "top"}, query='{app="top"}')
-        wait_until(lambda: [(q["endpoint"], q["query"]) for q in self.tide.get("/api/v1/status/top_queries", tenant="top").json()["data"]] ==
-                   [(API + "query_range", '{app="top"}')])
+        wait_until(
+            lambda: [
+                (q["endpoint"], q["query"])
+                for q in self.tide.get("/api/v1/status/top_queries", tenant="top").json()["data"]
+            ]
+            == [(API + "query_range", '{app="top"}')]
+        )
 
 
 class LiveTail(Shared):
@@ -201,11 +272,15 @@ class LiveTail(Shared):
             burst = [(time.time_ns() + i // 10, "burst %d" % i) for i in range(6000)]
             for _ in range(2):
                 self.push("t", burst + [(T0 - 600 * S, "late"), (T0, "hidden")])
-            self.assertEqual(tail.message()["streams"][0]["values"][-2:], [[str(T0 + 3), "old 3"], [str(T0 + 4), "old 4"]])
+            self.assertEqual(
+                tail.message()["streams"][0]["values"][-2:], [[str(T0 + 3), "old 3"], [str(T0 + 4), "old 4"]]
+            )
             lines = tail.lines_until("burst 5999")
             self.push("t", [(time.time_ns(), "last")])
             lines += tail.lines_until("last")
-        self.assertEqual([line for line in lines if not line.startswith("old")], ["late"] + [line for _, line in burst] + ["last"])
+        self.assertEqual(
+            [line for line in lines if not line.startswith("old")], ["late"] + [line for _, line in burst] + ["last"]
+        )
 
     def test_late_lines_that_are_flushed_between_two_polls(self):
         for app in ("flushed-%d" % attempt for attempt in range(10)):
@@ -215,7 +290,8 @@ class LiveTail(Shared):
                 self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
                 self.push(app, [(time.time_ns(), "last")])
                 lines = tail.lines_until("last")
-            if "late" in lines or time.monotonic() - began < 10:  # Flushed pushes are kept for so long. The machine may stall for longer.
+            # Flushed pushes are kept for so long. The machine may stall for longer.
+            if "late" in lines or time.monotonic() - began < 10:
                 break
         self.assertEqual(lines, ["late", "last"])
 
@@ -235,8 +311,12 @@ class LiveTail(Shared):
             self.assertEqual(tail.end()[0], 1002)
 
     def test_bad_handshakes_and_other_origins_are_refused(self):
-        for status, headers in ((400, {"Sec-WebSocket-Version": "8"}), (400, {"Sec-WebSocket-Key": "short"}), (403, {"Origin": "https://evil.example"}),
-                                (101, {"Origin": "http://localhost:%d" % self.tide.port})):
+        for status, headers in (
+            (400, {"Sec-WebSocket-Version": "8"}),
+            (400, {"Sec-WebSocket-Key": "short"}),
+            (403, {"Origin": "https://evil.example"}),
+            (101, {"Origin": "http://localhost:%d" % self.tide.port}),
+        ):
             with Tail(self.tide, '{app="none"}', headers) as tail:
                 self.assertEqual(tail.status, status, headers)
 
@@ -259,9 +339,13 @@ class TailWithUsers(Folder):
         certificate(self.path("server"), self.path("ca"), 1001, "localhost", "DNS:localhost,IP:127.0.0.1")
         self.path("key", KEY.decode())
         context = ssl.create_default_context(cafile=self.path("ca.pem"))
-        web = ("tls_server_config: {cert_file: server.pem, key_file: server.key}\nbasic_auth_users: {root: %s}\n" % SECRET +
-               "jwt:\n  - {secret_file: key}\nusers:\n")
-        tide = self.tide(web + "".join(user(name, ["read"], ["a"]) for name in ("removed", "demoted", "moved"))).launch()
+        web = (
+            "tls_server_config: {cert_file: server.pem, key_file: server.key}\nbasic_auth_users: {root: %s}\n" % SECRET
+            + "jwt:\n  - {secret_file: key}\nusers:\n"
+        )
+        tide = self.tide(
+            web + "".join(user(name, ["read"], ["a"]) for name in ("removed", "demoted", "moved"))
+        ).launch()
         tide.wait_for_log("ready")
 
         def tail(headers):
@@ -270,9 +354,17 @@ class TailWithUsers(Folder):
             self.assertEqual(opened.status, 101, opened.error)
             return opened
 
-        ending = {words: tail(bearer(name)) for name, words in (("removed", "not accepted"), ("demoted", "lacks the right"), ("moved", "tenant"))}
+        ending = {
+            words: tail(bearer(name))
+            for name, words in (("removed", "not accepted"), ("demoted", "lacks the right"), ("moved", "tenant"))
+        }
         for lifetime_s in (2, 8, 60):  # A slow machine needs a longer one.
-            with Tail(tide, '{app="x"}', bearer(jwt(sub="x", exp=int(time.time()) + lifetime_s, tenants=["a"], rights=["read"])), context) as expiring:
+            with Tail(
+                tide,
+                '{app="x"}',
+                bearer(jwt(sub="x", exp=int(time.time()) + lifetime_s, tenants=["a"], rights=["read"])),
+                context,
+            ) as expiring:
                 if expiring.status == 101:
                     self.assertIn("expired", expiring.end()[1])
                     break
@@ -283,9 +375,23 @@ class TailWithUsers(Folder):
             code, reason = opened.end()
             self.assertEqual(code, 1008)
             self.assertIn(words, reason)
-        subprocess.run(["curl", "-fsS", "--cacert", self.path("ca.pem"), "-u", "root:secret", "-H", "Content-Type: application/json", "--data-binary", "@-",
-                        "https://localhost:%d%s" % (tide.port, logs.PUSH)], check=True,
-                       input=logs.json_body([({"app": "x"}, [(time.time_ns(), "x" * 100000)])]))
+        subprocess.run(
+            [
+                "curl",
+                "-fsS",
+                "--cacert",
+                self.path("ca.pem"),
+                "-u",
+                "root:secret",
+                "-H",
+                "Content-Type: application/json",
+                "--data-binary",
+                "@-",
+                "https://localhost:%d%s" % (tide.port, logs.PUSH),
+            ],
+            check=True,
+            input=logs.json_body([({"app": "x"}, [(time.time_ns(), "x" * 100000)])]),
+        )
         self.assertEqual(staying.lines_until("x" * 100000), ["x" * 100000])
         tide.process.terminate()
         self.assertEqual(staying.end(), (1013, "shutting down"))
@@ -297,33 +403,68 @@ class Commands(Shared):
         return [PROGRAM, *words, "--url", "http://127.0.0.1:%d" % self.tide.port]
 
     def logs(self, *words):
-        return subprocess.run(self.command("logs", *words), check=True, capture_output=True, text=True).stdout.splitlines()
+        return subprocess.run(
+            self.command("logs", *words), check=True, capture_output=True, text=True
+        ).stdout.splitlines()
 
     def test_logs_prints_the_newest_lines_in_order(self):
         prod, dev = [line for _, line, _ in STREAMS[0][1]], [line for _, line in STREAMS[1][1]]
-        self.assertEqual(self.logs('{app="api"}', "--limit", "3", "--to", rfc3339(T0 + 12 * S), "--output", "raw"), [prod[10], dev[1], prod[11]])
-        self.assertEqual(self.logs('{app="api"}', "--limit", "1", "--forward", "--from", rfc3339(T0 + S)),
-                         [rfc3339(T0 + S)[:23] + 'Z {app="api", env="prod"} ' + prod[1]])
-        self.assertEqual([json.loads(line) for line in self.logs('{env="prod"} | json n', "--limit", "1", "--output", "jsonl")],
-                         [{"timestamp": rfc3339(T0 + 199 * S), "labels": API_PROD, "line": prod[199], "structuredMetadata": {"trace": "t1"}, "parsed": {"n": "199"}}])
-        self.assertEqual(self.logs('sum(count_over_time({env="prod"}[1m]))', "--from", rfc3339(T0), "--to", rfc3339(T0 + 60 * S), "--step", "1m", "--output", "raw"),
-                         ["1", "60"])
+        self.assertEqual(
+            self.logs('{app="api"}', "--limit", "3", "--to", rfc3339(T0 + 12 * S), "--output", "raw"),
+            [prod[10], dev[1], prod[11]],
+        )
+        self.assertEqual(
+            self.logs('{app="api"}', "--limit", "1", "--forward", "--from", rfc3339(T0 + S)),
+            [rfc3339(T0 + S)[:23] + 'Z {app="api", env="prod"} ' + prod[1]],
+        )
+        self.assertEqual(
+            [json.loads(line) for line in self.logs('{env="prod"} | json n', "--limit", "1", "--output", "jsonl")],
+            [
+                {
+                    "timestamp": rfc3339(T0 + 199 * S),
+                    "labels": API_PROD,
+                    "line": prod[199],
+                    "structuredMetadata": {"trace": "t1"},
+                    "parsed": {"n": "199"},
+                }
+            ],
+        )
+        self.assertEqual(
+            self.logs(
+                'sum(count_over_time({env="prod"}[1m]))',
+                "--from",
+                rfc3339(T0),
+                "--to",
+                rfc3339(T0 + 60 * S),
+                "--step",
+                "1m",
+                "--output",
+                "raw",
+            ),
+            ["1", "60"],
+        )
         failed = subprocess.run(self.command("logs", "{"), capture_output=True, text=True)
         self.assertEqual(failed.returncode, 1)
         self.assertIn("parse error", failed.stderr)
 
     def test_logs_escapes_control_characters_only_on_a_terminal(self):
         command = self.command("logs", '{app="web"}', "--output", "raw")
-        self.assertEqual(subprocess.run(command, check=True, capture_output=True).stdout.decode(), STREAMS[2][1][0][1] + "\n")
+        self.assertEqual(
+            subprocess.run(command, check=True, capture_output=True).stdout.decode(), STREAMS[2][1][0][1] + "\n"
+        )
         terminal, output = pty.openpty()
         subprocess.run(command, check=True, stdout=output)
         os.close(output)
         with open(terminal, "rb") as screen:
-            self.assertEqual([screen.readline(), screen.readline()], [b"\\u001b[2Jcleared\r\n", b"    second \\u009b\r\n"])
+            self.assertEqual(
+                [screen.readline(), screen.readline()], [b"\\u001b[2Jcleared\r\n", b"    second \\u009b\r\n"]
+            )
 
     def test_logs_follows(self):
         self.push("f", [(T0, "before")], tenant="f")
-        with subprocess.Popen(self.command("logs", "-f", '{app="f"}', "--output", "raw", "--tenant", "f"), stdout=subprocess.PIPE) as follower:
+        with subprocess.Popen(
+            self.command("logs", "-f", '{app="f"}', "--output", "raw", "--tenant", "f"), stdout=subprocess.PIPE
+        ) as follower:
             try:
                 self.assertEqual(follower.stdout.readline(), b"before\n")
                 self.push("f", [(time.time_ns(), "after")], tenant="f")
@@ -332,7 +473,9 @@ class Commands(Shared):
                 follower.kill()
 
     def test_bench_finds_what_it_has_written_and_notices_what_is_missing(self):
-        command = self.command("bench", "logs", "--bytes", "1MB", "--pods", "50", "--streams", "100", "--tenant", "bench")
+        command = self.command(
+            "bench", "logs", "--bytes", "1MB", "--pods", "50", "--streams", "100", "--tenant", "bench"
+        )
         self.assertEqual(subprocess.run(command + ["--no-writes"], capture_output=True).returncode, 3)
         done = subprocess.run(command, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -1,4 +1,5 @@
-"""Clients manage groups of rules over HTTP, as Grafana and mimirtool do. Each tenant has its own, which read and write its data and survive a restart."""
+"""Clients manage groups of rules over HTTP, as Grafana and mimirtool do. Each tenant has its own, which read and write
+its data and survive a restart."""
 import concurrent.futures
 import itertools
 import json
@@ -50,7 +51,9 @@ class ManagedRules(Client):
         self.addCleanup(self.tide.close)
 
     def test_groups_belong_to_a_tenant_and_stay(self):
-        self.assertEqual(self.tide.get("/api/v1/status/buildinfo").json()["data"]["features"]["ruler_config_api"], "true")
+        self.assertEqual(
+            self.tide.get("/api/v1/status/buildinfo").json()["data"]["features"]["ruler_config_api"], "true"
+        )
         self.assertEqual((self.call("GET").status, self.call("GET").body), (200, b"{}\n"))
         for tenant, value in (("a", 1), ("b", 2)):
             reply = self.call("POST", "/team%2Fx?subtype=mimir", GROUP % ("g/1", value), tenant)
@@ -61,12 +64,16 @@ class ManagedRules(Client):
             self.assertEqual(self.names(tenant), [("team/x", "g/1")])
         self.assertEqual(self.names("anonymous"), [])
         group = self.call("GET", "/team%2Fx/g%2F1")
-        self.assertEqual((group.status, group.headers["Content-Type"], group.body.decode()), (200, "application/yaml", GROUP % ("g/1", 1)))
+        self.assertEqual(
+            (group.status, group.headers["Content-Type"], group.body.decode()),
+            (200, "application/yaml", GROUP % ("g/1", 1)),
+        )
         listed = self.call("GET", prefix="/rules").body.decode()
         self.assertEqual(listed, '"team/x":\n- ' + (GROUP % ("g/1", 1)).strip().replace("\n", "\n  ") + "\n")
         self.assertEqual(self.call("DELETE", "/team%2Fx/g%2F1").status, 202)
         self.until(lambda: not self.names("a"))
-        self.until(lambda: not self.tide.query("one", time.time(), tenant="a"))  # Its series end at once, not after the lookback.
+        # Its series end at once, not after the lookback.
+        self.until(lambda: not self.tide.query("one", time.time(), tenant="a"))
         self.tide.kill()
         self.tide.start()
         self.until(lambda: self.names("b") == [("team/x", "g/1")])
@@ -76,15 +83,25 @@ class ManagedRules(Client):
     def test_alerts_survive_renames(self):
         def post(namespace, name, *alerts, tenant="a"):
             rules = [{"alert": alert, "expr": "vector(1)", "for": "1h"} for alert in alerts]
-            self.assertEqual(self.call("POST", "/" + namespace, json.dumps({"name": name, "interval": "1s", "rules": rules}), tenant).status, 202)
+            self.assertEqual(
+                self.call(
+                    "POST", "/" + namespace, json.dumps({"name": name, "interval": "1s", "rules": rules}), tenant
+                ).status,
+                202,
+            )
 
         def began(*names, tenant="a"):
             """Returns when each alert began, once these are all groups and have alerts."""
+
             def alerts():
                 groups = self.tide.get("/api/v1/rules", tenant=tenant).json()["data"]["groups"]
                 rules = [rule for group in groups for rule in group["rules"]]
-                return (tuple(g["file"] + "/" + g["name"] for g in groups) == names and all(rule["alerts"] for rule in rules)
-                        and {(rule["name"], rule["alerts"][0]["activeAt"]) for rule in rules})
+                return (
+                    tuple(g["file"] + "/" + g["name"] for g in groups) == names
+                    and all(rule["alerts"] for rule in rules)
+                    and {(rule["name"], rule["alerts"][0]["activeAt"]) for rule in rules}
+                )
+
             return wait_until(alerts, self.tide.log)
 
         post("x", "g", "A", "B")
@@ -110,24 +127,51 @@ class ManagedRules(Client):
         """Until its next evaluation, the stored state has the old rules."""
         self.evaluate([{"alert": name, "expr": "vector(1)"} for name in "AB"])
         rules = [{"alert": name, "expr": "vector(1)"} for name in "CA"] + [{"record": "last", "expr": "vector(1)"}]
-        self.assertEqual(self.call("POST", "/x", json.dumps({"name": "g", "interval": "5y", "rules": rules})).status, 202)
+        self.assertEqual(
+            self.call("POST", "/x", json.dumps({"name": "g", "interval": "5y", "rules": rules})).status, 202
+        )
         self.until(lambda: "C" in self.rules())
-        self.assertEqual([[a["labels"]["alertname"] for a in self.rules()[name]["alerts"]] for name in "CA"], [[], ["A"]])
+        self.assertEqual(
+            [[a["labels"]["alertname"] for a in self.rules()[name]["alerts"]] for name in "CA"], [[], ["A"]]
+        )
 
     def test_changes_by_one_tenant_do_not_stop_rules_of_another(self):
-        slow = "- {record: slow, expr: 'sum(count_over_time((vector(time()) * 2 + vector(1))[1h:1ms]))'}\n"  # Takes about a second.
-        self.assertEqual(self.call("POST", "/x", "name: slow\ninterval: 5s\nrules:\n" + 3 * slow + "- {record: done, expr: 'vector(1)'}", "b").status, 202)
+        # Takes about a second.
+        slow = "- {record: slow, expr: 'sum(count_over_time((vector(time()) * 2 + vector(1))[1h:1ms]))'}\n"
+        self.assertEqual(
+            self.call(
+                "POST",
+                "/x",
+                "name: slow\ninterval: 5s\nrules:\n" + 3 * slow + "- {record: done, expr: 'vector(1)'}",
+                "b",
+            ).status,
+            202,
+        )
         changes = itertools.count()
-        self.until(lambda: self.call("POST", "/x", GROUP % ("g", next(changes))).status == 202
-                   and self.tide.query("done", time.time(), tenant="b"))
+        self.until(
+            lambda: self.call("POST", "/x", GROUP % ("g", next(changes))).status == 202
+            and self.tide.query("done", time.time(), tenant="b")
+        )
 
     def test_texts_that_multiply(self):
         """Rules whose texts or labels would take more than the machine has fail, and the process goes on."""
-        twice = "label_replace(" * 40 + 'label_replace(vector(1), "a", "%s", "", "")' % ("x" * 9000) + ', "a", "$1$1", "a", "(.*)")' * 40
-        rules = [("deep", "vector(1)", "{{ $a := args 1 }}{{ range 100000 }}{{ $a = args $a }}{{ end }}{{ $a }}"),
-                 ("bytes", 'label_replace(vector(1), "a", "\\xff", "", "")', "x"), ("kept", "vector(1)", "x")]
-        made = self.evaluate([{"alert": name, "expr": expr, "annotations": {"x": text}} for name, expr, text in rules] + [
-            {"record": "twice", "expr": twice}, {"record": "long", "expr": 'label_replace(vector(1), "a", "%s", "", "")' % ("x" * 66000)}])
+        twice = (
+            "label_replace(" * 40
+            + 'label_replace(vector(1), "a", "%s", "", "")' % ("x" * 9000)
+            + ', "a", "$1$1", "a", "(.*)")' * 40
+        )
+        rules = [
+            ("deep", "vector(1)", "{{ $a := args 1 }}{{ range 100000 }}{{ $a = args $a }}{{ end }}{{ $a }}"),
+            ("bytes", 'label_replace(vector(1), "a", "\\xff", "", "")', "x"),
+            ("kept", "vector(1)", "x"),
+        ]
+        made = self.evaluate(
+            [{"alert": name, "expr": expr, "annotations": {"x": text}} for name, expr, text in rules]
+            + [
+                {"record": "twice", "expr": twice},
+                {"record": "long", "expr": 'label_replace(vector(1), "a", "%s", "", "")' % ("x" * 66000)},
+            ]
+        )
         self.assertIn("nested deeper", made["deep"]["alerts"][0]["annotations"]["x"])
         self.assertEqual([len(made[name]["alerts"]) for name in ("bytes", "kept")], [1, 1])
         self.assertIn("would take more than 16 MiB", made["twice"]["lastError"])
@@ -139,10 +183,17 @@ class ManagedRules(Client):
     def test_long_texts_of_many_alerts(self):
         """What the alerts of a rule say is limited in total, and all of them are sent."""
         at = int(time.time() * 1000)
-        body = b"".join(v1_series({"__name__": "down", "i": str(i)}, [(at - 60000, 1), (at + 180000, 1)]) for i in range(80))
+        body = b"".join(
+            v1_series({"__name__": "down", "i": str(i)}, [(at - 60000, 1), (at + 180000, 1)]) for i in range(80)
+        )
         self.assertEqual(self.tide.write(body, tenant="a").status, 204)
         text = '{{ $a := printf "%%10000d" 1 }}{{ print %s }}' % ("$a " * 100)
-        made = self.evaluate([{"alert": "notes", "expr": "down", "annotations": {"x": text}}, {"alert": "labels", "expr": "down", "labels": {"x": text}}])
+        made = self.evaluate(
+            [
+                {"alert": "notes", "expr": "down", "annotations": {"x": text}},
+                {"alert": "labels", "expr": "down", "labels": {"x": text}},
+            ]
+        )
         lengths = [len(alert["annotations"]["x"]) for alert in made["notes"]["alerts"]]
         self.assertEqual((len(lengths), lengths.count(1000000)), (80, 13))
         self.assertIn("take more than 64 MiB", made["labels"]["lastError"])
@@ -152,7 +203,10 @@ class ManagedRules(Client):
         self.assertEqual(self.call("GET", "/team%20a/g0").status, 404)  # `load` creates the group then.
         paths = ["/team%%20%s/g%d" % ("ab"[n % 2], n) for n in range(64)]
         with concurrent.futures.ThreadPoolExecutor(32) as pool:
-            made = pool.map(lambda path: self.call("POST", path.rsplit("/", 1)[0], GROUP % (path.rsplit("/", 1)[1], 1)).status, paths)
+            made = pool.map(
+                lambda path: self.call("POST", path.rsplit("/", 1)[0], GROUP % (path.rsplit("/", 1)[1], 1)).status,
+                paths,
+            )
             self.assertEqual(set(made), {202})
             self.assertEqual(self.call("GET").body.count(b"- name: g"), 64)
             self.assertEqual(self.call("GET", "/team%20b").body.count(b"- name: g"), 32)
@@ -167,8 +221,12 @@ class ManagedRules(Client):
             self.assertEqual(group.status, status)
             self.assertEqual(self.call("POST", "/team%20a%2Fb", body).status, 202)
         self.assertEqual(group.body, b"name: g\nrules:\n- record: a:b\n  expr: |\n    avg(\n      up\n    )\n")
-        self.assertEqual(self.call("POST", "/x", "name: g\nrules:\n- &a {record: a, expr: b}\n- {<<: *a, record: c}").status, 202)
-        self.assertEqual(self.call("GET", "/x/g").body, b"name: g\nrules:\n- {record: a, expr: b}\n- {record: c, expr: b}\n")
+        self.assertEqual(
+            self.call("POST", "/x", "name: g\nrules:\n- &a {record: a, expr: b}\n- {<<: *a, record: c}").status, 202
+        )
+        self.assertEqual(
+            self.call("GET", "/x/g").body, b"name: g\nrules:\n- {record: a, expr: b}\n- {record: c, expr: b}\n"
+        )
 
     def test_legacy_routes_of_mimirtool(self):
         """They are below a call of Prometheus, which still lists all rules."""
@@ -182,8 +240,12 @@ class ManagedRules(Client):
 
     def test_unsupported_calls_of_mimirtool_say_so(self):
         """It would hide the text of a 404, and repeat the request after a 5xx."""
-        for method, path, why in (("POST", "/api/v1/alerts", b"no Alertmanager"), ("DELETE", "/api/v1/alerts", b"no Alertmanager"),
-                                  ("POST", "/api/v1/upload/block/01F8/start", b"tidemark import"), ("POST", "/api/v1/backfill/start", b"tidemark import")):
+        for method, path, why in (
+            ("POST", "/api/v1/alerts", b"no Alertmanager"),
+            ("DELETE", "/api/v1/alerts", b"no Alertmanager"),
+            ("POST", "/api/v1/upload/block/01F8/start", b"tidemark import"),
+            ("POST", "/api/v1/backfill/start", b"tidemark import"),
+        ):
             reply = self.call(method, "", b"{}", prefix=path)
             self.assertEqual((reply.status, why in reply.body), (400, True), reply)
 
@@ -192,25 +254,38 @@ class ManagedRules(Client):
         for namespace, group in (("x/y", "g"), ("x/y", "h"), ("z", "g")):
             self.assertEqual(self.call("POST", "/" + namespace.replace("/", "%2F"), GROUP % (group, 1)).status, 202)
         self.until(lambda: len(self.names("a")) == 3)
-        for filters, names in (({"rule_group": "g"}, [("x/y", "g"), ("z", "g")]), ({"rule_name": "two"}, []),
-                               ({"file": "x/y", "file[]": "x/y", "rule_group": "h", "rule_group[]": "h"}, [("x/y", "h")])):
+        for filters, names in (
+            ({"rule_group": "g"}, [("x/y", "g"), ("z", "g")]),
+            ({"rule_name": "two"}, []),
+            ({"file": "x/y", "file[]": "x/y", "rule_group": "h", "rule_group[]": "h"}, [("x/y", "h")]),
+        ):
             groups = self.tide.get("/api/v1/rules", tenant="a", **filters).json()["data"]["groups"]
             self.assertEqual([(g["file"], g["name"]) for g in groups], names, filters)
 
     def test_errors_say_what_is_wrong_and_where(self):
-        for method, path, why in (("GET", "/test/test", b"group does not exist"), ("DELETE", "/x/y", b"group does not exist"),
-                                  ("DELETE", "/x", b"group namespace does not exist")):
+        for method, path, why in (
+            ("GET", "/test/test", b"group does not exist"),
+            ("DELETE", "/x/y", b"group does not exist"),
+            ("DELETE", "/x", b"group namespace does not exist"),
+        ):
             reply = self.call(method, path)
             self.assertEqual((reply.status, reply.body.strip()), (404, why))
-        self.assertEqual(self.call("DELETE", "/x/").status, 400)  # A script without the name of the group deletes no namespace.
-        self.refused(GROUP % ("g", 1) + "- {alert: Down, expr: up ==}", b'5:3: group "g", rule 2, "Down": could not parse expression')
+        # A script without the name of the group deletes no namespace.
+        self.assertEqual(self.call("DELETE", "/x/").status, 400)
+        self.refused(
+            GROUP % ("g", 1) + "- {alert: Down, expr: up ==}",
+            b'5:3: group "g", rule 2, "Down": could not parse expression',
+        )
         self.refused("groups: []", b'1:1: unknown key "groups"')
         self.refused("name: g\ninterval: 10ms\nrules: []", b"shortest interval is 1s")
         self.refused("", b"expected a rule group")
         self.assertEqual(self.call("POST", "/x", GROUP % ("g", 1), tenant="_tidemark").status, 403)
         # Such texts would take minutes.
         self.refused("[" * 1000000, b"nested too deeply")
-        self.refused("name: g\nrules: [&a0 [x], %s]" % ", ".join("&a%d [*a%d, *a%d]" % (n + 1, n, n) for n in range(25)), b"aliases written out")
+        self.refused(
+            "name: g\nrules: [&a0 [x], %s]" % ", ".join("&a%d [*a%d, *a%d]" % (n + 1, n, n) for n in range(25)),
+            b"aliases written out",
+        )
         self.refused("%TAG !a! b\n" * 50000, b"directives")
         self.refused("name: g\nrules: [{record: a, expr: '%s'}]" % ("1" * (1 << 20)), b"more than 1048576 bytes")
 
@@ -232,18 +307,26 @@ class Limits(Client):
     def test_memory_of_alerts_and_results(self):
         self.start("storage: {memory_limit: 320MiB}")
         megabyte = {"x": '{{ printf "%999999d" 1 }}'}
-        made = self.evaluate([{"alert": "A%d" % n, "expr": "vector(1)", "annotations": megabyte} for n in range(12)] +
-                             [{"alert": "labels", "expr": "vector(1)", "labels": {name: megabyte["x"] for name in "abcd"}}])
-        self.assertEqual([len(made["A%d" % n]["alerts"][0]["annotations"]["x"]) > 100 for n in range(12)], [True] * 10 + [False] * 2)
+        made = self.evaluate(
+            [{"alert": "A%d" % n, "expr": "vector(1)", "annotations": megabyte} for n in range(12)]
+            + [{"alert": "labels", "expr": "vector(1)", "labels": {name: megabyte["x"] for name in "abcd"}}]
+        )
+        self.assertEqual(
+            [len(made["A%d" % n]["alerts"][0]["annotations"]["x"]) > 100 for n in range(12)], [True] * 10 + [False] * 2
+        )
         self.assertIn("tenant's rules take more than 20 MiB", made["labels"]["lastError"])
-        self.assertEqual(self.post("g", [{"alert": "B", "expr": "vector(1)", "annotations": megabyte}], "b").status, 202)
+        self.assertEqual(
+            self.post("g", [{"alert": "B", "expr": "vector(1)", "annotations": megabyte}], "b").status, 202
+        )
         alerts = lambda: self.tide.get("/api/v1/alerts", tenant="b").json()["data"]["alerts"]
         self.until(alerts)
         self.assertEqual(len(alerts()[0]["annotations"]["x"]), 999999)
         # The memory is free again when the rules are gone.
         self.assertEqual(self.call("DELETE", "/x/g", tenant="b").status, 202)
         self.assertEqual(self.post("g", [{"alert": "after", "expr": "vector(1)", "annotations": megabyte}]).status, 202)
-        self.until(lambda: [len(a["annotations"]["x"]) for a in self.rules().get("after", {}).get("alerts", [])] == [999999])
+        self.until(
+            lambda: [len(a["annotations"]["x"]) for a in self.rules().get("after", {}).get("alerts", [])] == [999999]
+        )
 
     def test_memory_of_rules(self):
         self.start("")
@@ -261,9 +344,13 @@ class Limits(Client):
         self.start("query: {threads: 1, timeout: 10m}")
         self.assertEqual(self.post("g", [{"record": "beat", "expr": "time()"}], "b").status, 202)
         for name in "ghi":
-            self.assertEqual(self.post(name, [{"alert": name, "expr": "go", "annotations": {"x": self.SLOW}}]).status, 202)
+            self.assertEqual(
+                self.post(name, [{"alert": name, "expr": "go", "annotations": {"x": self.SLOW}}]).status, 202
+            )
         self.until(lambda: [rule["health"] for rule in self.rules().values()] == ["ok"] * 3)
-        self.assertEqual(self.tide.write(v1_series({"__name__": "go"}, [(int(time.time() * 1000), 1)]), tenant="a").status, 204)
+        self.assertEqual(
+            self.tide.write(v1_series({"__name__": "go"}, [(int(time.time() * 1000), 1)]), tenant="a").status, 204
+        )
         began = time.time()
         self.until(lambda: self.last_beat() > began + 2)
         self.assertEqual(self.call("DELETE", "/x").status, 202)
@@ -271,8 +358,18 @@ class Limits(Client):
 
     def test_time_of_templates_and_groups(self):
         self.start("query: {timeout: 300ms}")
-        self.assertEqual(self.post("g", [{"alert": "A%d" % n, "expr": "vector(1)", "annotations": {"x": self.SLOW}} for n in range(3)]).status, 202)
-        self.until(lambda: any("<error expanding" in alert["annotations"]["x"] for alert in self.rules().get("A0", {}).get("alerts", [])))
+        self.assertEqual(
+            self.post(
+                "g", [{"alert": "A%d" % n, "expr": "vector(1)", "annotations": {"x": self.SLOW}} for n in range(3)]
+            ).status,
+            202,
+        )
+        self.until(
+            lambda: any(
+                "<error expanding" in alert["annotations"]["x"]
+                for alert in self.rules().get("A0", {}).get("alerts", [])
+            )
+        )
         self.until(lambda: self.rules()["A2"].get("lastError") == "the evaluation of the rule group timed out")
 
 

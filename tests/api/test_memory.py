@@ -1,5 +1,5 @@
-"""A process with a limited address space rejects writes before it runs out of memory. It still answers queries, and it restarts after a
-crash with the same limit. No acknowledged sample is lost."""
+"""A process with a limited address space rejects writes before it runs out of memory. It still answers queries, and it
+restarts after a crash with the same limit. No acknowledged sample is lost."""
 import random
 import shutil
 import unittest
@@ -13,8 +13,10 @@ BATCH = 1000
 
 class AddressSpace(unittest.TestCase):
     def body(self, rng, batch):
-        return b"".join(v1_series({"__name__": "m", "b": str(batch), "n": str(n), "v": rng.randbytes(900).hex()}, [(AT_MS, 1.0)])
-                        for n in range(BATCH))
+        return b"".join(
+            v1_series({"__name__": "m", "b": str(batch), "n": str(n), "v": rng.randbytes(900).hex()}, [(AT_MS, 1.0)])
+            for n in range(BATCH)
+        )
 
     def check(self, server, stored):
         result = server.query("count by (b) (m)", AT_MS / 1000 + 10)

@@ -10,17 +10,47 @@ from tidemark import Tidemark
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SCRIPT = runpy.run_path(str(ROOT / "scripts/openapi.py"))
 API = json.loads(SCRIPT["OUTPUT"].read_text(encoding="utf-8"))
-TYPES = {"string": (str,), "integer": (int,), "number": (int, float), "boolean": (bool,), "object": (dict,), "array": (list,), "null": (type(None),)}
+TYPES = {
+    "string": (str,),
+    "integer": (int,),
+    "number": (int, float),
+    "boolean": (bool,),
+    "object": (dict,),
+    "array": (list,),
+    "null": (type(None),),
+}
 NS = "1700000500000000000"
 # What the examples of the parameters refer to.
 STORED = {
     "/api/v1/import/prometheus": '# TYPE up gauge\nup{job="api"} 1 1700000500000\n',
     "/loki/api/v1/push": json.dumps({"streams": [{"stream": {"job": "api"}, "values": [[NS, "a=b"]]}]}),
-    "/v1/traces": json.dumps({"resourceSpans": [{"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "api"}}]}, "scopeSpans": [
-        {"spans": [{"traceId": "%032x" % 1, "spanId": "%016x" % 1, "name": "get", "startTimeUnixNano": NS, "endTimeUnixNano": NS}]}]}]}),
+    "/v1/traces": json.dumps(
+        {
+            "resourceSpans": [
+                {
+                    "resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "api"}}]},
+                    "scopeSpans": [
+                        {
+                            "spans": [
+                                {
+                                    "traceId": "%032x" % 1,
+                                    "spanId": "%016x" % 1,
+                                    "name": "get",
+                                    "startTimeUnixNano": NS,
+                                    "endTimeUnixNano": NS,
+                                }
+                            ]
+                        }
+                    ],
+                }
+            ]
+        }
+    ),
     "/api/v1/dashboards": json.dumps({"uid": "home", "title": "Home", "panels": []}),
     "/config/v1/rules/team": json.dumps({"name": "api", "rules": [{"record": "one", "expr": "vector(1)"}]}),
-    "/loki/api/v1/rules/team": json.dumps({"name": "api", "rules": [{"record": "lines", "expr": 'rate({job="api"}[5m])'}]}),
+    "/loki/api/v1/rules/team": json.dumps(
+        {"name": "api", "rules": [{"record": "lines", "expr": 'rate({job="api"}[5m])'}]}
+    ),
 }
 
 
@@ -37,15 +67,23 @@ def conforms(value, schema):
     """Knows the parts of JSON Schema that the description uses."""
     schema = resolve(schema)
     names = schema.get("type", list(TYPES))
-    if not any(type(value) in TYPES[name] for name in ([names] if isinstance(names, str) else names)) or value not in schema.get("enum", [value]):
+    if not any(
+        type(value) in TYPES[name] for name in ([names] if isinstance(names, str) else names)
+    ) or value not in schema.get("enum", [value]):
         return False
     parts = [(value, part) for part in schema.get("allOf", [])]
     if isinstance(value, list):
         parts += [(item, schema.get("items", {})) for item in value]
     if isinstance(value, dict):
-        parts += [(item, schema.get("properties", {}).get(key, schema.get("additionalProperties", {}))) for key, item in value.items()]
-    return (all(conforms(*part) for part in parts) and all(key in value for key in schema.get("required", [])) and
-            ("oneOf" not in schema or sum(conforms(value, choice) for choice in schema["oneOf"]) == 1))
+        parts += [
+            (item, schema.get("properties", {}).get(key, schema.get("additionalProperties", {})))
+            for key, item in value.items()
+        ]
+    return (
+        all(conforms(*part) for part in parts)
+        and all(key in value for key in schema.get("required", []))
+        and ("oneOf" not in schema or sum(conforms(value, choice) for choice in schema["oneOf"]) == 1)
+    )
 
 
 class OpenApi(unittest.TestCase):
@@ -64,16 +102,24 @@ class OpenApi(unittest.TestCase):
             item = resolve(item)
             operation = item.get("get")
             if operation and "backup" not in operation["tags"] and not path.endswith("/tail"):  # A tail does not end.
-                parameters = [resolve(parameter) for parameter in item.get("parameters", []) + operation.get("parameters", [])]
-                variables = {parameter["name"]: parameter["example"] for parameter in parameters if parameter["in"] == "path"}
-                yield path.format(**variables), operation, [parameter for parameter in parameters if parameter["in"] == "query"]
+                parameters = [
+                    resolve(parameter) for parameter in item.get("parameters", []) + operation.get("parameters", [])
+                ]
+                variables = {
+                    parameter["name"]: parameter["example"] for parameter in parameters if parameter["in"] == "path"
+                }
+                yield path.format(**variables), operation, [
+                    parameter for parameter in parameters if parameter["in"] == "query"
+                ]
 
     def get(self, path, parameters, first=""):
         examples = {parameter["name"]: parameter["example"] for parameter in parameters if "example" in parameter}
         return self.tide.request("GET", "%s?%s%s" % (path, first, urllib.parse.urlencode(examples, doseq=True)))
 
     def test_the_description_is_current(self):
-        self.assertTrue(SCRIPT["OUTPUT"].read_text(encoding="utf-8") == SCRIPT["generate"](self.tide), "run scripts/openapi.py")
+        self.assertTrue(
+            SCRIPT["OUTPUT"].read_text(encoding="utf-8") == SCRIPT["generate"](self.tide), "run scripts/openapi.py"
+        )
 
     def test_routes_and_descriptions_need_each_other(self):
         routes = self.tide.get("/api/v1/status/routes").json()["data"]
@@ -93,13 +139,23 @@ class OpenApi(unittest.TestCase):
                     self.assertTrue(schema is None or conforms(reply.json(), schema), reply)
 
     def test_the_program_reads_the_described_parameters(self):
-        """It refuses an invalid escape only in a parameter that it reads. A parameter may be read only in the absence of an optional one."""
+        """It refuses an invalid escape only in a parameter that it reads. A parameter may be read only in the absence
+        of an optional one."""
         for path, _, parameters in self.reads():
             required = [parameter for parameter in parameters if parameter["required"]]
             with self.subTest(path=path):
                 self.assertNotEqual(self.get(path, required).status, 400, "the required parameters are enough")
-                self.assertEqual([parameter["name"] for parameter in parameters
-                                  if all(self.get(path, others, parameter["name"] + "=%zz&").status != 400 for others in (parameters, required))], [])
+                self.assertEqual(
+                    [
+                        parameter["name"]
+                        for parameter in parameters
+                        if all(
+                            self.get(path, others, parameter["name"] + "=%zz&").status != 400
+                            for others in (parameters, required)
+                        )
+                    ],
+                    [],
+                )
 
 
 if __name__ == "__main__":

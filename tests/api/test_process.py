@@ -22,8 +22,8 @@ def run(*args):
 
 
 def stop_again(tide):
-    """Sends another SIGTERM, and returns the exit code. Signals count as the first one until 200 ms after the process has noticed that, which
-    may be late on a busy machine."""
+    """Sends another SIGTERM, and returns the exit code. Signals count as the first one until 200 ms after the process
+    has noticed that, which may be late on a busy machine."""
     for _ in range(20):
         with contextlib.suppress(subprocess.TimeoutExpired):
             return tide.stop(timeout=0.5)
@@ -33,18 +33,27 @@ def stop_again(tide):
 class CommandLine(unittest.TestCase):
     def test_help_and_version(self):
         self.assertIn("Usage:", run("--help").stdout)
-        self.assertRegex(run("--version").stdout, r"^tidemark \d+\.\d+\.\d+ \(commit [0-9a-f]{12}( with changes)?, \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ\)$")
+        self.assertRegex(
+            run("--version").stdout,
+            r"^tidemark \d+\.\d+\.\d+ \(commit [0-9a-f]{12}( with changes)?, \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ\)$",
+        )
 
     def test_every_command_has_its_own_help(self):
-        commands = [line.split()[0] for line in run("--help").stdout.split("Commands:\n")[1].split("\n\n")[0].splitlines()]
+        commands = [
+            line.split()[0] for line in run("--help").stdout.split("Commands:\n")[1].split("\n\n")[0].splitlines()
+        ]
         self.assertGreater(len(commands), 10)
         for command in commands:
             with self.subTest(command=command):
                 self.assertIn("Usage: tidemark " + command, run("help", command).stdout)
 
     def test_unknown_words_are_named(self):
-        for args, word in ((["walk"], "walk"), (["run", "--speed"], "speed"), (["run", "now"], "now"),
-                           (["check-config"], "check-config")):
+        for args, word in (
+            (["walk"], "walk"),
+            (["run", "--speed"], "speed"),
+            (["run", "now"], "now"),
+            (["check-config"], "check-config"),
+        ):
             with self.subTest(args=args):
                 result = run(*args)
                 self.assertEqual(result.returncode, 2)
@@ -53,8 +62,11 @@ class CommandLine(unittest.TestCase):
     def test_smoke_test_writes_and_reads(self):
         with Tidemark() as tide, Tidemark() as other:
             url, other_url = ("http://127.0.0.1:%d" % process.port for process in (tide, other))
-            for args, code, text in (([], 0, "read it back"), (["--query-url", other_url], 1, "cannot read the sample"),
-                                     (["--tenant", "_tidemark"], 1, "cannot write the sample: status 403")):
+            for args, code, text in (
+                ([], 0, "read it back"),
+                (["--query-url", other_url], 1, "cannot read the sample"),
+                (["--tenant", "_tidemark"], 1, "cannot write the sample: status 403"),
+            ):
                 result = run("smoke-test", "--url", url, *args)
                 self.assertEqual(result.returncode, code, result.stderr)
                 self.assertIn(text, result.stdout + result.stderr)
@@ -71,16 +83,18 @@ class CommandLine(unittest.TestCase):
                 self.assertEqual(self.check(text).returncode, 0, self.check(text).stderr)
 
     def test_bad_configurations_name_the_place(self):
-        for text, words in (("retention: soon\n", ["retention", "soon"]),
-                            ("shards: 5000\n", ["shards", "5000"]),
-                            ("shards: many\n", ["shards", "many"]),
-                            ("log:\n  levle: info\n", ['2:3: unknown key "levle"']),
-                            ("log: {level: loud}\n", ["log.level", "loud"]),
-                            ("write: {max_recv_msg_size: 4 parsecs}\n", ["write.max_recv_msg_size", "4 parsecs"]),
-                            ("http: {admin: maybe}\n", ["http.admin", "maybe", "off, local, on"]),
-                            ("http: {cors_origins: 'https://a.example/'}\n", ["http.cors_origins", "https://a.example/"]),
-                            ("data_dir: x\nblocks: {store: x/}\n", ["blocks.store", "data directory"]),
-                            ("http: [\n", ["2:1: "])):
+        for text, words in (
+            ("retention: soon\n", ["retention", "soon"]),
+            ("shards: 5000\n", ["shards", "5000"]),
+            ("shards: many\n", ["shards", "many"]),
+            ("log:\n  levle: info\n", ['2:3: unknown key "levle"']),
+            ("log: {level: loud}\n", ["log.level", "loud"]),
+            ("write: {max_recv_msg_size: 4 parsecs}\n", ["write.max_recv_msg_size", "4 parsecs"]),
+            ("http: {admin: maybe}\n", ["http.admin", "maybe", "off, local, on"]),
+            ("http: {cors_origins: 'https://a.example/'}\n", ["http.cors_origins", "https://a.example/"]),
+            ("data_dir: x\nblocks: {store: x/}\n", ["blocks.store", "data directory"]),
+            ("http: [\n", ["2:1: "]),
+        ):
             with self.subTest(text=text):
                 result = self.check(text)
                 self.assertEqual(result.returncode, 1)
@@ -131,6 +145,7 @@ class StalledLog(unittest.TestCase):
 class Life(unittest.TestCase):
     def test_a_store_that_is_away_holds_up_no_stop(self):
         """Requests to S3 are repeated for a minute. A stop must not wait for them."""
+
         class Empty(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 self.send_response(200)
@@ -160,7 +175,9 @@ class Life(unittest.TestCase):
 
     def test_a_start_can_be_stopped(self):
         """The start waits ten seconds for the store of blocks."""
-        tidemark = Tidemark(config="blocks: {store: 's3://b1234', s3: {endpoint: 'http://127.0.0.1:1', access_key_id: a, secret_access_key: b}}\n")
+        tidemark = Tidemark(
+            config="blocks: {store: 's3://b1234', s3: {endpoint: 'http://127.0.0.1:1', access_key_id: a, secret_access_key: b}}\n"
+        )
         self.addCleanup(tidemark.close)
         tidemark.launch()
         while not os.path.exists(tidemark.data_dir + "/LOCK"):
@@ -169,7 +186,9 @@ class Life(unittest.TestCase):
         self.assertIn("received a signal during startup", tidemark.log())
 
     def suspend_in_start(self, tide):
-        """Restarts the process and suspends it while it reads a checkpoint. On a busy machine, a start may be over before the test has looked."""
+        """Restarts the process and suspends it while it reads a checkpoint. On a busy machine, a start may be over
+        before the test has looked."""
+
         def reads():
             return "/checkpoint-" in pathlib.Path("/proc/%d/maps" % tide.process.pid).read_text()
 
@@ -192,7 +211,10 @@ class Life(unittest.TestCase):
         """The address space is limited from the time when a checkpoint is read, and the limit is removed later."""
         with Tidemark() as tide:
             for part in range(6):
-                series = [v1_series({"__name__": "x", "n": "%d %d %0100d" % (part, n, n)}, [(1000, 1.0)]) for n in range(10000)]
+                series = [
+                    v1_series({"__name__": "x", "n": "%d %d %0100d" % (part, n, n)}, [(1000, 1.0)])
+                    for n in range(10000)
+                ]
                 self.assertEqual(tide.write(b"".join(series)).status, 204)
             self.suspend_in_start(tide)
             none = resource.RLIM_INFINITY
@@ -213,13 +235,19 @@ class Life(unittest.TestCase):
         """Otherwise log lines would be written into a file of the data directory."""
         with Tidemark(prefix=["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"]) as tide:
             self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 1.0)])).status, 204)
-            self.assertEqual([os.readlink("/proc/%d/fd/%d" % (tide.process.pid, fd)) for fd in range(3)], ["/dev/null"] * 3)
+            self.assertEqual(
+                [os.readlink("/proc/%d/fd/%d" % (tide.process.pid, fd)) for fd in range(3)], ["/dev/null"] * 3
+            )
             self.assertEqual(tide.stop(), 0)
 
     def test_second_start_is_refused(self):
         with Tidemark() as tide:
-            second = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--web.listen-address", "127.0.0.1:0"],
-                                    capture_output=True, text=True, timeout=60)
+            second = subprocess.run(
+                [PROGRAM, "run", "--data-dir", tide.data_dir, "--web.listen-address", "127.0.0.1:0"],
+                capture_output=True,
+                text=True,
+                timeout=60,
+            )
             self.assertEqual(second.returncode, 1)
             self.assertIn(tide.data_dir, second.stderr)
             self.assertIn(str(tide.process.pid), second.stderr)
@@ -227,8 +255,12 @@ class Life(unittest.TestCase):
 
     def test_taken_address_is_named(self):
         with Tidemark() as tide, tempfile.TemporaryDirectory() as other:
-            second = subprocess.run([PROGRAM, "run", "--data-dir", other, "--web.listen-address", "127.0.0.1:%d" % tide.port],
-                                    capture_output=True, text=True, timeout=60)
+            second = subprocess.run(
+                [PROGRAM, "run", "--data-dir", other, "--web.listen-address", "127.0.0.1:%d" % tide.port],
+                capture_output=True,
+                text=True,
+                timeout=60,
+            )
             self.assertEqual(second.returncode, 1)
             self.assertIn(str(tide.port), second.stderr)
 
@@ -238,8 +270,12 @@ class Life(unittest.TestCase):
             with tempfile.NamedTemporaryFile("w", suffix=".yaml") as f:
                 f.write("shards: 3\n")
                 f.flush()
-                result = subprocess.run([PROGRAM, "run", "--data-dir", tide.data_dir, "--config.file", f.name],
-                                        capture_output=True, text=True, timeout=60)
+                result = subprocess.run(
+                    [PROGRAM, "run", "--data-dir", tide.data_dir, "--config.file", f.name],
+                    capture_output=True,
+                    text=True,
+                    timeout=60,
+                )
             self.assertEqual(result.returncode, 1)
             self.assertIn("4 shards", result.stderr)
 
@@ -249,8 +285,11 @@ class Life(unittest.TestCase):
             self.assertEqual(tide.stop(), 0)
             tide.start()
             self.assertEqual(tide.query("x[10s]", 5)[0]["values"], [[1, "1"], [2, "2"]])
-            checkpoints = [name for shard in os.listdir(tide.data_dir + "/shards")
-                           for name in os.listdir(tide.data_dir + "/shards/" + shard)]
+            checkpoints = [
+                name
+                for shard in os.listdir(tide.data_dir + "/shards")
+                for name in os.listdir(tide.data_dir + "/shards/" + shard)
+            ]
             self.assertTrue(checkpoints)
             tide.kill()
             tide.start()
@@ -295,7 +334,8 @@ class Life(unittest.TestCase):
             self.assertIn("checkpoint-", result.stderr)
 
     def test_a_log_that_needs_a_newer_version_is_not_ready(self):
-        """A newer program, which a test variable stands for, writes the log and is killed. Then the file that tells older ones is replaced."""
+        """A newer program, which a test variable stands for, writes the log and is killed. Then the file that tells
+        older ones is replaced."""
         sample = v1_series({"__name__": "newer"}, [(int(time.time() * 1000), 1.0)])
         with Tidemark(env={"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}) as tide:
             self.assertEqual(tide.write(sample).status, 204)

@@ -18,8 +18,10 @@ class Query(unittest.TestCase):
             body += v1_series({"__name__": "x", "i": str(i)}, [(t * 1000, float(t * i)) for t in range(0, 600, 10)])
         body += v1_series({"__name__": "odd.name", "label with ü": "v"}, [(0, 1.0)])
         cls.send(body)
-        wide = b"".join(v1_series({"__name__": "wide", "n": "%05d" % n}, [(t * 1000, 1.0) for t in range(0, 600, 10)])
-                        for n in range(5000))
+        wide = b"".join(
+            v1_series({"__name__": "wide", "n": "%05d" % n}, [(t * 1000, 1.0) for t in range(0, 600, 10)])
+            for n in range(5000)
+        )
         cls.send(wide)
 
     @classmethod
@@ -44,31 +46,47 @@ class Query(unittest.TestCase):
 
     def test_vector(self):
         data = self.get("query", query='x{i="2"}', time=100).json()
-        self.assertEqual(data, {"status": "success", "data": {"resultType": "vector", "result": [
-            {"metric": {"__name__": "x", "i": "2"}, "value": [100, "200"]}]}})
+        self.assertEqual(
+            data,
+            {
+                "status": "success",
+                "data": {
+                    "resultType": "vector",
+                    "result": [{"metric": {"__name__": "x", "i": "2"}, "value": [100, "200"]}],
+                },
+            },
+        )
 
     def test_result_type_stands_before_result(self):
-        self.assertLess(self.get("query", query="x", time=1).body.index(b"resultType"),
-                        self.get("query", query="x", time=1).body.index(b'"result"'))
+        self.assertLess(
+            self.get("query", query="x", time=1).body.index(b"resultType"),
+            self.get("query", query="x", time=1).body.index(b'"result"'),
+        )
 
     def test_scalar_string_matrix(self):
-        self.assertEqual(self.get("query", query="1+1", time=4).json()["data"],
-                         {"resultType": "scalar", "result": [4, "2"]})
-        self.assertEqual(self.get("query", query='"hé"', time=4.5).json()["data"],
-                         {"resultType": "string", "result": [4.5, "hé"]})
-        self.assertEqual(self.get("query", query='x{i="1"}[20s]', time=30).json()["data"]["result"][0]["values"],
-                         [[20, "20"], [30, "30"]])
+        self.assertEqual(
+            self.get("query", query="1+1", time=4).json()["data"], {"resultType": "scalar", "result": [4, "2"]}
+        )
+        self.assertEqual(
+            self.get("query", query='"hé"', time=4.5).json()["data"], {"resultType": "string", "result": [4.5, "hé"]}
+        )
+        self.assertEqual(
+            self.get("query", query='x{i="1"}[20s]', time=30).json()["data"]["result"][0]["values"],
+            [[20, "20"], [30, "30"]],
+        )
 
     def test_range(self):
         result = self.get("query_range", query="sum(x)", start=0, end=20, step=10).json()["data"]
-        self.assertEqual(result, {"resultType": "matrix", "result": [
-            {"metric": {}, "values": [[0, "0"], [10, "30"], [20, "60"]]}]})
+        self.assertEqual(
+            result, {"resultType": "matrix", "result": [{"metric": {}, "values": [[0, "0"], [10, "30"], [20, "60"]]}]}
+        )
 
     def test_post_form_and_prefix(self):
         form = urllib.parse.urlencode({"query": "count(x)", "time": "10"})
         for path in ("/api/v1/query", "/prometheus/api/v1/query"):
-            reply = self.tide.request("POST", path, body=form,
-                                      headers={"Content-Type": "application/x-www-form-urlencoded"})
+            reply = self.tide.request(
+                "POST", path, body=form, headers={"Content-Type": "application/x-www-form-urlencoded"}
+            )
             self.assertEqual(reply.json()["data"]["result"][0]["value"], [10, "3"])
 
     def test_times(self):
@@ -77,28 +95,35 @@ class Query(unittest.TestCase):
         self.fails(self.get("query", query="1", time="noon"), 400, "bad_data", "time", "noon")
 
     def test_bad_ranges(self):
-        for params, word in (({"start": "0", "end": "1"}, "step"), ({"start": "0", "step": "1"}, "end"),
-                             ({"start": "5", "end": "1", "step": "1"}, "end"),
-                             ({"start": "0", "end": "1", "step": "0"}, "step"),
-                             ({"start": "0", "end": "1", "step": "-1"}, "step"),
-                             ({"start": "0", "end": "11001", "step": "1"}, "11,000")):
+        for params, word in (
+            ({"start": "0", "end": "1"}, "step"),
+            ({"start": "0", "step": "1"}, "end"),
+            ({"start": "5", "end": "1", "step": "1"}, "end"),
+            ({"start": "0", "end": "1", "step": "0"}, "step"),
+            ({"start": "0", "end": "1", "step": "-1"}, "step"),
+            ({"start": "0", "end": "11001", "step": "1"}, "11,000"),
+        ):
             self.fails(self.get("query_range", query="x", **params), 400, "bad_data", word)
 
     def test_errors_have_positions(self):
         self.fails(self.get("query", query="sum(x"), 400, "bad_data", "1:6", "parse error")
         self.fails(self.get("query", query=""), 400, "bad_data", "parse error")
         self.fails(self.get("query", query="rate(x)"), 400, "bad_data", "rate")
-        self.fails(self.get("query", query="x + on(i) group_left x{i=~\"1|2\"} * on() x", time=10), 422, "execution")
+        self.fails(self.get("query", query='x + on(i) group_left x{i=~"1|2"} * on() x', time=10), 422, "execution")
 
     def test_labels_series_values(self):
         self.assertEqual(self.get("labels").json()["data"], ["__name__", "i", "label with ü", "n"])
         self.assertEqual(self.get("labels", match='x{i="1"}').json()["data"], ["__name__", "i"])
         self.assertEqual(self.get("label/__name__/values").json()["data"], ["odd.name", "wide", "x"])
-        self.assertEqual(self.get("label/i/values", match="x", limit=2).json(),
-                         {"status": "success", "data": ["0", "1"], "warnings": ["results truncated due to limit"]})
+        self.assertEqual(
+            self.get("label/i/values", match="x", limit=2).json(),
+            {"status": "success", "data": ["0", "1"], "warnings": ["results truncated due to limit"]},
+        )
         self.assertEqual(self.get("label/U__label_20_with_20__fc_/values").json()["data"], ["v"])
-        self.assertEqual(self.get("series", match=['x{i="1"}', 'x{i=~"0|1"}']).json()["data"],
-                         [{"__name__": "x", "i": "0"}, {"__name__": "x", "i": "1"}])
+        self.assertEqual(
+            self.get("series", match=['x{i="1"}', 'x{i=~"0|1"}']).json()["data"],
+            [{"__name__": "x", "i": "0"}, {"__name__": "x", "i": "1"}],
+        )
         self.fails(self.get("series"), 400, "bad_data", "match[]")
         self.fails(self.get("series", match="{}"), 400, "bad_data")
         self.assertEqual(self.get("series", match="x", start=5000, end=6000).json()["data"], [])
@@ -113,10 +138,13 @@ class Query(unittest.TestCase):
         self.assertEqual(tsdb["labelValueCountByLabelName"][0], {"name": "n", "value": 5000})
 
     def test_a_long_answer_is_a_stream(self):
-        """The server holds only a part of it for a client that does not read, and the memory for the rest is charged."""
+        """The server holds only a part of it for a client that does not read, and the memory for the rest is
+        charged."""
         text = "sum by (%s) (x)" % ", ".join("l%05d" % i for i in range(20000))
         reply = self.get("format_query", query=text)
-        self.assertEqual((reply.status, reply.headers["Transfer-Encoding"], reply.headers["Content-Length"]), (200, "chunked", None))
+        self.assertEqual(
+            (reply.status, reply.headers["Transfer-Encoding"], reply.headers["Content-Length"]), (200, "chunked", None)
+        )
         self.assertEqual("".join(reply.json()["data"].split()), "".join(text.split()))
 
     def test_exemplar_probe_of_grafana(self):
@@ -135,8 +163,12 @@ class Query(unittest.TestCase):
 
     def test_own_metrics(self):
         metrics = self.tide.metrics()
-        for name in ('tide_distributor_samples_total{outcome="stored"}', "tide_head_series",
-                     'tide_head_memory_bytes{purpose="open_chunks"}', "process_resident_memory_bytes"):
+        for name in (
+            'tide_distributor_samples_total{outcome="stored"}',
+            "tide_head_series",
+            'tide_head_memory_bytes{purpose="open_chunks"}',
+            "process_resident_memory_bytes",
+        ):
             self.assertGreater(metrics[name], 0, name)
 
     # ---- Hostile queries ----
@@ -145,28 +177,48 @@ class Query(unittest.TestCase):
         self.assertEqual(self.get("query", query="count(x)", time=10).json()["data"]["result"][0]["value"], [10, "3"])
 
     def test_a_megabyte(self):
-        query = "x{a=~\"" + "b" * (1 << 20) + "\"}"
-        reply = self.tide.request("POST", "/api/v1/query", body=urllib.parse.urlencode({"query": query}),
-                                  headers={"Content-Type": "application/x-www-form-urlencoded"})
+        query = 'x{a=~"' + "b" * (1 << 20) + '"}'
+        reply = self.tide.request(
+            "POST",
+            "/api/v1/query",
+            body=urllib.parse.urlencode({"query": query}),
+            headers={"Content-Type": "application/x-www-form-urlencoded"},
+        )
         self.fails(reply, 400, "bad_data")
-        reply = self.tide.request("POST", "/api/v1/query", body="query=" + "+".join(["1"] * (1 << 19)),
-                                  headers={"Content-Type": "application/x-www-form-urlencoded"})
+        reply = self.tide.request(
+            "POST",
+            "/api/v1/query",
+            body="query=" + "+".join(["1"] * (1 << 19)),
+            headers={"Content-Type": "application/x-www-form-urlencoded"},
+        )
         self.fails(reply, 400, "bad_data")
         self.still_works()
 
     def test_nested_10000_deep(self):
-        for query in ("(" * 10000 + "x" + ")" * 10000, "-" * 10000 + "x", "abs(" * 10000 + "x" + ")" * 10000,
-                      "(" * 10000, "+".join(["x"] * 10000)):
-            reply = self.tide.request("POST", "/api/v1/query", body=urllib.parse.urlencode({"query": query}),
-                                      headers={"Content-Type": "application/x-www-form-urlencoded"})
+        for query in (
+            "(" * 10000 + "x" + ")" * 10000,
+            "-" * 10000 + "x",
+            "abs(" * 10000 + "x" + ")" * 10000,
+            "(" * 10000,
+            "+".join(["x"] * 10000),
+        ):
+            reply = self.tide.request(
+                "POST",
+                "/api/v1/query",
+                body=urllib.parse.urlencode({"query": query}),
+                headers={"Content-Type": "application/x-www-form-urlencoded"},
+            )
             self.fails(reply, 400, "bad_data")
         self.still_works()
 
     def test_hostile_regexes(self):
         for pattern in ("((a{1,100}){1,100}){1,100}", "(", "a**", r"\\1", "(?=a)"):
-            reply = self.tide.request("POST", "/api/v1/query",
-                                      body=urllib.parse.urlencode({"query": 'x{i=~"%s"}' % pattern}),
-                                      headers={"Content-Type": "application/x-www-form-urlencoded"})
+            reply = self.tide.request(
+                "POST",
+                "/api/v1/query",
+                body=urllib.parse.urlencode({"query": 'x{i=~"%s"}' % pattern}),
+                headers={"Content-Type": "application/x-www-form-urlencoded"},
+            )
             self.fails(reply, 400, "bad_data", "1:3")
         before = self.tide.cpu_seconds()
         self.assertEqual(self.get("query", query='wide{n=~"(.*)*(.*)*(.*)*x"}').json()["data"]["result"], [])
@@ -174,17 +226,25 @@ class Query(unittest.TestCase):
         self.still_works()
 
     def test_over_the_sample_limit(self):
-        reply = self.get("query_range", query="sum_over_time(wide[10m]) + avg_over_time({n=~\".+\"}[9m])"
-                         " + max_over_time({n=~\".*.\"}[8m]) + min_over_time({__name__=\"wide\",n!=\"\"}[7m])"
-                         " + count_over_time({__name__=~\"wide\",n!=\"1\"}[6m])"
-                         " + last_over_time({__name__=~\"wide\",n!=\"2\"}[6m])"
-                         " + sum_over_time({__name__=~\"wide\",n!=\"3\"}[6m])"
-                         " + sum_over_time({__name__=~\"wide\",n!=\"4\"}[6m])", start=0, end=600, step=1)
+        reply = self.get(
+            "query_range",
+            query='sum_over_time(wide[10m]) + avg_over_time({n=~".+"}[9m])'
+            ' + max_over_time({n=~".*."}[8m]) + min_over_time({__name__="wide",n!=""}[7m])'
+            ' + count_over_time({__name__=~"wide",n!="1"}[6m])'
+            ' + last_over_time({__name__=~"wide",n!="2"}[6m])'
+            ' + sum_over_time({__name__=~"wide",n!="3"}[6m])'
+            ' + sum_over_time({__name__=~"wide",n!="4"}[6m])',
+            start=0,
+            end=600,
+            step=1,
+        )
         self.fails(reply, 422, "execution", "sample")
         self.still_works()
 
     def test_past_its_deadline(self):
-        reply = self.get("query_range", query="quantile_over_time(0.9, wide[10m])", start=0, end=10000, step=1, timeout="10ms")
+        reply = self.get(
+            "query_range", query="quantile_over_time(0.9, wide[10m])", start=0, end=10000, step=1, timeout="10ms"
+        )
         self.fails(reply, 503, "timeout", "timed out")
         self.still_works()
 
@@ -192,7 +252,8 @@ class Query(unittest.TestCase):
         for _ in range(20):
             with socket.create_connection(("127.0.0.1", self.tide.port)) as s:
                 path = "/api/v1/query_range?" + urllib.parse.urlencode(
-                    {"query": "quantile_over_time(0.9, wide[10m])", "start": 0, "end": 10000, "step": 1})
+                    {"query": "quantile_over_time(0.9, wide[10m])", "start": 0, "end": 10000, "step": 1}
+                )
                 s.sendall(("GET %s HTTP/1.1\r\nHost: x\r\n\r\n" % path).encode())
                 time.sleep(0.01)
         before = self.tide.cpu_seconds()

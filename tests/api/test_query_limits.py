@@ -13,8 +13,12 @@ class QueryLimits(unittest.TestCase):
     def setUpClass(cls):
         cls.tide = Tidemark(config="query: {max_samples: 100000}\n").start()
         cls.now = int(time.time())
-        body = b"".join(v1_series({"__name__": "x", "n": str(n)}, [((cls.now - i * 15) * 1000, 1.0) for i in reversed(range(SAMPLES))])
-                        for n in range(SERIES))
+        body = b"".join(
+            v1_series(
+                {"__name__": "x", "n": str(n)}, [((cls.now - i * 15) * 1000, 1.0) for i in reversed(range(SAMPLES))]
+            )
+            for n in range(SERIES)
+        )
         for tenant in ("small", "other"):
             assert cls.tide.write(body, tenant=tenant).status == 204
 
@@ -40,7 +44,9 @@ class QueryLimits(unittest.TestCase):
     def test_samples_series_and_memory(self):
         self.limit("max_samples_per_query: 100")
         self.refused(["100 samples", "limits.tenants.max_samples_per_query"])
-        told = {item["limit"]: item for item in self.tide.get("/api/v1/status/limits", tenant="small").json()["data"]}["max_samples_per_query"]
+        told = {item["limit"]: item for item in self.tide.get("/api/v1/status/limits", tenant="small").json()["data"]}[
+            "max_samples_per_query"
+        ]
         self.assertEqual((told["max"], told["refused"]), (100, 1))
         self.assertIn("100 samples", told["lastError"])
         self.refused(["max_samples_per_query"], tenant="other|small")
@@ -64,13 +70,19 @@ class QueryLimits(unittest.TestCase):
         self.assertEqual(self.tide.get("/api/v1/query", tenant="other", query="rate(x[2d])").status, 422)
 
     def test_blocked_queries(self):
-        self.limit('blocked_queries: [{pattern: "count by (n) (x)"}, {pattern: "topk.*", regex: true}]',
-                   more='blocked_queries: [{pattern: "rate", regex: true}],')
+        self.limit(
+            'blocked_queries: [{pattern: "count by (n) (x)"}, {pattern: "topk.*", regex: true}]',
+            more='blocked_queries: [{pattern: "rate", regex: true}],',
+        )
         self.refused(["blocked", "count by (n) (x)"], query="count   by(n)(x)")
         self.refused(["topk.*"], query="1 + sum(topk(2, x))")
-        told = {item["limit"]: item for item in self.tide.get("/api/v1/status/limits", tenant="small").json()["data"]}["blocked_queries"]
+        told = {item["limit"]: item for item in self.tide.get("/api/v1/status/limits", tenant="small").json()["data"]}[
+            "blocked_queries"
+        ]
         self.assertIn("topk", told["lastError"])
-        self.refused(["topk.*"], path="/api/v1/query_range", query="topk(2, x)", start=self.now - 600, end=self.now, step=60)
+        self.refused(
+            ["topk.*"], path="/api/v1/query_range", query="topk(2, x)", start=self.now - 600, end=self.now, step=60
+        )
         self.assertEqual(self.tide.get("/api/v1/query", tenant="small", query="rate(x[5m])").status, 200)
         self.assertEqual(self.tide.get("/api/v1/query", tenant="other", query="rate(x[5m])").status, 422)
 
@@ -80,7 +92,11 @@ class QueryLimits(unittest.TestCase):
         replies = []
 
         def ask():
-            replies.append(self.tide.get("/api/v1/query", tenant="small", query="sum(sum_over_time(x[10m:50ms]))", nocache="1").status)
+            replies.append(
+                self.tide.get(
+                    "/api/v1/query", tenant="small", query="sum(sum_over_time(x[10m:50ms]))", nocache="1"
+                ).status
+            )
 
         threads = [threading.Thread(target=ask) for _ in range(4)]
         for thread in threads:

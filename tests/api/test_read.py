@@ -20,10 +20,17 @@ SAMPLES, STREAMED = 0, 1
 
 # ---- A client ----
 
+
 def query(start, end, *matchers):
-    return field_bytes(1, field_varint(1, start) + field_varint(2, end) + b"".join(
-        field_bytes(3, field_varint(1, kind) + field_bytes(2, name) + field_bytes(3, value))
-        for kind, name, value in matchers))
+    return field_bytes(
+        1,
+        field_varint(1, start)
+        + field_varint(2, end)
+        + b"".join(
+            field_bytes(3, field_varint(1, kind) + field_bytes(2, name) + field_bytes(3, value))
+            for kind, name, value in matchers
+        ),
+    )
 
 
 def unsnappy(data):
@@ -35,6 +42,7 @@ def unsnappy(data):
             at += 1
             if data[at - 1] < 0x80:
                 return value, at
+
     length, at = uvarint(0)
     out = bytearray()
     while at < len(data):
@@ -44,17 +52,17 @@ def unsnappy(data):
             size = tag >> 2
             if size >= 60:
                 extra = size - 59
-                size = int.from_bytes(data[at:at + extra], "little")
+                size = int.from_bytes(data[at : at + extra], "little")
                 at += extra
-            out += data[at:at + size + 1]
+            out += data[at : at + size + 1]
             at += size + 1
             continue
         if tag & 3 == 1:
             size, offset, at = (tag >> 2 & 7) + 4, (tag >> 5) << 8 | data[at], at + 1
         elif tag & 3 == 2:
-            size, offset, at = (tag >> 2) + 1, int.from_bytes(data[at:at + 2], "little"), at + 2
+            size, offset, at = (tag >> 2) + 1, int.from_bytes(data[at : at + 2], "little"), at + 2
         else:
-            size, offset, at = (tag >> 2) + 1, int.from_bytes(data[at:at + 4], "little"), at + 4
+            size, offset, at = (tag >> 2) + 1, int.from_bytes(data[at : at + 4], "little"), at + 4
         for _ in range(size):
             out.append(out[-offset])
     assert len(out) == length
@@ -78,10 +86,10 @@ def fields(data):
         if tag & 7 == 0:
             value, at = take_uvarint(data, at)
         elif tag & 7 == 1:
-            value, at = int.from_bytes(data[at:at + 8], "little"), at + 8
+            value, at = int.from_bytes(data[at : at + 8], "little"), at + 8
         else:
             size, at = take_uvarint(data, at)
-            value, at = data[at:at + size], at + size
+            value, at = data[at : at + size], at + size
         yield tag >> 3, value
 
 
@@ -127,6 +135,7 @@ def parse_chunk(data):
             shift += 7
             if byte < 0x80:
                 return value
+
     out = []
     t = v = delta = leading = width = 0
     for i in range(take(16)):
@@ -159,7 +168,7 @@ def parse_stream(body, query_count):
     at = 0
     while at < len(body):
         size, at = take_uvarint(body, at)
-        crc, message, at = body[at:at + 4], body[at + 4:at + 4 + size], at + 4 + size
+        crc, message, at = body[at : at + 4], body[at + 4 : at + 4 + size], at + 4 + size
         assert len(message) == size and crc32c(message) == int.from_bytes(crc, "big")
         message = list(fields(message))
         index = dict(message).get(2, 0)
@@ -196,7 +205,7 @@ class Read(unittest.TestCase):
         body = b""
         for i in range(30):
             labels = {"__name__": "m", "i": str(i), "ü": "é" * (i % 3 + 1)}
-            samples, t = [], 0 if i else -(10 ** 12)
+            samples, t = [], 0 if i else -(10**12)
             for n in range(500):
                 t += rng.choice((15000, 15000, 15001, 14000, 1, 7000000))
                 value = rng.choice((float(n), rng.random(), math.inf, -0.0, STALE_BITS, 0x7FF8000000000001))
@@ -205,17 +214,29 @@ class Read(unittest.TestCase):
             body += v1_series(labels, samples)
         assert cls.tide.write(body).status == 204
         for part in range(8):
-            assert cls.tide.write(b"".join(
-                v1_series({"__name__": "wide", "n": "%05d" % n, "part": str(part)}, [(t, 1.0) for t in range(0, 50000, 1000)])
-                for n in range(1500))).status == 204
+            assert (
+                cls.tide.write(
+                    b"".join(
+                        v1_series(
+                            {"__name__": "wide", "n": "%05d" % n, "part": str(part)},
+                            [(t, 1.0) for t in range(0, 50000, 1000)],
+                        )
+                        for n in range(1500)
+                    )
+                ).status
+                == 204
+            )
 
     @classmethod
     def tearDownClass(cls):
         cls.tide.close()
 
     def read(self, body, tenant=None, compress=True):
-        headers = {"Content-Type": "application/x-protobuf", "Content-Encoding": "snappy",
-                   "X-Prometheus-Remote-Read-Version": "0.1.0"}
+        headers = {
+            "Content-Type": "application/x-protobuf",
+            "Content-Encoding": "snappy",
+            "X-Prometheus-Remote-Read-Version": "0.1.0",
+        }
         if tenant:
             headers["X-Scope-OrgID"] = tenant
         return self.tide.request("POST", "/api/v1/read", body=snappy(body) if compress else body, headers=headers)
@@ -224,37 +245,52 @@ class Read(unittest.TestCase):
         """Returns the responses of both types, which must be equal."""
         request = b"".join(queries)
         sampled = self.read(request)
-        self.assertEqual((sampled.status, sampled.headers["Content-Type"], sampled.headers["Content-Encoding"]),
-                         (200, "application/x-protobuf", "snappy"))
+        self.assertEqual(
+            (sampled.status, sampled.headers["Content-Type"], sampled.headers["Content-Encoding"]),
+            (200, "application/x-protobuf", "snappy"),
+        )
         streamed = self.read(request + field_bytes(2, bytes([STREAMED, SAMPLES])))
-        self.assertEqual((streamed.status, streamed.headers["Content-Type"]),
-                         (200, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse"))
+        self.assertEqual(
+            (streamed.status, streamed.headers["Content-Type"]),
+            (200, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse"),
+        )
         results = parse_samples(sampled.body)
         self.assertEqual(parse_stream(streamed.body, len(queries)), results)
         return results
 
     def expected(self, start, end, keep=lambda labels: True):
-        out = [(labels, [s for s in samples if start <= s[0] <= end]) for labels, samples in self.data.items()
-               if keep(dict(labels))]
+        out = [
+            (labels, [s for s in samples if start <= s[0] <= end])
+            for labels, samples in self.data.items()
+            if keep(dict(labels))
+        ]
         return sorted((labels, samples) for labels, samples in out if samples)
 
     def test_all_of_it_bit_for_bit(self):
-        self.assertEqual(self.both(query(-(1 << 60), 1 << 60, (EQ, "__name__", "m"))), [self.expected(-(1 << 60), 1 << 60)])
+        self.assertEqual(
+            self.both(query(-(1 << 60), 1 << 60, (EQ, "__name__", "m"))), [self.expected(-(1 << 60), 1 << 60)]
+        )
 
     def test_ranges_and_matchers(self):
         for start, end, matchers, keep in (
-                (100000, 2000000, [(RE, "i", "1.?")], lambda labels: labels["i"].startswith("1")),
-                (15000, 15000, [(NRE, "i", "2.*")], lambda labels: not labels["i"].startswith("2")),
-                (0, 10 ** 9, [(NEQ, "i", "3"), (EQ, "ü", "é")], lambda labels: labels["i"] != "3" and labels["ü"] == "é"),
-                (0, 10 ** 9, [(EQ, "nothing", "x")], lambda labels: False),
-                (5, 4, [], lambda labels: False)):
+            (100000, 2000000, [(RE, "i", "1.?")], lambda labels: labels["i"].startswith("1")),
+            (15000, 15000, [(NRE, "i", "2.*")], lambda labels: not labels["i"].startswith("2")),
+            (0, 10**9, [(NEQ, "i", "3"), (EQ, "ü", "é")], lambda labels: labels["i"] != "3" and labels["ü"] == "é"),
+            (0, 10**9, [(EQ, "nothing", "x")], lambda labels: False),
+            (5, 4, [], lambda labels: False),
+        ):
             matchers = [(EQ, "__name__", "m")] + matchers
             self.assertEqual(self.both(query(start, end, *matchers)), [self.expected(start, end, keep)])
 
     def test_several_queries(self):
-        self.assertEqual(self.both(query(0, 10 ** 6, (EQ, "i", "7")), query(5, 4), query(0, 10 ** 9, (EQ, "i", "8"))),
-                         [self.expected(0, 10 ** 6, lambda labels: labels["i"] == "7"), [],
-                          self.expected(0, 10 ** 9, lambda labels: labels["i"] == "8")])
+        self.assertEqual(
+            self.both(query(0, 10**6, (EQ, "i", "7")), query(5, 4), query(0, 10**9, (EQ, "i", "8"))),
+            [
+                self.expected(0, 10**6, lambda labels: labels["i"] == "7"),
+                [],
+                self.expected(0, 10**9, lambda labels: labels["i"] == "8"),
+            ],
+        )
         self.assertEqual(self.both(), [])
 
     def test_a_large_answer_is_a_stream(self):
@@ -263,16 +299,29 @@ class Read(unittest.TestCase):
         samples = [(t, rng.random()) for t in range(30000)]
         self.assertEqual(self.tide.write(v1_series({"__name__": "m"}, samples), tenant="large").status, 204)
         reply = self.read(query(0, 30000, (EQ, "__name__", "m")), tenant="large")
-        self.assertEqual((reply.status, reply.headers["Transfer-Encoding"], reply.headers["Content-Length"]), (200, "chunked", None))
+        self.assertEqual(
+            (reply.status, reply.headers["Transfer-Encoding"], reply.headers["Content-Length"]), (200, "chunked", None)
+        )
         self.assertEqual(parse_samples(reply.body), [[((("__name__", "m"),), [(t, bits_of(v)) for t, v in samples])]])
 
     def test_tenants_are_apart(self):
-        self.assertEqual(parse_samples(self.read(query(0, 10 ** 9, (EQ, "__name__", "m")), tenant="b").body), [[]])
+        self.assertEqual(parse_samples(self.read(query(0, 10**9, (EQ, "__name__", "m")), tenant="b").body), [[]])
 
     def test_native_histograms_are_in_sampled_answers(self):
-        self.assertEqual(self.tide.write(v1_series({"__name__": "h"}, [(3000, 1.5)], histograms=[
-            histogram(1000, 3, 4.5, positive=((0, (1, 2)),)), histogram(2000, 4, 5.5, positive=((0, (2, 2)),))]),
-            tenant="h").status, 204)
+        self.assertEqual(
+            self.tide.write(
+                v1_series(
+                    {"__name__": "h"},
+                    [(3000, 1.5)],
+                    histograms=[
+                        histogram(1000, 3, 4.5, positive=((0, (1, 2)),)),
+                        histogram(2000, 4, 5.5, positive=((0, (2, 2)),)),
+                    ],
+                ),
+                tenant="h",
+            ).status,
+            204,
+        )
         request = query(0, 9000, (EQ, "__name__", "h"))
         ((_, result),) = fields(unsnappy(self.read(request, tenant="h").body))
         ((_, series),) = fields(result)
@@ -283,24 +332,44 @@ class Read(unittest.TestCase):
             self.assertEqual((record[15], record[2], record[3]), (ms, bits_of(float(count)), bits_of(total)))
 
     def test_native_histograms_are_streamed_in_chunks_of_their_own(self):
-        """signals/metrics/formats/test/test_tsdb_chunk.c and conformance/test_differential.py test the contents of the chunks."""
-        self.assertEqual(self.tide.write(v1_series({"__name__": "h"}, [(3000, 1.5)], histograms=[
-            histogram(1000, 3, 4.5, positive=((0, (1, 2)),)), histogram(2000, 4, 5.5, positive=((0, (2, 2)),)),
-            histogram(4000, 4, 5.5, positive=((0, (2.5, 1.5)),), integers=False), histogram(5000, 1, 5.5, positive=((0, (1, 0)),))]),
-            tenant="hs").status, 204)
+        """signals/metrics/formats/test/test_tsdb_chunk.c and conformance/test_differential.py test the contents of the
+        chunks."""
+        self.assertEqual(
+            self.tide.write(
+                v1_series(
+                    {"__name__": "h"},
+                    [(3000, 1.5)],
+                    histograms=[
+                        histogram(1000, 3, 4.5, positive=((0, (1, 2)),)),
+                        histogram(2000, 4, 5.5, positive=((0, (2, 2)),)),
+                        histogram(4000, 4, 5.5, positive=((0, (2.5, 1.5)),), integers=False),
+                        histogram(5000, 1, 5.5, positive=((0, (1, 0)),)),
+                    ],
+                ),
+                tenant="hs",
+            ).status,
+            204,
+        )
         reply = self.read(query(0, 9000, (EQ, "__name__", "h")) + field_varint(2, STREAMED), tenant="hs")
         self.assertEqual(reply.status, 200, reply)
         size, at = take_uvarint(reply.body, 0)
         self.assertEqual(at + 4 + size, len(reply.body))
-        ((_, series),) = fields(reply.body[at + 4:])
+        ((_, series),) = fields(reply.body[at + 4 :])
         chunks = [dict(fields(chunk)) for number, chunk in fields(series) if number == 2]
-        self.assertEqual([(c[1], c[2], c[3], c[4][:2]) for c in chunks],
-                         [(1000, 2000, 2, b"\0\2"), (3000, 3000, 1, b"\0\1"), (4000, 4000, 3, b"\0\1"), (5000, 5000, 2, b"\0\1")])
+        self.assertEqual(
+            [(c[1], c[2], c[3], c[4][:2]) for c in chunks],
+            [(1000, 2000, 2, b"\0\2"), (3000, 3000, 1, b"\0\1"), (4000, 4000, 3, b"\0\1"), (5000, 5000, 2, b"\0\1")],
+        )
 
     def test_wrong_input(self):
-        for body, word in ((b"\x0a\x05\x08", "malformed"), (query(0, 1, (RE, "a", "(")), "("), (query(0, 1, (4, "a", "b")), "type"),
-                           (query(0, 1, (EQ, "", "b")), "label name"), (field_varint(2, 9), "response types"),
-                           (query(0, 1) * 65, "64 queries")):
+        for body, word in (
+            (b"\x0a\x05\x08", "malformed"),
+            (query(0, 1, (RE, "a", "(")), "("),
+            (query(0, 1, (4, "a", "b")), "type"),
+            (query(0, 1, (EQ, "", "b")), "label name"),
+            (field_varint(2, 9), "response types"),
+            (query(0, 1) * 65, "64 queries"),
+        ):
             reply = self.read(body)
             self.assertEqual(reply.status, 400, reply)
             self.assertIn(word, reply.json()["error"])
@@ -308,7 +377,7 @@ class Read(unittest.TestCase):
         self.assertEqual(self.tide.get("/api/v1/read").status, 405)
 
     def test_what_is_too_large_is_refused(self):
-        reply = self.read(query(0, 10 ** 9, (EQ, "__name__", "wide")))
+        reply = self.read(query(0, 10**9, (EQ, "__name__", "wide")))
         self.assertEqual(reply.status, 422, reply)
         self.assertIn("query.max_memory_per_query", reply.json()["error"])
 
@@ -325,7 +394,8 @@ class ThroughPrometheus(unittest.TestCase):
             rng = random.Random(5)
             body = b""
             for i in range(40):
-                t, samples = (now - 3600) * 1000 + 123, []  # No sample at a step, because versions before 3.0 include the start of a range.
+                # No sample at a step, because versions before 3.0 include the start of a range.
+                t, samples = (now - 3600) * 1000 + 123, []
                 while t < now * 1000:
                     samples.append((t, STALE_BITS if rng.random() < 0.02 else rng.random() * 100))
                     t += rng.choice((15000, 16000, 14000, 61000))
@@ -335,8 +405,15 @@ class ThroughPrometheus(unittest.TestCase):
                 f.write("remote_read: [{url: 'http://127.0.0.1:%d/api/v1/read', read_recent: true}]\n" % tide.port)
             with open(folder + "/log", "w") as log:
                 prometheus = subprocess.Popen(
-                    ["prometheus", "--config.file=" + folder + "/prometheus.yml", "--storage.tsdb.path=" + folder + "/data",
-                     "--web.listen-address=127.0.0.1:%d" % port], stdout=log, stderr=log)
+                    [
+                        "prometheus",
+                        "--config.file=" + folder + "/prometheus.yml",
+                        "--storage.tsdb.path=" + folder + "/data",
+                        "--web.listen-address=127.0.0.1:%d" % port,
+                    ],
+                    stdout=log,
+                    stderr=log,
+                )
             try:
                 deadline = time.monotonic() + TIMEOUT_S
                 while True:
@@ -346,8 +423,14 @@ class ThroughPrometheus(unittest.TestCase):
                     except OSError:
                         self.assertLess(time.monotonic(), deadline, "prometheus does not start")
                         time.sleep(0.1)
-                for text in ("m", "sum by (g) (m)", 'last_over_time(m{i=~"0.|1[^3]"}[45s])', "count_over_time(m[10m])",
-                             'm{g!="1"}', "absent(nothing)"):
+                for text in (
+                    "m",
+                    "sum by (g) (m)",
+                    'last_over_time(m{i=~"0.|1[^3]"}[45s])',
+                    "count_over_time(m[10m])",
+                    'm{g!="1"}',
+                    "absent(nothing)",
+                ):
                     params = urllib.parse.urlencode({"query": text, "start": now - 3600, "end": now, "step": 37})
                     with urllib.request.urlopen("http://127.0.0.1:%d/api/v1/query_range?%s" % (port, params)) as reply:
                         theirs = json.load(reply)
@@ -363,8 +446,10 @@ class ThroughPrometheus(unittest.TestCase):
     @staticmethod
     def points(reply):
         # Sums may have been added in another order.
-        return {json.dumps(series["metric"], sort_keys=True): [(t, "%.12g" % float(v)) for t, v in series["values"]]
-                for series in reply["data"]["result"]}
+        return {
+            json.dumps(series["metric"], sort_keys=True): [(t, "%.12g" % float(v)) for t, v in series["values"]]
+            for series in reply["data"]["result"]
+        }
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""write_relabel_configs applies to all versions of remote_write and can be changed while Tidemark runs. `check-config --relabel` shows the
-result. tests/conformance/test_relabel.py compares the rules themselves with Prometheus."""
+"""write_relabel_configs applies to all versions of remote_write and can be changed while Tidemark runs. `check-config
+--relabel` shows the result. tests/conformance/test_relabel.py compares the rules themselves with Prometheus."""
 import json
 import subprocess
 import time
@@ -7,21 +7,34 @@ import unittest
 
 from tidemark import PROGRAM, V2, Tidemark, v1_series, v2_request
 
-RULES = [{"source_labels": ["drop"], "regex": "yes", "action": "drop"}, {"source_labels": ["__name__"], "regex": "old_(.*)", "target_label": "__name__"}]
+RULES = [
+    {"source_labels": ["drop"], "regex": "yes", "action": "drop"},
+    {"source_labels": ["__name__"], "regex": "old_(.*)", "target_label": "__name__"},
+]
 OWN = [{"regex": "pod", "action": "labeldrop"}]
 
 
 def config(rules, own=()):
-    return json.dumps({"write_relabel_configs": rules, "limits": {"tenants": [{"name": "team", "write_relabel_configs": list(own)}]}})
+    return json.dumps(
+        {"write_relabel_configs": rules, "limits": {"tenants": [{"name": "team", "write_relabel_configs": list(own)}]}}
+    )
 
 
 class Relabel(unittest.TestCase):
     def write(self, version, tenant, at_ms):
         """Writes four series in one request, of which the rules drop one."""
-        labels = [{"__name__": name, "drop": drop, "pod": "a"} for name in ("old_%d" % version, "new_%d" % version) for drop in ("no", "yes")][:3]
+        labels = [
+            {"__name__": name, "drop": drop, "pod": "a"}
+            for name in ("old_%d" % version, "new_%d" % version)
+            for drop in ("no", "yes")
+        ][:3]
         samples = [(at_ms, 1.0)]
         metadata = (2, "Help.", "")
-        body = (v2_request([(one, samples, [], metadata) for one in labels]) if version == 2 else b"".join(v1_series(one, samples) for one in labels))
+        body = (
+            v2_request([(one, samples, [], metadata) for one in labels])
+            if version == 2
+            else b"".join(v1_series(one, samples) for one in labels)
+        )
         reply = self.tide.write(body, tenant=tenant, **({"content_type": V2} if version == 2 else {}))
         self.assertEqual(reply.status, 204, reply)
         self.assertEqual(reply.headers["X-Prometheus-Remote-Write-Samples-Written"], "3")
@@ -38,7 +51,9 @@ class Relabel(unittest.TestCase):
                     self.write(version, "other", now_ms - 1000 + again)
             wanted = {("%d" % version, "no") for version in (1, 2)} | {("new_%d" % version, "no") for version in (1, 2)}
             self.assertEqual(self.names("team"), {(("__name__", name), ("drop", drop)) for name, drop in wanted})
-            self.assertEqual(self.names("other"), {(("__name__", name), ("drop", drop), ("pod", "a")) for name, drop in wanted})
+            self.assertEqual(
+                self.names("other"), {(("__name__", name), ("drop", drop), ("pod", "a")) for name, drop in wanted}
+            )
             self.assertEqual(self.tide.metrics()['tide_distributor_samples_total{outcome="dropped"}'], 8)
             self.assertEqual(set(self.tide.get("/api/v1/metadata", tenant="team").json()["data"]), {"2", "new_2"})
 
@@ -64,9 +79,19 @@ class Relabel(unittest.TestCase):
             if protocol == "2.0":
                 return tide.write(v2_request([(dict(labels, __name__=name), [(1000, 1.0)], [], None)]), content_type=V2)
             if protocol == "text":
-                return tide.request("POST", "/api/v1/import/prometheus", "%s{%s} 1 1000\n" % (name, ",".join('%s="%s"' % pair for pair in labels.items())))
-            point = {"timeUnixNano": "1000000000", "asInt": "1", "attributes": [{"key": k, "value": {"stringValue": v}} for k, v in labels.items()]}
-            body = {"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": name, "gauge": {"dataPoints": [point]}}]}]}]}
+                return tide.request(
+                    "POST",
+                    "/api/v1/import/prometheus",
+                    "%s{%s} 1 1000\n" % (name, ",".join('%s="%s"' % pair for pair in labels.items())),
+                )
+            point = {
+                "timeUnixNano": "1000000000",
+                "asInt": "1",
+                "attributes": [{"key": k, "value": {"stringValue": v}} for k, v in labels.items()],
+            }
+            body = {
+                "resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": name, "gauge": {"dataPoints": [point]}}]}]}]
+            }
             return tide.request("POST", "/v1/metrics", json.dumps(body), {"Content-Type": "application/json"})
 
         with Tidemark(config=config(rules)) as tide:
@@ -77,20 +102,29 @@ class Relabel(unittest.TestCase):
                         self.assertIn((reply.status, reply.body), ((204, b""), (200, b""), (200, b"{}")))
                     self.assertEqual(sorted(s["metric"]["i"] for s in tide.query("p%d[1h]" % p, 1001)), ["0", "1", "2"])
                     self.assertIn(b"write.max_label_value_length", send(protocol, "refused", {"kept": "x" * 5000}).body)
-                    self.assertIn(b"write.max_label_names_per_series", send(protocol, "refused", {"kept%d" % i: "v" for i in range(64)}).body)
+                    self.assertIn(
+                        b"write.max_label_names_per_series",
+                        send(protocol, "refused", {"kept%d" % i: "v" for i in range(64)}).body,
+                    )
             self.assertEqual(tide.query("refused[1h]", 1001), [])
             long = dict.fromkeys(("extra%d" % i for i in range(2000)), "x" * 1000000)  # One symbol, which makes 2 GB.
             self.assertEqual(send("2.0", "refused", long).status, 413)
 
     def send(self, version, replica, ms, value, tenant=None, **labels):
         labels = dict({"__name__": "x", "__replica__": replica}, **labels)
-        body = v2_request([(labels, [(ms, float(value))], [], None)]) if version == 2 else v1_series(labels, [(ms, float(value))])
+        body = (
+            v2_request([(labels, [(ms, float(value))], [], None)])
+            if version == 2
+            else v1_series(labels, [(ms, float(value))])
+        )
         reply = self.tide.write(body, tenant=tenant, **({"content_type": V2} if version == 2 else {}))
         self.assertEqual((reply.status, reply.headers["X-Prometheus-Remote-Write-Samples-Written"]), (204, "1"), reply)
 
     def test_replicas_write_one_series(self):
-        settings = {"ha": {"replica_label": "__replica__", "cluster_label": "cluster"},
-                    "limits": {"tenants": [{"name": "apart", "ha": {"replica_label": ""}}]}}
+        settings = {
+            "ha": {"replica_label": "__replica__", "cluster_label": "cluster"},
+            "limits": {"tenants": [{"name": "apart", "ha": {"replica_label": ""}}]},
+        }
         with Tidemark(config=json.dumps(settings)) as self.tide:
             start = int(time.time()) * 1000 - 100000
             for i in range(6):
@@ -102,19 +136,33 @@ class Relabel(unittest.TestCase):
             def found(tenant=None):
                 result = self.tide.query("x[5m]", start / 1000 + 100, tenant=tenant)
                 return {tuple(sorted(s["metric"].items()))[1:]: [v for _, v in s["values"]] for s in result}
+
             alone = {(("__replica__", "a"),): ["0"] * 6, (("__replica__", "b"),): ["1"] * 6}
             self.assertEqual(found(), {(("cluster", "eu"),): ["0"] * 6, **alone})
             self.assertEqual(found("apart"), {key + (("cluster", "eu"),): values for key, values in alone.items()})
             metrics = self.tide.metrics()
-            self.assertEqual(metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="a", tenant="anonymous"}'], 6)
-            self.assertEqual(metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="b", tenant="anonymous"}'], 0)
+            self.assertEqual(
+                metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="a", tenant="anonymous"}'], 6
+            )
+            self.assertEqual(
+                metrics['tide_ingester_ha_replica_samples_total{cluster="eu", replica="b", tenant="anonymous"}'], 0
+            )
             self.assertEqual(metrics["tide_ingester_ha_deduplicated_samples_total"], 6)
 
     def test_check_config_shows_the_result(self):
         with Tidemark(config=config(RULES, OWN)) as tide:
-            for tenant, series, wanted in (("a", 'old_x{pod="1"}', 'x{pod="1"}'), ("team", 'old_x{pod="1"}', "x"), ("a", '{drop="yes"}', "dropped")):
-                done = subprocess.run([PROGRAM, "check-config", tide.config_path, "--relabel", series, "--tenant", tenant], capture_output=True,
-                                      text=True, timeout=60, check=True)
+            for tenant, series, wanted in (
+                ("a", 'old_x{pod="1"}', 'x{pod="1"}'),
+                ("team", 'old_x{pod="1"}', "x"),
+                ("a", '{drop="yes"}', "dropped"),
+            ):
+                done = subprocess.run(
+                    [PROGRAM, "check-config", tide.config_path, "--relabel", series, "--tenant", tenant],
+                    capture_output=True,
+                    text=True,
+                    timeout=60,
+                    check=True,
+                )
                 self.assertEqual(done.stdout, wanted + "\n")
 
 

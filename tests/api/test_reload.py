@@ -48,20 +48,27 @@ class Reload(unittest.TestCase):
 
     def test_retention_and_limits_are_applied(self):
         old = v1_series({"__name__": "old"}, [(self.at - 5 * 3600 * 1000, 1.0)])
-        self.configure(GOOD % (4096, 100) + "retention: 2h\nlimits: {max_future_skew: 2d, tenants: [{name: team, retention: 1d}]}\n")
+        self.configure(
+            GOOD % (4096, 100)
+            + "retention: 2h\nlimits: {max_future_skew: 2d, tenants: [{name: team, retention: 1d}]}\n"
+        )
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         deadline = time.monotonic() + TIMEOUT_S
         ahead = v1_series({"__name__": "old"}, [(self.at + 24 * 3600 * 1000, 1.0)])
         while self.tide.write(ahead).status != 204:  # Wait until the new limits are in the log of the shard.
             self.assertLess(time.monotonic(), deadline)
             time.sleep(0.05)
-        self.assertEqual(self.tide.write(old).status, 400)  # The retention has nothing to delete, so it applies at once.
+        # The retention has nothing to delete, so it applies at once.
+        self.assertEqual(self.tide.write(old).status, 400)
         self.assertEqual(self.tide.write(old, tenant="team").status, 204)
         self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
 
     def test_a_tenant_has_its_own_limits(self):
         series = v1_series({"__name__": "x", "a": "v" * 9}, [(self.at, 1.0)])
-        self.configure(GOOD % (8, 100) + "limits: {tenants: [{name: team, max_label_value_length: 9}, {name: small, max_label_names_per_series: 1}]}\n")
+        self.configure(
+            GOOD % (8, 100)
+            + "limits: {tenants: [{name: team, max_label_value_length: 9}, {name: small, max_label_names_per_series: 1}]}\n"
+        )
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.assertEqual(self.tide.write(series, tenant="other").status, 400)
         self.assertEqual(self.tide.write(series, tenant="team").status, 204)
@@ -75,7 +82,9 @@ class Reload(unittest.TestCase):
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         self.configure(GOOD % (4096, 100) + "blocks: {store: %s}\n" % unwritable)
         self.tide.process.send_signal(signal.SIGHUP)
-        self.assertRegex(self.tide.wait_for_log("cannot change the block store"), unwritable + ".*: No such file or directory")
+        self.assertRegex(
+            self.tide.wait_for_log("cannot change the block store"), unwritable + ".*: No such file or directory"
+        )
 
     def test_blocks_move_to_s3_and_back(self):
         def reload_changes_the_store():
@@ -99,8 +108,10 @@ class Reload(unittest.TestCase):
             samples = [(self.at - hour * hour_ms + i, float(i)) for i in range(10)]
             self.assertEqual(self.tide.write(v1_series({"__name__": "old", "hour": str(hour)}, samples)).status, 204)
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        self.configure(GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
-                       % server.port)
+        self.configure(
+            GOOD % (4096, 100)
+            + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n" % server.port
+        )
         wait_until(reload_changes_the_store, self.tide.log)
         self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
         self.assertEqual(total(), "50")
@@ -122,14 +133,21 @@ class Reload(unittest.TestCase):
         server = Server()
         self.addCleanup(server.close)
         self.tide.close()
-        self.tide = Tidemark(config=GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
-                             % server.port, env=dict(KEYS, no_proxy="*")).start()
+        self.tide = Tidemark(
+            config=GOOD % (4096, 100)
+            + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n" % server.port,
+            env=dict(KEYS, no_proxy="*"),
+        ).start()
         self.addCleanup(self.tide.close)
         start = self.at - 5 * 3600 * 1000
-        body = b"".join(v1_series({"__name__": "old", "s": str(s)}, [(start + i, (i + s) ** 0.5) for i in range(2000)]) for s in range(20))
+        body = b"".join(
+            v1_series({"__name__": "old", "s": str(s)}, [(start + i, (i + s) ** 0.5) for i in range(2000)])
+            for s in range(20)
+        )
         self.assertEqual(self.tide.write(body).status, 204)
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        self.assertEqual(len(self.tide.get("/api/v1/label/s/values").json()["data"]), 20)  # Opens the blocks, and reads no samples.
+        # Opens the blocks, and reads no samples.
+        self.assertEqual(len(self.tide.get("/api/v1/label/s/values").json()["data"]), 20)
         self.configure(GOOD % (4096, 100))
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         self.tide.wait_for_log("block store migration is complete")

@@ -7,7 +7,9 @@ from tidemark import Tidemark
 
 class Reuse(Reusing, unittest.TestCase):
     def selectors(self):
-        return "retention_selectors: [%s]\n" % ", ".join("{match: 'load{instance=\"%d\"}', retention: %dh}" % pair for pair in enumerate(self.hours))
+        return "retention_selectors: [%s]\n" % ", ".join(
+            "{match: 'load{instance=\"%d\"}', retention: %dh}" % pair for pair in enumerate(self.hours)
+        )
 
     def change(self):
         """Now and then a longer retention by selector shows samples again. A shorter one would wait for an hour."""
@@ -24,13 +26,16 @@ class Reuse(Reusing, unittest.TestCase):
             self.begin(tide, tide, rounds=100)
             self.compare_answers()
             metrics = tide.metrics()
-        # The cache was in use. How much it saves is tested in signals/metrics/promql/test/test_incremental_eval.c, without so many changes.
+        # The cache was in use. How much it saves is tested in signals/metrics/promql/test/test_incremental_eval.c,
+        # without so many changes.
         self.assertGreater(metrics["tide_promql_cache_hit_steps_total"], 10000)
         self.assertGreater(metrics["tide_promql_cache_bytes"], 0)
 
     def test_the_cache_can_be_off(self):
         with Tidemark(config="query: {results_cache_size: 0}\n") as tide:
-            self.assertEqual(tide.get("/api/v1/query_range", query="load", start=0, end=1, step=1, nocache="perhaps").status, 400)
+            self.assertEqual(
+                tide.get("/api/v1/query_range", query="load", start=0, end=1, step=1, nocache="perhaps").status, 400
+            )
             self.assertNotIn("tide_promql_cache_bytes", tide.metrics())
 
 

@@ -1,4 +1,5 @@
-"""Retention by selector: after its grace period, samples past it are in no answer, and no longer in the files after blocks were merged."""
+"""Retention by selector: after its grace period, samples past it are in no answer, and no longer in the files after
+blocks were merged."""
 import time
 import unittest
 
@@ -39,7 +40,8 @@ class Selectors(unittest.TestCase):
         self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
         self.tide.kill()
-        hours_pass(self.tide.data_dir + "/blocks")  # The kill may interrupt a merge. Its orphans are removed only when they are old.
+        # The kill may interrupt a merge. Its orphans are removed only when they are old.
+        hours_pass(self.tide.data_dir + "/blocks")
         self.tide.start()
         self.kept.check(self.tide, left)
         self.merge()
@@ -50,8 +52,10 @@ class Selectors(unittest.TestCase):
 
     def test_some_series_are_kept_longer_than_the_others(self):
         left = {"keep": (1, 5), "debug_a": (1,), "devs": (1, 5, 20)}
-        self.configure("limits: {tenants: [{name: anonymous, retention: 10d, retention_selectors: ["
-                       "{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs{env=\"dev\"}', retention: 25d}]}]}\n")
+        self.configure(
+            "limits: {tenants: [{name: anonymous, retention: 10d, retention_selectors: ["
+            "{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: 'devs{env=\"dev\"}', retention: 25d}]}]}\n"
+        )
         self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
         self.merge()

@@ -1,4 +1,5 @@
-"""The ruler adds results, and never rewrites them because rules were changed or a process was restarted. Alerts outlive both."""
+"""The ruler adds results, and never rewrites them because rules were changed or a process was restarted. Alerts outlive
+both."""
 import pathlib
 import re
 import signal
@@ -25,7 +26,12 @@ class History(unittest.TestCase):
         self.addCleanup(self.manager.close)
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.rules("a.yml", *groups)
-        self.tide = self.enterContext(Tidemark(config=CONFIG % (self.folder, self.manager.url, interval, more and more % self.folder) + config, **options))
+        self.tide = self.enterContext(
+            Tidemark(
+                config=CONFIG % (self.folder, self.manager.url, interval, more and more % self.folder) + config,
+                **options,
+            )
+        )
 
     def rules(self, name, *groups):
         """Makes this the only rule file."""
@@ -37,7 +43,9 @@ class History(unittest.TestCase):
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
 
     def write(self, name, times, value, **labels):
-        reply = self.tide.write(v1_series(dict(labels, __name__=name), [(round(t * 1000), float(value)) for t in times]))
+        reply = self.tide.write(
+            v1_series(dict(labels, __name__=name), [(round(t * 1000), float(value)) for t in times])
+        )
         self.assertEqual(reply.status, 204, reply)
 
     def stored(self, selector, before=None):
@@ -49,34 +57,52 @@ class History(unittest.TestCase):
         wait_until(what, self.tide.log)
 
     def evaluated(self, after=None):
-        """Waits for three more results of the rule `at`, and returns the time of the second one. Its state is stored by then."""
+        """Waits for three more results of the rule `at`, and returns the time of the second one. Its state is stored by
+        then."""
         after = after or time.time()
         self.until(lambda: sum(t > after for t in self.stored("at")) >= 3)
         return [t for t in self.stored("at") if t > after][1]
 
     def alerts(self):
-        return [(a["labels"]["alertname"], a["state"], a["activeAt"]) for a in self.tide.get("/api/v1/alerts").json()["data"]["alerts"]]
+        return [
+            (a["labels"]["alertname"], a["state"], a["activeAt"])
+            for a in self.tide.get("/api/v1/alerts").json()["data"]["alerts"]
+        ]
 
     def backfill(self, *words):
-        return subprocess.run([PROGRAM, "backfill-rules", "--url", "http://127.0.0.1:%d" % self.tide.port, *map(str, words)],
-                              capture_output=True, text=True, timeout=180, check=False)
+        return subprocess.run(
+            [PROGRAM, "backfill-rules", "--url", "http://127.0.0.1:%d" % self.tide.port, *map(str, words)],
+            capture_output=True,
+            text=True,
+            timeout=180,
+            check=False,
+        )
 
     def test_results_and_alerts_outlive_edits_renames_and_restarts(self):
         def rules(expr, **options):
-            return group("record: r, expr: %s" % expr, "alert: High, expr: y > 0, for: 500ms", "record: at, expr: time()", **options)
+            return group(
+                "record: r, expr: %s" % expr,
+                "alert: High, expr: y > 0, for: 500ms",
+                "record: at, expr: time()",
+                **options,
+            )
 
         def is_unchanged(step):
             self.evaluated()
             self.assertEqual(self.stored("r", then), past, step)
             self.assertEqual(self.alerts(), alerts, step)
-            self.assertEqual([s["metric"]["alertstate"] for s in self.tide.query("ALERTS", time.time())], ["firing"], step)
+            self.assertEqual(
+                [s["metric"]["alertstate"] for s in self.tide.query("ALERTS", time.time())], ["firing"], step
+            )
 
         self.start(rules("sum(x)"), config="query: {lookback_delta: 1h}")
         began = time.time() - 1800
         for name, user in (("x", "a"), ("x", "b"), ("y", "a")):
             self.write(name, [began], 1, user=user)
         self.until(lambda: self.manager.told("High"))
-        self.assertRegex(self.manager.told("High")[0]["generatorURL"], r"^http://127\.0\.0\.1:%d/graph\?" % self.tide.port)
+        self.assertRegex(
+            self.manager.told("High")[0]["generatorURL"], r"^http://127\.0\.0\.1:%d/graph\?" % self.tide.port
+        )
         self.until(lambda: 2 in self.stored("r").values())
         then = self.evaluated()
         past, alerts = self.stored("r", then), self.alerts()
@@ -104,15 +130,17 @@ class History(unittest.TestCase):
         self.tide.start()
         is_unchanged("the first names again, after a kill")
         times = list(self.stored("at", renamed))
-        # Only at the two renames, results may be closer than the interval: the time in between was not made up. If the kill came between a
-        # result and its state, that result lies between two of the new group.
+        # Only at the two renames, results may be closer than the interval: the time in between was not made up. If the
+        # kill came between a result and its state, that result lies between two of the new group.
         for between in [b for a, b, c in zip(times, times[1:], times[2:]) if c - a < 0.251][-1:]:
             times.remove(between)
         self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2)
         self.assertEqual(len({alert["startsAt"] for alert in self.manager.told("High")}), 1)
 
     def test_an_edited_rule_catches_up_without_replacing_results_in_blocks(self):
-        """The state of a group is behind its results after a kill or a restore. Here a client writes those results while no rule runs."""
+        """The state of a group is behind its results after a kill or a restore. Here a client writes those results
+        while no rule runs."""
+
         def restart(*groups):
             self.tide.stop()
             self.rules("a.yml", *groups)
@@ -133,9 +161,11 @@ class History(unittest.TestCase):
 
     def test_the_past_is_filled_on_request_and_only_where_it_is_empty(self):
         slow = "interval: 1m, "
-        self.start(group("record: twice, expr: 2 * total", name="a", more=slow),
-                   group("record: total, expr: sum by (job) (x)", "record: bad, expr: x + on () x", name="b", more=slow),
-                   group("record: at, expr: time()", "record: live, expr: sum(x)"))
+        self.start(
+            group("record: twice, expr: 2 * total", name="a", more=slow),
+            group("record: total, expr: sum by (job) (x)", "record: bad, expr: x + on () x", name="b", more=slow),
+            group("record: at, expr: time()", "record: live, expr: sum(x)"),
+        )
         end = int(self.evaluated()) - 600
         start = end - 5 * 3600
         for job in "ab":
@@ -148,7 +178,9 @@ class History(unittest.TestCase):
         self.write("total", imported, 7, job="b")
         self.write("total", imported, 7, job="gone")
         done = self.backfill("--from", start, "--to", end, "--rule", "total")
-        self.assertEqual((done.returncode, done.stderr.splitlines()[-1]), (0, "[%s] 100%%  group 1 of 1" % ("#" * 30)), done)
+        self.assertEqual(
+            (done.returncode, done.stderr.splitlines()[-1]), (0, "[%s] 100%%  group 1 of 1" % ("#" * 30)), done
+        )
         self.assertEqual(list(self.stored('total{job="a"}', end - 0.001).values()), [1] * 300)
         self.assertEqual(self.stored('total{job="b"}', imported[-1]), dict.fromkeys(imported, 7))
         self.assertEqual(list(self.stored('total{job="b"}', end - 0.001).values()).count(1), 241)
@@ -170,7 +202,9 @@ class History(unittest.TestCase):
         self.start(group("record: at, expr: time()"), interval="1s", more=', slo_files: ["%s/*.slo"]', env=clock.env)
         now = int(time.time())
         self.write("http_requests_total", range(now - 1200, now, 15), 1, job="shop", status="200")
-        (self.folder / "shop.slo").write_text(re.search(r"```yaml\n(service:.*?)```", text, re.S).group(1), encoding="utf-8")
+        (self.folder / "shop.slo").write_text(
+            re.search(r"```yaml\n(service:.*?)```", text, re.S).group(1), encoding="utf-8"
+        )
         self.reload()
         self.evaluated()
         clock.move(60)  # The backfill begins after the first evaluation.
@@ -179,6 +213,7 @@ class History(unittest.TestCase):
 
     def test_each_alert_waits_for_its_own_series_after_two_stops(self):
         """The series begin between the stops. That of `gone` ends in the second one, and `failing` fails after it."""
+
         def restart(seconds):
             self.tide.stop()
             clock.move(seconds)
@@ -191,7 +226,11 @@ class History(unittest.TestCase):
 
         clock = Clock(PASSED_TIME)
         self.addCleanup(clock.close)
-        self.start(group("alert: High, expr: 'avg_over_time(errors[30s]) > 0'", "record: at, expr: time()"), interval="1s", env=clock.env)
+        self.start(
+            group("alert: High, expr: 'avg_over_time(errors[30s]) > 0'", "record: at, expr: time()"),
+            interval="1s",
+            env=clock.env,
+        )
         self.evaluated()
         restart(20)
         now = int(time.time()) + clock.seconds
@@ -209,8 +248,11 @@ class History(unittest.TestCase):
 
     def test_alerts_wait_for_senders_after_a_suspension(self):
         # If the process stops during an evaluation, only the monotonic clock shows the suspension.
-        self.check_outage(Clock(PASSED_TIME), lambda: self.tide.process.send_signal(signal.SIGSTOP),
-                          lambda: self.tide.process.send_signal(signal.SIGCONT))
+        self.check_outage(
+            Clock(PASSED_TIME),
+            lambda: self.tide.process.send_signal(signal.SIGSTOP),
+            lambda: self.tide.process.send_signal(signal.SIGCONT),
+        )
 
     def check_outage(self, clock, begin, end):
         self.addCleanup(clock.close)
@@ -218,8 +260,14 @@ class History(unittest.TestCase):
         now = int(time.time())
         for name in ("up", "full"):
             self.write(name, range(now - 60, now + 200), 1)
-        self.rules("a.yml", group("alert: Missing, expr: 'absent_over_time(up[10s])'", "alert: Full, expr: 'last_over_time(full[10s]) > 0'",
-                                  "record: at, expr: time()"))
+        self.rules(
+            "a.yml",
+            group(
+                "alert: Missing, expr: 'absent_over_time(up[10s])'",
+                "alert: Full, expr: 'last_over_time(full[10s]) > 0'",
+                "record: at, expr: time()",
+            ),
+        )
         self.reload()
         clock.move(15)
         self.until(lambda: self.manager.told("Full"))
@@ -242,7 +290,9 @@ class History(unittest.TestCase):
         self.assertEqual(self.manager.told("Missing"), [])
 
     def test_rules_and_queries_have_the_same_settings(self):
-        self.start(group("record: steps, expr: 'count_over_time(vector(1)[1m:])'", "record: r, expr: x", "alert: A, expr: x"))
+        self.start(
+            group("record: steps, expr: 'count_over_time(vector(1)[1m:])'", "record: r, expr: x", "alert: A, expr: x")
+        )
         self.write("x", [time.time() - 600], 1)
         self.until(lambda: self.stored("steps"))
         self.assertEqual(set(self.stored("steps").values()), {240})

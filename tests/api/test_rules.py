@@ -1,4 +1,5 @@
-"""Rules are evaluated at every moment, also at those that a killed process has missed, and an Alertmanager hears of each alert once and of its end."""
+"""Rules are evaluated at every moment, also at those that a killed process has missed, and an Alertmanager hears of
+each alert once and of its end."""
 import json
 import os
 import tempfile
@@ -45,7 +46,9 @@ class Rules(unittest.TestCase):
 
     def load(self, value, ahead=0):
         at = int((time.time() + ahead) * 1000)
-        self.assertEqual(self.tide.write(v1_series({"__name__": "load", "host": "a"}, [(at, float(value))])).status, 204)
+        self.assertEqual(
+            self.tide.write(v1_series({"__name__": "load", "host": "a"}, [(at, float(value))])).status, 204
+        )
 
     def until(self, what):
         wait_until(what, lambda: self.tide.log() + json.dumps(self.manager.alerts[-3:]))
@@ -54,15 +57,20 @@ class Rules(unittest.TestCase):
         self.load(600)
         self.until(lambda: self.manager.told("High"))
         alert = self.manager.told("High")[0]
-        self.assertEqual(alert["labels"], {"alertname": "High", "host": "a", "kind": "x", "region": "eu", "severity": "page"})
+        self.assertEqual(
+            alert["labels"], {"alertname": "High", "host": "a", "kind": "x", "region": "eu", "severity": "page"}
+        )
         self.assertEqual(alert["annotations"], {"summary": "a is at 1.2k"})
-        self.assertEqual(alert["generatorURL"], "http://monitor.example/base/graph?g0.expr=load%3Adouble+%3E+2&g0.tab=1")
+        self.assertEqual(
+            alert["generatorURL"], "http://monitor.example/base/graph?g0.expr=load%3Adouble+%3E+2&g0.tab=1"
+        )
         self.tide.kill()  # SIGKILL
         time.sleep(2)
         self.tide.start()
         self.load(1)
         self.until(lambda: not self.tide.get("/api/v1/alerts").json()["data"]["alerts"])
-        self.until(lambda: self.manager.ended("High"))  # A notification of a firing alert looks like this, too, if it is seconds late.
+        # A notification of a firing alert looks like this, too, if it is seconds late.
+        self.until(lambda: self.manager.ended("High"))
         self.assertEqual({a["startsAt"] for a in self.manager.told("High")}, {alert["startsAt"]})
         now = time.time()
         times = [t for t, _ in self.tide.query("load:double[1m]", now)[0]["values"]]
@@ -74,12 +82,18 @@ class Rules(unittest.TestCase):
         self.load(5)
         self.until(lambda: self.tide.get("/api/v1/alerts").json()["data"]["alerts"])
         group = self.tide.get("/api/v1/rules").json()["data"]["groups"][0]
-        self.assertEqual([(r["name"], r["type"], r["health"]) for r in group["rules"]],
-                         [("load:double", "recording", "ok"), ("High", "alerting", "ok")])
-        self.assertEqual(self.tide.get("/api/v1/rules", type="record").json()["data"]["groups"][0]["rules"][0]["name"], "load:double")
+        self.assertEqual(
+            [(r["name"], r["type"], r["health"]) for r in group["rules"]],
+            [("load:double", "recording", "ok"), ("High", "alerting", "ok")],
+        )
+        self.assertEqual(
+            self.tide.get("/api/v1/rules", type="record").json()["data"]["groups"][0]["rules"][0]["name"], "load:double"
+        )
         self.assertEqual(self.tide.get("/api/v1/rules", tenant="other").json()["data"]["groups"], [])
-        self.assertEqual(self.tide.get("/api/v1/alertmanagers").json()["data"]["activeAlertmanagers"],
-                         [{"url": self.manager.url + "/api/v2/alerts"}])
+        self.assertEqual(
+            self.tide.get("/api/v1/alertmanagers").json()["data"]["activeAlertmanagers"],
+            [{"url": self.manager.url + "/api/v2/alerts"}],
+        )
         self.rules(RULES.replace("2 * load", "2 * ("))
         reply = self.tide.request("POST", "/-/reload")
         self.assertEqual(reply.status, 500)

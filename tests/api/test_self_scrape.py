@@ -20,17 +20,27 @@ def up(tide, query="up"):
 
 class OwnMetrics(unittest.TestCase):
     def test_the_metrics_are_those_of_a_scrape(self):
-        with Tidemark(config="limits: {max_global_series_per_user: 10, max_global_series_per_metric: 2}\n", args=OFTEN) as tide:
+        with Tidemark(
+            config="limits: {max_global_series_per_user: 10, max_global_series_per_metric: 2}\n", args=OFTEN
+        ) as tide:
             wait_until(lambda: up(tide))
-            exposed = {line.rsplit(" ", 1)[0] for line in tide.get("/metrics").body.decode().splitlines() if line[0] != "#"}
-            instance, = up(tide)
+            exposed = {
+                line.rsplit(" ", 1)[0] for line in tide.get("/metrics").body.decode().splitlines() if line[0] != "#"
+            }
+            (instance,) = up(tide)
             self.assertRegex(instance, r"^[^:]+:%d$" % tide.port)
             # Each shard stores its part of a scrape at its own time.
-            series, = wait_until(lambda: tide.query('process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN_TENANT))
+            (series,) = wait_until(
+                lambda: tide.query(
+                    'process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN_TENANT
+                )
+            )
             self.assertEqual(series["value"][1], "%d" % tide.metrics()["process_max_fds"])
             # Some metrics begin with their first event.
-            wait_until(lambda: not {re.split("[{ ]", series)[0] for series in exposed}
-                       - set(tide.get("/api/v1/label/__name__/values", tenant=OWN_TENANT).json()["data"]))
+            wait_until(
+                lambda: not {re.split("[{ ]", series)[0] for series in exposed}
+                - set(tide.get("/api/v1/label/__name__/values", tenant=OWN_TENANT).json()["data"])
+            )
             self.assertEqual(tide.get("/api/v1/label/__name__/values").json()["data"], [])  # Those of the usual tenant.
 
     def test_nobody_else_changes_them(self):
@@ -39,8 +49,13 @@ class OwnMetrics(unittest.TestCase):
             now = int(time.time() * 1000)
             forged = v1_series({"__name__": "forged"}, [(now, 1.0)])
             self.assertEqual(tide.write(forged, tenant=OWN_TENANT).status, 403)
-            self.assertEqual(tide.request("POST", "/api/v1/import/prometheus", b"forged 1\n", {"X-Scope-OrgID": OWN_TENANT}).status, 403)
-            reply = tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=up", headers={"X-Scope-OrgID": OWN_TENANT})
+            self.assertEqual(
+                tide.request("POST", "/api/v1/import/prometheus", b"forged 1\n", {"X-Scope-OrgID": OWN_TENANT}).status,
+                403,
+            )
+            reply = tide.request(
+                "POST", "/api/v1/admin/tsdb/delete_series?match[]=up", headers={"X-Scope-OrgID": OWN_TENANT}
+            )
             self.assertEqual(reply.status, 403, reply)
             self.assertIn("is read-only", reply.json()["error"])
             self.assertTrue(up(tide))
@@ -64,8 +79,15 @@ class OwnMetrics(unittest.TestCase):
             wait_until(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN_TENANT))
             groups = tide.get("/api/v1/rules", tenant=OWN_TENANT).json()["data"]["groups"]
             # On a busy machine, the disk may really be slow.
-            faults = [rule for group in groups for rule in group["rules"]
-                      if rule["health"] == "err" or rule["type"] == "alerting" and rule["alerts"] and rule["name"] != "TidemarkDiskSlow"]
+            faults = [
+                rule
+                for group in groups
+                for rule in group["rules"]
+                if rule["health"] == "err"
+                or rule["type"] == "alerting"
+                and rule["alerts"]
+                and rule["name"] != "TidemarkDiskSlow"
+            ]
             self.assertEqual((len(groups), faults), (2, []))
 
     def test_each_process_of_a_cluster_stores_its_own(self):

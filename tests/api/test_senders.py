@@ -1,5 +1,6 @@
-"""Real senders write to Tidemark at the same time with their default settings, and no sample is missing. Each scrapes its own page,
-which counts the scrapes. An npm client pushes samples. A test is skipped if its sender is not available."""
+"""Real senders write to Tidemark at the same time with their default settings, and no sample is missing. Each scrapes
+its own page, which counts the scrapes. An npm client pushes samples. A test is skipped if its sender is not
+available."""
 import concurrent.futures
 import http.server
 import json
@@ -25,7 +26,9 @@ CLIENT = "prometheus-remote-write@0.5.1"
 def scraped(n):
     """Returns the n-th page, with unsorted labels and some without a value."""
     return "# TYPE requests counter\n" + "".join(
-        'requests{zone="z%d",code="200",App="",method="get",id="%d"} %d\n' % (i % 7, i, n * SERIES + i) for i in range(SERIES))
+        'requests{zone="z%d",code="200",App="",method="get",id="%d"} %d\n' % (i % 7, i, n * SERIES + i)
+        for i in range(SERIES)
+    )
 
 
 class Target:
@@ -58,7 +61,9 @@ class Target:
 
 def fetched(*command):
     """Returns the path that a script prints. Raises SkipTest if the program is not available."""
-    done = subprocess.run([str(ROOT / "scripts" / command[0]), *command[1:]], capture_output=True, text=True, timeout=300, check=False)
+    done = subprocess.run(
+        [str(ROOT / "scripts" / command[0]), *command[1:]], capture_output=True, text=True, timeout=300, check=False
+    )
     if done.returncode == UNAVAILABLE:
         raise unittest.SkipTest(done.stderr.strip())
     if done.returncode != 0:
@@ -96,23 +101,40 @@ def npm_client():
     """Returns a directory with the npm client."""
     folder = ROOT / "build" / "npm"
     if not (folder / "node_modules" / "prometheus-remote-write").is_dir():
-        done = subprocess.run([installed("npm"), "install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", str(folder), CLIENT],
-                              capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(
+            [
+                installed("npm"),
+                "install",
+                "--no-audit",
+                "--no-fund",
+                "--ignore-scripts",
+                "--prefix",
+                str(folder),
+                CLIENT,
+            ],
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         if done.returncode != 0:
             raise unittest.SkipTest("npm cannot install %s: %s" % (CLIENT, done.stderr[-300:]))
     return folder
 
 
 class Sender:
-    """A process that scrapes its own target and writes the samples to `url`. `labels` are those that its configuration adds."""
+    """A process that scrapes its own target and writes the samples to `url`. `labels` are those that its configuration
+    adds."""
 
     def __init__(self, name, path, url, folder):
         _, flags, self.labels = SENDERS[name]
         self.target, self.folder = Target(), folder + "/" + name
         self.labels = dict(self.labels, job=name, instance=self.target.address)
         os.mkdir(self.folder)
-        config = {"global": {"scrape_interval": "5s"},  # Also the timeout. A scrape that runs into it loses its page.
-                  "scrape_configs": [{"job_name": name, "static_configs": [{"targets": [self.target.address]}]}]}
+        config = {
+            "global": {"scrape_interval": "5s"},  # Also the timeout. A scrape that runs into it loses its page.
+            "scrape_configs": [{"job_name": name, "static_configs": [{"targets": [self.target.address]}]}],
+        }
         command = flags(config, url, self.folder)
         with open(self.folder + "/config.yml", "w") as f:
             json.dump(config, f)  # JSON is YAML.
@@ -121,8 +143,16 @@ class Sender:
 
     def wanted(self):
         """{label set: values}"""
-        return {tuple(sorted(dict(self.labels, __name__="requests", zone="z%d" % (i % 7), code="200", method="get", id=str(i)).items())):
-                [str(n * SERIES + i) for n in range(1, SCRAPES + 1)] for i in range(SERIES)}
+        return {
+            tuple(
+                sorted(
+                    dict(
+                        self.labels, __name__="requests", zone="z%d" % (i % 7), code="200", method="get", id=str(i)
+                    ).items()
+                )
+            ): [str(n * SERIES + i) for n in range(1, SCRAPES + 1)]
+            for i in range(SERIES)
+        }
 
     def close(self):
         self.process.terminate()
@@ -135,8 +165,12 @@ class Sender:
 
 
 def vmagent_flags(config, url, folder):
-    return ["-promscrape.config=config.yml", "-remoteWrite.url=" + url, "-remoteWrite.tmpDataPath=" + folder + "/queue",
-            "-httpListenAddr=127.0.0.1:%d" % free_port()]
+    return [
+        "-promscrape.config=config.yml",
+        "-remoteWrite.url=" + url,
+        "-remoteWrite.tmpDataPath=" + folder + "/queue",
+        "-httpListenAddr=127.0.0.1:%d" % free_port(),
+    ]
 
 
 def vmagent_flags_with_labels(config, url, folder):
@@ -148,7 +182,11 @@ def prometheus_flags(config, url, folder, **remote_write):
     config["global"]["external_labels"] = {"cluster": "x", "empty": ""}
     # By default Prometheus waits five seconds before it sends an incomplete request.
     config["remote_write"] = [dict(remote_write, url=url, queue_config={"batch_send_deadline": "200ms"})]
-    return ["--config.file=config.yml", "--storage.tsdb.path=" + folder + "/data", "--web.listen-address=127.0.0.1:%d" % free_port()]
+    return [
+        "--config.file=config.yml",
+        "--storage.tsdb.path=" + folder + "/data",
+        "--web.listen-address=127.0.0.1:%d" % free_port(),
+    ]
 
 
 def prometheus_flags_2(config, url, folder):
@@ -187,7 +225,8 @@ class Senders(unittest.TestCase):
         started = {}
         for name, (program, _, _) in SENDERS.items():
             with self.subTest(sender=name):
-                started[name] = Sender(name, paths[program].result(), self.url, self.folder)  # Otherwise the test is skipped.
+                # Otherwise the test is skipped.
+                started[name] = Sender(name, paths[program].result(), self.url, self.folder)
                 self.addCleanup(started[name].close)
         deadline = time.monotonic() + TIMEOUT_S
         for name, sender in started.items():
@@ -209,11 +248,17 @@ class Senders(unittest.TestCase):
             const series = [...Array(%d).keys()].map((i) => ({
                 labels: { __name__: "pushed", zone: "z", app: "", id: String(i), Code: "200" }, samples: [{ value: i, timestamp: Date.now() }] }));
             pushTimeseries(series, { url: "%s", fetch }).then((r) => console.log(r.status, r.errorMessage));
-        """ % (SERIES, self.url)
+        """ % (
+            SERIES,
+            self.url,
+        )
         done = subprocess.run([node, "-e", script], cwd=folder, capture_output=True, text=True, timeout=60, check=False)
         self.assertTrue(done.stdout.startswith("204"), done)
         held = self.held("pushed")
-        self.assertEqual(held, {(("Code", "200"), ("__name__", "pushed"), ("id", str(i)), ("zone", "z")): [str(i)] for i in range(SERIES)})
+        self.assertEqual(
+            held,
+            {(("Code", "200"), ("__name__", "pushed"), ("id", str(i)), ("zone", "z")): [str(i)] for i in range(SERIES)},
+        )
         self.nothing_was_refused()
 
 

@@ -11,7 +11,8 @@ from tidemark import PROGRAM, Tidemark, v1_series
 from waiting import TIMEOUT_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# Two hours with a sample each minute. After an hour everything is bad for 20 minutes, or 22 if that shows in a counter that stays.
+# Two hours with a sample each minute. After an hour everything is bad for 20 minutes, or 22 if that shows in a counter
+# that stays.
 SERIES = """
 - {series: 'http_requests_total{job="shop",status="200"}', values: '0+60x60 3600x20 3600+60x39'}
 - {series: 'http_requests_total{job="shop",status="500"}', values: '_x61 0+60x19 1140x40'}
@@ -54,68 +55,158 @@ class Objectives(unittest.TestCase):
             folder = pathlib.Path(name)
             for i, text in enumerate(examples):
                 (folder / f"slo{i}.yml").write_text(text, encoding="utf-8")
-                (folder / f"rules{i}.yml").write_text(self.run_tidemark("slo", folder / f"slo{i}.yml"), encoding="utf-8")
-            alerts = ", ".join("{labels: '{sloth_slo=\"%s\",sloth_severity=\"%s\"}', value: 1}" % (slo, severity)
-                               for slo in ("availability", "latency", "requests") for severity in ("page", "ticket"))
+                (folder / f"rules{i}.yml").write_text(
+                    self.run_tidemark("slo", folder / f"slo{i}.yml"), encoding="utf-8"
+                )
+            alerts = ", ".join(
+                '{labels: \'{sloth_slo="%s",sloth_severity="%s"}\', value: 1}' % (slo, severity)
+                for slo in ("availability", "latency", "requests")
+                for severity in ("page", "ticket")
+            )
             tests = TESTS.format(files="rules*.yml", series=SERIES.replace("\n", "\n  "), alerts=alerts)
             (folder / "tests.yml").write_text(tests, encoding="utf-8")
             self.run_tidemark("test-rules", folder / "tests.yml")
 
     def check_rules(self, slos, series, at, expected, summaries=None):
-        """Runs the rules of objectives. expected has the value of each query, or None; summaries has the text of the page for some labels."""
+        """Runs the rules of objectives. expected has the value of each query, or None; summaries has the text of the
+        page for some labels."""
         with tempfile.TemporaryDirectory() as name:
             folder = pathlib.Path(name)
-            (folder / "slo.yml").write_text(json.dumps({"service": "s", "slos": [dict(slo, name=key, objective=99) for key, slo in slos.items()]}))
+            (folder / "slo.yml").write_text(
+                json.dumps({"service": "s", "slos": [dict(slo, name=key, objective=99) for key, slo in slos.items()]})
+            )
             (folder / "rules.yml").write_text(self.run_tidemark("slo", folder / "slo.yml"), encoding="utf-8")
-            alerts = [{"exp_labels": dict(labels, sloth_id="s-" + slo, sloth_service="s", sloth_slo=slo, sloth_severity="page"),
-                       "exp_annotations": {"summary": text, "title": "(page) s %s: the error budget is spent too fast" % slo}}
-                      for slo, labels, text in summaries or ()]
-            test = {"input_series": [{"series": key, "values": values} for key, values in series.items()],
-                    "promql_expr_test": [{"eval_time": at, "expr": "round(sum(%s), 0.001)" % query, "exp_samples": [] if value is None else [{"value": value}]}
-                                         for query, value in expected.items()],
-                    "alert_rule_test": [] if summaries is None else [{"eval_time": at, "alertname": "ErrorBudgetBurn", "exp_alerts": alerts}]}
+            alerts = [
+                {
+                    "exp_labels": dict(
+                        labels, sloth_id="s-" + slo, sloth_service="s", sloth_slo=slo, sloth_severity="page"
+                    ),
+                    "exp_annotations": {
+                        "summary": text,
+                        "title": "(page) s %s: the error budget is spent too fast" % slo,
+                    },
+                }
+                for slo, labels, text in summaries or ()
+            ]
+            test = {
+                "input_series": [{"series": key, "values": values} for key, values in series.items()],
+                "promql_expr_test": [
+                    {
+                        "eval_time": at,
+                        "expr": "round(sum(%s), 0.001)" % query,
+                        "exp_samples": [] if value is None else [{"value": value}],
+                    }
+                    for query, value in expected.items()
+                ],
+                "alert_rule_test": []
+                if summaries is None
+                else [{"eval_time": at, "alertname": "ErrorBudgetBurn", "exp_alerts": alerts}],
+            }
             (folder / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))
             self.run_tidemark("test-rules", folder / "tests.yml")
 
     def test_quiet_minutes_give_no_nan(self):
         step = "{{schema:0 count:10 sum:20 buckets:[5 0 5]}}"
-        self.check_rules({"native": {"latency": "d", "below": "1s"}, "raw": {"sli": {"raw": {"error_ratio_query": "max(rate(q[{{.window}}]) / rate(q[{{.window}}]))"}}}},
-                         {"d": "%s+%sx2 {{schema:0 count:30 sum:60 buckets:[15 0 15]}}+%sx9" % (step, step, step), "q": "5x12"}, "10m",
-                         {"slo:sli_error:ratio_rate6h": 0.5, "slo:period_error_budget_remaining:ratio": -49, 'ALERTS{sloth_severity="ticket"}': 1,
-                          'slo:sli_error:ratio_rate5m{sloth_slo="raw"}': None})
+        self.check_rules(
+            {
+                "native": {"latency": "d", "below": "1s"},
+                "raw": {"sli": {"raw": {"error_ratio_query": "max(rate(q[{{.window}}]) / rate(q[{{.window}}]))"}}},
+            },
+            {"d": "%s+%sx2 {{schema:0 count:30 sum:60 buckets:[15 0 15]}}+%sx9" % (step, step, step), "q": "5x12"},
+            "10m",
+            {
+                "slo:sli_error:ratio_rate6h": 0.5,
+                "slo:period_error_budget_remaining:ratio": -49,
+                'ALERTS{sloth_severity="ticket"}': 1,
+                'slo:sli_error:ratio_rate5m{sloth_slo="raw"}': None,
+            },
+        )
 
     def test_other_queries_than_counts_get_their_whole_window(self):
         """All requests come in two minutes, and a fifth of them fail."""
         errors, total = "sum(rate(errors[{{.window}}]))", "sum(rate(requests[{{.window}}]))"
-        self.check_rules({"total": {"errors": errors, "total": "(%s > 0) or on() vector(1)" % total},
-                          "raw": {"sli": {"raw": {"error_ratio_query": "(%s / (%s > 0)) or on() vector(0)" % (errors, total)}}}},
-                         {"requests": "100x3 105x3 110x4", "errors": "100x3 101x3 102x4"}, "12m",
-                         {'slo:sli_error:ratio_rate%s{sloth_slo="%s"}' % (window, slo): 0.2 for slo in ("total", "raw") for window in ("2h", "30d")})
+        self.check_rules(
+            {
+                "total": {"errors": errors, "total": "(%s > 0) or on() vector(1)" % total},
+                "raw": {"sli": {"raw": {"error_ratio_query": "(%s / (%s > 0)) or on() vector(0)" % (errors, total)}}},
+            },
+            {"requests": "100x3 105x3 110x4", "errors": "100x3 101x3 102x4"},
+            "12m",
+            {
+                'slo:sli_error:ratio_rate%s{sloth_slo="%s"}' % (window, slo): 0.2
+                for slo in ("total", "raw")
+                for window in ("2h", "30d")
+            },
+        )
 
     def test_a_threshold_between_buckets(self):
         def histogram(labels, count, buckets):
-            return {"d_count{%s}" % labels: "0+%dx8" % count, **{'d_bucket{%s,le="%s"}' % (labels, le): "0+%dx8" % n for le, n in buckets.items()}}
+            return {
+                "d_count{%s}" % labels: "0+%dx8" % count,
+                **{'d_bucket{%s,le="%s"}' % (labels, le): "0+%dx8" % n for le, n in buckets.items()},
+            }
 
-        series = {**histogram('job="fast"', 60, {"0.05": 6, "0.1": 60, "0.25": 60}), **histogram('job="coarse"', 60, {"0": 0, "5": 60}),
-                  **histogram('job="slow",pod="old"', 60, {"0.05": 0, "0.1": 30, "0.25": 60}), **histogram('job="slow",pod="new"', 60, {"0.2": 30})}
+        series = {
+            **histogram('job="fast"', 60, {"0.05": 6, "0.1": 60, "0.25": 60}),
+            **histogram('job="coarse"', 60, {"0": 0, "5": 60}),
+            **histogram('job="slow",pod="old"', 60, {"0.05": 0, "0.1": 30, "0.25": 60}),
+            **histogram('job="slow",pod="new"', 60, {"0.2": 30}),
+        }
         slos = {job: {"latency": 'd{job="%s"}' % job, "below": "200ms"} for job in ("fast", "coarse", "slow")}
         slos["named"] = {"total": 'd_count{job="fast"}', "good": 'd_bucket{job="fast",le="0.2"}'}
         shares = {"fast": 0, "slow": 0.5, "coarse": None, "named": None}
-        self.check_rules({key: dict(slo, alerting={"ticket_alert": {"disable": True}}) for key, slo in slos.items()}, series, "6m",
-                         {**{'slo:sli_error:ratio_rate%s{sloth_slo="%s"}' % (window, slo): share for slo, share in shares.items() for window in ("5m", "6h")},
-                          'slo:latency_bucket:seconds{sloth_slo="fast"}': 0.1, 'slo:latency_bucket:seconds{sloth_slo="coarse"}': 0},
-                         [("slow", {}, "50% of events fail, and the objective allows 1%. There were 600 events in 1h. "
-                                       "No bucket ends at 0.2, so events above 0.1 count as too slow.")])
+        self.check_rules(
+            {key: dict(slo, alerting={"ticket_alert": {"disable": True}}) for key, slo in slos.items()},
+            series,
+            "6m",
+            {
+                **{
+                    'slo:sli_error:ratio_rate%s{sloth_slo="%s"}' % (window, slo): share
+                    for slo, share in shares.items()
+                    for window in ("5m", "6h")
+                },
+                'slo:latency_bucket:seconds{sloth_slo="fast"}': 0.1,
+                'slo:latency_bucket:seconds{sloth_slo="coarse"}': 0,
+            },
+            [
+                (
+                    "slow",
+                    {},
+                    "50% of events fail, and the objective allows 1%. There were 600 events in 1h. "
+                    "No bucket ends at 0.2, so events above 0.1 count as too slow.",
+                )
+            ],
+        )
 
     def test_each_alert_has_its_own_events(self):
         query = "sum by (service) (rate(r[{{.window}}]))"
-        self.check_rules({"all": {"total": query, "errors": query, "min_events": 20, "labels": {"team": "web"}, "alerting": {"ticket_alert": {"disable": True}}}},
-                         {"r": "0+10x8", 'r{service="quiet"}': "0+1x8", 'r{service="a"}': "0+6x8", 'r{service="b\\""}': "0+100x8"}, "6m", {},
-                         [("all", dict(labels, team="web"), "100%% of events fail, and the objective allows 1%%. There were %d events in 1h." % count)
-                          for labels, count in (({}, 50), ({"service": "a"}, 30), ({"service": 'b"'}, 500))])
+        self.check_rules(
+            {
+                "all": {
+                    "total": query,
+                    "errors": query,
+                    "min_events": 20,
+                    "labels": {"team": "web"},
+                    "alerting": {"ticket_alert": {"disable": True}},
+                }
+            },
+            {"r": "0+10x8", 'r{service="quiet"}': "0+1x8", 'r{service="a"}': "0+6x8", 'r{service="b\\""}': "0+100x8"},
+            "6m",
+            {},
+            [
+                (
+                    "all",
+                    dict(labels, team="web"),
+                    "100%% of events fail, and the objective allows 1%%. There were %d events in 1h." % count,
+                )
+                for labels, count in (({}, 50), ({"service": "a"}, 30), ({"service": 'b"'}, 500))
+            ],
+        )
 
     def test_process_alerts_and_shows_the_objective(self):
-        objective = re.search(r"```yaml\n(service:.*?)```", (ROOT / "docs/slos.md").read_text(encoding="utf-8"), re.S).group(1)
+        objective = re.search(
+            r"```yaml\n(service:.*?)```", (ROOT / "docs/slos.md").read_text(encoding="utf-8"), re.S
+        ).group(1)
         with tempfile.TemporaryDirectory() as folder:
             pathlib.Path(folder, "shop.yml").write_text(objective, encoding="utf-8")
             with Tidemark(config='ruler: {slo_files: ["%s/*.yml"], evaluation_interval: 500ms}\n' % folder) as tide:
@@ -130,11 +221,14 @@ class Objectives(unittest.TestCase):
                     time.sleep(0.1)
                     slos = tide.get("/api/v1/slos").json()["data"]["slos"]
                 self.assertEqual(len(slos), 1)
-                self.assertEqual({key: slos[0][key] for key in ("id", "objective", "errorBudget", "days")},
-                                 {"id": "shop-requests", "objective": 0.999, "errorBudget": 0.001, "days": 30})
+                self.assertEqual(
+                    {key: slos[0][key] for key in ("id", "objective", "errorBudget", "days")},
+                    {"id": "shop-requests", "objective": 0.999, "errorBudget": 0.001, "days": 30},
+                )
                 self.assertAlmostEqual(slos[0]["errorRatios"]["5m"], 0.5)
                 self.assertAlmostEqual(slos[0]["currentBurnRate"], 500)
-                # The long windows of the ticket add up a series that is recorded once a minute, which may or may not have happened.
+                # The long windows of the ticket add up a series that is recorded once a minute, which may or may not
+                # have happened.
                 self.assertIn(slos[0]["alerts"], ([page], [page, ticket]))
                 self.assertEqual(tide.get("/api/v1/slos", tenant="other").json()["data"], {"slos": []})
 

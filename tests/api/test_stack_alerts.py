@@ -28,8 +28,16 @@ class Manager:
         self.port, config = free_port(), pathlib.Path(folder, "alertmanager.yaml")
         config.write_text("route: {receiver: nobody}\nreceivers: [{name: nobody}]\n", encoding="utf-8")
         self.process = subprocess.Popen(
-            ["prometheus-alertmanager", "--config.file=%s" % config, "--storage.path=%s/alertmanager" % folder,
-             "--web.listen-address=127.0.0.1:%d" % self.port, "--cluster.listen-address="], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            [
+                "prometheus-alertmanager",
+                "--config.file=%s" % config,
+                "--storage.path=%s/alertmanager" % folder,
+                "--web.listen-address=127.0.0.1:%d" % self.port,
+                "--cluster.listen-address=",
+            ],
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
 
     def alerts(self):
         """Returns the alerts that have not ended, by name."""
@@ -59,32 +67,51 @@ class Application(threading.Thread):
         while not self.stop.wait(1):
             bad, counters = self.bad.is_set(), self.counters
             # So many good requests that the month is good again.
-            for name, more in (("ok", 100 if bad else 1e6), ("failed", 10 * bad), ("fast", 100 * (not bad)), ("slow", 100 * bad), ("restarts", bad)):
+            for name, more in (
+                ("ok", 100 if bad else 1e6),
+                ("failed", 10 * bad),
+                ("fast", 100 * (not bad)),
+                ("slow", 100 * bad),
+                ("restarts", bad),
+            ):
                 counters[name] += more
             every = counters["fast"] + counters["slow"]
             now_ms = int(time.time() * 1000)
-            self.tide.write(b"".join(v1_series(dict(labels, __name__=name), [(now_ms, float(value))]) for name, labels, value in (
-                ("http_requests_total", {"status": "200"}, counters["ok"]),
-                ("http_requests_total", {"status": "500"}, counters["failed"]),
-                ("http_request_duration_seconds_bucket", {"le": "1"}, counters["fast"]),
-                ("http_request_duration_seconds_bucket", {"le": "5"}, every),
-                ("http_request_duration_seconds_bucket", {"le": "+Inf"}, every),
-                ("kube_pod_container_status_restarts_total", {"pod": "shop-1"}, counters["restarts"]),
-                ("container_memory_usage_bytes", {"container": "shop"}, 95 if bad else 50),
-                ("container_spec_memory_limit_bytes", {"container": "shop"}, 100))))
+            self.tide.write(
+                b"".join(
+                    v1_series(dict(labels, __name__=name), [(now_ms, float(value))])
+                    for name, labels, value in (
+                        ("http_requests_total", {"status": "200"}, counters["ok"]),
+                        ("http_requests_total", {"status": "500"}, counters["failed"]),
+                        ("http_request_duration_seconds_bucket", {"le": "1"}, counters["fast"]),
+                        ("http_request_duration_seconds_bucket", {"le": "5"}, every),
+                        ("http_request_duration_seconds_bucket", {"le": "+Inf"}, every),
+                        ("kube_pod_container_status_restarts_total", {"pod": "shop-1"}, counters["restarts"]),
+                        ("container_memory_usage_bytes", {"container": "shop"}, 95 if bad else 50),
+                        ("container_spec_memory_limit_bytes", {"container": "shop"}, 100),
+                    )
+                )
+            )
 
 
 class StackAlerts(unittest.TestCase):
     def test_unit_tests(self):
         for command in ([PROGRAM, "test-rules"], ["promtool", "test", "rules"]):
-            done = subprocess.run([*command, EXAMPLES / "tests.yml"], capture_output=True, text=True, timeout=60, check=False)
+            done = subprocess.run(
+                [*command, EXAMPLES / "tests.yml"], capture_output=True, text=True, timeout=60, check=False
+            )
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_from_samples_to_alertmanager(self):
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
-        made = subprocess.run([PROGRAM, "slo", EXAMPLES / "objectives.yml"], capture_output=True, text=True, check=True).stdout
-        for name, text in (("alerts.yml", (EXAMPLES / "alerts.yml").read_text(encoding="utf-8")), ("objectives.yml", made)):
+        made = subprocess.run(
+            [PROGRAM, "slo", EXAMPLES / "objectives.yml"], capture_output=True, text=True, check=True
+        ).stdout
+        for name, text in (
+            ("alerts.yml", (EXAMPLES / "alerts.yml").read_text(encoding="utf-8")),
+            ("objectives.yml", made),
+        ):
             pathlib.Path(folder.name, name).write_text(in_seconds(text), encoding="utf-8")
         manager = Manager(folder.name)
         self.addCleanup(manager.close)
@@ -100,11 +127,17 @@ class StackAlerts(unittest.TestCase):
             return wait_until(lambda: condition(manager.alerts()), lambda: (manager.alerts(), tide.log()))
 
         alerts = until(lambda alerts: NAMES <= alerts.keys() and alerts)
-        texts = {name: (alerts[name]["annotations"]["summary"], alerts[name]["annotations"]["description"]) for name in NAMES}
-        self.assertEqual(texts["SLOBreach"], ("SLO breach detected", "application availability is below its objective of 99.9%."))
+        texts = {
+            name: (alerts[name]["annotations"]["summary"], alerts[name]["annotations"]["description"]) for name in NAMES
+        }
+        self.assertEqual(
+            texts["SLOBreach"], ("SLO breach detected", "application availability is below its objective of 99.9%.")
+        )
         self.assertEqual(texts["PodCrashLooping"], ("Pod is crash looping", "Pod shop-1 is restarting frequently."))
         self.assertEqual(texts["HighMemoryUsage"], ("High memory usage", "Container shop is using 95% of its memory."))
-        self.assertEqual(texts["HighLatency"], ("High latency detected", "One of a hundred requests takes more than 4.96s."))
+        self.assertEqual(
+            texts["HighLatency"], ("High latency detected", "One of a hundred requests takes more than 4.96s.")
+        )
         self.assertRegex(texts["HighErrorRate"][1], r"^9\.\d+% of requests fail; at most 1% should\.$")
         application.bad.clear()
         until(lambda alerts: not NAMES & alerts.keys())

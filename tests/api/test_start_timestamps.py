@@ -6,14 +6,22 @@ from tidemark import V2, Tidemark, field_varint, histogram, v2_request
 C = {"__name__": "c_total", "job": "a", "instance": "i"}
 H = {"__name__": "h", "job": "a", "instance": "i"}
 D = {"__name__": "d_total"}
-BODY = v2_request([
-    # A reset at 70 s that the values do not show, then a sample without a start timestamp.
-    (C, [(60000, 10.0, 1000), (120000, 20.0, 70000), (180000, 30.0)], [], None),
-    (H, [], [], None, histogram(60000, 4, 4.0, positive=[(0, [4])]) + field_varint(17, 1000),
-     histogram(120000, 6, 6.0, positive=[(0, [6])]) + field_varint(17, 70000)),
-    # Deltas: each starts at the end of the previous one.
-    (D, [(60000 * i, 5.0, 60000 * (i - 1)) for i in range(1, 100)], [], None),
-])
+BODY = v2_request(
+    [
+        # A reset at 70 s that the values do not show, then a sample without a start timestamp.
+        (C, [(60000, 10.0, 1000), (120000, 20.0, 70000), (180000, 30.0)], [], None),
+        (
+            H,
+            [],
+            [],
+            None,
+            histogram(60000, 4, 4.0, positive=[(0, [4])]) + field_varint(17, 1000),
+            histogram(120000, 6, 6.0, positive=[(0, [6])]) + field_varint(17, 70000),
+        ),
+        # Deltas: each starts at the end of the previous one.
+        (D, [(60000 * i, 5.0, 60000 * (i - 1)) for i in range(1, 100)], [], None),
+    ]
+)
 
 
 class Starts(unittest.TestCase):
@@ -24,21 +32,33 @@ class Starts(unittest.TestCase):
 
     def check(self, tide):
         for query, at, expected in (
-                ("start_timestamp(c_total)", 60, "1"), ("start_timestamp(c_total)", 120, "70"),
-                ("start_timestamp(c_total)", 180, "0"), ("resets(c_total[3m])", 180, "1"),
-                ("round(increase(c_total[2m]))", 130, "33"), ("irate(c_total[2m])", 120, "0.3333333333333333"),
-                ("start_timestamp(h)", 60, "1"), ("resets(h[3m])", 180, "1"), ("irate(h[3m])", 180, "0.1"),
-                ("round(increase(d_total[10m]))", 6000, "50"), ("resets(d_total[10m])", 5940, "9"),
-                ("start_timestamp(d_total)", 600, "540")):
+            ("start_timestamp(c_total)", 60, "1"),
+            ("start_timestamp(c_total)", 120, "70"),
+            ("start_timestamp(c_total)", 180, "0"),
+            ("resets(c_total[3m])", 180, "1"),
+            ("round(increase(c_total[2m]))", 130, "33"),
+            ("irate(c_total[2m])", 120, "0.3333333333333333"),
+            ("start_timestamp(h)", 60, "1"),
+            ("resets(h[3m])", 180, "1"),
+            ("irate(h[3m])", 180, "0.1"),
+            ("round(increase(d_total[10m]))", 6000, "50"),
+            ("resets(d_total[10m])", 5940, "9"),
+            ("start_timestamp(d_total)", 600, "540"),
+        ):
             with self.subTest(query=query, at=at):
                 self.assertEqual(self.value(tide, query, at), expected)
 
     def test_by_default_they_change_no_rate(self):
         with Tidemark() as tide:
             self.assertEqual(tide.write(BODY, content_type=V2).status, 204)
-            for query, at, expected in (("start_timestamp(c_total)", 120, "70"), ("resets(c_total[3m])", 180, "0"), ("resets(h[3m])", 180, "0"),
-                                        ("increase(c_total[2m])", 150, "20"), ("60 * irate(c_total[2m])", 120, "10"),
-                                        ("round(histogram_count(increase(h[2m])))", 150, "4")):
+            for query, at, expected in (
+                ("start_timestamp(c_total)", 120, "70"),
+                ("resets(c_total[3m])", 180, "0"),
+                ("resets(h[3m])", 180, "0"),
+                ("increase(c_total[2m])", 150, "20"),
+                ("60 * irate(c_total[2m])", 120, "10"),
+                ("round(histogram_count(increase(h[2m])))", 150, "4"),
+            ):
                 with self.subTest(query=query):
                     self.assertEqual(self.value(tide, query, at), expected)
 

@@ -17,7 +17,8 @@ HOUR_MS = 3600 * 1000
 
 
 class Bucket(http.server.ThreadingHTTPServer):
-    """Keeps small objects in memory. While `fault` is "refuse", it answers 503. While it is "hang", it answers nothing."""
+    """Keeps small objects in memory. While `fault` is "refuse", it answers 503. While it is "hang", it answers
+    nothing."""
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Request)
@@ -64,7 +65,11 @@ class Request(http.server.BaseHTTPRequestHandler):
         if "Range" not in self.headers:
             return 200, objects[key], {}
         first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
-        return 206, objects[key][first:last + 1], {"Content-Range": "bytes %d-%d/%d" % (first, last, len(objects[key]))}
+        return (
+            206,
+            objects[key][first : last + 1],
+            {"Content-Range": "bytes %d-%d/%d" % (first, last, len(objects[key]))},
+        )
 
     do_GET = do_HEAD = do_PUT = do_DELETE = handle_any
 
@@ -80,19 +85,24 @@ class Away(unittest.TestCase):
     def setUp(self):
         self.bucket = Bucket()
         self.addCleanup(self.bucket.close)
-        self.config = ("query: {max_concurrency: 1, timeout: 10m}\nblocks: {store: 's3://bucket', s3: {endpoint: 'http://127.0.0.1:%d', "
-                       "access_key_id: a, secret_access_key: b}}\n" % self.bucket.server_port)
+        self.config = (
+            "query: {max_concurrency: 1, timeout: 10m}\nblocks: {store: 's3://bucket', s3: {endpoint: 'http://127.0.0.1:%d', "
+            "access_key_id: a, secret_access_key: b}}\n" % self.bucket.server_port
+        )
 
     def check(self, writer, reader, fault, age_ms):
         """Queries end at their deadline, make way for others while they wait, and succeed when the store is back."""
         now = int(time.time() * 1000)
         at = (now - age_ms) / 1000 + 1
-        self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "old"}, [(now - age_ms, 1.0)]))).status, 204)
+        self.assertEqual(
+            answered(lambda: writer.write(v1_series({"__name__": "old"}, [(now - age_ms, 1.0)]))).status, 204
+        )
         flush(self, reader)  # No query has opened this block yet.
         self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "recent"}, [(now, 2.0)]))).status, 204)
 
         def ask_past_the_queue():
-            """Returns None if the query has expired in the queue. The store itself would wait for longer than this client does."""
+            """Returns None if the query has expired in the queue. The store itself would wait for longer than this
+            client does."""
             reply = reader.request("GET", "/api/v1/query?query=old&timeout=500ms&time=%f" % at, timeout=45)
             return None if b"in query queue" in reply.body else reply
 
@@ -128,13 +138,17 @@ class Away(unittest.TestCase):
             at_ns = (now - 3600) * logs.S
             self.assertEqual(answered(lambda: logs.push(writer, [({"app": "a"}, [(at_ns, "old")])])).status, 204)
             flush(self, reader)
-            self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "recent"}, [(now * 1000, 2.0)]))).status, 204)
+            self.assertEqual(
+                answered(lambda: writer.write(v1_series({"__name__": "recent"}, [(now * 1000, 2.0)]))).status, 204
+            )
             with concurrent.futures.ThreadPoolExecutor(1) as pool:
                 self.bucket.fault = "hang"
                 try:
                     waiting = pool.submit(logs.lines, reader, '{app="a"}', at_ns, at_ns + 1)
                     wait_until(lambda: reader.metrics()["tide_querier_active_queries"])
-                    self.assertEqual(reader.query("sum(recent)", now, lookback_delta="1ms", timeout="45s")[0]["value"][1], "2")
+                    self.assertEqual(
+                        reader.query("sum(recent)", now, lookback_delta="1ms", timeout="45s")[0]["value"][1], "2"
+                    )
                     self.assertFalse(waiting.done())
                 finally:
                     self.bucket.fault = None
@@ -149,11 +163,16 @@ class WrongContent(unittest.TestCase):
             for store, tenant, value in ((tide, "a", 1.0), (tide, "b", 1.0), (other, "a", 2.0)):
                 self.assertEqual(store.write(v1_series({"__name__": "m"}, [(at, value)]), tenant=tenant).status, 204)
                 flush(self, store)
-            (own,), (of_tenant,), (of_store,) = (glob.glob("%s/blocks/%s/0/*.block" % (store.data_dir, tenant))
-                                                 for store, tenant in ((tide, "a"), (tide, "b"), (other, "a")))
+            (own,), (of_tenant,), (of_store,) = (
+                glob.glob("%s/blocks/%s/0/*.block" % (store.data_dir, tenant))
+                for store, tenant in ((tide, "a"), (tide, "b"), (other, "a"))
+            )
             for wrong in (of_tenant, of_store):
                 shutil.copy(wrong, own)
-                for reply in (tide.get("/api/v1/query", query="m", time=at / 1000 + 1, tenant="a"), tide.get("/api/v1/labels", tenant="a")):
+                for reply in (
+                    tide.get("/api/v1/query", query="m", time=at / 1000 + 1, tenant="a"),
+                    tide.get("/api/v1/labels", tenant="a"),
+                ):
                     self.assertEqual(reply.status, 500, reply)
                     self.assertIn(b"does not match its catalog entry", reply.body)
 

@@ -1,4 +1,5 @@
-"""Text and lines: Prometheus' text format, OpenMetrics, pushes as to a Pushgateway, InfluxDB's line protocol, and /federate out."""
+"""Text and lines: Prometheus' text format, OpenMetrics, pushes as to a Pushgateway, InfluxDB's line protocol, and
+/federate out."""
 import base64
 import gzip
 import json
@@ -37,20 +38,29 @@ class Lines(unittest.TestCase):
 
     def test_text_format(self):
         at = self.now_ms - 5000
-        body = '# HELP jobs_total Jobs.\n# TYPE jobs_total counter\njobs_total{a="&b=%%20"} 3 %d\nload 0.5\nx{drop="yes"} 1\n' % at
+        body = (
+            '# HELP jobs_total Jobs.\n# TYPE jobs_total counter\njobs_total{a="&b=%%20"} 3 %d\nload 0.5\nx{drop="yes"} 1\n'
+            % at
+        )
         for again in range(2):  # The second time the series are known.
             self.post("/api/v1/import/prometheus?extra_label=dc=x&extra_label=a2=b", body, tenant="text")
             self.assertEqual(self.held("text", "jobs_total"), {"jobs_total a=&b=%20 a2=b dc=x": ("3", at)}, again)
         self.assertAlmostEqual(self.held("text", "load")["load a2=b dc=x"][1], time.time() * 1000, delta=30000)
         self.assertEqual(len(self.held("text")), 2)
-        self.assertEqual(self.tide.get("/api/v1/metadata", tenant="text").json()["data"]["jobs_total"],
-                         [{"type": "counter", "help": "Jobs.", "unit": ""}])
+        self.assertEqual(
+            self.tide.get("/api/v1/metadata", tenant="text").json()["data"]["jobs_total"],
+            [{"type": "counter", "help": "Jobs.", "unit": ""}],
+        )
         # Other labels of the request are other series.
         self.post("/api/v1/import/prometheus?extra_label=dc=y", body, tenant="text")
         self.assertEqual(len(self.held("text")), 4)
 
     def test_a_successful_write_has_a_token(self):
-        for path, body, status in (("/api/v1/import/prometheus", "a 1", 204), ("/metrics/job/x", "a 1\n", 200), ("/write", "a v=1", 204)):
+        for path, body, status in (
+            ("/api/v1/import/prometheus", "a 1", 204),
+            ("/metrics/job/x", "a 1\n", 200),
+            ("/write", "a v=1", 204),
+        ):
             token = self.post(path, body, status, tenant="token").headers.get("X-Tidemark-Token")
             self.assertTrue(token, path)
             self.assertEqual(self.tide.get("/api/v1/query", tenant="token", query="a", token=token).status, 200)
@@ -59,9 +69,13 @@ class Lines(unittest.TestCase):
         def peak_mib():
             with open("/proc/%d/status" % self.tide.process.pid, encoding="ascii") as status:
                 return next(int(line.split()[1]) for line in status if line.startswith("VmHWM")) // 1024
+
         before, length = peak_mib(), 8 << 20
-        for path, line in (("/write", b"m" + b",a=" * (length // 3) + b" v=1"), ("/api/v1/import/prometheus", b"m{" + b'a="",' * (length // 5) + b"} 1"),
-                           ("/write", b"m,a=" + b"x" * length + b" " + b"f=1," * 100000 + b"f=1")):  # The tags are read once, not for each field.
+        for path, line in (
+            ("/write", b"m" + b",a=" * (length // 3) + b" v=1"),
+            ("/api/v1/import/prometheus", b"m{" + b'a="",' * (length // 5) + b"} 1"),
+            ("/write", b"m,a=" + b"x" * length + b" " + b"f=1," * 100000 + b"f=1"),
+        ):  # The tags are read once, not for each field.
             reply = self.post(path, gzip.compress(line, 1), 400, tenant="long", Content_Encoding="gzip")
             self.assertRegex(reply.body, b"there are too many labels|the value of a label is too long")
         self.assertLess(peak_mib() - before, 80)
@@ -69,10 +83,17 @@ class Lines(unittest.TestCase):
     def test_openmetrics_with_exemplars(self):
         at = self.now_ms // 1000 - 5
         body = '# TYPE h histogram\nh_bucket{le="1"} 3 %d.5 # {trace_id="7"} 0.5 %d\n# EOF\n' % (at, at)
-        self.post("/api/v1/import/prometheus", gzip.compress(body.encode()), tenant="om", Content_Encoding="gzip",
-                  Content_Type="application/openmetrics-text; version=1.0.0")
+        self.post(
+            "/api/v1/import/prometheus",
+            gzip.compress(body.encode()),
+            tenant="om",
+            Content_Encoding="gzip",
+            Content_Type="application/openmetrics-text; version=1.0.0",
+        )
         self.assertEqual(self.held("om"), {"h_bucket le=1": ("3", at * 1000 + 500)})
-        exemplars = self.tide.get("/api/v1/query_exemplars", tenant="om", query="h_bucket", start=at - 60, end=at + 60).json()["data"]
+        exemplars = self.tide.get(
+            "/api/v1/query_exemplars", tenant="om", query="h_bucket", start=at - 60, end=at + 60
+        ).json()["data"]
         self.assertEqual(exemplars[0]["exemplars"], [{"labels": {"trace_id": "7"}, "value": "0.5", "timestamp": at}])
 
     def test_a_bad_line_is_named_and_the_others_are_stored(self):
@@ -87,15 +108,23 @@ class Lines(unittest.TestCase):
 
     def test_dropped_lines_count(self):
         body = gzip.compress(b'x{drop="yes"} 1\n' * 1000001, 1)
-        self.assertIn(b"more than 1000000 samples", self.post("/api/v1/import/prometheus", body, 413, Content_Encoding="gzip").body)
+        self.assertIn(
+            b"more than 1000000 samples",
+            self.post("/api/v1/import/prometheus", body, 413, Content_Encoding="gzip").body,
+        )
 
     def test_clients_of_a_pushgateway(self):
         coded = base64.urlsafe_b64encode(b"/a/b").decode()
-        for method, path in (("PUT", "/metrics/job/backup/path@base64/" + coded), ("POST", "/api/v1/import/prometheus/metrics/job/backup/host/a%20b")):
+        for method, path in (
+            ("PUT", "/metrics/job/backup/path@base64/" + coded),
+            ("POST", "/api/v1/import/prometheus/metrics/job/backup/host/a%20b"),
+        ):
             self.post(path, 'done{job="other"} 1\n', 200, method=method, tenant="push")
         self.assertEqual(set(self.held("push")), {"done job=backup path=/a/b", "done host=a b job=backup"})
         self.post("/metrics/jobs/backup", "done 1\n", 404, method="PUT")
-        self.assertIn(b"no value for label host", self.post("/metrics/job/backup/host", "done 1\n", 400, method="PUT").body)
+        self.assertIn(
+            b"no value for label host", self.post("/metrics/job/backup/host", "done 1\n", 400, method="PUT").body
+        )
         # Clients that delete what they have pushed go on.
         self.post("/metrics/job/backup", "", 202, method="DELETE", tenant="push")
         self.post("/metrics/jobs/backup", "", 404, method="DELETE")
@@ -108,17 +137,33 @@ class Lines(unittest.TestCase):
         def family(name, *metrics):
             message = field_bytes(1, name) + field_varint(3, 1) + b"".join(field_bytes(4, metric) for metric in metrics)
             return varint(len(message)) + message
-        metrics = [field_bytes(1, field_bytes(1, b"disk") + field_bytes(2, disk)) + field_bytes(2, field_double(1, 2.5)) for disk in (b"a", b"b")]
+
+        metrics = [
+            field_bytes(1, field_bytes(1, b"disk") + field_bytes(2, disk)) + field_bytes(2, field_double(1, 2.5))
+            for disk in (b"a", b"b")
+        ]
         body = family(b"free", *metrics)
         for again in range(2):
-            self.post("/metrics/job/backup", body, 200, method="PUT", tenant="families", Content_Type=kind % "delimited")
-            self.assertEqual({name: value for name, (value, _) in self.held("families").items()},
-                             {"free disk=a job=backup": "2.5", "free disk=b job=backup": "2.5"}, again)
-        self.assertEqual(self.tide.get("/api/v1/metadata", tenant="families").json()["data"]["free"], [{"type": "gauge", "help": "", "unit": ""}])
-        self.assertIn(b"invalid protobuf message: a length exceeds the remaining bytes",
-                      self.post("/metrics/job/backup", body[:-1], 400, method="PUT", Content_Type=kind % "delimited").body)
+            self.post(
+                "/metrics/job/backup", body, 200, method="PUT", tenant="families", Content_Type=kind % "delimited"
+            )
+            self.assertEqual(
+                {name: value for name, (value, _) in self.held("families").items()},
+                {"free disk=a job=backup": "2.5", "free disk=b job=backup": "2.5"},
+                again,
+            )
+        self.assertEqual(
+            self.tide.get("/api/v1/metadata", tenant="families").json()["data"]["free"],
+            [{"type": "gauge", "help": "", "unit": ""}],
+        )
+        self.assertIn(
+            b"invalid protobuf message: a length exceeds the remaining bytes",
+            self.post("/metrics/job/backup", body[:-1], 400, method="PUT", Content_Type=kind % "delimited").body,
+        )
         bad = family(b"", metrics[0])  # The line is one of the text that the messages become.
-        self.assertIn(b"line 2", self.post("/metrics/job/backup", bad, 400, method="PUT", Content_Type=kind % "delimited").body)
+        self.assertIn(
+            b"line 2", self.post("/metrics/job/backup", bad, 400, method="PUT", Content_Type=kind % "delimited").body
+        )
         self.post("/metrics/job/backup", body, 415, method="PUT", Content_Type=kind % "text")
 
     def test_line_protocol(self):
@@ -127,8 +172,13 @@ class Lines(unittest.TestCase):
         self.post("/write?db=telegraf&precision=ns", line % (at * 1000000), tenant="influx")
         self.post("/api/v2/write?org=o&bucket=b&precision=ms", line % at + "\n" + line % (at + 1), tenant="influx2")
         for tenant, db, last in (("influx", " db=telegraf", at), ("influx2", "", at + 1)):
-            self.assertEqual(self.held(tenant), {"cpu_%s%s host=a b" % (name, db): (value, last)
-                                                 for name, value in (("idle", "1.5"), ("n", "2"), ("up", "1"))})
+            self.assertEqual(
+                self.held(tenant),
+                {
+                    "cpu_%s%s host=a b" % (name, db): (value, last)
+                    for name, value in (("idle", "1.5"), ("n", "2"), ("up", "1"))
+                },
+            )
         reply = self.post("/write?precision=ms", "a v=1 %d\nb v= 1\nc v=2 %d\n" % (at, at), 400, tenant="influx3")
         self.assertIn("partial write: line 2, b v= 1: a field value is not", reply.json()["error"])
         self.assertEqual(set(self.held("influx3")), {"a_v", "c_v"})
@@ -136,12 +186,15 @@ class Lines(unittest.TestCase):
 
     def test_the_last_point_of_a_millisecond_counts(self):
         at = self.now_ms - 5000
-        lines = "valve open=1,n=1 {0}000001\nvalve open=0 {0}000900\nvalve open=2,n=2 {0}000500\nvalve n=3 {0}000500\n".format(at)
+        lines = "valve open=1,n=1 {0}000001\nvalve open=0 {0}000900\nvalve open=2,n=2 {0}000500\nvalve n=3 {0}000500\n".format(
+            at
+        )
         self.post("/write", lines, tenant="valve")
         self.assertEqual(self.held("valve"), {"valve_open": ("0", at), "valve_n": ("3", at)})
         self.post("/write", "valve open=7 %d000950\npump on=1 %d000000" % (at, at), tenant="valve")
         self.assertEqual(self.held("valve"), {"valve_open": ("7", at), "valve_n": ("3", at), "pump_on": ("1", at)})
-        self.post("/api/v1/import/prometheus", "valve_open 8 %d" % at, 400, tenant="valve")  # Other protocols replace nothing.
+        # Other protocols replace nothing.
+        self.post("/api/v1/import/prometheus", "valve_open 8 %d" % at, 400, tenant="valve")
 
     def test_a_bad_field_costs_only_itself(self):
         reply = self.post("/write", "room heat=None,light=3", 400, tenant="fields")
@@ -152,7 +205,11 @@ class Lines(unittest.TestCase):
         self.assertEqual(self.tide.get("/ping").status, 204)
         self.assertEqual(self.tide.get("/health").json()["status"], "pass")
         statement = urllib.parse.urlencode({"q": "CREATE DATABASE telegraf"})
-        for reply in (self.post("/query", statement, 200), self.post("/query?" + statement, "", 200), self.tide.request("GET", "/query?" + statement)):
+        for reply in (
+            self.post("/query", statement, 200),
+            self.post("/query?" + statement, "", 200),
+            self.tide.request("GET", "/query?" + statement),
+        ):
             self.assertIn("results", reply.json())
         self.assertEqual(self.tide.request("GET", "/query?g0.expr=up").status, 302)
         self.post("/write", "")
@@ -160,35 +217,79 @@ class Lines(unittest.TestCase):
     def test_federate(self):
         at = self.now_ms - 5000
         body = v1_series({"__name__": "up", "job": "a", "instance": "i\n"}, [(at - 1, 2.0), (at, 1.0)])
-        body += v1_series({"__name__": "up", "job": "b"}, [(at, 1e9)]) + v1_series({"__name__": "gone"}, [(at - 3600000, 1.0)])
-        body += v1_series({"__name__": "ended"}, [(at - 1, 1.0), (at, 0x7FF0000000000002)]) + v1_series({"__name__": "a.b", "c d": "e"}, [(at, 1.0)])
+        body += v1_series({"__name__": "up", "job": "b"}, [(at, 1e9)]) + v1_series(
+            {"__name__": "gone"}, [(at - 3600000, 1.0)]
+        )
+        body += v1_series({"__name__": "ended"}, [(at - 1, 1.0), (at, 0x7FF0000000000002)]) + v1_series(
+            {"__name__": "a.b", "c d": "e"}, [(at, 1.0)]
+        )
         self.assertEqual(self.tide.write(body, tenant="out").status, 204)
         reply = self.tide.get("/federate", tenant="out", match=['{__name__!=""}', "up"])
-        self.assertEqual(reply.body.decode(), '# TYPE a_b untyped\na_b{c_d="e",instance=""} 1 %d\n# TYPE up untyped\n'
-                         'up{instance="i\\n",job="a"} 1 %d\nup{job="b",instance=""} 1e+09 %d\n' % (at, at, at))
-        reply = self.tide.request("GET", "/federate?match[]={%22a.b%22}", headers={"X-Scope-OrgID": "out", "Accept": "text/plain;escaping=allow-utf-8"})
+        self.assertEqual(
+            reply.body.decode(),
+            '# TYPE a_b untyped\na_b{c_d="e",instance=""} 1 %d\n# TYPE up untyped\n'
+            'up{instance="i\\n",job="a"} 1 %d\nup{job="b",instance=""} 1e+09 %d\n' % (at, at, at),
+        )
+        reply = self.tide.request(
+            "GET",
+            "/federate?match[]={%22a.b%22}",
+            headers={"X-Scope-OrgID": "out", "Accept": "text/plain;escaping=allow-utf-8"},
+        )
         self.assertEqual(reply.body.decode(), '# TYPE "a.b" untyped\n{"a.b","c d"="e",instance=""} 1 %d\n' % at)
         self.assertEqual(self.tide.get("/federate", tenant="out").status, 400)
         # Names that differ only in characters that the text format lacks.
-        body = b"".join(v1_series(dict(labels, instance="i"), [(at, 1.0)]) for labels in (
-            {"__name__": "a.b", "c.d": "1", "c_d": "2", ".e": "3", "._name__": "4"}, {"__name__": "a1"}, {"__name__": "a_b"}))
+        body = b"".join(
+            v1_series(dict(labels, instance="i"), [(at, 1.0)])
+            for labels in (
+                {"__name__": "a.b", "c.d": "1", "c_d": "2", ".e": "3", "._name__": "4"},
+                {"__name__": "a1"},
+                {"__name__": "a_b"},
+            )
+        )
         self.assertEqual(self.tide.write(body, tenant="same").status, 204)
-        self.assertEqual(self.tide.get("/federate", tenant="same", match='{__name__!=""}').body.decode(), '# TYPE a1 untyped\na1{instance="i"} 1 %d\n'
-                         '# TYPE a_b untyped\na_b{_e="3",c_d="1;2",instance="i"} 1 %d\na_b{instance="i"} 1 %d\n' % (at, at, at))
+        self.assertEqual(
+            self.tide.get("/federate", tenant="same", match='{__name__!=""}').body.decode(),
+            '# TYPE a1 untyped\na1{instance="i"} 1 %d\n'
+            '# TYPE a_b untyped\na_b{_e="3",c_d="1;2",instance="i"} 1 %d\na_b{instance="i"} 1 %d\n' % (at, at, at),
+        )
         # Native histograms have no text form: a Prometheus that scrapes them asks for messages.
-        self.tide.write(v1_series({"__name__": "h.a"}, [], histograms=[histogram(at, 3, 7.5, 1, (1, 0.5), positive=[(2, [2])])]), tenant="out")
+        self.tide.write(
+            v1_series({"__name__": "h.a"}, [], histograms=[histogram(at, 3, 7.5, 1, (1, 0.5), positive=[(2, [2])])]),
+            tenant="out",
+        )
         self.assertNotIn(b"h_a", self.tide.get("/federate", tenant="out", match='{__name__!=""}').body)
         kind = "application/vnd.google.protobuf"
-        reply = self.tide.request("GET", "/federate?match[]={__name__=~%22h.a|up%22,instance=%22%22}", headers={"X-Scope-OrgID": "out", "Accept": kind})
+        reply = self.tide.request(
+            "GET",
+            "/federate?match[]={__name__=~%22h.a|up%22,instance=%22%22}",
+            headers={"X-Scope-OrgID": "out", "Accept": kind},
+        )
 
         def message(name, number, *labels_and_value):
-            text = field_bytes(1, name) + field_varint(3, number) + field_bytes(4, b"".join(labels_and_value) + field_varint(6, at))
+            text = (
+                field_bytes(1, name)
+                + field_varint(3, number)
+                + field_bytes(4, b"".join(labels_and_value) + field_varint(6, at))
+            )
             return varint(len(text)) + text
-        job, instance = field_bytes(1, field_bytes(1, b"job") + field_bytes(2, b"b")), field_bytes(1, field_bytes(1, b"instance") + field_bytes(2, b""))
-        shape = field_double(2, 7.5) + field_double(4, 3.0) + field_varint(5, 2) + field_double(6, 0.5) + field_double(8, 1.0)
+
+        job, instance = field_bytes(1, field_bytes(1, b"job") + field_bytes(2, b"b")), field_bytes(
+            1, field_bytes(1, b"instance") + field_bytes(2, b"")
+        )
+        shape = (
+            field_double(2, 7.5)
+            + field_double(4, 3.0)
+            + field_varint(5, 2)
+            + field_double(6, 0.5)
+            + field_double(8, 1.0)
+        )
         shape += field_bytes(12, b"\x08\x04\x10\x01") + field_double(14, 2.0)  # One span: offset 2, length 1.
         self.assertIn(kind, reply.headers["Content-Type"])
-        self.assertEqual(reply.body, message(b"h_a", 4, instance, field_bytes(7, shape)) + message(b"up", 3, job, instance, field_bytes(5, field_double(1, 1e9))))
+        self.assertEqual(
+            reply.body,
+            message(b"h_a", 4, instance, field_bytes(7, shape))
+            + message(b"up", 3, job, instance, field_bytes(5, field_double(1, 1e9))),
+        )
         # What goes out can come in again.
         text = self.tide.get("/federate", tenant="out", match='{__name__!=""}').body
         self.post("/api/v1/import/prometheus", text, tenant="in")

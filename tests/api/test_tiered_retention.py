@@ -9,7 +9,7 @@ from log_lifecycle import NOW, admin
 from tidemark import PROGRAM, Tidemark, v1_series
 from traces import Span
 
-S = 10 ** 9
+S = 10**9
 PLAIN, FAILED, SLOW, OF_EXEMPLAR, FAILED_NEXT_DAY, RECENT = range(1, 7)
 MIDNIGHT = (NOW // DAY - 5) * DAY
 CONFIG = "shards: 2\n"
@@ -21,14 +21,21 @@ limits: {tenants: [{name: audit, traces_sample_after: 0}]}
 def spans():
     start = (MIDNIGHT - 1) * S
     all_spans = [Span(trace, 1, start) for trace in (PLAIN, FAILED, SLOW, OF_EXEMPLAR, FAILED_NEXT_DAY)]
-    all_spans += [Span(FAILED, 2, start + 1, status=traces.ERROR), Span(SLOW, 2, start + 1, 3 * S), Span(RECENT, 1, (NOW - DAY) * S)]
+    all_spans += [
+        Span(FAILED, 2, start + 1, status=traces.ERROR),
+        Span(SLOW, 2, start + 1, 3 * S),
+        Span(RECENT, 1, (NOW - DAY) * S),
+    ]
     all_spans.append(Span(FAILED_NEXT_DAY, 2, (MIDNIGHT + 1) * S, status=traces.ERROR))
-    # With 256 KiB in a shard, the day before midnight has blocks of its own. Traces go to random shards, so there are many more than that needs.
+    # With 256 KiB in a shard, the day before midnight has blocks of its own. Traces go to random shards, so there are
+    # many more than that needs.
     return all_spans + [Span(100 + n, 1, start, attributes={"filler": "x" * 40000}) for n in range(60)]
 
 
 def span_counts(tide, tenant):
-    return [len(traces.trace(tide, trace, tenant)) for trace in (PLAIN, FAILED, SLOW, OF_EXEMPLAR, FAILED_NEXT_DAY, RECENT)]
+    return [
+        len(traces.trace(tide, trace, tenant)) for trace in (PLAIN, FAILED, SLOW, OF_EXEMPLAR, FAILED_NEXT_DAY, RECENT)
+    ]
 
 
 class TieredRetention(unittest.TestCase):
@@ -64,11 +71,18 @@ class TieredRetention(unittest.TestCase):
         tide.start()
         traces.store(tide, [Span(1, span, MIDNIGHT * S) for span in (1, 2)])
         admin(tide, "compact?wait=true")
-        file, = (path for path in tide.block_files() if path.endswith(".2.block"))  # Not those of span metrics.
+        (file,) = (path for path in tide.block_files() if path.endswith(".2.block"))  # Not those of span metrics.
         self.assertEqual(tide.stop(), 0)
-        described = json.loads(subprocess.run([PROGRAM, "block", "inspect", "--json", "--series", file], capture_output=True, check=True).stdout)
+        described = json.loads(
+            subprocess.run(
+                [PROGRAM, "block", "inspect", "--json", "--series", file], capture_output=True, check=True
+            ).stdout
+        )
         self.assertEqual((described["traces"], described["spans"]), (1, 2))
-        self.assertIn(b"2 spans in 1 traces", subprocess.run([PROGRAM, "block", "verify", file], capture_output=True, check=True).stdout)
+        self.assertIn(
+            b"2 spans in 1 traces",
+            subprocess.run([PROGRAM, "block", "verify", file], capture_output=True, check=True).stdout,
+        )
         with open(file, "r+b") as damaged:
             damaged.seek(30)
             damaged.write(b"damage")

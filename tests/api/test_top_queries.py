@@ -20,7 +20,8 @@ class Lists(unittest.TestCase):
         self.tide.query("vector(2)", 0, tenant="b")
         deadline = time.monotonic() + TIMEOUT_S
         queries = self.data("top_queries", "a")
-        while sum(query["count"] for query in queries) < 3 and time.monotonic() < deadline:  # A reply comes a moment before its query is in the list.
+        # A reply comes a moment before its query is in the list.
+        while sum(query["count"] for query in queries) < 3 and time.monotonic() < deadline:
             queries = self.data("top_queries", "a")
         (query,) = queries
         self.assertEqual((query["endpoint"], query["query"], query["count"]), ("/api/v1/query", "vector(1)", 3))
@@ -31,7 +32,9 @@ class Lists(unittest.TestCase):
             tide.query("sum_over_time(vector(1)[1000000s:1s])", 0, tenant="a")
             self.assertEqual(tide.stop(), 0)  # Then the log is complete.
             line = next(line for line in tide.log().splitlines() if "slow query" in line)
-            self.assertRegex(line, r"component=querier .* tenant=a call=/api/v1/query samples=0 memory_bytes=\d+ query=sum_over")
+            self.assertRegex(
+                line, r"component=querier .* tenant=a call=/api/v1/query samples=0 memory_bytes=\d+ query=sum_over"
+            )
 
     def test_senders_are_listed_with_their_last_error(self):
         now = int(time.time() * 1000)
@@ -40,7 +43,10 @@ class Lists(unittest.TestCase):
         self.assertNotIn("lastError", self.data("senders", "a")[0])
         self.assertEqual(self.tide.write(v1_series({"__name__": "a"}, [(now, 2.0)]), tenant="a").status, 400)
         (sender,) = self.data("senders", "a")
-        self.assertEqual([sender[key] for key in ("address", "requests", "requestsRefused", "samplesStored", "samplesRefused")], ["127.0.0.1", 2, 1, 2, 1])
+        self.assertEqual(
+            [sender[key] for key in ("address", "requests", "requestsRefused", "samplesStored", "samplesRefused")],
+            ["127.0.0.1", 2, 1, 2, 1],
+        )
         self.assertRegex(sender["lastError"], "^400 .*a different value")
         self.assertEqual(self.data("senders"), [])
 

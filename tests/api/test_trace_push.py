@@ -1,5 +1,5 @@
-"""Spans are written by each protocol, within the limits of their tenant, and are read back. distributor/test/test_traces.c has the details of
-OTLP."""
+"""Spans are written by each protocol, within the limits of their tenant, and are read back.
+distributor/test/test_traces.c has the details of OTLP."""
 import dataclasses
 import gzip
 import socket
@@ -26,8 +26,16 @@ limits:
     - {name: short, traces_retention: 1d}
     - {name: slow, trace_ingestion_rate: 1, trace_ingestion_burst_size: 100}
 """
-VALUES = {"text": "ü\n", "int": -2 ** 63, "double": 0.5, "infinite": float("inf"), "bool": False, "bytes": b"\0\xff", "empty": None,
-          "array": [1, ["a"], {"k": []}]}
+VALUES = {
+    "text": "ü\n",
+    "int": -(2**63),
+    "double": 0.5,
+    "infinite": float("inf"),
+    "bool": False,
+    "bytes": b"\0\xff",
+    "empty": None,
+    "array": [1, ["a"], {"k": []}],
+}
 
 
 class TracePush(unittest.TestCase):
@@ -41,10 +49,32 @@ class TracePush(unittest.TestCase):
             return connection.result(connection.call(traces.GRPC_METHOD, message, **options))
 
     def test_otlp_in_each_encoding(self):
-        ways = [("/v1/traces", JSON, None, bytes), ("/otlp/v1/traces", JSON, "gzip", gzip.compress), ("/v1/traces", PROTOBUF, "snappy", snappy),
-                ("/api/v1/otlp/v1/traces", PROTOBUF, "gzip", gzip.compress)]
-        spans = [Span(2 ** 127 + 1, 2 ** 63 + i, NOW + i, 5, "shop", "pay", 7, CLIENT, ERROR, "no", VALUES, {"host": "h"}, "library",
-                      [Event(NOW - 1, "retry", VALUES)], [Link(3, 4, VALUES)]) for i in range(len(ways) + 1)]
+        ways = [
+            ("/v1/traces", JSON, None, bytes),
+            ("/otlp/v1/traces", JSON, "gzip", gzip.compress),
+            ("/v1/traces", PROTOBUF, "snappy", snappy),
+            ("/api/v1/otlp/v1/traces", PROTOBUF, "gzip", gzip.compress),
+        ]
+        spans = [
+            Span(
+                2**127 + 1,
+                2**63 + i,
+                NOW + i,
+                5,
+                "shop",
+                "pay",
+                7,
+                CLIENT,
+                ERROR,
+                "no",
+                VALUES,
+                {"host": "h"},
+                "library",
+                [Event(NOW - 1, "retry", VALUES)],
+                [Link(3, 4, VALUES)],
+            )
+            for i in range(len(ways) + 1)
+        ]
         for span, (path, content_type, encoding, compress) in zip(spans, ways):
             body = (traces.json_body if content_type == JSON else traces.protobuf_body)([span])
             reply = post(self.tide, path, compress(body), content_type, encoding)
@@ -55,23 +85,31 @@ class TracePush(unittest.TestCase):
 
     def test_requests_that_are_rejected_as_a_whole(self):
         spans = [Span(2, 1, NOW)]
-        for status, text, reply in [(400, "invalid JSON at byte", post(self.tide, traces.PATH, traces.json_body(spans)[:-1], JSON)),
-                                    (400, "malformed", post(self.tide, traces.PATH, traces.protobuf_body(spans) + b"\x0a\x05", PROTOBUF)),
-                                    (403, "_tidemark", traces.push(self.tide, spans, tenant="_tidemark")),
-                                    (415, "br", post(self.tide, traces.PATH, traces.json_body(spans), JSON, "br")),
-                                    (415, "text/plain", post(self.tide, traces.PATH, traces.json_body(spans), "text/plain"))]:
+        for status, text, reply in [
+            (400, "invalid JSON at byte", post(self.tide, traces.PATH, traces.json_body(spans)[:-1], JSON)),
+            (400, "malformed", post(self.tide, traces.PATH, traces.protobuf_body(spans) + b"\x0a\x05", PROTOBUF)),
+            (403, "_tidemark", traces.push(self.tide, spans, tenant="_tidemark")),
+            (415, "br", post(self.tide, traces.PATH, traces.json_body(spans), JSON, "br")),
+            (415, "text/plain", post(self.tide, traces.PATH, traces.json_body(spans), "text/plain")),
+        ]:
             self.assertEqual((reply.status, text.encode() in reply.body), (status, True), reply)
         self.assertEqual(self.export(traces.protobuf_body(spans) + b"\x0a\x05")[0], GRPC_INVALID_ARGUMENT)
         self.assertEqual(traces.trace(self.tide, 2), [])
 
     def test_limits_of_a_tenant_cost_only_the_span(self):
-        bad = {"limits.max_span_size": Span(3, 9, NOW, resource={"stack": "x" * 1000}), "traces.retention": Span(3, 9, NOW - 2 * 86400 * S)}
+        bad = {
+            "limits.max_span_size": Span(3, 9, NOW, resource={"stack": "x" * 1000}),
+            "traces.retention": Span(3, 9, NOW - 2 * 86400 * S),
+        }
         good = [Span(3, i + 1, NOW) for i in range(len(bad))]
         for (key, span), other in zip(bad.items(), good):
             result = traces.push(self.tide, [span, other], tenant="small").json()["partialSuccess"]
             self.assertEqual((result["rejectedSpans"], key in result["errorMessage"]), ("1", True), result)
             traces.store(self.tide, [span], tenant="other")
-        self.assertIn(b"limits.max_future_skew", traces.push(self.tide, [Span(3, 9, NOW + 86400 * S)], tenant="small", protobuf=True).body)
+        self.assertIn(
+            b"limits.max_future_skew",
+            traces.push(self.tide, [Span(3, 9, NOW + 86400 * S)], tenant="small", protobuf=True).body,
+        )
         self.assertEqual(traces.trace(self.tide, 3, "small"), good)
         self.assertEqual(self.tide.metrics()['tide_tenant_refused_total{tenant="small",limit="max_span_size"}'], 1)
         (sender,) = self.tide.get("/api/v1/status/senders", tenant="small").json()["data"]
@@ -81,40 +119,98 @@ class TracePush(unittest.TestCase):
         traces.store(self.tide, [Span(4, 1, NOW, name="x" * 100000)], tenant="slow")
         more = [Span(4, 2, NOW)]
         reply = traces.push(self.tide, more, tenant="slow")
-        self.assertEqual((reply.status, reply.headers["Retry-After"], b"trace_ingestion_rate" in reply.body), (429, "1", True))
-        self.assertEqual(self.export(traces.protobuf_body(more), headers={"x-scope-orgid": "slow"})[0], GRPC_UNAVAILABLE)
+        self.assertEqual(
+            (reply.status, reply.headers["Retry-After"], b"trace_ingestion_rate" in reply.body), (429, "1", True)
+        )
+        self.assertEqual(
+            self.export(traces.protobuf_body(more), headers={"x-scope-orgid": "slow"})[0], GRPC_UNAVAILABLE
+        )
         self.assertEqual(len(traces.trace(self.tide, 4, "slow")), 1)
         traces.store(self.tide, more)
 
     def test_thrift_is_mapped_as_by_the_collector(self):
-        typed = {"text": "ü", "double": 0.5, "yes": True, "no": False, "long": -2 ** 63, "binary": b"\0\xff"}
-        cases = [({"span.kind": "client", "error": True, "otel.status_description": "no", **typed},
-                  dict(kind=CLIENT, status=ERROR, message="no", attributes=typed)),
-                 ({"span.kind": "other", "error": False}, dict(attributes={"span.kind": "other", "error": False})),
-                 ({"otel.status_code": "OK", "http.status_code": 500, "otel.library.name": "l"},
-                  dict(status=OK, scope="l", attributes={"http.status_code": 500})),
-                 ({"span.kind": "server", "http.status_code": "404"}, dict(kind=SERVER, attributes={"http.status_code": "404"})),
-                 ({"span.kind": "client", "http.status_code": 404.0}, dict(kind=CLIENT, status=ERROR, attributes={"http.status_code": 404.0}))] * 3
+        typed = {"text": "ü", "double": 0.5, "yes": True, "no": False, "long": -(2**63), "binary": b"\0\xff"}
+        cases = [
+            (
+                {"span.kind": "client", "error": True, "otel.status_description": "no", **typed},
+                dict(kind=CLIENT, status=ERROR, message="no", attributes=typed),
+            ),
+            ({"span.kind": "other", "error": False}, dict(attributes={"span.kind": "other", "error": False})),
+            (
+                {"otel.status_code": "OK", "http.status_code": 500, "otel.library.name": "l"},
+                dict(status=OK, scope="l", attributes={"http.status_code": 500}),
+            ),
+            (
+                {"span.kind": "server", "http.status_code": "404"},
+                dict(kind=SERVER, attributes={"http.status_code": "404"}),
+            ),
+            (
+                {"span.kind": "client", "http.status_code": 404.0},
+                dict(kind=CLIENT, status=ERROR, attributes={"http.status_code": 404.0}),
+            ),
+        ] * 3
         for high, (protocol, port) in enumerate(self.udp_ports.items()):
-            low = 2 ** 63 + 5
+            low = 2**63 + 5
             references = [{1: I32(0), 2: low, 3: high, 4: 77}, {1: I32(1), 2: 8, 3: 0, 4: 9}]
             log = {1: NOW // US + 1, 2: thrift.tags({"event": "retry", "attempt": 2})}
-            spans = [{1: low, 2: high, 3: i + 1, 4: 0, 5: "pay", 6: references, 7: I32(1), 8: NOW // US, 9: 3000, 10: thrift.tags(tags), 11: [log],
-                      99: {1: "unknown"}} for i, (tags, _) in enumerate(cases)]
+            spans = [
+                {
+                    1: low,
+                    2: high,
+                    3: i + 1,
+                    4: 0,
+                    5: "pay",
+                    6: references,
+                    7: I32(1),
+                    8: NOW // US,
+                    9: 3000,
+                    10: thrift.tags(tags),
+                    11: [log],
+                    99: {1: "unknown"},
+                }
+                for i, (tags, _) in enumerate(cases)
+            ]
             datagram = thrift.emit_batch(protocol, "shop", {"hostname": "h"}, spans)
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
                 for sent in (b"", datagram.replace(b"pay", b"cut")[:-1], datagram):
                     udp.sendto(sent, ("127.0.0.1", port))
-            common = Span(high << 64 | low, 0, NOW, 3 * MS, "shop", "pay", 77, resource={"host.name": "h"},
-                          events=[Event(NOW + US, "retry", {"attempt": 2})], links=[Link(8, 9, {"opentracing.ref_type": "follows_from"})])
-            self.assertEqual(wait_until(lambda: traces.trace(self.tide, common.trace_id, "udp")),
-                             [dataclasses.replace(common, span_id=i + 1, **fields) for i, (_, fields) in enumerate(cases)])
+            common = Span(
+                high << 64 | low,
+                0,
+                NOW,
+                3 * MS,
+                "shop",
+                "pay",
+                77,
+                resource={"host.name": "h"},
+                events=[Event(NOW + US, "retry", {"attempt": 2})],
+                links=[Link(8, 9, {"opentracing.ref_type": "follows_from"})],
+            )
+            self.assertEqual(
+                wait_until(lambda: traces.trace(self.tide, common.trace_id, "udp")),
+                [dataclasses.replace(common, span_id=i + 1, **fields) for i, (_, fields) in enumerate(cases)],
+            )
         self.tide.wait_for_log("is not a message in Thrift's compact or binary protocol")
 
     def test_bench_finds_what_it_has_written_and_notices_what_is_missing(self):
         def bench(*options):
-            return subprocess.run([PROGRAM, "bench", "traces", "--url", "http://127.0.0.1:%d" % self.tide.port, "--spans", "5k", "--end",
-                                   str(NOW // S), *options], capture_output=True, text=True, check=False)
+            return subprocess.run(
+                [
+                    PROGRAM,
+                    "bench",
+                    "traces",
+                    "--url",
+                    "http://127.0.0.1:%d" % self.tide.port,
+                    "--spans",
+                    "5k",
+                    "--end",
+                    str(NOW // S),
+                    *options,
+                ],
+                capture_output=True,
+                text=True,
+                check=False,
+            )
 
         self.assertEqual(bench("--tenant", "bench", "--no-writes").returncode, 3)
         done = bench("--tenant", "bench")
@@ -125,12 +221,25 @@ class TracePush(unittest.TestCase):
 class OwnSpans(unittest.TestCase):
     def test_they_are_stored_and_their_exports_are_not_traced(self):
         port = free_port()
-        with Tidemark(port=port, config="tracing: {store: true, endpoint: 'http://127.0.0.1:%d', sampling_fraction: 1}" % port) as tide:
-            for trace_id in (1, 2):  # The spans of the first export would be sent before those of the second write, or with them.
-                traces.store(tide, [Span(9, 1, NOW)], tenant="user", headers={"traceparent": "00-%032x-%016x-01" % (trace_id, 1)})
+        with Tidemark(
+            port=port, config="tracing: {store: true, endpoint: 'http://127.0.0.1:%d', sampling_fraction: 1}" % port
+        ) as tide:
+            # The spans of the first export would be sent before those of the second write, or with them.
+            for trace_id in (1, 2):
+                traces.store(
+                    tide, [Span(9, 1, NOW)], tenant="user", headers={"traceparent": "00-%032x-%016x-01" % (trace_id, 1)}
+                )
                 for tenant in ("_tidemark", "anonymous"):
-                    wait_until(lambda: sorted(span.name for span in traces.trace(tide, trace_id, tenant)) == ["push", "write"])
-            found = tide.get("/tempo/api/search", tenant="_tidemark", q='{name = "write"}', start=NOW // S - 3600, end=NOW // S + 86400).json()
+                    wait_until(
+                        lambda: sorted(span.name for span in traces.trace(tide, trace_id, tenant)) == ["push", "write"]
+                    )
+            found = tide.get(
+                "/tempo/api/search",
+                tenant="_tidemark",
+                q='{name = "write"}',
+                start=NOW // S - 3600,
+                end=NOW // S + 86400,
+            ).json()
             self.assertEqual(sorted(int(trace["traceID"], 16) for trace in found["traces"]), [1, 2])
 
 

@@ -13,7 +13,7 @@ from traces import CLIENT, ERROR, MS, S, SERVER, US, Event, Link, Span
 from waiting import wait_until
 
 T0 = 1_699_999_200 * S  # 2023-11-14T22:00:00Z
-HIGH = 0xabc << 100
+HIGH = 0xABC << 100
 CONFIG = """
 limits:
   tenants:
@@ -25,19 +25,72 @@ limits:
 def order(n):
     """Returns the spans of trace n, which starts n seconds after T0. Every fifth fails in the database."""
     start, fails = T0 + n * S, n % 5 == 0
-    return [Span(HIGH + n, 1, start, (100 + n) * MS, "front", "GET /cart" if n % 2 else "POST /order", kind=SERVER,
-                 attributes={"http.status_code": 500 if fails else 200, "user": "User %d" % (n % 4)}, resource={"app.kubernetes.io/name": "shop"}),
-            Span(HIGH + n, 2, start + MS, 20 * MS, "team/db", "SELECT", 1, CLIENT, ERROR if fails else 0, "deadlock" if fails else "")]
+    return [
+        Span(
+            HIGH + n,
+            1,
+            start,
+            (100 + n) * MS,
+            "front",
+            "GET /cart" if n % 2 else "POST /order",
+            kind=SERVER,
+            attributes={"http.status_code": 500 if fails else 200, "user": "User %d" % (n % 4)},
+            resource={"app.kubernetes.io/name": "shop"},
+        ),
+        Span(
+            HIGH + n,
+            2,
+            start + MS,
+            20 * MS,
+            "team/db",
+            "SELECT",
+            1,
+            CLIENT,
+            ERROR if fails else 0,
+            "deadlock" if fails else "",
+        ),
+    ]
 
 
 ORDERS = range(1, 21)
-VALUES = {"text": "ä\"\n", "empty": "", "none": None, "no": False, "zero": 0, "id": 2 ** 53 + 1, "ratio": 0.5, "infinite": -math.inf,
-          "bytes": b"\0\xff", "list": [1, "a", []], "map": {"a": {"b": True}}}
+VALUES = {
+    "text": 'ä"\n',
+    "empty": "",
+    "none": None,
+    "no": False,
+    "zero": 0,
+    "id": 2**53 + 1,
+    "ratio": 0.5,
+    "infinite": -math.inf,
+    "bytes": b"\0\xff",
+    "list": [1, "a", []],
+    "map": {"a": {"b": True}},
+}
 # A trace with an id of 64 bits, every type of value and no root.
-RICH = [Span(0x1f, 3, T0 - 600 * S + 1500, 2500, "rich", "all", 9, SERVER, ERROR, "why", VALUES, {"host": "h"}, "library",
-             [Event(T0, "retry", {"attempt": 2})], [Link(HIGH + 1, 2, {"k": "v"})])]
+RICH = [
+    Span(
+        0x1F,
+        3,
+        T0 - 600 * S + 1500,
+        2500,
+        "rich",
+        "all",
+        9,
+        SERVER,
+        ERROR,
+        "why",
+        VALUES,
+        {"host": "h"},
+        "library",
+        [Event(T0, "retry", {"attempt": 2})],
+        [Link(HIGH + 1, 2, {"k": "v"})],
+    )
+]
 # Its responses are streamed.
-LARGE = [Span(0x2f, n, T0 - 1200 * S + n, service="large%d" % (n % 2), attributes={"padding": "%04d" % n * 250}) for n in range(1, 1501)]
+LARGE = [
+    Span(0x2F, n, T0 - 1200 * S + n, service="large%d" % (n % 2), attributes={"padding": "%04d" % n * 250})
+    for n in range(1, 1501)
+]
 
 
 def ids(numbers):
@@ -90,32 +143,74 @@ class Jaeger(Shared):
         self.assertEqual(self.ok("v3/services"), {"services": services})
         self.assertEqual(self.ok("services", tenant="nobody"), {"data": []})
         self.assertEqual(self.ok("services/team%2Fdb/operations"), {"data": ["SELECT"]})
-        self.assertEqual(self.ok("operations", service="team/db", spanKind="client"), {"data": [{"name": "SELECT", "spanKind": "client"}]})
+        self.assertEqual(
+            self.ok("operations", service="team/db", spanKind="client"),
+            {"data": [{"name": "SELECT", "spanKind": "client"}]},
+        )
         self.assertEqual(self.ok("v3/operations", service="team/db", span_kind="server"), {"operations": []})
         self.refused(400, "spanKind", "v3/operations", service="front", spanKind="other")
 
     def test_a_trace_has_jaegers_model(self):
         [trace] = self.ok("traces/1f")["data"]
         [span] = trace["spans"]
-        self.assertEqual(tags(span.pop("tags")), {
-            "text": ("string", "ä\"\n"), "empty": ("string", ""), "none": ("string", ""), "no": ("bool", False), "zero": ("int64", 0),
-            "id": ("int64", "9007199254740993"), "ratio": ("float64", 0.5), "infinite": ("float64", "-Infinity"), "bytes": ("binary", "AP8="),
-            "list": ("string", '[1,"a",[]]'), "map": ("string", '{"a":{"b":true}}'), "span.kind": ("string", "server"), "error": ("bool", True),
-            "otel.status_code": ("string", "ERROR"), "otel.status_description": ("string", "why"), "otel.scope.name": ("string", "library")})
-        self.assertEqual([(log["timestamp"], tags(log["fields"])) for log in span.pop("logs")],
-                         [(T0 // US, {"event": ("string", "retry"), "attempt": ("int64", 2)})])
-        self.assertEqual(trace, {
-            "traceID": "%016x" % 0x1f, "processes": {"p1": {"serviceName": "rich", "tags": [{"key": "host", "type": "string", "value": "h"}]}},
-            "spans": [{"traceID": "%016x" % 0x1f, "spanID": "%016x" % 3, "operationName": "all", "startTime": (T0 - 600 * S) // US + 1, "duration": 2,
-                       "processID": "p1", "references": [{"refType": "CHILD_OF", "traceID": "%016x" % 0x1f, "spanID": "%016x" % 9},
-                                                         {"refType": "FOLLOWS_FROM", "traceID": ids([1])[0], "spanID": "%016x" % 2}]}]})
+        self.assertEqual(
+            tags(span.pop("tags")),
+            {
+                "text": ("string", 'ä"\n'),
+                "empty": ("string", ""),
+                "none": ("string", ""),
+                "no": ("bool", False),
+                "zero": ("int64", 0),
+                "id": ("int64", "9007199254740993"),
+                "ratio": ("float64", 0.5),
+                "infinite": ("float64", "-Infinity"),
+                "bytes": ("binary", "AP8="),
+                "list": ("string", '[1,"a",[]]'),
+                "map": ("string", '{"a":{"b":true}}'),
+                "span.kind": ("string", "server"),
+                "error": ("bool", True),
+                "otel.status_code": ("string", "ERROR"),
+                "otel.status_description": ("string", "why"),
+                "otel.scope.name": ("string", "library"),
+            },
+        )
+        self.assertEqual(
+            [(log["timestamp"], tags(log["fields"])) for log in span.pop("logs")],
+            [(T0 // US, {"event": ("string", "retry"), "attempt": ("int64", 2)})],
+        )
+        self.assertEqual(
+            trace,
+            {
+                "traceID": "%016x" % 0x1F,
+                "processes": {"p1": {"serviceName": "rich", "tags": [{"key": "host", "type": "string", "value": "h"}]}},
+                "spans": [
+                    {
+                        "traceID": "%016x" % 0x1F,
+                        "spanID": "%016x" % 3,
+                        "operationName": "all",
+                        "startTime": (T0 - 600 * S) // US + 1,
+                        "duration": 2,
+                        "processID": "p1",
+                        "references": [
+                            {"refType": "CHILD_OF", "traceID": "%016x" % 0x1F, "spanID": "%016x" % 9},
+                            {"refType": "FOLLOWS_FROM", "traceID": ids([1])[0], "spanID": "%016x" % 2},
+                        ],
+                    }
+                ],
+            },
+        )
         [large] = self.ok("traces/2f")["data"]
-        self.assertEqual(sorted((int(span["spanID"], 16), large["processes"][span["processID"]]["serviceName"]) for span in large["spans"]),
-                         [(span.span_id, span.service) for span in LARGE])
+        self.assertEqual(
+            sorted(
+                (int(span["spanID"], 16), large["processes"][span["processID"]]["serviceName"])
+                for span in large["spans"]
+            ),
+            [(span.span_id, span.service) for span in LARGE],
+        )
 
     def test_v3_returns_what_was_sent(self):
-        self.assertEqual(traces.trace(tide, 0x1f), RICH)
-        self.assertEqual(traces.trace(tide, 0x2f), LARGE)
+        self.assertEqual(traces.trace(tide, 0x1F), RICH)
+        self.assertEqual(traces.trace(tide, 0x2F), LARGE)
 
     def test_unknown_traces(self):
         for path in ("traces/", "v3/traces/"):
@@ -123,57 +218,139 @@ class Jaeger(Shared):
             self.refused(404, "not found", path + "1f", tenant="small")
             self.refused(400, "hexadecimal", path + "xyz")
         listed = self.ok("traces", traceID=["1f", "99", "2f"])
-        self.assertEqual(([len(trace["spans"]) for trace in listed["data"]], listed["errors"]), ([1, 1500], [{"msg": "trace not found", "traceID": "99"}]))
+        self.assertEqual(
+            ([len(trace["spans"]) for trace in listed["data"]], listed["errors"]),
+            ([1, 1500], [{"msg": "trace not found", "traceID": "99"}]),
+        )
         self.refused(400, "hexadecimal", "traces", traceID=["1f", "xyz"])
 
     def test_search(self):
         self.assertEqual(self.found(service="front", limit=3, minDuration="", lookback="1h"), ids([20, 19, 18]))
-        self.assertEqual(self.found(service="front", operation="GET /cart", tags='{"http.status_code": "500"}'), ids([15, 5]))
+        self.assertEqual(
+            self.found(service="front", operation="GET /cart", tags='{"http.status_code": "500"}'), ids([15, 5])
+        )
         self.assertEqual(self.found(service="team/db", tag="error:true"), ids([20, 15, 10, 5]))
         self.assertEqual(self.found(service="front", minDuration="103ms", maxDuration="0.104s"), ids([4, 3]))
         self.assertEqual(self.found(service="front", start=(T0 + S) // US, end=(T0 + 2 * S) // US), ids([2, 1]))
-        for name, value in (("minDuration", "fast"), ("start", "now"), ("start", 2 ** 62), ("limit", "many"), ("tags", "{"), ("tags", '{"a": 1}'), ("tag", "a")):
+        for name, value in (
+            ("minDuration", "fast"),
+            ("start", "now"),
+            ("start", 2**62),
+            ("limit", "many"),
+            ("tags", "{"),
+            ("tags", '{"a": 1}'),
+            ("tag", "a"),
+        ):
             self.refused(400, name, "traces", service="front", **{name: value})
 
     def test_v3_search(self):
         query = {**self.V3, "query.service_name": "front", "query.attributes": '{"http.status_code": "500"}'}
         self.assertEqual(traces.spans_of(self.ok("v3/traces", **query)["result"]), order(5))
-        self.assertEqual(self.ok("v3/trace-summaries", **query), {"summaries": [{
-            "traceId": ids([5])[0], "rootServiceName": "front", "rootOperationName": "GET /cart", "minStartTimeUnixNano": str(T0 + 5 * S),
-            "maxEndTimeUnixNano": str(T0 + 5 * S + 105 * MS), "spanCount": 2, "errorSpanCount": 1, "orphanSpanCount": 0,
-            "services": [{"name": "front", "spanCount": 1, "errorSpanCount": 0}, {"name": "team/db", "spanCount": 1, "errorSpanCount": 1}]}]})
-        self.assertEqual([each["traceId"] for each in self.ok("v3/trace-summaries", **self.V3, **{"query.searchDepth": 2})["summaries"]], ids([7, 6]))
+        self.assertEqual(
+            self.ok("v3/trace-summaries", **query),
+            {
+                "summaries": [
+                    {
+                        "traceId": ids([5])[0],
+                        "rootServiceName": "front",
+                        "rootOperationName": "GET /cart",
+                        "minStartTimeUnixNano": str(T0 + 5 * S),
+                        "maxEndTimeUnixNano": str(T0 + 5 * S + 105 * MS),
+                        "spanCount": 2,
+                        "errorSpanCount": 1,
+                        "orphanSpanCount": 0,
+                        "services": [
+                            {"name": "front", "spanCount": 1, "errorSpanCount": 0},
+                            {"name": "team/db", "spanCount": 1, "errorSpanCount": 1},
+                        ],
+                    }
+                ]
+            },
+        )
+        self.assertEqual(
+            [
+                each["traceId"]
+                for each in self.ok("v3/trace-summaries", **self.V3, **{"query.searchDepth": 2})["summaries"]
+            ],
+            ids([7, 6]),
+        )
         self.refused(404, "No traces", "v3/traces", **self.V3, **{"query.serviceName": "nobody"})
         self.refused(400, "required", "v3/traces")
         self.refused(400, "query.filter", "v3/traces", **self.V3, **{"query.filter": "{}"})
 
     def test_dependencies(self):
-        self.assertEqual(self.ok("dependencies", endTs=(T0 + 10 * S) // MS, lookback=5000), {"data": [{"parent": "front", "child": "team/db", "callCount": 5}]})
+        self.assertEqual(
+            self.ok("dependencies", endTs=(T0 + 10 * S) // MS, lookback=5000),
+            {"data": [{"parent": "front", "child": "team/db", "callCount": 5}]},
+        )
         self.assertEqual(self.ok("dependencies", endTs=(T0 + 10 * S) // MS, service="rich"), {"data": []})
-        self.assertEqual(self.ok("v3/dependencies", startTime="2023-11-14T22:00:00Z", endTime="2023-11-14T23:00:00Z"),
-                         {"dependencies": [{"parent": "front", "child": "team/db", "callCount": "20"}]})
+        self.assertEqual(
+            self.ok("v3/dependencies", startTime="2023-11-14T22:00:00Z", endTime="2023-11-14T23:00:00Z"),
+            {"dependencies": [{"parent": "front", "child": "team/db", "callCount": "20"}]},
+        )
 
     def test_the_monitor_tab(self):
         def counter(name, service, operation, per_second, **labels):
-            return v1_series({"__name__": "traces_span_metrics_" + name, "service_name": service, "span_name": operation, "span_kind": "SPAN_KIND_SERVER", **labels},
-                             [(T0 // MS + n * 15000, n * 15.0 * per_second) for n in range(40)])
+            return v1_series(
+                {
+                    "__name__": "traces_span_metrics_" + name,
+                    "service_name": service,
+                    "span_name": operation,
+                    "span_kind": "SPAN_KIND_SERVER",
+                    **labels,
+                },
+                [(T0 // MS + n * 15000, n * 15.0 * per_second) for n in range(40)],
+            )
 
-        self.assertEqual(tide.write(b"".join([
-            counter("calls_total", "a.b", "x", 3, status_code="STATUS_CODE_UNSET"), counter("calls_total", "a.b", "x", 1, status_code="STATUS_CODE_ERROR"),
-            counter("calls_total", "a.b", "y", 2), counter("calls_total", "aXb", "x", 7), counter("calls_total", "a.b", "z", 9, span_kind="SPAN_KIND_CLIENT"),
-            counter("duration_milliseconds_bucket", "a.b", "x", 4, le="100"), counter("duration_milliseconds_bucket", "a.b", "x", 4, le="+Inf")])).status, 204)
+        self.assertEqual(
+            tide.write(
+                b"".join(
+                    [
+                        counter("calls_total", "a.b", "x", 3, status_code="STATUS_CODE_UNSET"),
+                        counter("calls_total", "a.b", "x", 1, status_code="STATUS_CODE_ERROR"),
+                        counter("calls_total", "a.b", "y", 2),
+                        counter("calls_total", "aXb", "x", 7),
+                        counter("calls_total", "a.b", "z", 9, span_kind="SPAN_KIND_CLIENT"),
+                        counter("duration_milliseconds_bucket", "a.b", "x", 4, le="100"),
+                        counter("duration_milliseconds_bucket", "a.b", "x", 4, le="+Inf"),
+                    ]
+                )
+            ).status,
+            204,
+        )
 
         def last_points(path, **params):
-            family = self.ok("metrics/" + path, **{"service": "a.b", "endTs": T0 // MS + 300500, "lookback": 60000, "step": 30000, "ratePer": 60000, **params})
-            self.assertEqual({tuple(point["timestamp"] for point in metric["metricPoints"]) for metric in family["metrics"]},
-                             {("2023-11-14T22:04:00.5Z", "2023-11-14T22:04:30.5Z", "2023-11-14T22:05:00.5Z")})
-            return family["name"], {" ".join("%(name)s=%(value)s" % label for label in metric["labels"]):
-                                    round(metric["metricPoints"][-1]["gaugeValue"]["doubleValue"], 9) for metric in family["metrics"]}
+            family = self.ok(
+                "metrics/" + path,
+                **{
+                    "service": "a.b",
+                    "endTs": T0 // MS + 300500,
+                    "lookback": 60000,
+                    "step": 30000,
+                    "ratePer": 60000,
+                    **params,
+                },
+            )
+            self.assertEqual(
+                {tuple(point["timestamp"] for point in metric["metricPoints"]) for metric in family["metrics"]},
+                {("2023-11-14T22:04:00.5Z", "2023-11-14T22:04:30.5Z", "2023-11-14T22:05:00.5Z")},
+            )
+            return family["name"], {
+                " ".join("%(name)s=%(value)s" % label for label in metric["labels"]): round(
+                    metric["metricPoints"][-1]["gaugeValue"]["doubleValue"], 9
+                )
+                for metric in family["metrics"]
+            }
 
         self.assertEqual(last_points("calls"), ("service_call_rate", {"service_name=a.b": 6}))
-        self.assertEqual(last_points("calls", service=["a.b", "aXb"], spanKind=["server", "client"])[1], {"service_name=a.b": 15, "service_name=aXb": 7})
-        self.assertEqual(last_points("errors", groupByOperation="true"),
-                         ("service_operation_error_rate", {"service_name=a.b operation=x": 0.25, "service_name=a.b operation=y": 0}))
+        self.assertEqual(
+            last_points("calls", service=["a.b", "aXb"], spanKind=["server", "client"])[1],
+            {"service_name=a.b": 15, "service_name=aXb": 7},
+        )
+        self.assertEqual(
+            last_points("errors", groupByOperation="true"),
+            ("service_operation_error_rate", {"service_name=a.b operation=x": 0.25, "service_name=a.b operation=y": 0}),
+        )
         self.assertEqual(last_points("latencies", quantile=0.75), ("service_latencies", {"service_name=a.b": 75}))
         self.assertEqual(self.ok("metrics/minstep"), {"data": 1})
         self.refused(400, "quantile", "metrics/latencies", service="a")
@@ -201,7 +378,9 @@ class Tempo(Shared):
         return [trace["traceID"] for trace in self.ok("search", **params)["traces"]]
 
     def protobuf(self, path, tenant="anonymous"):
-        reply = tide.request("GET", self.prefix + path, headers={"Accept": "application/protobuf", "X-Scope-OrgID": tenant})
+        reply = tide.request(
+            "GET", self.prefix + path, headers={"Accept": "application/protobuf", "X-Scope-OrgID": tenant}
+        )
         self.assertEqual((reply.status, reply.headers["Content-Type"]), (200, "application/protobuf"))
         return reply.body
 
@@ -213,8 +392,22 @@ class Tempo(Shared):
         batches = self.ok("traces/1f")["batches"]
         self.assertEqual(self.ok("v2/traces/1f"), {"trace": {"resourceSpans": batches}})
         [span] = batches[0]["scopeSpans"][0]["spans"]
-        self.assertEqual((base64.b64decode(span["traceId"]), span["spanId"], span["kind"], span["status"], traces.attributes_of(span)),
-                         (bytes(15) + b"\x1f", "AAAAAAAAAAM=", "SPAN_KIND_SERVER", {"code": "STATUS_CODE_ERROR", "message": "why"}, VALUES))
+        self.assertEqual(
+            (
+                base64.b64decode(span["traceId"]),
+                span["spanId"],
+                span["kind"],
+                span["status"],
+                traces.attributes_of(span),
+            ),
+            (
+                bytes(15) + b"\x1f",
+                "AAAAAAAAAAM=",
+                "SPAN_KIND_SERVER",
+                {"code": "STATUS_CODE_ERROR", "message": "why"},
+                VALUES,
+            ),
+        )
         self.assertEqual(self.ok("v2/traces/99"), {"trace": {"resourceSpans": []}})
         self.refused(404, "trace not found", "traces/99")
 
@@ -222,7 +415,10 @@ class Tempo(Shared):
         """A Trace has the fields of an export, so it can be stored again."""
         for spans in (RICH, LARGE):
             trace_id = spans[0].trace_id
-            for tenant, body in (("v1", self.protobuf("traces/%x" % trace_id)), ("v2", b"".join(proto.fields(self.protobuf("v2/traces/%x" % trace_id))[1]))):
+            for tenant, body in (
+                ("v1", self.protobuf("traces/%x" % trace_id)),
+                ("v2", b"".join(proto.fields(self.protobuf("v2/traces/%x" % trace_id))[1])),
+            ):
                 self.assertEqual(logs.post(tide, traces.PATH, body, traces.PROTOBUF, tenant=tenant).status, 200)
                 self.assertEqual(traces.trace(tide, trace_id, tenant), spans)
         self.assertEqual(proto.fields(self.protobuf("v2/traces/99")), {1: [b""]})
@@ -231,8 +427,12 @@ class Tempo(Shared):
         value = "bottom"
         for _ in range(15):
             value = {"k": value}
-        body = traces.protobuf_body([dataclasses.replace(RICH[0], name="a@b", attributes={}, events=[Event(T0, "", {"deep": value})])])
-        self.assertEqual(logs.post(tide, traces.PATH, body.replace(b"a@b", b"a\xffb"), traces.PROTOBUF, tenant="odd").status, 200)
+        body = traces.protobuf_body(
+            [dataclasses.replace(RICH[0], name="a@b", attributes={}, events=[Event(T0, "", {"deep": value})])]
+        )
+        self.assertEqual(
+            logs.post(tide, traces.PATH, body.replace(b"a@b", b"a\xffb"), traces.PROTOBUF, tenant="odd").status, 200
+        )
         self.assertIn("bottom", json.dumps(self.ok("v2/traces/1f", tenant="odd")))
         self.assertIn("a\ufffdb".encode(), self.protobuf("v2/traces/1f", "odd"))
 
@@ -241,11 +441,35 @@ class Tempo(Shared):
         [trace] = response["traces"]
         [span] = trace["spanSet"]["spans"]
         self.assertEqual(traces.attributes_of(span)["service.name"], "team/db")
-        span_set = {"matched": 1, "attributes": [], "spans": [{"spanID": "%016x" % 2, "name": "SELECT", "startTimeUnixNano": str(T0 + 20 * S + MS),
-                                                               "durationNanos": str(20 * MS), "attributes": span["attributes"]}]}
-        self.assertEqual(trace, {"traceID": ids([20])[0], "rootServiceName": "front", "rootTraceName": "POST /order", "startTimeUnixNano": str(T0 + 20 * S),
-                                 "durationMs": 120, "spanSet": span_set, "spanSets": [span_set],
-                                 "serviceStats": {"front": {"spanCount": 1, "errorCount": 0}, "team/db": {"spanCount": 1, "errorCount": 1}}})
+        span_set = {
+            "matched": 1,
+            "attributes": [],
+            "spans": [
+                {
+                    "spanID": "%016x" % 2,
+                    "name": "SELECT",
+                    "startTimeUnixNano": str(T0 + 20 * S + MS),
+                    "durationNanos": str(20 * MS),
+                    "attributes": span["attributes"],
+                }
+            ],
+        }
+        self.assertEqual(
+            trace,
+            {
+                "traceID": ids([20])[0],
+                "rootServiceName": "front",
+                "rootTraceName": "POST /order",
+                "startTimeUnixNano": str(T0 + 20 * S),
+                "durationMs": 120,
+                "spanSet": span_set,
+                "spanSets": [span_set],
+                "serviceStats": {
+                    "front": {"spanCount": 1, "errorCount": 0},
+                    "team/db": {"spanCount": 1, "errorCount": 1},
+                },
+            },
+        )
         self.assertEqual(set(response), {"traces", "metrics"}, "Grafana rejects other fields")
         self.assertEqual(self.found(), ids(reversed(ORDERS)))
         [large] = self.ok("search", q="{}", start=T0 // S - 1200, end=T0 // S - 1100)["traces"]
@@ -262,14 +486,27 @@ class Tempo(Shared):
         self.refused(400, "combined", "search", q="{}", tags="a=b")
 
     def test_tags_and_values(self):
-        self.assertEqual(self.ok("search/tags")["tagNames"], ["app.kubernetes.io/name", "http.status_code", "service.name", "user"])
+        self.assertEqual(
+            self.ok("search/tags")["tagNames"], ["app.kubernetes.io/name", "http.status_code", "service.name", "user"]
+        )
         scopes = {scope["name"]: scope["tags"] for scope in self.ok("v2/search/tags")["scopes"]}
         self.assertIn("duration", scopes.pop("intrinsic"))
-        self.assertEqual(scopes, {"resource": ["app.kubernetes.io/name", "service.name"], "span": ["http.status_code", "user"]})
-        self.assertEqual(self.ok("v2/search/tags", scope="resource", q="{ status = error }")["scopes"], [{"name": "resource", "tags": ["service.name"]}])
+        self.assertEqual(
+            scopes, {"resource": ["app.kubernetes.io/name", "service.name"], "span": ["http.status_code", "user"]}
+        )
+        self.assertEqual(
+            self.ok("v2/search/tags", scope="resource", q="{ status = error }")["scopes"],
+            [{"name": "resource", "tags": ["service.name"]}],
+        )
         self.assertEqual(self.ok("search/tag/user/values")["tagValues"], ["User %d" % n for n in range(4)])
-        self.assertEqual(self.ok("v2/search/tag/span.http.status_code/values")["tagValues"], [{"type": "int", "value": "200"}, {"type": "int", "value": "500"}])
-        self.assertEqual(self.ok("v2/search/tag/resource.app.kubernetes.io/name/values")["tagValues"], [{"type": "string", "value": "shop"}])
+        self.assertEqual(
+            self.ok("v2/search/tag/span.http.status_code/values")["tagValues"],
+            [{"type": "int", "value": "200"}, {"type": "int", "value": "500"}],
+        )
+        self.assertEqual(
+            self.ok("v2/search/tag/resource.app.kubernetes.io/name/values")["tagValues"],
+            [{"type": "string", "value": "shop"}],
+        )
         self.refused(400, "scope", "v2/search/tags", scope="other")
         self.refused(404, "values", "v2/search/tag/name")
 
@@ -277,7 +514,10 @@ class Tempo(Shared):
         query = "{ status = error } | count_over_time() by (resource.service.name)"
         [series] = self.ok("metrics/query_range", q=query, step="10s", end=T0 // S + 30)["series"]
         self.assertEqual(traces.attributes_of(series, "labels"), {"resource.service.name": "team/db"})
-        self.assertEqual({int(sample["timestampMs"]) - T0 // MS: sample["value"] for sample in series["samples"] if sample["value"]}, {10000: 1, 20000: 2, 30000: 1})
+        self.assertEqual(
+            {int(sample["timestampMs"]) - T0 // MS: sample["value"] for sample in series["samples"] if sample["value"]},
+            {10000: 1, 20000: 2, 30000: 1},
+        )
         linked = {traces.attributes_of(exemplar, "labels")["trace:id"] for exemplar in series["exemplars"]}
         self.assertTrue(linked and linked <= set(ids([5, 10, 15, 20])), linked)
         self.assertEqual(self.ok("metrics/query", q=query)["series"], [{"labels": series["labels"], "value": 4}])
@@ -290,7 +530,9 @@ class Tempo(Shared):
         fields = proto.fields(self.protobuf("v2/traces/2f", "small"))
         self.assertEqual((fields[3], fields[4]), ([1], [trace["message"].encode()]))
         self.refused(400, "max_spans_per_trace", "traces/2f", tenant="small")
-        self.assertEqual(self.ok("metrics/query", q="{} | rate()", start=T0 // S - 3600, tenant="small")["status"], "PARTIAL")
+        self.assertEqual(
+            self.ok("metrics/query", q="{} | rate()", start=T0 // S - 3600, tenant="small")["status"], "PARTIAL"
+        )
         self.refused(400, "blocked_queries", "search", q="{ .blocked = 1 }", tenant="small")
         self.refused(400, "max_total_query_length", "v2/search/tags", start=0, tenant="small")
 

@@ -24,18 +24,22 @@ GOLDEN = str(pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/form
 
 def move(command, url, *args):
     """Runs `tidemark import` or `tidemark export`. Returns the exit code and the output."""
-    done = subprocess.run([tidemark.PROGRAM, command, "--url", url, *args], capture_output=True, text=True, timeout=300, check=False)
+    done = subprocess.run(
+        [tidemark.PROGRAM, command, "--url", url, *args], capture_output=True, text=True, timeout=300, check=False
+    )
     return done.returncode, done.stdout + done.stderr
 
 
 class Server:
-    """An HTTP server for POST requests. answer(path, headers, body) returns the status, the body, and how many bytes to leave out at its
-    end. Retry-After is 1 s."""
+    """An HTTP server for POST requests. answer(path, headers, body) returns the status, the body, and how many bytes to
+    leave out at its end. Retry-After is 1 s."""
 
     def __init__(self, answer):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
-                status, body, missing = answer(self.path, self.headers, self.rfile.read(int(self.headers["Content-Length"])))
+                status, body, missing = answer(
+                    self.path, self.headers, self.rfile.read(int(self.headers["Content-Length"]))
+                )
                 self.send_response(status)
                 self.send_header("Retry-After", "1")
                 self.send_header("Content-Length", str(len(body) + missing))
@@ -67,8 +71,12 @@ def floats():
     for i in range(24):
         t, samples = (START + rng.randrange(100)) * 1000 + rng.randrange(1000), []
         while t < (START + 6 * HOUR) * 1000:
-            value = {0: float(len(samples)), 1: rng.random(), 2: rng.choice((math.inf, -math.inf, -0.0, 0.0, math.nan, 5e-324)),
-                     3: 7.0}[i % 4]
+            value = {
+                0: float(len(samples)),
+                1: rng.random(),
+                2: rng.choice((math.inf, -math.inf, -0.0, 0.0, math.nan, 5e-324)),
+                3: 7.0,
+            }[i % 4]
             samples.append((t, STALE_BITS if rng.random() < 0.01 else value))
             t += rng.choice((15000, 15000, 15001, 14000, 60000)) if i % 3 else 15000
         out[("m", str(i))] = samples
@@ -93,19 +101,28 @@ def histograms():
             if name == "whole":
                 records.append(histogram(ms, total + 2, n / 4, 3, (2, 0.001), [(-3, counts[:2]), (4, counts[2:])]))
             elif name == "parts":
-                records.append(histogram(ms, total * 1.5, n / 4, 0, positive=[(0, [1.5 * c for c in counts])], integers=False))
+                records.append(
+                    histogram(ms, total * 1.5, n / 4, 0, positive=[(0, [1.5 * c for c in counts])], integers=False)
+                )
             elif name == "custom":
-                records.append(histogram(ms, total, n / 4, -53, positive=[(0, counts)], custom=(0.25, 1, 1.0005, 5, 1e9)))
+                records.append(
+                    histogram(ms, total, n / 4, -53, positive=[(0, counts)], custom=(0.25, 1, 1.0005, 5, 1e9))
+                )
             else:
                 counts = [rng.randrange(9) for _ in counts]
-                records.append(histogram(ms, sum(counts), float(-n), 1, positive=[(-9, counts[:3])], negative=[(0, counts[3:])], reset=3))
+                records.append(
+                    histogram(
+                        ms, sum(counts), float(-n), 1, positive=[(-9, counts[:3])], negative=[(0, counts[3:])], reset=3
+                    )
+                )
         out[("h", name)] = records
     return out
 
 
 def everything():
-    return [v1_series({"__name__": name, "i": i, "job": "a\u00fc\n\""}, samples) for (name, i), samples in floats().items()] + [
-        v1_series({"__name__": name, "i": i}, [], histograms=records) for (name, i), records in histograms().items()]
+    return [
+        v1_series({"__name__": name, "i": i, "job": 'a\u00fc\n"'}, samples) for (name, i), samples in floats().items()
+    ] + [v1_series({"__name__": name, "i": i}, [], histograms=records) for (name, i), records in histograms().items()]
 
 
 def of_prometheus(prometheus):
@@ -116,24 +133,31 @@ def of_tidemark(tide, tenant="anonymous"):
     def get(path):
         reply = tide.request("GET", path, headers={"X-Scope-OrgID": tenant})
         return reply.status, reply.body
+
     return get
 
 
 def by_series(get, path):
     status, body = get(path)
     assert status == 200, body
-    return {json.dumps(series["metric"], sort_keys=True): (series.get("values"), series.get("histograms"))
-            for series in json.loads(body)["data"]["result"]}
+    return {
+        json.dumps(series["metric"], sort_keys=True): (series.get("values"), series.get("histograms"))
+        for series in json.loads(body)["data"]["result"]
+    }
 
 
 def answers(get):
     """Returns all raw samples by series."""
     at = START + 6 * HOUR + 1800
-    return {**by_series(get, "/api/v1/query?query=m[7h]&time=%d" % at), **by_series(get, "/api/v1/query?query=h[7h]&time=%d" % at)}
+    return {
+        **by_series(get, "/api/v1/query?query=m[7h]&time=%d" % at),
+        **by_series(get, "/api/v1/query?query=h[7h]&time=%d" % at),
+    }
 
 
 def first_difference(got, expected):
-    """Returns the first difference between two results of answers(), or None. A diff of the whole text would take minutes."""
+    """Returns the first difference between two results of answers(), or None. A diff of the whole text would take
+    minutes."""
     for series in sorted(set(got) | set(expected)):
         for ours, theirs in zip(got.get(series, (None, None)), expected.get(series, (None, None))):
             for pair in itertools.zip_longest(ours or [], theirs or []):
@@ -168,7 +192,8 @@ class Import(unittest.TestCase):
                 status, said = move("import", url_of(tide), "--tenant", "t", snapshot)
                 self.assertEqual(status, 0, said)
                 self.assertIsNone(first_difference(answers(of_tidemark(tide, "t")), expected))
-                self.assertEqual(move("import", url_of(tide), "--tenant", "t", snapshot), (0, said))  # Sending them again changes nothing.
+                # Sending them again changes nothing.
+                self.assertEqual(move("import", url_of(tide), "--tenant", "t", snapshot), (0, said))
                 self.assertIsNone(first_difference(answers(of_tidemark(tide, "t")), expected))
 
     @unittest.skipUnless(shutil.which("promtool"), "no promtool here")
@@ -179,8 +204,11 @@ class Import(unittest.TestCase):
             f.write("# TYPE m gauge\n")
             f.writelines('m{i="%d"} %r %d\n' % (i, value, t) for (t, i), value in values.items())
             f.write("# EOF\n")
-        subprocess.run(["promtool", "tsdb", "create-blocks-from", "openmetrics", self.folder + "/text", self.folder + "/data"],
-                       check=True, capture_output=True)
+        subprocess.run(
+            ["promtool", "tsdb", "create-blocks-from", "openmetrics", self.folder + "/text", self.folder + "/data"],
+            check=True,
+            capture_output=True,
+        )
         self.assertEqual(len(os.listdir(self.folder + "/data")), 5)
         os.mkdir(self.folder + "/data/wal")
         with Tidemark() as tide:
@@ -189,13 +217,18 @@ class Import(unittest.TestCase):
             self.assertEqual(len(tide.query('m{from="old"}', START)), 3)
             self.assertIn("sent 1800 samples, 0 of them refused", said)
             self.assertIn("snapshot", said)  # A message that the log is skipped.
-            got = {(int(t), int(series["metric"]["i"])): float(value)
-                   for series in tide.query("m[11h]", START + 10 * HOUR) for t, value in series["values"]}
+            got = {
+                (int(t), int(series["metric"]["i"])): float(value)
+                for series in tide.query("m[11h]", START + 10 * HOUR)
+                for t, value in series["values"]
+            }
             self.assertEqual(got, values)
 
     def test_what_is_refused_is_named_and_the_rest_is_written(self):
         with Tidemark() as tide:
-            self.assertEqual(tide.write(v1_series({"__name__": "plain", "job": "a b\n\u00fc"}, [(1700000000000, 42.0)])).status, 204)
+            self.assertEqual(
+                tide.write(v1_series({"__name__": "plain", "job": "a b\n\u00fc"}, [(1700000000000, 42.0)])).status, 204
+            )
             status, said = move("import", url_of(tide), GOLDEN)
             self.assertEqual(status, 3, said)
             self.assertIn("1 of them refused", said)
@@ -221,14 +254,23 @@ class Import(unittest.TestCase):
             status, said = move("import", url_of(tide), self.folder + "/bucket")
             self.assertEqual(status, 0, said)
             self.assertIn("sent 438 samples, 0 of them refused; 52 deleted ones were left out\n", said)
-            status, said = move("import", url_of(tide), "--label", "cluster=mine", self.folder + "/bucket/" + "US".ljust(26, "0"))
+            status, said = move(
+                "import", url_of(tide), "--label", "cluster=mine", self.folder + "/bucket/" + "US".ljust(26, "0")
+            )
             self.assertEqual(status, 0, said)
             series = tide.get("/api/v1/series", match='{__name__=~".+"}').json()["data"]
-            self.assertEqual([sum(s["cluster"] == c for s in series) for c in ("eu", "us", "mine")], [4, 4, 4], series)  # The fifth block is marked for deletion.
+            # The fifth block is marked for deletion.
+            self.assertEqual([sum(s["cluster"] == c for s in series) for c in ("eu", "us", "mine")], [4, 4, 4], series)
             self.assertFalse([s for s in series if "__org_id__" in s])
             # Series of two clusters stay separate, even if they have a label with the same name.
-            self.assertEqual({(s["job"] == "none", "exported_job" in s) for s in series if s["cluster"] == "eu"}, {(True, True)}, series)
-            self.assertFalse([s for s in series if s["cluster"] != "eu" and (s["job"] == "none" or "exported_job" in s)])
+            self.assertEqual(
+                {(s["job"] == "none", "exported_job" in s) for s in series if s["cluster"] == "eu"},
+                {(True, True)},
+                series,
+            )
+            self.assertFalse(
+                [s for s in series if s["cluster"] != "eu" and (s["job"] == "none" or "exported_job" in s)]
+            )
 
     def test_what_thanos_has_deleted_or_downsampled_is_left_out(self):
         self.block_of_thanos("RAW", {"cluster": "eu"})
@@ -237,7 +279,11 @@ class Import(unittest.TestCase):
         with Tidemark() as tide:
             status, said = move("import", url_of(tide), self.folder + "/bucket")
             self.assertEqual(status, 0, said)
-            for words in ("OLD" + "0" * 23 + ": skipped: it is marked for deletion", "FIVE" + "0" * 22 + ": skipped: it is downsampled", "sent 219 samples"):
+            for words in (
+                "OLD" + "0" * 23 + ": skipped: it is marked for deletion",
+                "FIVE" + "0" * 22 + ": skipped: it is downsampled",
+                "sent 219 samples",
+            ):
                 self.assertIn(words, said)
             self.assertEqual(tide.get("/api/v1/label/cluster/values").json()["data"], ["eu"])
             alone = self.block_of_thanos("HOUR", {"cluster": "us"}, 3600000)
@@ -247,7 +293,9 @@ class Import(unittest.TestCase):
             self.assertIn("1 downsampled blocks were not imported", said)
 
     def test_labels_and_resolution_of_thanos_that_make_no_sense_are_named(self):
-        for number, (labels, resolution) in enumerate(((["cluster"], 0), ({"cluster": 7}, 0), ({"cluster": "eu"}, "300000"), ({}, -1))):
+        for number, (labels, resolution) in enumerate(
+            ((["cluster"], 0), ({"cluster": 7}, 0), ({"cluster": "eu"}, "300000"), ({}, -1))
+        ):
             folder = self.block_of_thanos("ODD%d" % number, labels, resolution)
             status, said = move("import", "http://127.0.0.1:1", folder)
             self.assertEqual(status, 1, said)
@@ -288,9 +336,12 @@ class Import(unittest.TestCase):
         self.assertIn("refused", said)  # The connection is broken.
 
     def test_wrong_usage(self):
-        for args, word in ((["--url", "http://x"], "Prometheus data directory"), ([GOLDEN], "--url"),
-                           (["--url", "http://x", "--timeout", "soon", GOLDEN], "--timeout"),
-                           (["--url", "http://x", "--label", "a", GOLDEN], "--label")):
+        for args, word in (
+            (["--url", "http://x"], "Prometheus data directory"),
+            ([GOLDEN], "--url"),
+            (["--url", "http://x", "--timeout", "soon", GOLDEN], "--timeout"),
+            (["--url", "http://x", "--label", "a", GOLDEN], "--label"),
+        ):
             done = subprocess.run([tidemark.PROGRAM, "import", *args], capture_output=True, text=True, check=False)
             self.assertEqual(done.returncode, 2)
             self.assertIn(word, done.stderr)
@@ -318,7 +369,18 @@ class Export(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
 
     def export(self, *args, start=START, end=START + 7 * HOUR):
-        return move("export", url_of(self.tide), "--tenant", "t", "--from", str(start), "--to", str(end), *args, self.folder + "/data")
+        return move(
+            "export",
+            url_of(self.tide),
+            "--tenant",
+            "t",
+            "--from",
+            str(start),
+            "--to",
+            str(end),
+            *args,
+            self.folder + "/data",
+        )
 
     def test_prometheus_3_has_every_sample(self):
         path = prometheus3()
@@ -333,8 +395,11 @@ class Export(unittest.TestCase):
         """This version does not support custom buckets, and returns wrong values for many float histograms at once."""
         status, said = self.export("--match", "m", "--match", 'h{i!="custom"}', "--match", '{i="whole"}')
         self.assertEqual(status, 0, said)
-        paths = ["/api/v1/query?query=%s[7h]&time=%d" % (selector, START + 7 * HOUR - 1) for selector in ("m", 'h{i=~"whole|gauge"}')]
-        paths.append("/api/v1/query_range?query=h{i=\"parts\"}&start=%d&end=%d&step=15" % (START, START + 15 * 499))
+        paths = [
+            "/api/v1/query?query=%s[7h]&time=%d" % (selector, START + 7 * HOUR - 1)
+            for selector in ("m", 'h{i=~"whole|gauge"}')
+        ]
+        paths.append('/api/v1/query_range?query=h{i="parts"}&start=%d&end=%d&step=15' % (START, START + 15 * 499))
         with oracle.Prometheus(shutil.which("prometheus"), data=self.folder + "/data") as prometheus:
             for path, count in zip(paths, (24, 2, 1)):
                 got = by_series(of_prometheus(prometheus), path)
@@ -377,7 +442,17 @@ class Export(unittest.TestCase):
             return (200, reply.body[:9999], 5) if len(replies) == 2 else (reply.status, reply.body, 0)
 
         with Server(answer) as url:
-            status, said = move("export", url, "--tenant", "t", "--from", str(START), "--to", str(START + 6 * HOUR), self.folder + "/data")
+            status, said = move(
+                "export",
+                url,
+                "--tenant",
+                "t",
+                "--from",
+                str(START),
+                "--to",
+                str(START + 6 * HOUR),
+                self.folder + "/data",
+            )
         self.assertEqual(status, 1, said)
         self.assertIn("422: enough", said)
         self.assertEqual(len(os.listdir(self.folder + "/data")), 2, said)
@@ -402,10 +477,15 @@ class Export(unittest.TestCase):
     def test_the_search_for_the_first_sample_selects_no_series(self):
         """Each partition has as many series as a query may select. A longer time range has more."""
         with Tidemark(config="query: {max_fetched_series_per_query: 10}") as tide:
-            body = b"".join(v1_series({"__name__": "m", "pod": str(n)}, [((START + n // 10 * 2 * HOUR) * 1000, 1.0)]) for n in range(50))
+            body = b"".join(
+                v1_series({"__name__": "m", "pod": str(n)}, [((START + n // 10 * 2 * HOUR) * 1000, 1.0)])
+                for n in range(50)
+            )
             self.assertEqual(tide.write(body).status, 204)
             self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-            status, said = move("export", url_of(tide), "--from", "0", "--match", 'm{pod=~"[0-9]+"}', self.folder + "/data")
+            status, said = move(
+                "export", url_of(tide), "--from", "0", "--match", 'm{pod=~"[0-9]+"}', self.folder + "/data"
+            )
             self.assertEqual(status, 0, said)
             self.assertIn("wrote 50 samples in 5 blocks", said)
 
@@ -418,9 +498,14 @@ class Export(unittest.TestCase):
 
     def test_wrong_usage(self):
         url = ["--url", url_of(self.tide)]
-        for args, word in ((url + ["--from", "0"], "directory"), (url + ["x"], "--from"), (["--from", "0", "x"], "--url"),
-                           (url + ["--from", "then", "x"], "--from"), (url + ["--from", "0", "--match", "{", "x"], "--match"),
-                           (url + ["--from", "0", "--to", "never", "x"], "--to")):
+        for args, word in (
+            (url + ["--from", "0"], "directory"),
+            (url + ["x"], "--from"),
+            (["--from", "0", "x"], "--url"),
+            (url + ["--from", "then", "x"], "--from"),
+            (url + ["--from", "0", "--match", "{", "x"], "--match"),
+            (url + ["--from", "0", "--to", "never", "x"], "--to"),
+        ):
             done = subprocess.run([tidemark.PROGRAM, "export", *args], capture_output=True, text=True, check=False)
             self.assertEqual(done.returncode, 2)
             self.assertIn(word, done.stderr)

@@ -77,23 +77,31 @@ class UnitTests(unittest.TestCase):
     def run_tests(self, text):
         (self.folder / "tests.yml").write_text(text)
         before = self.stores()
-        done = subprocess.run([PROGRAM, "test-rules", str(self.folder / "tests.yml")], capture_output=True, text=True, timeout=60,
-                              env={**os.environ, "TMPDIR": str(self.folder)})
-        wait_until(lambda: self.stores() <= before, self.stores)  # Other tests may have stores of their own for a moment.
+        done = subprocess.run(
+            [PROGRAM, "test-rules", str(self.folder / "tests.yml")],
+            capture_output=True,
+            text=True,
+            timeout=60,
+            env={**os.environ, "TMPDIR": str(self.folder)},
+        )
+        # Other tests may have stores of their own for a moment.
+        wait_until(lambda: self.stores() <= before, self.stores)
         return done.returncode, done.stdout, done.stderr
 
     def test_what_is_right_passes(self):
         self.assertEqual(self.run_tests(TESTS), (0, "3 tests, 0 failed\n", ""))
 
     def test_merge_keys_and_empty_values(self):
-        (self.folder / "rules/a.yml").write_text("""groups:
+        (self.folder / "rules/a.yml").write_text(
+            """groups:
 - name: g
   rules:
   - &full {alert: Full, expr: used > 0.8, labels: &team {team: a, severity: low}, annotations: {runbook: ''}}
   - {<<: *full, labels: {<<: *team, severity: high}, annotations: {runbook: '{{ query "h" | first | value }}'}}
   -
 -
-""")
+"""
+        )
         tests = """rule_files: [rules/a.yml]
 tests:
 - input_series: [{series: 'used{disk=""}', values: 1}, {series: h, values: '{{count:3 sum:4.5 buckets:[3]}}'}]
@@ -122,59 +130,115 @@ tests:
         self.assertEqual(self.run_tests(tests), (0, "1 tests, 0 failed\n", ""))
 
     def test_rules_are_evaluated_as_in_prometheus(self):
-        """Subqueries have steps of the evaluation interval, and the labels of absent() depend on the order of the matchers."""
-        (self.folder / "rules/b.yml").write_text("""groups: [{name: c, rules: [{record: steps, expr: 'count_over_time(vector(1)[5m:])'},
-                                                                  {alert: Gone, expr: 'absent(x{ns="a", job="b", job!~".*_test"})'}]}]""")
-        self.assertEqual(self.run_tests("""rule_files: [rules/b.yml]
+        """Subqueries have steps of the evaluation interval, and the labels of absent() depend on the order of the
+        matchers."""
+        (self.folder / "rules/b.yml").write_text(
+            """groups: [{name: c, rules: [{record: steps, expr: 'count_over_time(vector(1)[5m:])'},
+                                                                  {alert: Gone, expr: 'absent(x{ns="a", job="b", job!~".*_test"})'}]}]"""
+        )
+        self.assertEqual(
+            self.run_tests(
+                """rule_files: [rules/b.yml]
 evaluation_interval: 15s
 tests:
 - promql_expr_test: [{eval_time: 1m, expr: steps, exp_samples: [{labels: steps, value: 20}]}]
   alert_rule_test: [{eval_time: 1m, alertname: Gone, exp_alerts: [{exp_labels: {ns: a}}]}]
-"""), (0, "1 tests, 0 failed\n", ""))
+"""
+            ),
+            (0, "1 tests, 0 failed\n", ""),
+        )
 
     def test_the_example_for_logs(self):
         text = (pathlib.Path(__file__).resolve().parents[2] / "docs/logs/rules.md").read_text(encoding="utf-8")
-        rules, tests = (re.search(r"```yaml\n(%s.*?)```" % start, text, re.S).group(1) for start in ("groups:", "logql_rule_files:"))
+        rules, tests = (
+            re.search(r"```yaml\n(%s.*?)```" % start, text, re.S).group(1) for start in ("groups:", "logql_rule_files:")
+        )
         (self.folder / "logs.yml").write_text(rules)
         self.assertEqual(self.run_tests(tests), (0, "1 tests, 0 failed\n", ""))
         status, said, _ = self.run_tests(tests.replace("count: 12", "count: 10"))
         self.assertEqual((status, 'alert "ManyErrors"' in said, "count_over_time" in said), (1, True, True), said)
-        for right, wrong, says in (("every: 5s", "every: 0s", "every must be above 0"), ("every: 5s", "every: 1y", "more than five years"),
-                                   ("logs.yml", "none*.yml", "logql_rule_files: no file matches")):
+        for right, wrong, says in (
+            ("every: 5s", "every: 0s", "every must be above 0"),
+            ("every: 5s", "every: 1y", "more than five years"),
+            ("logs.yml", "none*.yml", "logql_rule_files: no file matches"),
+        ):
             status, _, said = self.run_tests(tests.replace(right, wrong))
             self.assertEqual((status, says in said), (1, True), said)
 
     def test_lines_in_alerts(self):
         def firing(name, *alerts):
-            return {"eval_time": "10m", "alertname": name, "exp_alerts": [{"exp_labels": labels, "exp_annotations": {"x": x}} for labels, x in alerts]}
+            return {
+                "eval_time": "10m",
+                "alertname": name,
+                "exp_alerts": [{"exp_labels": labels, "exp_annotations": {"x": x}} for labels, x in alerts],
+            }
 
         def entries(**lines):
             return [{"time": time[1:], "line": line} for time, line in lines.items()]
 
-        rules = {"Window": ('logql(`count_over_time({app="a"}[2m] offset 1m)`)', "{{ logs 9 }}"),
-                 "Joined": ('logql(`sum by (app) (rate({app="a"}[1m]))`) * on (app) group_left (team) up', "{{ logs 9 }}"),
-                 "Metric": ("up", """{{ printf "{app=%q} != `long`" $labels.app | logs 2 }}"""),
-                 "NoQuery": ("up", "{{ logs 1 }}"),
-                 "Long": ('logql(`rate({app="long"}[1m])`)', "{{ logs 1 | len }}"),
-                 "Many": ('logql(`sum by (n) (rate({app="many"} | logfmt [1m]))`)', '{{ if logs 1 | match "omitted" }}-{{ else }}+{{ end }}')}
-        (self.folder / "rules/a.yml").write_text(json.dumps({"groups": [{"name": "g", "rules": [
-            {"alert": name, "expr": expr, "annotations": {"x": text}} for name, (expr, text) in rules.items()]}]}))
+        rules = {
+            "Window": ('logql(`count_over_time({app="a"}[2m] offset 1m)`)', "{{ logs 9 }}"),
+            "Joined": ('logql(`sum by (app) (rate({app="a"}[1m]))`) * on (app) group_left (team) up', "{{ logs 9 }}"),
+            "Metric": ("up", """{{ printf "{app=%q} != `long`" $labels.app | logs 2 }}"""),
+            "NoQuery": ("up", "{{ logs 1 }}"),
+            "Long": ('logql(`rate({app="long"}[1m])`)', "{{ logs 1 | len }}"),
+            "Many": (
+                'logql(`sum by (n) (rate({app="many"} | logfmt [1m]))`)',
+                '{{ if logs 1 | match "omitted" }}-{{ else }}+{{ end }}',
+            ),
+        }
+        (self.folder / "rules/a.yml").write_text(
+            json.dumps(
+                {
+                    "groups": [
+                        {
+                            "name": "g",
+                            "rules": [
+                                {"alert": name, "expr": expr, "annotations": {"x": text}}
+                                for name, (expr, text) in rules.items()
+                            ],
+                        }
+                    ]
+                }
+            )
+        )
         up = {"app": "a", "team": "t"}
-        test = {"input_series": [{"series": 'up{app="a", team="t"}', "values": "1x10"}],
-                "input_streams": [{"labels": '{app="a"}', "entries": entries(_7m="7", _8m="8", _9m="9", _10m="10", _11m="11")},
-                                  {"labels": '{app="long"}', "entries": entries(_10m="x" * 5000)},
-                                  {"labels": '{app="many"}', "entries": [{"time": "10m", "line": "n=%d" % n} for n in range(10, 32)]}],
-                "alert_rule_test": [firing("Window", ({"app": "a"}, "8\n9")), firing("Joined", (up, "10")), firing("Metric", (up, "9\n10")),
-                                    firing("NoQuery", (up, NO_QUERY)), firing("Long", ({"app": "long"}, "1027")),
-                                    firing("Many", *(({"n": str(n)}, "+" if n < 30 else "-") for n in range(10, 32)))]}
-        self.assertEqual(self.run_tests(json.dumps({"rule_files": ["rules/a.yml"], "tests": [test]})), (0, "1 tests, 0 failed\n", ""))
+        test = {
+            "input_series": [{"series": 'up{app="a", team="t"}', "values": "1x10"}],
+            "input_streams": [
+                {"labels": '{app="a"}', "entries": entries(_7m="7", _8m="8", _9m="9", _10m="10", _11m="11")},
+                {"labels": '{app="long"}', "entries": entries(_10m="x" * 5000)},
+                {"labels": '{app="many"}', "entries": [{"time": "10m", "line": "n=%d" % n} for n in range(10, 32)]},
+            ],
+            "alert_rule_test": [
+                firing("Window", ({"app": "a"}, "8\n9")),
+                firing("Joined", (up, "10")),
+                firing("Metric", (up, "9\n10")),
+                firing("NoQuery", (up, NO_QUERY)),
+                firing("Long", ({"app": "long"}, "1027")),
+                firing("Many", *(({"n": str(n)}, "+" if n < 30 else "-") for n in range(10, 32))),
+            ],
+        }
+        self.assertEqual(
+            self.run_tests(json.dumps({"rule_files": ["rules/a.yml"], "tests": [test]})), (0, "1 tests, 0 failed\n", "")
+        )
 
     def test_says_what_differs(self):
-        for right, wrong, says in (("is at 10, see", "is at 11, see", 'test 1 "one host" at 5m: alert "High"'),
-                                   ("value: 16}", "value: 17}", 'test 1 "one host" at 4m: sum:twice\n    expected:\n        sum:twice 17\n    got:\n        sum:twice 16\n'),
-                                   ("eval_time: 4m59s", "eval_time: 5m59s", "expected: nothing"),
-                                   ("value: 1704067500", "value: 300", "test 3 at 5m: time()"),
-                                   ('expr: "load", exp_samples: []}\n  - {eval_time: 9m', 'expr: "load +", exp_samples: []}\n  - {eval_time: 9m', "parse error")):
+        for right, wrong, says in (
+            ("is at 10, see", "is at 11, see", 'test 1 "one host" at 5m: alert "High"'),
+            (
+                "value: 16}",
+                "value: 17}",
+                'test 1 "one host" at 4m: sum:twice\n    expected:\n        sum:twice 17\n    got:\n        sum:twice 16\n',
+            ),
+            ("eval_time: 4m59s", "eval_time: 5m59s", "expected: nothing"),
+            ("value: 1704067500", "value: 300", "test 3 at 5m: time()"),
+            (
+                'expr: "load", exp_samples: []}\n  - {eval_time: 9m',
+                'expr: "load +", exp_samples: []}\n  - {eval_time: 9m',
+                "parse error",
+            ),
+        ):
             with self.subTest(wrong=wrong):
                 self.assertIn(right, TESTS)
                 status, said, _ = self.run_tests(TESTS.replace(right, wrong))
@@ -183,24 +247,30 @@ tests:
                 self.assertIn("3 tests, 1 failed", said)
 
     def test_names_what_is_wrong_with_a_file(self):
-        for text, says in ((TESTS.replace("alertname: High}", "alertnam: High}", 1), 'tests.yml: 11:24: unknown key "alertnam"'),
-                           (TESTS.replace("rules/*.yml", "rules/*.yml, b.yml"), 'b.yml"'),
-                           (TESTS.replace("rules/*.yml", "rule/*.yml"), "no file matches"),
-                           (TESTS.replace("first, second", "first, first"), '"first" twice'),
-                           (TESTS.replace("0+2x5", "0+2y5"), '"0+2y5" is not like'),
-                           (TESTS.replace("0+2x5", "{{schema:10}}"), '"{{schema:10}}" is not a valid histogram'),
-                           (TESTS.replace("0+2x5", "{{z_bucket_w:1}}+{{z_bucket_w:2}}x5"), "cannot be added"),
-                           (TESTS.replace('5m, expr: "time()"', '280y, expr: "time()"'), "after the year 2262"),
-                           (TESTS.replace("2024-01-01", "2024-13-01"), "is not a time"),
-                           ("tests: 5", "expected a list")):
+        for text, says in (
+            (TESTS.replace("alertname: High}", "alertnam: High}", 1), 'tests.yml: 11:24: unknown key "alertnam"'),
+            (TESTS.replace("rules/*.yml", "rules/*.yml, b.yml"), 'b.yml"'),
+            (TESTS.replace("rules/*.yml", "rule/*.yml"), "no file matches"),
+            (TESTS.replace("first, second", "first, first"), '"first" twice'),
+            (TESTS.replace("0+2x5", "0+2y5"), '"0+2y5" is not like'),
+            (TESTS.replace("0+2x5", "{{schema:10}}"), '"{{schema:10}}" is not a valid histogram'),
+            (TESTS.replace("0+2x5", "{{z_bucket_w:1}}+{{z_bucket_w:2}}x5"), "cannot be added"),
+            (TESTS.replace('5m, expr: "time()"', '280y, expr: "time()"'), "after the year 2262"),
+            (TESTS.replace("2024-01-01", "2024-13-01"), "is not a time"),
+            ("tests: 5", "expected a list"),
+        ):
             with self.subTest(says=says):
                 status, _, said = self.run_tests(text)
                 self.assertEqual(status, 1)
                 self.assertIn(says, said)
 
     def test_a_rule_that_fails_is_named(self):
-        (self.folder / "rules/b.yml").write_text('groups: [{name: c, rules: [{record: bad, expr: "sum(load) + on () load * on () load"}]}]')
-        status, said, _ = self.run_tests(TESTS.replace("  - {series: 'load", "  - {series: 'load{host=\"b\"}', values: 1x9}\n  - {series: 'load"))
+        (self.folder / "rules/b.yml").write_text(
+            'groups: [{name: c, rules: [{record: bad, expr: "sum(load) + on () load * on () load"}]}]'
+        )
+        status, said, _ = self.run_tests(
+            TESTS.replace("  - {series: 'load", "  - {series: 'load{host=\"b\"}', values: 1x9}\n  - {series: 'load")
+        )
         self.assertEqual(status, 1)
         self.assertIn('test 1 "one host" at 0s: rule "bad": ', said)
 

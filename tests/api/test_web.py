@@ -18,7 +18,13 @@ RULES = """groups:
 class Pages(unittest.TestCase):
     def test_functions(self):
         with tempfile.TemporaryDirectory() as folder:
-            run_node("node_modules/esbuild/bin/esbuild", *WEB.glob("test/*.test.ts"), "--bundle", "--platform=node", "--outdir=" + folder)
+            run_node(
+                "node_modules/esbuild/bin/esbuild",
+                *WEB.glob("test/*.test.ts"),
+                "--bundle",
+                "--platform=node",
+                "--outdir=" + folder,
+            )
             run_node("--test", folder)
 
     @own_loopback()
@@ -26,11 +32,26 @@ class Pages(unittest.TestCase):
         with tempfile.NamedTemporaryFile("w", suffix=".yml") as rules:
             rules.write(RULES)
             rules.flush()
-            with (Tidemark(config="limits: {max_global_series_per_user: 5000}") as alone, Tidemark(config="ruler: {rule_files: [%s]}" % rules.name, args=["--self-scrape.interval", "1s"]) as ruler,
-                  Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster, Tidemark() as signals,
-                  Tidemark() as dashboards):
-                run_in_browser("pages.test.mjs", "signals.test.mjs", "dashboards.test.mjs", ALONE=alone, RULER=ruler,
-                               CLUSTER=cluster.nodes["a1"], DISTRIBUTOR=cluster.nodes["d1"], SIGNALS=signals, SERVER=dashboards)
+            with (
+                Tidemark(config="limits: {max_global_series_per_user: 5000}") as alone,
+                Tidemark(
+                    config="ruler: {rule_files: [%s]}" % rules.name, args=["--self-scrape.interval", "1s"]
+                ) as ruler,
+                Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster,
+                Tidemark() as signals,
+                Tidemark() as dashboards,
+            ):
+                run_in_browser(
+                    "pages.test.mjs",
+                    "signals.test.mjs",
+                    "dashboards.test.mjs",
+                    ALONE=alone,
+                    RULER=ruler,
+                    CLUSTER=cluster.nodes["a1"],
+                    DISTRIBUTOR=cluster.nodes["d1"],
+                    SIGNALS=signals,
+                    SERVER=dashboards,
+                )
 
 
 if __name__ == "__main__":

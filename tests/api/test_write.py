@@ -9,8 +9,21 @@ import struct
 import time
 import unittest
 
-from tidemark import STALE_BITS, V1, V2, Tidemark, field_bytes, field_double, field_varint, histogram, snappy, v1_metadata, \
-    v1_series, v2_request, varint
+from tidemark import (
+    STALE_BITS,
+    V1,
+    V2,
+    Tidemark,
+    field_bytes,
+    field_double,
+    field_varint,
+    histogram,
+    snappy,
+    v1_metadata,
+    v1_series,
+    v2_request,
+    varint,
+)
 
 X = {"__name__": "x", "job": "a"}
 
@@ -57,14 +70,20 @@ class Accepted(Write):
         self.assertEqual(reply.headers["X-Prometheus-Remote-Write-Histograms-Written"], "0")
         self.assertEqual(self.values("x[10s]", 3), [[[1, "1.5"], [2, "-0"], [3, "+Inf"]]])
         exemplars = self.tide.get("/api/v1/query_exemplars", tenant=self.tenant, query="x", start=0, end=10).json()
-        self.assertEqual(exemplars["data"], [{"seriesLabels": X, "exemplars": [
-            {"labels": {"trace_id": "abc"}, "value": "7", "timestamp": 1.5}]}])
+        self.assertEqual(
+            exemplars["data"],
+            [{"seriesLabels": X, "exemplars": [{"labels": {"trace_id": "abc"}, "value": "7", "timestamp": 1.5}]}],
+        )
         metadata = self.tide.get("/api/v1/metadata", tenant=self.tenant).json()
         self.assertEqual(metadata["data"], {"x": [{"type": "counter", "help": "How many x.", "unit": "things"}]})
 
     def test_version_2(self):
-        body = v2_request([(X, [(1000, 1.0), (2000, 2.0)], [({"trace_id": "abc"}, 7.0, 1500)],
-                            (2, "A gauge.", "bytes")), ({"__name__": "y"}, [(1000, 3.0)], [], None)])
+        body = v2_request(
+            [
+                (X, [(1000, 1.0), (2000, 2.0)], [({"trace_id": "abc"}, 7.0, 1500)], (2, "A gauge.", "bytes")),
+                ({"__name__": "y"}, [(1000, 3.0)], [], None),
+            ]
+        )
         for n in (1, 2):  # The second request uses known references.
             reply = self.write(body, content_type=V2)
             self.assertEqual(reply.status, 204, reply)
@@ -81,14 +100,16 @@ class Accepted(Write):
 
     def test_encodings(self):
         for n, (encoding, pack) in enumerate((("snappy", snappy), ("gzip", gzip.compress))):
-            reply = self.tide.write(pack(v1_series(X, [(1000 * (n + 1), 1.0)])), encoding=encoding, compress=False,
-                                    tenant=self.tenant)
+            reply = self.tide.write(
+                pack(v1_series(X, [(1000 * (n + 1), 1.0)])), encoding=encoding, compress=False, tenant=self.tenant
+            )
             self.assertEqual(reply.status, 204, (encoding, reply))
         self.assertEqual(self.values("x[10s]", 3), [[[1, "1"], [2, "1"]]])
 
     def test_without_content_headers_it_is_version_1_and_snappy(self):
-        reply = self.tide.request("POST", "/api/v1/write", body=snappy(v1_series(X, [(1000, 1.0)])),
-                                  headers={"X-Scope-OrgID": self.tenant})
+        reply = self.tide.request(
+            "POST", "/api/v1/write", body=snappy(v1_series(X, [(1000, 1.0)])), headers={"X-Scope-OrgID": self.tenant}
+        )
         self.assertEqual(reply.status, 204, reply)
 
     def test_stale_markers_and_nans_come_back(self):
@@ -129,7 +150,9 @@ class Mended(Write):
         wanted = {"__name__": "x", "a": "1", "b": "2", "z": "3"}
         disorder = [("z", "3"), ("none", ""), ("b", "2"), ("__name__", "x"), ("a", "1")]
         record = histogram(9000, 3, 1.5, positive=[(0, [3])])
-        for n, (labels, version) in enumerate(((wanted, 1), (disorder, 1), (disorder, 1), (wanted, 2), (disorder, 2), (disorder[::-1], 2))):
+        for n, (labels, version) in enumerate(
+            ((wanted, 1), (disorder, 1), (disorder, 1), (wanted, 2), (disorder, 2), (disorder[::-1], 2))
+        ):
             samples = [(1000 * (n + 1), float(n))]
             body = v1_series(labels, samples) if version == 1 else v2_request([(labels, samples, [], None)])
             reply = self.write(body, content_type=V1 if version == 1 else V2)
@@ -137,7 +160,10 @@ class Mended(Write):
         self.assertEqual(self.write(v1_series(disorder, [], histograms=[record])).status, 204)
         self.assertEqual(self.tide.get("/api/v1/series", tenant=self.tenant, match="x").json()["data"], [wanted])
         result = self.tide.query("x[10s]", 10, tenant=self.tenant)
-        self.assertEqual([len(result), result[0]["values"], len(result[0]["histograms"])], [1, [[n + 1, str(n)] for n in range(6)], 1])
+        self.assertEqual(
+            [len(result), result[0]["values"], len(result[0]["histograms"])],
+            [1, [[n + 1, str(n)] for n in range(6)], 1],
+        )
 
     def test_side_data_costs_only_itself(self):
         now_ms = int(time.time()) * 1000
@@ -145,15 +171,26 @@ class Mended(Write):
         bad = [({"trace_id": "t" * 200}, 1.0, now_ms), ([("", "nameless")], 1.0, now_ms), good]
         metadata = v1_metadata("", 1, "No name.") + v1_metadata("x", 1, b"\xff") + v1_metadata("x", 2, "A gauge.")
         before = self.tide.metrics()
-        for body, content_type in ((metadata + v1_series(X, samples, bad), V1),
-                                   (v2_request([({"__name__": "y"}, [(now_ms, 1.0, now_ms + 1)], bad, (2, b"\xff", ""))]), V2)):
+        for body, content_type in (
+            (metadata + v1_series(X, samples, bad), V1),
+            (v2_request([({"__name__": "y"}, [(now_ms, 1.0, now_ms + 1)], bad, (2, b"\xff", ""))]), V2),
+        ):
             reply = self.write(body, content_type=content_type)
-            self.assertEqual((reply.status, reply.headers["X-Prometheus-Remote-Write-Exemplars-Written"]), (204, "1"), reply)
+            self.assertEqual(
+                (reply.status, reply.headers["X-Prometheus-Remote-Write-Exemplars-Written"]), (204, "1"), reply
+            )
         self.assertEqual(len(self.tide.query('{__name__=~"x|y"}', now_ms / 1000, tenant=self.tenant)), 2)
-        self.assertEqual(self.tide.get("/api/v1/metadata", tenant=self.tenant).json()["data"],
-                         {"x": [{"type": "gauge", "help": "A gauge.", "unit": ""}]})
+        self.assertEqual(
+            self.tide.get("/api/v1/metadata", tenant=self.tenant).json()["data"],
+            {"x": [{"type": "gauge", "help": "A gauge.", "unit": ""}]},
+        )
         after = self.tide.metrics()
-        for fault, count in (("exemplar_too_long", 2), ("exemplar_invalid", 2), ("metadata_invalid", 3), ("start_invalid", 1)):
+        for fault, count in (
+            ("exemplar_too_long", 2),
+            ("exemplar_invalid", 2),
+            ("metadata_invalid", 3),
+            ("start_invalid", 1),
+        ):
             name = 'tide_distributor_client_errors_total{reason="%s"}' % fault
             self.assertEqual(after[name] - before[name], count, name)
 
@@ -161,12 +198,23 @@ class Mended(Write):
         with Tidemark() as tide:
             for n in range(50):
                 body = v1_series([("__name__", "lost_and_found"), ("b", "1"), ("a", str(n))], [(1000, 1.0)])
-                reply = tide.request("POST", "/api/v1/write", body=snappy(body), headers={"User-Agent": "sender/1", "X-Scope-OrgID": "t%d" % n})
+                reply = tide.request(
+                    "POST",
+                    "/api/v1/write",
+                    body=snappy(body),
+                    headers={"User-Agent": "sender/1", "X-Scope-OrgID": "t%d" % n},
+                )
                 self.assertEqual(reply.status, 204)
             self.assertEqual(tide.stop(), 0)  # Then the log is complete.
             lines = [line for line in tide.whole_log().splitlines() if "faults" in line]
             self.assertEqual(len(lines), 1, lines)
-            for words in ("sender=127.0.0.1", "agent=sender/1", "tenant=t0", 'lost_and_found{b=\\"1\\", a=\\"0\\"}', "labels_unsorted: 1"):
+            for words in (
+                "sender=127.0.0.1",
+                "agent=sender/1",
+                "tenant=t0",
+                'lost_and_found{b=\\"1\\", a=\\"0\\"}',
+                "labels_unsorted: 1",
+            ):
                 self.assertIn(words, lines[0])
 
 
@@ -182,15 +230,16 @@ class Refused(Write):
     def test_bad_labels_by_name_and_the_rest_is_kept(self):
         long_value = "v" * 1_000_000
         for labels, words in (
-                ([("__name__", "x"), ("a", "1"), ("a", "2")], ['x{a="1", a="2"}', 'label "a" is repeated']),
-                ([("a", "1"), ("b", "2"), ("__name__", "x"), ("a", "1")], ['label "a" is repeated']),
-                ([("", "v"), ("__name__", "x")], ["empty name"]),
-                ([("a", "1")], ["__name__"]),
-                ([("__name__", "")], ["__name__"]),
-                ([("__name__", "x"), ("a", b"\xff\xfe")], ["UTF-8"]),
-                ([("__name__", "x"), (b"\xc0\x80", "v")], ["UTF-8"]),
-                ([("__name__", "x"), ("a", long_value)], ["a"]),
-                ([("__name__", "x")] + [("l%04d" % i, "v") for i in range(500)], ["labels"])):
+            ([("__name__", "x"), ("a", "1"), ("a", "2")], ['x{a="1", a="2"}', 'label "a" is repeated']),
+            ([("a", "1"), ("b", "2"), ("__name__", "x"), ("a", "1")], ['label "a" is repeated']),
+            ([("", "v"), ("__name__", "x")], ["empty name"]),
+            ([("a", "1")], ["__name__"]),
+            ([("__name__", "")], ["__name__"]),
+            ([("__name__", "x"), ("a", b"\xff\xfe")], ["UTF-8"]),
+            ([("__name__", "x"), (b"\xc0\x80", "v")], ["UTF-8"]),
+            ([("__name__", "x"), ("a", long_value)], ["a"]),
+            ([("__name__", "x")] + [("l%04d" % i, "v") for i in range(500)], ["labels"]),
+        ):
             with self.subTest(labels=str(labels)[:80]):
                 reply = self.write(v1_series(labels, [(1000, 1.0)]) + v1_series({"__name__": "z"}, [(1000, 3.0)]))
                 self.assertEqual(reply.headers["X-Prometheus-Remote-Write-Samples-Written"], "1")
@@ -242,8 +291,13 @@ class Refused(Write):
     def test_a_body_that_is_not_gzip(self):
         """Its last four bytes would be the size of a gzip body, and are too large for one."""
         whole = gzip.compress(v1_series({"__name__": "x", "a": "z" * 100}, [(1000, 1.0)]), 0)
-        for path, kind in (("/api/v1/write", V1), ("/v1/metrics", "application/x-protobuf"), ("/api/v1/import/prometheus", "text/plain"), ("/write", "text/plain")):
-            for body in (b"these bytes are not compressed", whole[:whole.index(b"z" * 50) + 50], whole + b"\xff" * 4):
+        for path, kind in (
+            ("/api/v1/write", V1),
+            ("/v1/metrics", "application/x-protobuf"),
+            ("/api/v1/import/prometheus", "text/plain"),
+            ("/write", "text/plain"),
+        ):
+            for body in (b"these bytes are not compressed", whole[: whole.index(b"z" * 50) + 50], whole + b"\xff" * 4):
                 with self.subTest(path=path, body=body):
                     reply = self.tide.request("POST", path, body, {"Content-Encoding": "gzip", "Content-Type": kind})
                     self.refused(reply, 400, "the gzip body is")
@@ -290,8 +344,9 @@ class Refused(Write):
             self.refused(reply, 400, "X-Scope-OrgID")
 
     def test_few_bytes_that_stand_for_many(self):
-        """Short metadata needs ten times its size when decoded, and bodies of version 2.0 can repeat a long text with one byte. Neither
-        may use much memory, and a shard must be able to read back everything that it accepted."""
+        """Short metadata needs ten times its size when decoded, and bodies of version 2.0 can repeat a long text with
+        one byte. Neither may use much memory, and a shard must be able to read back everything that it accepted."""
+
         def packed(body, **kwargs):
             return self.write(gzip.compress(body, 1), encoding="gzip", compress=False, **kwargs)
 
@@ -299,7 +354,9 @@ class Refused(Write):
         self.refused(packed(field_bytes(3, field_bytes(2, "a")) * 4_000_000), 413, "fewer")
         # All series differ, because the labels of one are only kept once.
         symbols = ["", "v" * 4096, "__name__"] + ["l%02d" % i for i in range(60)]
-        refs, sample = b"".join(varint(i) + varint(1) for i in range(3, len(symbols))), field_bytes(2, field_double(1, 1.0) + field_varint(2, 1000))
+        refs, sample = b"".join(varint(i) + varint(1) for i in range(3, len(symbols))), field_bytes(
+            2, field_double(1, 1.0) + field_varint(2, 1000)
+        )
         numbers = range(len(symbols), len(symbols) + 20_000)
         body = b"".join(field_bytes(4, text) for text in symbols + ["m%d" % i for i in numbers])
         body += b"".join(field_bytes(5, field_bytes(1, varint(2) + varint(i) + refs) + sample) for i in numbers)
@@ -316,8 +373,11 @@ class Refused(Write):
         symbols = ["", "v" * 4096, "__name__"] + ["l%02d" % i for i in range(60)]
         refs = b"".join(varint(i) + varint(1) for i in range(2, len(symbols)))
         sample = field_bytes(2, field_double(1, 1.0) + field_varint(2, 1000))
-        for series in (field_bytes(1, refs + varint(len(symbols) - 1) + varint(1)) + sample,  # The last label is repeated.
-                       field_bytes(1, refs) + field_bytes(3, field_varint(1, 7))):  # A histogram without buckets.
+        # The last label is repeated.
+        for series in (
+            field_bytes(1, refs + varint(len(symbols) - 1) + varint(1)) + sample,
+            field_bytes(1, refs) + field_bytes(3, field_varint(1, 7)),
+        ):  # A histogram without buckets.
             body = b"".join(field_bytes(4, text) for text in symbols) + field_bytes(5, series) * 20_000
             before = self.tide.cpu_seconds()
             reply = self.write(gzip.compress(body, 1), content_type=V2, encoding="gzip", compress=False)

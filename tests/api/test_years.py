@@ -21,8 +21,23 @@ def read_bytes(tide):
 
 
 def predicted_read_bytes(selected):
-    done = subprocess.run([PROGRAM, "capacity", "--json", "--series=20000", "--interval=1w", "--churn=0", "--retention=2y", "--replicas=1",
-                           "--long-range=56w", "--long-offset=14d", "--long-series=%d" % selected], capture_output=True, check=True)
+    done = subprocess.run(
+        [
+            PROGRAM,
+            "capacity",
+            "--json",
+            "--series=20000",
+            "--interval=1w",
+            "--churn=0",
+            "--retention=2y",
+            "--replicas=1",
+            "--long-range=56w",
+            "--long-offset=14d",
+            "--long-series=%d" % selected,
+        ],
+        capture_output=True,
+        check=True,
+    )
     return json.loads(done.stdout)["longQuery"]["readBytes"]
 
 
@@ -67,20 +82,28 @@ class Years(unittest.TestCase):
         tide = self.enterContext(Tidemark(config="query: {max_memory_per_query: 1MiB}"))
         values = ["%0200d" % (n * 7919 % 10007) for n in range(10000)]
         old_ms = (int(time.time()) - 100 * 86400) * 1000
-        body = b"".join(v1_series({"__name__": "m", "id": value}, [(old_ms + n % 60 * 86400000, 1.0)]) for n, value in enumerate(values))
+        body = b"".join(
+            v1_series({"__name__": "m", "id": value}, [(old_ms + n % 60 * 86400000, 1.0)])
+            for n, value in enumerate(values)
+        )
         self.assertEqual(tide.write(body).status, 204)
         self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         self.assertEqual(tide.get("/api/v1/label/id/values").status, 422)
         for limit in (1, 2, 50):
             reply = tide.get("/api/v1/label/id/values", limit=limit)
             self.assertEqual(reply.status, 200, reply)
-            self.assertEqual((reply.json()["data"], reply.json()["warnings"]), (sorted(values)[:limit], ["results truncated due to limit"]))
+            self.assertEqual(
+                (reply.json()["data"], reply.json()["warnings"]),
+                (sorted(values)[:limit], ["results truncated due to limit"]),
+            )
 
     def test_cardinality_is_that_of_a_day(self):
         """Each of 240 hours has its own series. By default those of the last day count, in heads as in blocks."""
         tide = self.enterContext(Tidemark(config="blocks: {flush_delay: 30d}"))
         last_s = int(time.time()) - 3 * 86400
-        body = b"".join(v1_series({"__name__": "m", "pod": str(n)}, [((last_s - n * 3600) * 1000, 1.0)]) for n in range(240))
+        body = b"".join(
+            v1_series({"__name__": "m", "pod": str(n)}, [((last_s - n * 3600) * 1000, 1.0)]) for n in range(240)
+        )
         self.assertEqual(tide.write(body).status, 204)
         for place in ("heads", "blocks"):
             for parameters, series in (({}, 25), ({"start": 0}, 240), ({"end": last_s - 230 * 3600}, 10)):
@@ -89,7 +112,10 @@ class Years(unittest.TestCase):
                     self.assertEqual((data["headStats"]["numSeries"], data["headStats"]["numSamples"]), (series, 240))
                     self.assertEqual(data["labelValueCountByLabelName"][0], {"name": "pod", "value": series})
                     self.assertEqual(data["seriesCountByLabelValuePair"][0], {"name": "__name__=m", "value": series})
-                    self.assertEqual(tide.get("/api/v1/status/unused_metrics", **parameters).json()["data"]["metrics"][0]["series"], series)
+                    self.assertEqual(
+                        tide.get("/api/v1/status/unused_metrics", **parameters).json()["data"]["metrics"][0]["series"],
+                        series,
+                    )
             self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
 
 

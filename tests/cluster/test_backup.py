@@ -14,7 +14,9 @@ class Backup(unittest.TestCase):
         place = tempfile.mkdtemp(prefix="tidemark-backup-")
         self.addCleanup(shutil.rmtree, place, ignore_errors=True)
         with Cluster(distributors=1, queriers=1, shards=4) as cluster:
-            body = v1_series({"__name__": "paid"}, [(1000, 1.0)], [({"id": "7"}, 1.0, 1000)]) + v1_metadata("paid", 1, "Paid.")
+            body = v1_series({"__name__": "paid"}, [(1000, 1.0)], [({"id": "7"}, 1.0, 1000)]) + v1_metadata(
+                "paid", 1, "Paid."
+            )
             self.assertEqual(cluster.distributors[0].write(body, tenant="shop").status, 204)
             with Load(cluster, writers=3, series=40, samples_per_second=3000) as load:
                 load.wait_for_progress(10)
@@ -30,7 +32,9 @@ class Backup(unittest.TestCase):
         with Cluster(distributors=1, queriers=1, shards=7) as cluster:
             run("restore", cluster.queriers[0], place)
             self.assertGreaterEqual(check_steps(cluster.queriers[0], load.writers, before), 40 * sum(before))
-            self.assertEqual(cluster.queriers[0].get("/api/v1/metadata", tenant="shop").json()["data"]["paid"][0]["help"], "Paid.")
+            self.assertEqual(
+                cluster.queriers[0].get("/api/v1/metadata", tenant="shop").json()["data"]["paid"][0]["help"], "Paid."
+            )
             (series,) = cluster.queriers[0].get("/api/v1/query_exemplars", tenant="shop", query="paid").json()["data"]
             self.assertEqual(series["exemplars"][0]["labels"], {"id": "7"})
 

@@ -16,7 +16,9 @@ class Aging(unittest.TestCase):
 
                 def same(step, before):
                     told = aging.differences(before, aging.ask_all(querier, data))
-                    self.assertFalse(told, "%s: %d of %d answers changed\n%s" % (step, len(told), len(before), "\n".join(told[:5])))
+                    self.assertFalse(
+                        told, "%s: %d of %d answers changed\n%s" % (step, len(told), len(before), "\n".join(told[:5]))
+                    )
 
                 def compact():
                     reply = querier.request("POST", "/api/v1/admin/compact?wait=true")

@@ -1,5 +1,6 @@
-"""Processes of a cluster crash and hang, replicas are moved, and the shared store rejects writes for a while, as samples move from heads to
-blocks. Queries must always return every acknowledged sample once. At the end all replicas must be equal, bit for bit.
+"""Processes of a cluster crash and hang, replicas are moved, and the shared store rejects writes for a while, as
+samples move from heads to blocks. Queries must always return every acknowledged sample once. At the end all replicas
+must be equal, bit for bit.
 
 BLOCKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
 import os
@@ -26,8 +27,14 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.store = tempfile.TemporaryDirectory(prefix="tidemark-store-")
-        self.cluster = Cluster(ingesters=4, distributors=1, queriers=1, shards=SHARDS, checkpoint_threshold="256KiB",
-                               more="blocks: {store: %s}\n" % self.store.name)
+        self.cluster = Cluster(
+            ingesters=4,
+            distributors=1,
+            queriers=1,
+            shards=SHARDS,
+            checkpoint_threshold="256KiB",
+            more="blocks: {store: %s}\n" % self.store.name,
+        )
         self.compactor = self.cluster.add("c1", "compactor")
 
     def tearDown(self):
@@ -61,13 +68,15 @@ class Faults(unittest.TestCase):
         self.cluster.cli("activate", number)
 
     def faults(self):
-        return {"a leader is killed": lambda: self.kill(self.leader()),
-                "a leader is suspended": lambda: self.suspend(self.leader()),
-                "the compactor is killed": lambda: self.kill(self.compactor),
-                "the compactor is suspended": lambda: self.suspend(self.compactor),
-                "the querier is killed": lambda: self.kill(self.cluster.queriers[0]),
-                "the store refuses": self.refuse,
-                "replicas move": self.move}
+        return {
+            "a leader is killed": lambda: self.kill(self.leader()),
+            "a leader is suspended": lambda: self.suspend(self.leader()),
+            "the compactor is killed": lambda: self.kill(self.compactor),
+            "the compactor is suspended": lambda: self.suspend(self.compactor),
+            "the querier is killed": lambda: self.kill(self.cluster.queriers[0]),
+            "the store refuses": self.refuse,
+            "replicas move": self.move,
+        }
 
     # ---- The test ----
 
@@ -95,15 +104,25 @@ class Faults(unittest.TestCase):
                 for thread in (*reversed(helpers), watcher):  # Deletions first: merges begin again after each of them.
                     thread.stop()
             print("seed %d: %s" % (SEED, happened))
-            print("%d answers, %d compactions, %d deletions; the longest answer took %.1f s; not answered: %s"
-                  % (watcher.asked, helpers[0].done + helpers[1].done, helpers[2].done, watcher.longest, watcher.unanswered or "none"))
+            print(
+                "%d answers, %d compactions, %d deletions; the longest answer took %.1f s; not answered: %s"
+                % (
+                    watcher.asked,
+                    helpers[0].done + helpers[1].done,
+                    helpers[2].done,
+                    watcher.longest,
+                    watcher.unanswered or "none",
+                )
+            )
             print(load.figures())
             cluster.wait_settled()
             checked = load.check(querier)
             replicas = cluster.compare_digests()
             blocks = tidy(querier, self.store.name, SHARDS * BLOCKS_MAX)
             self.assertEqual(load.check(querier), checked)
-            print("%d samples are there, each once, in %d blocks; %d replicas are the same" % (checked, blocks, replicas))
+            print(
+                "%d samples are there, each once, in %d blocks; %d replicas are the same" % (checked, blocks, replicas)
+            )
             self.assertEqual(watcher.unanswered, {})
         except BaseException:
             print("seed %d: %s" % (SEED, happened))

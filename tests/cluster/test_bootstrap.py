@@ -1,6 +1,6 @@
-"""A new cluster is created only once, even if its ingesters crash. The test kills ingesters at random times and starts them again.
-Afterwards all must have the same cluster id and their own numbers, and the cluster must accept writes. BEGIN_ROUNDS sets the number of
-clusters, and TEST_SEED the first seed."""
+"""A new cluster is created only once, even if its ingesters crash. The test kills ingesters at random times and starts
+them again. Afterwards all must have the same cluster id and their own numbers, and the cluster must accept writes.
+BEGIN_ROUNDS sets the number of clusters, and TEST_SEED the first seed."""
 import os
 import random
 import shutil
@@ -75,7 +75,8 @@ class EmptySeed(unittest.TestCase):
 
 class UsedDirectory(unittest.TestCase):
     def test_that_of_a_standalone_process_is_refused_before_joining(self):
-        """The Debian package starts such a process. An ingester that had joined would keep its address from the next attempt."""
+        """The Debian package starts such a process. An ingester that had joined would keep its address from the next
+        attempt."""
         with Cluster(ingesters=1, distributors=0, queriers=0, shards=1, replication=1) as cluster:
             node = cluster.add("i2", "ingester")
             with Tidemark(data_dir=node.data_dir) as standalone:
@@ -88,7 +89,8 @@ class UsedDirectory(unittest.TestCase):
 
 
 class LostMap(unittest.TestCase):
-    """An ingester whose file cluster.map is damaged or missing gets the map from another one, or exits and names the file."""
+    """An ingester whose file cluster.map is damaged or missing gets the map from another one, or exits and names the
+    file."""
 
     def assert_exits(self, node, reason):
         self.assertEqual(node.launch().process.wait(120), 1)

@@ -7,6 +7,7 @@ from under_load import UnderLoad
 
 class SlowDisks(UnderLoad):
     """Each fsync takes 5 to 400 ms. This exposes states that are rare on a fast disk."""
+
     options = {"slow_disk": True}
 
     def test_ingesters_miss_maps(self):

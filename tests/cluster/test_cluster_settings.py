@@ -1,6 +1,6 @@
-"""The processes of a cluster use the same settings and report differences. One has a file without settings, and one has a shorter
-retention. The directory of blocks is unavailable for a while, and an operator changes shared settings while everything runs. No query
-result may be incomplete, and no sample may be lost."""
+"""The processes of a cluster use the same settings and report differences. One has a file without settings, and one has
+a shorter retention. The directory of blocks is unavailable for a while, and an operator changes shared settings while
+everything runs. No query result may be incomplete, and no sample may be lost."""
 import os
 import time
 import unittest
@@ -61,7 +61,10 @@ class Agree(unittest.TestCase):
         metric = 'tide_cluster_alarm{alarm="%s"}' % name
         wait_until(lambda: name in self.alarms(), "status tells " + name)
         wait_until(lambda: max(node.metrics()[metric] for node in self.cluster.ingesters) > 0, "a metric tells " + name)
-        wait_until(lambda: any("alarm=%s count" % name in node.whole_log() for node in self.cluster.ingesters), "a log tells " + name)
+        wait_until(
+            lambda: any("alarm=%s count" % name in node.whole_log() for node in self.cluster.ingesters),
+            "a log tells " + name,
+        )
 
     def count(self, name):
         reply = self.ask(query="count(last_over_time(%s[1d]))" % name, time="%.3f" % (self.now_ms / 1000))
@@ -87,8 +90,12 @@ class Agree(unittest.TestCase):
         self.assertEqual(self.querier.stop(), 0)  # It could still read the blocks that were open.
         self.querier.launch().wait_for("/-/ready")
         window = {"start": "%.3f" % (self.now_ms / 1000 - 86400), "end": "%.3f" % (self.now_ms / 1000)}
-        asked = (("/api/v1/query", {"query": "old[1d]"}), ("/api/v1/series", {"match": "old"}),
-                 ("/api/v1/labels", {"match": "old"}), ("/api/v1/label/s/values", {"match": "old"}))
+        asked = (
+            ("/api/v1/query", {"query": "old[1d]"}),
+            ("/api/v1/series", {"match": "old"}),
+            ("/api/v1/labels", {"match": "old"}),
+            ("/api/v1/label/s/values", {"match": "old"}),
+        )
         begin = time.monotonic()
         with ThreadPoolExecutor(len(asked)) as pool:
             replies = list(pool.map(lambda of: self.ask(of[0], **of[1], **window), asked))
@@ -128,10 +135,16 @@ class Agree(unittest.TestCase):
         self.assertEqual(self.count("old"), 20)
 
     def test_4_one_command_changes_it_for_all(self):
-        for wrong, told in (("retention_size=soon", "retention_size"), ("retenton=1d", "retenton"), ("=1d", "KEY=VALUE"),
-                            ("shards=3", "shards"),
-                            ("cluster.replication_factor=2", "replication"), ("blocks.store=none", "there are blocks"),
-                            ("limits.tenants.a/b.retention=1d", "tenant name"), ("blocks.retention_5m=1y", "downsampled")):
+        for wrong, told in (
+            ("retention_size=soon", "retention_size"),
+            ("retenton=1d", "retenton"),
+            ("=1d", "KEY=VALUE"),
+            ("shards=3", "shards"),
+            ("cluster.replication_factor=2", "replication"),
+            ("blocks.store=none", "there are blocks"),
+            ("limits.tenants.a/b.retention=1d", "tenant name"),
+            ("blocks.retention_5m=1y", "downsampled"),
+        ):
             code, text = self.cluster.cli("set", "retention=3d", wrong, check=False)
             self.assertEqual(code, 1, (wrong, text))
             self.assertIn(told, text)
@@ -139,9 +152,14 @@ class Agree(unittest.TestCase):
         self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status, 400)
         code, text = self.cluster.cli("set", "retention=60d", "limits.tenants.team.retention=1y")
         self.assertEqual(text, "limits.tenants.team.retention: unset -> 1y\nretention: 30d -> 60d\n")
-        wait_until(lambda: self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status == 204, "the retention holds")
+        wait_until(
+            lambda: self.distributor.write(body("ancient", self.now_ms - 40 * 24 * HOUR_MS)).status == 204,
+            "the retention holds",
+        )
         self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS)).status, 400)
-        self.assertEqual(self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS), tenant="team").status, 204)
+        self.assertEqual(
+            self.distributor.write(body("ancient", self.now_ms - 70 * 24 * HOUR_MS), tenant="team").status, 204
+        )
 
     def test_5_a_full_disk_and_a_lost_majority_are_told(self):
         left, *lost = self.cluster.ingesters

@@ -1,5 +1,5 @@
-"""Queries that other replicas than the leader answer: while a node is paused or slow, and with the token of a write. Canceled queries end on
-all nodes."""
+"""Queries that other replicas than the leader answer: while a node is paused or slow, and with the token of a write.
+Canceled queries end on all nodes."""
 import http.client
 import threading
 import time
@@ -18,7 +18,9 @@ LESS_SLOW = "sum(max_over_time(quantile_over_time(0.5, x[10m:1s])[5m:1s]))"
 
 
 def body(step):
-    return b"".join(v1_series({"__name__": "x", "s": "%03d" % s}, [(AT_MS + step * 1000, float(step))]) for s in range(SERIES))
+    return b"".join(
+        v1_series({"__name__": "x", "s": "%03d" % s}, [(AT_MS + step * 1000, float(step))]) for s in range(SERIES)
+    )
 
 
 class Slowed:
@@ -62,7 +64,9 @@ class Consistency(unittest.TestCase):
 
     def sum(self, step, headers=None, **params):
         """Returns the sum of all series at a step."""
-        path = "/api/v1/query?" + urllib.parse.urlencode(dict(params, query="sum(x)", time=AT_MS / 1000 + step, lookback_delta="1s"))
+        path = "/api/v1/query?" + urllib.parse.urlencode(
+            dict(params, query="sum(x)", time=AT_MS / 1000 + step, lookback_delta="1s")
+        )
         reply = self.querier.request("GET", path, headers=headers)
         self.assertEqual(reply.status, 200, reply)
         result = reply.json()["data"]["result"]
@@ -76,7 +80,9 @@ class Consistency(unittest.TestCase):
             token = self.write(step)
             self.assertEqual(token.count(":"), 4, token)
             self.assertEqual(self.sum(step, consistency="any", token=token), SERIES * step)
-            self.assertEqual(self.sum(step, {"X-Tidemark-Consistency": "any", "X-Tidemark-Token": token}), SERIES * step)
+            self.assertEqual(
+                self.sum(step, {"X-Tidemark-Consistency": "any", "X-Tidemark-Token": token}), SERIES * step
+            )
 
     def test_others_answer_for_a_paused_node(self):
         token = self.write(100)
@@ -84,7 +90,11 @@ class Consistency(unittest.TestCase):
         victim = self.a_leader()
         victim.suspend()
         try:
-            for params in ({"consistency": "any"}, {"consistency": "bounded"}, {"consistency": "bounded:1m", "token": token}):
+            for params in (
+                {"consistency": "any"},
+                {"consistency": "bounded"},
+                {"consistency": "bounded:1m", "token": token},
+            ):
                 for _ in range(3):  # Queries take turns among the nodes.
                     self.assertEqual(self.sum(100, **params), SERIES * 100)
             # The paused node cannot answer for what others have taken since, whatever it thinks that it leads.
@@ -99,14 +109,18 @@ class Consistency(unittest.TestCase):
         self.write(150)
 
         def ask(n):
-            reply = self.querier.get("/api/v1/query", query=LESS_SLOW, time=AT_MS / 1000 + 3000 + n, lookback_delta="2h", timeout="60s")
+            reply = self.querier.get(
+                "/api/v1/query", query=LESS_SLOW, time=AT_MS / 1000 + 3000 + n, lookback_delta="2h", timeout="60s"
+            )
             self.assertEqual(reply.status, 200, reply)
             return reply.json()["data"]["result"]
 
         def its_ingester():
             """The text of a query selects its ingester. Long before the samples it is cheap."""
+
             def served():
                 return {node: node.metrics()["tide_shardrpc_reads_served_total"] for node in self.cluster.ingesters}
+
             before = served()
             ask(-100_000)
             return next(node for node, count in served().items() if count > before[node])
@@ -124,8 +138,14 @@ class Consistency(unittest.TestCase):
 
     def test_what_is_no_level_or_token_is_refused(self):
         token = self.write(300)
-        for params in ({"consistency": "weak"}, {"consistency": "bounded:"}, {"consistency": "bounded:-1s"}, {"token": "0:1"},
-                       {"token": token + ","}, {"token": "x" * 20000}):
+        for params in (
+            {"consistency": "weak"},
+            {"consistency": "bounded:"},
+            {"consistency": "bounded:-1s"},
+            {"token": "0:1"},
+            {"token": token + ","},
+            {"token": "x" * 20000},
+        ):
             reply = self.querier.get("/api/v1/query", query="x", **params)
             self.assertEqual((reply.status, reply.json()["errorType"]), (400, "bad_data"), reply)
 
@@ -140,13 +160,16 @@ class Consistency(unittest.TestCase):
 
     def test_a_canceled_query_ends_on_all_nodes(self):
         self.write(200)
-        path = "/api/v1/query?" + urllib.parse.urlencode({"query": SLOW, "time": AT_MS / 1000 + 3800, "lookback_delta": "2h",
-                                                                "timeout": "60s"})
+        path = "/api/v1/query?" + urllib.parse.urlencode(
+            {"query": SLOW, "time": AT_MS / 1000 + 3800, "lookback_delta": "2h", "timeout": "60s"}
+        )
         waiting = threading.Thread(target=self.querier.request, args=("GET", path))
         waiting.start()
         self.wait_reads(True)
         running = self.querier.get("/api/v1/status/active_queries").json()["data"]
-        self.assertEqual(self.querier.request("DELETE", "/api/v1/status/active_queries/" + running[0]["id"]).status, 200)
+        self.assertEqual(
+            self.querier.request("DELETE", "/api/v1/status/active_queries/" + running[0]["id"]).status, 200
+        )
         self.wait_reads(False)
         waiting.join()
         gone = http.client.HTTPConnection(self.querier.host, self.querier.port)

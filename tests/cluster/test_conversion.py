@@ -1,4 +1,5 @@
-"""A single process becomes a cluster in place, and keeps serving its data. A directory that cannot become one is refused, and unchanged."""
+"""A single process becomes a cluster in place, and keeps serving its data. A directory that cannot become one is
+refused, and unchanged."""
 import filecmp
 import glob
 import os
@@ -79,14 +80,18 @@ class Conversion(unittest.TestCase):
             self.assertEqual(cluster.compare_digests(), 3 * SHARDS)
             for node in empty:
                 wait_until(lambda: blocks(node) == old_blocks)
-                same, _, _ = filecmp.cmpfiles(old.data_dir + "/blocks", node.data_dir + "/blocks", old_blocks, shallow=False)
+                same, _, _ = filecmp.cmpfiles(
+                    old.data_dir + "/blocks", node.data_dir + "/blocks", old_blocks, shallow=False
+                )
                 self.assertEqual(same, old_blocks)
 
             old.kill()
             self.assertEqual(samples(empty[0]), expected)
             write(empty[0], NOW_MS + written + 1, "y")
             old.launch().wait_for("/-/ready")
-            self.assertEqual(old.query("sum(count_over_time(y[1h]))", NOW_MS / 1000 + 60)[0]["value"][1], str(SERIES * (written + 1)))
+            self.assertEqual(
+                old.query("sum(count_over_time(y[1h]))", NOW_MS / 1000 + 60)[0]["value"][1], str(SERIES * (written + 1))
+            )
             self.assertEqual(answered(lambda: old.request("POST", "/api/v1/admin/backup?flush=true")).status, 200)
             self.assertEqual(samples(old), expected)
 

@@ -1,4 +1,5 @@
-"""Kills the process at random times under load, as kill -9 and as power failures do, and then checks every acknowledged sample.
+"""Kills the process at random times under load, as kill -9 and as power failures do, and then checks every acknowledged
+sample.
 
 CRASH_ROUNDS and TEST_SEED set the number of kills and the seed. The defaults are the short mode of CI."""
 import glob
@@ -23,9 +24,15 @@ def value(writer, series, step):
 
 
 def request(writer, step):
-    return snappy(b"".join(
-        v1_series({"__name__": "x", "w": str(writer), "s": "%03d" % s, "job": "j", "instance": str(s % 7)},
-                  [(step * 1000, value(writer, s, step))]) for s in range(SERIES)))
+    return snappy(
+        b"".join(
+            v1_series(
+                {"__name__": "x", "w": str(writer), "s": "%03d" % s, "job": "j", "instance": str(s % 7)},
+                [(step * 1000, value(writer, s, step))],
+            )
+            for s in range(SERIES)
+        )
+    )
 
 
 class Writer(threading.Thread):

@@ -1,4 +1,5 @@
-"""With a full disk, writes get 503 and queries still work. Writes continue when there is space again. In a cluster, the others take over.
+"""With a full disk, writes get 503 and queries still work. Writes continue when there is space again. In a cluster, the
+others take over.
 
 The tests mount a small tmpfs and are skipped if this is not allowed."""
 import os
@@ -14,8 +15,9 @@ from waiting import TIMEOUT_S, wait_until
 
 
 def body(step):
-    return b"".join(v1_series({"__name__": "x", "s": "%04d" % s}, [(step * 1000, float(step + s) / 3)])
-                    for s in range(500))
+    return b"".join(
+        v1_series({"__name__": "x", "s": "%04d" % s}, [(step * 1000, float(step + s) / 3)]) for s in range(500)
+    )
 
 
 def fill(folder, leave_bytes):
@@ -92,7 +94,9 @@ class DiskFull(unittest.TestCase):
 class DiskFullInCluster(unittest.TestCase):
     def test_the_others_take_over(self):
         """One of four disks gets full. No write and no query fails, and its shards move to the others."""
-        with Cluster(ingesters=4, distributors=1, queriers=1, shards=4, disk_mib=160, more="blocks: {store: cluster}\n") as cluster:
+        with Cluster(
+            ingesters=4, distributors=1, queriers=1, shards=4, disk_mib=160, more="blocks: {store: cluster}\n"
+        ) as cluster:
             cluster.wait_settled()
             node, querier = cluster.ingesters[0], cluster.queriers[0]
             number = cluster.number_of(node)
@@ -102,7 +106,11 @@ class DiskFullInCluster(unittest.TestCase):
                 watcher.start()
                 self.assertEqual(querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
                 fill(node.data_dir, 4 << 20)
-                self.wait(cluster, number, lambda known: known.get("writes", "accepted") != "accepted" and known["leaders"] == 0)
+                self.wait(
+                    cluster,
+                    number,
+                    lambda known: known.get("writes", "accepted") != "accepted" and known["leaders"] == 0,
+                )
                 self.assertEqual(querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
                 self.wait(cluster, number, lambda known: known["replicas"] == 0)
                 load.wait_for_progress()

@@ -1,6 +1,7 @@
-"""Takes the shell commands and YAML examples out of all documents, and runs or checks them as they stand: on machines that have the host names,
-ports and paths of the documents. The test supplies what the text around an example assumes, such as a running server or a certificate.
-An example that is neither run nor checked must be in NOT_RUN, with the reason."""
+"""Takes the shell commands and YAML examples out of all documents, and runs or checks them as they stand: on machines
+that have the host names, ports and paths of the documents. The test supplies what the text around an example assumes,
+such as a running server or a certificate. An example that is neither run nor checked must be in NOT_RUN, with the
+reason."""
 import collections
 import json
 import os
@@ -38,7 +39,8 @@ SHORTER = {
     r"tidemark bench http": "--series 1k --series-max 1k --interval 1s --step 1s --write-p99 0 --query-p99 0 --lag 0",
     r"tidemark capacity --from ": "--watch 2s",
 }
-# The top-level keys by which a YAML example is recognised, and the command that checks it. All others are configurations of Tidemark.
+# The top-level keys by which a YAML example is recognised, and the command that checks it. All others are
+# configurations of Tidemark.
 YAML_CHECKS = {
     "global remote_write scrape_configs": "promtool check config example.yml",
     "tls_server_config basic_auth_users users jwt": "tidemark check-config empty.yml --web.config.file example.yml",
@@ -74,7 +76,9 @@ FILES = {
     "log-group.yml": """{name: errors, rules: [{alert: Errors, expr: 'rate({env="prod"} |= "error" [5m]) > 1'}]}\n""",
     "logs.yml": LOG_RULES,
     "/etc/tidemark/log-rules/logs.yml": LOG_RULES,
-    "keys.json": json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY"}]}),
+    "keys.json": json.dumps(
+        {"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY"}]}
+    ),
     "/etc/tidemark/web.yaml": "{}\n",
     "/etc/tidemark/password": "secret\n",
     "/etc/tidemark/rules/alerts.yml": (ROOT / "docs/examples/alerts.yml").read_text(encoding="utf-8"),
@@ -90,14 +94,16 @@ CONVERSION = ("docs/clusters.md", "Turning a single process into a cluster")
 
 
 def examples_of(path):
-    """Yields each command of a shell block, and other blocks as a whole. A block without a language is output or a drawing, unless it begins
-    with a command."""
+    """Yields each command of a shell block, and other blocks as a whole. A block without a language is output or a
+    drawing, unless it begins with a command."""
     heading, file = "", str(path.relative_to(ROOT))
     blocks = r"^#+ (?P<heading>[^\n]*)|^ *```(?P<language>\w*)\n(?P<fenced>.*?)^ *```|(?<=\n\n)(?P<indented>(?: {4}[^\n]*\n)+)"
     for found in re.finditer(blocks, path.read_text(encoding="utf-8"), re.M | re.S):
         heading = found["heading"] or heading
         text = textwrap.dedent(found["fenced"] or found["indented"] or "")
-        if found["language"] == "sh" or (not found["language"] and re.match(r"(tidemark (?! )|curl |scripts/|bench/)", text)):
+        if found["language"] == "sh" or (
+            not found["language"] and re.match(r"(tidemark (?! )|curl |scripts/|bench/)", text)
+        ):
             commands = (re.sub(r"(^|\s+)#( .*|$)", "", line).strip() for line in text.replace("\\\n", "").splitlines())
             yield from (Example(file, heading, "sh", command) for command in commands if command)
         elif found["language"]:
@@ -117,7 +123,9 @@ COMMANDS = [example for example in EXAMPLES if example.language == "sh"]
 
 def is_for_cluster(example):
     """All commands of a section are for a cluster if one of them is."""
-    return any(other[:2] == example[:2] and re.search(r"^tidemark cluster | --seeds ", other.text) for other in COMMANDS)
+    return any(
+        other[:2] == example[:2] and re.search(r"^tidemark cluster | --seeds ", other.text) for other in COMMANDS
+    )
 
 
 class Listed(unittest.TestCase):
@@ -153,14 +161,17 @@ class OnMachines(unittest.TestCase):
         home = str(site.shared / "root")
         certificates.authority(home + "/clients", "authority")
         certificates.certificate(home + "/server", home + "/clients", 1)
-        site["spare"].run("cp clients.pem /etc/tidemark/ca.pem; cp clients.pem /etc/prometheus/ca.pem\n"
-                          "mkdir -p build/release/bin; ln -s /opt/bin/tidemark build/release/bin")
+        site["spare"].run(
+            "cp clients.pem /etc/tidemark/ca.pem; cp clients.pem /etc/prometheus/ca.pem\n"
+            "mkdir -p build/release/bin; ln -s /opt/bin/tidemark build/release/bin"
+        )
 
     def setUp(self):
         self.addCleanup(self.site.wipe)
 
     def start(self, name, command):
-        """Starts a server in a working directory that no other machine uses, because its data directory may be there."""
+        """Starts a server in a working directory that no other machine uses, because its data directory may be
+        there."""
         return self.site[name].start("env -C /var/lib " + command if " --seeds " in command else command)
 
     def try_server(self, command):
@@ -179,7 +190,10 @@ class OnMachines(unittest.TestCase):
             with self.subTest(file=example.file, heading=example.heading):
                 keys = set(re.findall(r"^(\w+):", example.text, re.M))
                 # The chart passes its value `config` on to Tidemark.
-                self.site.write("example.yml", textwrap.dedent(example.text.partition("\n")[2]) if keys == {"config"} else example.text)
+                self.site.write(
+                    "example.yml",
+                    textwrap.dedent(example.text.partition("\n")[2]) if keys == {"config"} else example.text,
+                )
                 check = next((command for known, command in YAML_CHECKS.items() if keys & set(known.split())), None)
                 if example.text == LOG_RULES:
                     check = "tidemark check-config with-log-rules.yml"
@@ -190,14 +204,21 @@ class OnMachines(unittest.TestCase):
     # ---- One process ----
 
     def start_with_history(self):
-        """Starts Tidemark and Prometheus on one machine, with samples, a snapshot and a backup from before the dates of the examples."""
+        """Starts Tidemark and Prometheus on one machine, with samples, a snapshot and a backup from before the dates of
+        the examples."""
         machine = self.site["tidemark"]
-        for server in [machine.start("tidemark run --data-dir /var/lib/tidemark"),
-                       machine.start("prometheus --storage.tsdb.path=/var/lib/prometheus --web.enable-admin-api --web.enable-remote-write-receiver")]:
+        for server in [
+            machine.start("tidemark run --data-dir /var/lib/tidemark"),
+            machine.start(
+                "prometheus --storage.tsdb.path=/var/lib/prometheus --web.enable-admin-api --web.enable-remote-write-receiver"
+            ),
+        ]:
             server.wait_ready()
-        machine.run("promtool tsdb create-blocks-from openmetrics march.txt /var/lib/prometheus/snapshots/20260301T120000Z-1a2b3c4d\n"
-                    "echo 'up 1' | curl -H 'X-Scope-OrgID: team-a' --data-binary @- http://localhost:9009/api/v1/import/prometheus\n"
-                    "curl --data-binary '{name: g, interval: 1d, rules: [{record: \"job:requests:rate5m\", expr: vector(1)}]}' localhost:9009/config/v1/rules/n")
+        machine.run(
+            "promtool tsdb create-blocks-from openmetrics march.txt /var/lib/prometheus/snapshots/20260301T120000Z-1a2b3c4d\n"
+            "echo 'up 1' | curl -H 'X-Scope-OrgID: team-a' --data-binary @- http://localhost:9009/api/v1/import/prometheus\n"
+            "curl --data-binary '{name: g, interval: 1d, rules: [{record: \"job:requests:rate5m\", expr: vector(1)}]}' localhost:9009/config/v1/rules/n"
+        )
         clock = Clock()
         self.addCleanup(clock.close)
         clock.move(1772000000 - int(time.time()))
@@ -215,12 +236,16 @@ class OnMachines(unittest.TestCase):
                 if re.match(r"(\S*tidemark run|prometheus) ", example.text):
                     self.try_server(example.text)
                 else:
-                    machine.run(example.text + next((" " + more for pattern, more in SHORTER.items() if re.match(pattern, example.text)), ""))
+                    machine.run(
+                        example.text
+                        + next((" " + more for pattern, more in SHORTER.items() if re.match(pattern, example.text)), "")
+                    )
 
     # ---- Clusters ----
 
     def run_for_cluster(self, file, heading):
-        """Runs the commands of a section. Ingesters start on a, b and c, other roles on their own machines, and all else runs on a."""
+        """Runs the commands of a section. Ingesters start on a, b and c, other roles on their own machines, and all
+        else runs on a."""
         starting, commands = [], [example.text for example in COMMANDS if example[:2] == (file, heading)]
         self.assertTrue(commands, "%s has no commands under %r" % (file, heading))
         for command in commands:
@@ -236,7 +261,11 @@ class OnMachines(unittest.TestCase):
                 while starting:
                     starting.pop().wait_ready()
                 # Without --wait, 3 only says that the cluster is still busy with the last command.
-                self.site["a"].run(command + " || test $? = 3" if re.match(r"tidemark cluster status (?!.*--wait)", command) else command)
+                self.site["a"].run(
+                    command + " || test $? = 3"
+                    if re.match(r"tidemark cluster status (?!.*--wait)", command)
+                    else command
+                )
         self.assertEqual(starting, [])
 
     def start_ingester(self, name):
@@ -245,8 +274,10 @@ class OnMachines(unittest.TestCase):
     def assert_evaluates_rules(self):
         """A sample that a distributor gets fires an alert, which a querier shows."""
         machine = self.site["spare"]
-        machine.run("echo 'up 0' | curl --data-binary @- http://distributor:9009/api/v1/import/prometheus\n"
-                    "curl --data-binary '{name: g, interval: 1s, rules: [{alert: Down, expr: up == 0}]}' http://querier:9009/config/v1/rules/n")
+        machine.run(
+            "echo 'up 0' | curl --data-binary @- http://distributor:9009/api/v1/import/prometheus\n"
+            "curl --data-binary '{name: g, interval: 1s, rules: [{alert: Down, expr: up == 0}]}' http://querier:9009/config/v1/rules/n"
+        )
         machine.run("until curl http://querier:9009/api/v1/alerts | grep -q Down; do sleep 0.2; done")
 
     def test_the_cluster_of_the_readme(self):
@@ -264,10 +295,15 @@ class OnMachines(unittest.TestCase):
         for server in [self.site["a"].start(converting)] + others:
             server.wait_ready()
         self.site["a"].run(status)
-        self.assertIn('"__name__":"up"', self.site["c"].run("curl 'http://localhost:9009/api/v1/query?query=up\\[1h\\]'"))
+        self.assertIn(
+            '"__name__":"up"', self.site["c"].run("curl 'http://localhost:9009/api/v1/query?query=up\\[1h\\]'")
+        )
 
     def test_the_cluster_of_the_manual(self):
-        own_steps = [("README.md", "As a cluster")] + [("docs/clusters.md", heading) for heading in ("Creating a cluster", "Removing an ingester", "Recovering from quorum loss")]
+        own_steps = [("README.md", "As a cluster")] + [
+            ("docs/clusters.md", heading)
+            for heading in ("Creating a cluster", "Removing an ingester", "Recovering from quorum loss")
+        ]
         own_steps.append(CONVERSION)
         self.run_for_cluster("docs/clusters.md", "Creating a cluster")
         for section in dict.fromkeys(example[:2] for example in COMMANDS if is_for_cluster(example)):

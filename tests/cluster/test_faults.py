@@ -19,6 +19,7 @@ class Faults(UnderLoad):
 
     def test_3_all_are_restarted_one_after_the_other(self):
         """As in an upgrade. No write may be rejected or wait for an election."""
+
         def happen():
             for node in self.cluster.ingesters:
                 self.assertEqual(node.stop(), 0, node.log())

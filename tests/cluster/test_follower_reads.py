@@ -1,5 +1,5 @@
-"""Which ingesters serve a query: one for all shards, each in turn, the same one for each refresh of a panel, and the one in the querier's
-zone. Followers miss no acknowledged sample."""
+"""Which ingesters serve a query: one for all shards, each in turn, the same one for each refresh of a panel, and the
+one in the querier's zone. Followers miss no acknowledged sample."""
 import time
 import unittest
 
@@ -25,8 +25,12 @@ class FollowerReads(unittest.TestCase):
 
     @classmethod
     def write(cls, name, steps):
-        reply = cls.cluster.distributors[0].write(b"".join(
-            v1_series({"__name__": name, "s": str(s)}, [((AT_S + 15 * step) * 1000, float(step)) for step in steps]) for s in range(SERIES)))
+        reply = cls.cluster.distributors[0].write(
+            b"".join(
+                v1_series({"__name__": name, "s": str(s)}, [((AT_S + 15 * step) * 1000, float(step)) for step in steps])
+                for s in range(SERIES)
+            )
+        )
         assert reply.status == 204, reply
 
     def get(self, querier, path, **params):
@@ -39,7 +43,14 @@ class FollowerReads(unittest.TestCase):
         self.assertEqual([row["value"][1] for row in result], [str(SERIES * step)])
 
     def panel(self, number):
-        self.get(self.querier, "/api/v1/query_range", query="sum(x) + %d" % number, start=AT_S, end=AT_S + 15 * (STEPS - 1), step=15)
+        self.get(
+            self.querier,
+            "/api/v1/query_range",
+            query="sum(x) + %d" % number,
+            start=AT_S,
+            end=AT_S + 15 * (STEPS - 1),
+            step=15,
+        )
 
     def increase(self, metric, queries):
         """Returns by how much the queries raise a counter of each ingester."""
@@ -61,12 +72,18 @@ class FollowerReads(unittest.TestCase):
 
     def test_a_panel_stays_with_the_ingester_that_has_cached_it(self):
         self.assert_increase(lambda: [self.panel(0) for _ in range(6)], lambda served: sorted(served) == [0, 0, 6])
-        self.assert_increase(lambda: [self.panel(n) for n in range(30)], lambda hits: sum(hits) == 30 * STEPS and min(hits) > 0,
-                             "tide_promql_cache_hit_steps_total")
+        self.assert_increase(
+            lambda: [self.panel(n) for n in range(30)],
+            lambda hits: sum(hits) == 30 * STEPS and min(hits) > 0,
+            "tide_promql_cache_hit_steps_total",
+        )
 
     def test_a_query_confirms_each_shard_once(self):
-        self.assert_increase(lambda: self.get(self.querier, "/api/v1/query", query="sum(x) / count(x) + max(x)", time=AT_S, nocache=1),
-                             lambda reads: sorted(reads) == [0, 0, 6], "tide_raft_reads_total")
+        self.assert_increase(
+            lambda: self.get(self.querier, "/api/v1/query", query="sum(x) / count(x) + max(x)", time=AT_S, nocache=1),
+            lambda reads: sorted(reads) == [0, 0, 6],
+            "tide_raft_reads_total",
+        )
 
     def test_a_querier_prefers_its_zone(self):
         self.assert_increase(lambda: [self.sum(self.in_zone_b) for _ in range(6)], lambda served: served == [0, 6, 0])

@@ -1,5 +1,5 @@
-"""Two real Prometheus scrape the same targets and write the same series, and one at a time is killed, stopped or restarted. The series have no
-gap, no time twice, and no counter reset that did not happen."""
+"""Two real Prometheus scrape the same targets and write the same series, and one at a time is killed, stopped or
+restarted. The series have no gap, no time twice, and no counter reset that did not happen."""
 import http.server
 import json
 import os
@@ -40,14 +40,22 @@ remote_write:
 
 
 class Counters(http.server.BaseHTTPRequestHandler):
-    """Two counters of milliseconds. The second one begins again during the test. They have the time of a clock that is `ahead` ms ahead."""
+    """Two counters of milliseconds. The second one begins again during the test. They have the time of a clock that is
+    `ahead` ms ahead."""
+
     start = again = time.monotonic() - 3600  # So the first value after the reset is lower, however late it is scraped.
     wall_ahead = time.time() - time.monotonic()
 
     def do_GET(self):
-        now = time.monotonic()  # Values and timestamps come from one reading: this thread may be descheduled between two.
+        # Values and timestamps come from one reading: this thread may be descheduled between two.
+        now = time.monotonic()
         shown = (now + Counters.wall_ahead) * 1000 + int(self.path.rpartition("=")[2])
-        text = "ticks_total %d %d\nagain_total %d %d\n" % ((now - Counters.start) * 1000, shown, (now - Counters.again) * 1000, shown)
+        text = "ticks_total %d %d\nagain_total %d %d\n" % (
+            (now - Counters.start) * 1000,
+            shown,
+            (now - Counters.again) * 1000,
+            shown,
+        )
         self.send_response(200)
         self.send_header("Content-Type", "text/plain; version=0.0.4")
         self.end_headers()
@@ -68,8 +76,15 @@ class Prometheus:
     def start(self):
         with open(self.dir + "/log", "a") as log:
             self.process = subprocess.Popen(
-                [PROGRAM, "--config.file=" + self.dir + "/prometheus.yml", "--storage.tsdb.path=" + self.dir + "/data",
-                 "--web.listen-address=127.0.0.1:%d" % self.port], stdout=log, stderr=log)
+                [
+                    PROGRAM,
+                    "--config.file=" + self.dir + "/prometheus.yml",
+                    "--storage.tsdb.path=" + self.dir + "/data",
+                    "--web.listen-address=127.0.0.1:%d" % self.port,
+                ],
+                stdout=log,
+                stderr=log,
+            )
 
     def end(self, how):
         self.process.send_signal(how)
@@ -91,23 +106,35 @@ class Prometheus:
 
     def longest_interval(self, start, end):
         """Returns the longest time between two scrapes without an outage between them."""
-        return max((after - before for times in samples(self.port, "ticks_total", start, end).values()
-                    for before, after in zip(times, times[1:]) if not any(before < t < after for t in self.away_at)), default=0)
+        return max(
+            (
+                after - before
+                for times in samples(self.port, "ticks_total", start, end).values()
+                for before, after in zip(times, times[1:])
+                if not any(before < t < after for t in self.away_at)
+            ),
+            default=0,
+        )
 
 
 def samples(port, selector, start, end):
     """Returns {labels: [times]} for [start, end]."""
     query = urllib.parse.urlencode({"query": "%s[%dms]" % (selector, (end - start) * 1000), "time": "%.3f" % end})
     with urllib.request.urlopen("http://127.0.0.1:%d/api/v1/query?%s" % (port, query), timeout=60) as reply:
-        return {json.dumps(series["metric"], sort_keys=True): [t for t, _ in series["values"]]
-                for series in json.load(reply)["data"]["result"]}
+        return {
+            json.dumps(series["metric"], sort_keys=True): [t for t, _ in series["values"]]
+            for series in json.load(reply)["data"]["result"]
+        }
 
 
 def newest(port):
     """Returns the time until which both counters are there."""
     try:
         now = time.time() + 1  # A clock may be ahead.
-        return min((times[-1] for times in samples(port, '{job="counters",__name__=~".+_total"}', now - 60, now).values()), default=0)
+        return min(
+            (times[-1] for times in samples(port, '{job="counters",__name__=~".+_total"}', now - 60, now).values()),
+            default=0,
+        )
     except OSError:
         return 0
 
@@ -133,9 +160,14 @@ class Pairs(unittest.TestCase):
 
     def both_send(self, since):
         """Waits until both have sent samples that are newer than `since`, and returns the time of the newest."""
+
         def taken():
-            return {line.split('replica="')[1][0] for line in self.tide.get("/metrics").body.decode().splitlines()
-                    if line.startswith("tide_ingester_ha_replica_samples_total{")}
+            return {
+                line.split('replica="')[1][0]
+                for line in self.tide.get("/metrics").body.decode().splitlines()
+                if line.startswith("tide_ingester_ha_replica_samples_total{")
+            }
+
         self.wait_for("both scrape", lambda: all(newest(p.port) > since for p in self.pair))
         self.wait_for("both write", lambda: len(taken()) == 2)
         self.wait_for("samples arrive", lambda: newest(self.tide.port) > since)
@@ -172,20 +204,29 @@ class Pairs(unittest.TestCase):
             for before, after in zip([start] + times, times + [end]):
                 widest = max(widest, after - before)
                 # Nobody may have had a sample for the gap.
-                self.assertEqual([t for t in scraped if before + interval < t < after - interval], [], (labels, before, after))
+                self.assertEqual(
+                    [t for t in scraped if before + interval < t < after - interval], [], (labels, before, after)
+                )
         print("%d series, longest interval %.3f s, widest gap %.3f s" % (len(ours), interval, widest))
         window = "[%dms]" % ((end - start) * 1000)
         # All that the clocks differ by, and a slow scrape, changes this by less than a tenth.
-        rate = self.tide.get("/api/v1/query", query="sum(rate(ticks_total%s))" % window, time="%.3f" % end).json()["data"]["result"]
+        rate = self.tide.get("/api/v1/query", query="sum(rate(ticks_total%s))" % window, time="%.3f" % end).json()[
+            "data"
+        ]["result"]
         self.assertAlmostEqual(float(rate[0]["value"][1]), 1000, delta=100)
-        for query, expected in (("resets(ticks_total%s)", 0), ("resets(again_total%s)", 1),
-                                ('max(resets({job="tidemark",__name__=~".+_(total|count|bucket)"}%s))', 0)):
+        for query, expected in (
+            ("resets(ticks_total%s)", 0),
+            ("resets(again_total%s)", 1),
+            ('max(resets({job="tidemark",__name__=~".+_(total|count|bucket)"}%s))', 0),
+        ):
             result = self.tide.get("/api/v1/query", query=query % window, time="%.3f" % end).json()["data"]["result"]
             self.assertEqual([float(r["value"][1]) for r in result], [expected], query)
 
 
 class Replicas(unittest.TestCase):
-    """Two senders write to different distributors at their own pace, and an ingester is killed meanwhile. All its shards' replicas take the same samples."""
+    """Two senders write to different distributors at their own pace, and an ingester is killed meanwhile. All its
+    shards' replicas take the same samples."""
+
     SCRAPES, INTERVAL_MS = 80, 15000
 
     def send(self, node, replica, start_ms, chance):
@@ -195,8 +236,13 @@ class Replicas(unittest.TestCase):
             if i // 20 % 2 == replica and i % 20 > 12:  # One at a time is away.
                 continue
             at = start_ms + i * self.INTERVAL_MS + replica * 6000
-            body = b"".join(v1_series({"__name__": "x", "n": str(n), "cluster": "c", "__replica__": "ab"[replica]}, [(at, float(at - start_ms))])
-                            for n in range(50))
+            body = b"".join(
+                v1_series(
+                    {"__name__": "x", "n": str(n), "cluster": "c", "__replica__": "ab"[replica]},
+                    [(at, float(at - start_ms))],
+                )
+                for n in range(50)
+            )
             time.sleep(chance.random() / 20)
             while not self.accepted(node, body):
                 time.sleep(0.1)
@@ -212,7 +258,10 @@ class Replicas(unittest.TestCase):
         self.barrier = threading.Barrier(2)
         start_ms = int(time.time() * 1000) - self.SCRAPES * self.INTERVAL_MS - 60000
         with Cluster(queriers=1, shards=4, more=MERGED) as cluster:
-            senders = [threading.Thread(target=self.send, args=(cluster.distributors[i], i, start_ms, random.Random(i))) for i in (0, 1)]
+            senders = [
+                threading.Thread(target=self.send, args=(cluster.distributors[i], i, start_ms, random.Random(i)))
+                for i in (0, 1)
+            ]
             for sender in senders:
                 sender.start()
             cluster.ingesters[0].kill()

@@ -1,5 +1,5 @@
-"""No message stops a replica: whatever is sent to the RPC port of a running cluster, every process lives, the sender hears that it
-was refused, and what was acknowledged is there, alike on all replicas."""
+"""No message stops a replica: whatever is sent to the RPC port of a running cluster, every process lives, the sender
+hears that it was refused, and what was acknowledged is there, alike on all replicas."""
 import functools
 import random
 import struct
@@ -17,8 +17,18 @@ from waiting import wait_until
 AT_MS = 1_700_000_000_000
 SERIES = 200
 ATTEMPTS = 3
-METHODS = ("/tide.Push/Stream", "/tide.Raft/Frames", "/tide.Read/Stream", "/tide.Files/Fetch", "/tide.Cluster/Watch", "/tide.Shard/Ask",
-           "/tide.Blocks/Read", "/tide.Blocks/Write", "/tide.Blocks/List", "/tide.Blocks/Remove")
+METHODS = (
+    "/tide.Push/Stream",
+    "/tide.Raft/Frames",
+    "/tide.Read/Stream",
+    "/tide.Files/Fetch",
+    "/tide.Cluster/Watch",
+    "/tide.Shard/Ask",
+    "/tide.Blocks/Read",
+    "/tide.Blocks/Write",
+    "/tide.Blocks/List",
+    "/tide.Blocks/Remove",
+)
 SELECTED, SAMPLES = 5, 4  # The first byte of messages of an ingester that is read: docs/format/read-rpc.md.
 
 
@@ -32,7 +42,9 @@ def text(data):
 
 def push(tenant=b"bank", version=4, parts=2, rest=None):
     """A push of one sample, of a reference that nobody was given: it is sound, and its sample is refused."""
-    samples = b"\x01" + b"\x02" + struct.pack("<I", 0x7FFFFF00) + b"\x01" + signed(AT_MS) + b"\x01" + struct.pack("<d", 1.0)
+    samples = (
+        b"\x01" + b"\x02" + struct.pack("<I", 0x7FFFFF00) + b"\x01" + signed(AT_MS) + b"\x01" + struct.pack("<d", 1.0)
+    )
     return bytes([version, parts]) + text(tenant) + signed(AT_MS) + (samples if rest is None else rest)
 
 
@@ -50,7 +62,13 @@ FORGED = {  # Items that only the leader of a shard writes: docs/format/push.md.
     "replace": b"\x84" + struct.pack("<Q", 1) + b"\0\0",
     "delete": b"\x85" + text(b"bank") + signed(0) + signed(AT_MS * 2) + b"\0",
     "clock": b"\x86" + signed(AT_MS * 2) + signed(3_600_000),
-    "a part of a deletion": b"\x87" + b"\0\0\0\0" + b"\xff\xff\xff\xff" + text(b"bank") + signed(0) + signed(AT_MS * 2) + b"\0",
+    "a part of a deletion": b"\x87"
+    + b"\0\0\0\0"
+    + b"\xff\xff\xff\xff"
+    + text(b"bank")
+    + signed(0)
+    + signed(AT_MS * 2)
+    + b"\0",
     "a push without its new series": b"\x88" + push(),
     "split": b"\x8f" + message({1: 99, 2: Fixed64(1 << 63)}),
     "not known": b"\x91",
@@ -63,13 +81,32 @@ def broken_control_messages(cluster_map):
     a_node = {4: Fixed64(5), 6: "127.0.0.1:1"}
     two_on_one_node = message({1: 9, 2: [message({1: 1 << 32 | 1}), message({1: 1 << 32 | 2})]})
     return {
-        "Join": (message({}), message(a_node | {6: "x" * 256}), message(a_node | {7: "z" * 64}), message(a_node | {3: 1}),
-                 message(a_node | {6: b"\xff\xfe"})),
-        "Admin": (message({1: 99}), message({1: 5, 8: b"no setting"}), message({1: 0, 2: 99}), message({1: 3, 2: 1, 3: 2, 4: 5000})),
-        "Report": (message({1: 99}), message({1: 1, 12: message({1: 5000})}), message({1: 1, 12: message({15: [b""] * 17})}),
-                   message({1: 1, 5: b"\xff"})),
-        "Bootstrap": (b"", cluster_map[:-1], cluster_map + message({11: two_on_one_node}), cluster_map + message({2: b"short"}),
-                  cluster_map + message({11: [b""] * 5000})),
+        "Join": (
+            message({}),
+            message(a_node | {6: "x" * 256}),
+            message(a_node | {7: "z" * 64}),
+            message(a_node | {3: 1}),
+            message(a_node | {6: b"\xff\xfe"}),
+        ),
+        "Admin": (
+            message({1: 99}),
+            message({1: 5, 8: b"no setting"}),
+            message({1: 0, 2: 99}),
+            message({1: 3, 2: 1, 3: 2, 4: 5000}),
+        ),
+        "Report": (
+            message({1: 99}),
+            message({1: 1, 12: message({1: 5000})}),
+            message({1: 1, 12: message({15: [b""] * 17})}),
+            message({1: 1, 5: b"\xff"}),
+        ),
+        "Bootstrap": (
+            b"",
+            cluster_map[:-1],
+            cluster_map + message({11: two_on_one_node}),
+            cluster_map + message({2: b"short"}),
+            cluster_map + message({11: [b""] * 5000}),
+        ),
         "Status": (b"\xff",),
         "Gather": (message({1: "querier"}), b"\xff"),
         "Answer": (b"\xff",),
@@ -77,23 +114,58 @@ def broken_control_messages(cluster_map):
 
 
 def broken_block_messages(name, size):
-    """By method, messages of proto/blocks.proto that are well formed and out of bounds. The block has this name and size."""
-    outside = (b"", b"/", b"../store", b"/etc/passwd", b"bank/../../store", b"bank/0/..", b"bank//0", b"x" * 500, b"bank/0/\0", b"in progress/x",
-               b"\xff\xfe/0/1")
+    """By method, messages of proto/blocks.proto that are well formed and out of bounds. The block has this name and
+    size."""
+    outside = (
+        b"",
+        b"/",
+        b"../store",
+        b"/etc/passwd",
+        b"bank/../../store",
+        b"bank/0/..",
+        b"bank//0",
+        b"x" * 500,
+        b"bank/0/\0",
+        b"in progress/x",
+        b"\xff\xfe/0/1",
+    )
     piece = {1: name, 2: Fixed64(1), 3: 3, 4: 0, 5: b"abc", 6: Fixed32(crc32c(b"abc"))}
     return {
-        "Read": [message({1: other, 3: 1}) for other in outside] + [message({1: name, **span}) for span in (
-            {2: size, 3: 1}, {2: size - 1, 3: 2}, {2: 2**64 - 1, 3: 2}, {3: 2**64 - 1}, {3: 2 << 20}, {2: size + 1})],
-        "Write": [message({**piece, 1: other}) for other in outside] + [message({**piece, **change}) for change in (
-            {3: 2}, {3: 2**64 - 1}, {4: 2**64 - 1}, {4: 1}, {5: b""}, {6: Fixed32(1)}, {3: 2**62, 4: 2**62 - 3}, {})],
+        "Read": [message({1: other, 3: 1}) for other in outside]
+        + [
+            message({1: name, **span})
+            for span in (
+                {2: size, 3: 1},
+                {2: size - 1, 3: 2},
+                {2: 2**64 - 1, 3: 2},
+                {3: 2**64 - 1},
+                {3: 2 << 20},
+                {2: size + 1},
+            )
+        ],
+        "Write": [message({**piece, 1: other}) for other in outside]
+        + [
+            message({**piece, **change})
+            for change in (
+                {3: 2},
+                {3: 2**64 - 1},
+                {4: 2**64 - 1},
+                {4: 1},
+                {5: b""},
+                {6: Fixed32(1)},
+                {3: 2**62, 4: 2**62 - 3},
+                {},
+            )
+        ],
         "Remove": [message({1: other}) for other in outside],
         "List": [message({1: b"/"}), message({1: b"x" * 500}), message({2: b"x" * 500})],
     }
 
 
 def with_steady_leaders(test):
-    """Repeats a test that has failed while shards got other leaders, because a slow machine causes that, too. If a message causes it, the
-    last attempt fails like the first."""
+    """Repeats a test that has failed while shards got other leaders, because a slow machine causes that, too. If a
+    message causes it, the last attempt fails like the first."""
+
     @functools.wraps(test)
     def run(self):
         for _ in range(ATTEMPTS - 1):
@@ -106,6 +178,7 @@ def with_steady_leaders(test):
                     raise
         self.find_leader()
         return test(self)
+
     return run
 
 
@@ -118,7 +191,8 @@ class Messages(unittest.TestCase):
         cls.acknowledged = 0
 
     def wait_for_reports(self):
-        """Waits until all ingesters have reported again. Before that, the status may not show an election that has begun."""
+        """Waits until all ingesters have reported again. Before that, the status may not show an election that has
+        begun."""
         since = time.monotonic()
 
         def have_reported():
@@ -172,9 +246,17 @@ class Messages(unittest.TestCase):
     @with_steady_leaders
     def test_broken_pushes_are_refused(self):
         whole = push()
-        broken = {"nothing": b"", "version 0": push(version=0), "unknown part": push(parts=0x42), "no tenant": push(tenant=b""),
-                  "a tenant's name that no block can have": push(tenant=b"a" * 200), "a path for a tenant": push(tenant=b"../x"),
-                  "bytes left over": whole + b"\0", "identity": new_series((1, 2)), "another shard": new_series((2**64 - 1, 2))}
+        broken = {
+            "nothing": b"",
+            "version 0": push(version=0),
+            "unknown part": push(parts=0x42),
+            "no tenant": push(tenant=b""),
+            "a tenant's name that no block can have": push(tenant=b"a" * 200),
+            "a path for a tenant": push(tenant=b"../x"),
+            "bytes left over": whole + b"\0",
+            "identity": new_series((1, 2)),
+            "another shard": new_series((2**64 - 1, 2)),
+        }
         broken.update({"cut at %d" % at: whole[:at] for at in range(1, len(whole))})
         with Pushes(self.leader.rpc, self.cluster_id) as stream:
             for name, item in broken.items():
@@ -183,7 +265,8 @@ class Messages(unittest.TestCase):
         self.check_all_is_there()
 
     def read(self, changes, samples):
-        """Selects series of a shard, and asks for samples of some. Returns the first byte of each message that comes."""
+        """Selects series of a shard, and asks for samples of some. Returns the first byte of each message that
+        comes."""
         request = {3: b"bank", 4: bytes([self.shard["shard"]]), 6: zigzag(0), 7: zigzag(AT_MS * 2), **changes}
         kinds = []
         with Stream(self.leader.rpc, "/tide.Read/Stream") as stream:
@@ -200,13 +283,22 @@ class Messages(unittest.TestCase):
     def test_impossible_reads_are_refused(self):
         self.write()
         self.assertEqual(self.read({}, {3: 1})[-2:], [SELECTED, SAMPLES])  # Else the others test nothing.
-        requests = {"an unknown question": {1: 99}, "no shard": {4: b""}, "the same shard twice": {4: bytes([1, 1])},
-                    "too many matchers": {5: [b""] * 1025}, "an unknown operator": {5: message({1: 9, 2: b"a"})},
-                    "a pattern": {5: message({1: 2, 2: b"a", 3: b"("})}}
+        requests = {
+            "an unknown question": {1: 99},
+            "no shard": {4: b""},
+            "the same shard twice": {4: bytes([1, 1])},
+            "too many matchers": {5: [b""] * 1025},
+            "an unknown operator": {5: message({1: 9, 2: b"a"})},
+            "a pattern": {5: message({1: 2, 2: b"a", 3: b"("})},
+        }
         for name, changes in requests.items():
             self.assertEqual(self.read(changes, {3: 1}), [], name)
-        ranges = {"no series": {3: 0}, "too many series": {3: SERIES + 1}, "beyond the last": {2: SERIES, 3: 1},
-                  "an overflow": {2: 1, 3: 2**64 - 1}}
+        ranges = {
+            "no series": {3: 0},
+            "too many series": {3: SERIES + 1},
+            "beyond the last": {2: SERIES, 3: 1},
+            "an overflow": {2: 1, 3: 2**64 - 1},
+        }
         for name, samples in ranges.items():
             self.assertEqual(self.read({}, samples)[-1], SELECTED, name)
         self.check_all_is_there()
@@ -222,7 +314,9 @@ class Messages(unittest.TestCase):
         for method, broken in broken_control_messages(status[2][0]).items():
             for node in self.cluster.ingesters:
                 for item in broken:
-                    self.assertIsNone(call(node.rpc, "/tide.Cluster/" + method, item), "%s %s" % (method, item[:100].hex()))
+                    self.assertIsNone(
+                        call(node.rpc, "/tide.Cluster/" + method, item), "%s %s" % (method, item[:100].hex())
+                    )
         self.assertEqual(self.nodes(), before)
         self.check_all_is_there()
 
@@ -239,15 +333,20 @@ class Messages(unittest.TestCase):
             name, size = min(listed.items())
             for method, broken in broken_block_messages(name.encode(), size).items():
                 for item in broken:
-                    self.assertIsNone(call(node.rpc, "/tide.Blocks/" + method, item), "%s %s" % (method, item[:100].hex()))
+                    self.assertIsNone(
+                        call(node.rpc, "/tide.Blocks/" + method, item), "%s %s" % (method, item[:100].hex())
+                    )
             self.assertEqual(copies.digests(node, listed), before)
             self.assertLessEqual(copies.files(node).items(), there.items())
-            self.assertGreater(len(call(node.rpc, "/tide.Blocks/Read", message({1: name, 3: min(size, 1000)}))), min(size, 1000))
+            self.assertGreater(
+                len(call(node.rpc, "/tide.Blocks/Read", message({1: name, 3: min(size, 1000)}))), min(size, 1000)
+            )
         self.check_all_is_there()
 
     @with_steady_leaders
     def test_no_request_about_a_shard_stops_its_replicas(self):
-        """The log drops the unknown field. What is left needs more memory for each of its bytes than a reader allows."""
+        """The log drops the unknown field. What is left needs more memory for each of its bytes than a reader
+        allows."""
         deletion = message({1: b"bank", 3: zigzag(AT_MS * 2), 4: [b""] * 8000})
         for request in ({1: 4, 3: deletion}, {1: 6, 4: message({2: [b""] * 8000})}):
             padded = message({2: self.shard["shard"], **request, 99: bytes(40000)})
@@ -260,7 +359,9 @@ class Messages(unittest.TestCase):
         rng = random.Random(SEED)
         with Pushes(self.leader.rpc, self.cluster_id) as stream:
             for _ in range(300):
-                item = bytearray(push(version=rng.choice((1, 2, 3, 4))) if rng.random() < 0.7 else rng.randbytes(rng.randrange(200)))
+                item = bytearray(
+                    push(version=rng.choice((1, 2, 3, 4))) if rng.random() < 0.7 else rng.randbytes(rng.randrange(200))
+                )
                 for _ in range(rng.randrange(1, 4)):
                     if item:
                         item[rng.randrange(len(item))] = rng.randrange(256)

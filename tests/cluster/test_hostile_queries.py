@@ -1,8 +1,8 @@
-"""200 clients send the most expensive queries while samples are written and memory is short. The process must survive, no acknowledged
-sample may be lost, and each rejected query must get a reason. The test prints the latency of writes.
+"""200 clients send the most expensive queries while samples are written and memory is short. The process must survive,
+no acknowledged sample may be lost, and each rejected query must get a reason. The test prints the latency of writes.
 
-HOSTILE_SECONDS, HOSTILE_CLIENTS and HOSTILE_RATE (samples per second) raise the load. Memory is limited to 1 GiB by a control group if
-possible, otherwise by a limit on address space."""
+HOSTILE_SECONDS, HOSTILE_CLIENTS and HOSTILE_RATE (samples per second) raise the load. Memory is limited to 1 GiB by a
+control group if possible, otherwise by a limit on address space."""
 import collections
 import http.client
 import json
@@ -34,15 +34,35 @@ DEEP = 60
 ANSWER_BYTES_MAX = 256 << 20
 
 EXPRESSIONS = (
-    '{__name__=~".+"}', 'count_over_time({__name__=~".*"}[100y])', "wide * on (n) group_left () wide", "wide * on () wide",
-    "sum by (n) (wide) * on (n) group_right () wide", "wide or wide or wide or live", "wide and on () live",
-    'count({n=~"(.*0.*|.*1.*|(a|b|c)*x?.*)+"})', 'wide{n=~"' + "(a?){30}" * 20 + '.*"}', 'wide{n!~"' + "|".join(
-        "%05d.*" % n for n in range(800)) + '"}',
-    "quantile_over_time(0.9, wide[1h:1s])", "max_over_time(rate(wide[5m])[1d:10s])", "sum(rate(live[1h]))", "topk(100000, wide)",
-    'count_values("v", wide + live)', "sort_desc(wide)", 'label_replace(wide, "x", "$1$1$1$1$1$1$1$1", "n", "(.*)")',
-    "stddev by (n) (wide)", "(" * 990 + "1" + ")" * 990, "(" * 5000 + "1" + ")" * 5000, "sum(" * 300 + "wide" + ")" * 300,
-    " + ".join(["wide"] * 60), "absent_over_time(nothing[10y])", "wide @ end() offset -1000y", "live[100y]", "1 +", "}{",
-    "sum without (n) (wide) / ignoring (n) group_left () wide")
+    '{__name__=~".+"}',
+    'count_over_time({__name__=~".*"}[100y])',
+    "wide * on (n) group_left () wide",
+    "wide * on () wide",
+    "sum by (n) (wide) * on (n) group_right () wide",
+    "wide or wide or wide or live",
+    "wide and on () live",
+    'count({n=~"(.*0.*|.*1.*|(a|b|c)*x?.*)+"})',
+    'wide{n=~"' + "(a?){30}" * 20 + '.*"}',
+    'wide{n!~"' + "|".join("%05d.*" % n for n in range(800)) + '"}',
+    "quantile_over_time(0.9, wide[1h:1s])",
+    "max_over_time(rate(wide[5m])[1d:10s])",
+    "sum(rate(live[1h]))",
+    "topk(100000, wide)",
+    'count_values("v", wide + live)',
+    "sort_desc(wide)",
+    'label_replace(wide, "x", "$1$1$1$1$1$1$1$1", "n", "(.*)")',
+    "stddev by (n) (wide)",
+    "(" * 990 + "1" + ")" * 990,
+    "(" * 5000 + "1" + ")" * 5000,
+    "sum(" * 300 + "wide" + ")" * 300,
+    " + ".join(["wide"] * 60),
+    "absent_over_time(nothing[10y])",
+    "wide @ end() offset -1000y",
+    "live[100y]",
+    "1 +",
+    "}{",
+    "sum without (n) (wide) / ignoring (n) group_left () wide",
+)
 
 
 def series_labels(n):
@@ -50,8 +70,8 @@ def series_labels(n):
 
 
 def write_all(port, seconds, rate, stop, results):
-    """Writes from another process, so that the work of the clients does not delay the measurement. Sends a batch ten times per second,
-    and repeats it until it is acknowledged."""
+    """Writes from another process, so that the work of the clients does not delay the measurement. Sends a batch ten
+    times per second, and repeats it until it is acknowledged."""
     count = max(1, rate // 10)
     labels = [series_labels(n) for n in range(count)]
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
@@ -63,8 +83,12 @@ def write_all(port, seconds, rate, stop, results):
         body = snappy(b"".join(b"\x0a" + varint(len(head) + len(sample)) + head + sample for head in labels))
         while True:
             start = time.monotonic()
-            connection.request("POST", "/api/v1/write", body=body, headers={
-                "Content-Type": "application/x-protobuf", "Content-Encoding": "snappy"})
+            connection.request(
+                "POST",
+                "/api/v1/write",
+                body=body,
+                headers={"Content-Type": "application/x-protobuf", "Content-Encoding": "snappy"},
+            )
             reply = connection.getresponse()
             text = reply.read()
             if reply.status == 204:
@@ -131,7 +155,12 @@ class Client(threading.Thread):
             return "/api/v1/query", {"query": expression, "time": now}
         if kind < 8:
             span = r.choice((3600, 86400, 86400 * 365))
-            return "/api/v1/query_range", {"query": expression, "start": now - span, "end": now, "step": span / r.choice((60, 10999))}
+            return "/api/v1/query_range", {
+                "query": expression,
+                "start": now - span,
+                "end": now,
+                "step": span / r.choice((60, 10999)),
+            }
         if kind == 8:
             return "/api/v1/series", {"match[]": '{__name__=~".+"}'}
         return "/api/v1/label/n/values", {"match[]": 'wide{n=~".*"}'}
@@ -140,10 +169,12 @@ class Client(threading.Thread):
         path, params = self.path()
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         try:
-            connection.request("POST" if path.endswith(("query", "range", "series")) else "GET",
-                               path if not path.endswith("values") else path + "?" + urllib.parse.urlencode(params),
-                               body=urllib.parse.urlencode(params) if not path.endswith("values") else None,
-                               headers={"Content-Type": "application/x-www-form-urlencoded"})
+            connection.request(
+                "POST" if path.endswith(("query", "range", "series")) else "GET",
+                path if not path.endswith("values") else path + "?" + urllib.parse.urlencode(params),
+                body=urllib.parse.urlencode(params) if not path.endswith("values") else None,
+                headers={"Content-Type": "application/x-www-form-urlencoded"},
+            )
             if self.random.random() < 0.1:  # Some clients do not wait.
                 connection.sock.settimeout(self.random.random())
             reply = connection.getresponse()
@@ -186,9 +217,13 @@ class HostileQueries(unittest.TestCase):
     def preload(self):
         now = int(time.time()) * 1000
         for part in range(0, WIDE, 1000):
-            body = b"".join(v1_series({"__name__": "wide", "n": "%05d" % n},
-                                      [(now - 60000 * (DEEP - i), float(n * i % 97)) for i in range(DEEP)])
-                            for n in range(part, part + 1000))
+            body = b"".join(
+                v1_series(
+                    {"__name__": "wide", "n": "%05d" % n},
+                    [(now - 60000 * (DEEP - i), float(n * i % 97)) for i in range(DEEP)],
+                )
+                for n in range(part, part + 1000)
+            )
             self.assertEqual(self.tide.write(body).status, 204)
 
     def test_writes_go_on_and_refusals_say_why(self):
@@ -214,17 +249,34 @@ class HostileQueries(unittest.TestCase):
         took.sort()
         status = pathlib.Path("/proc/%d/status" % self.tide.process.pid).read_text()
         peak = int(status.split("VmHWM:")[1].split()[0]) // 1024
-        print("\nhostile: limit %s, peak %d MiB; %d writes of %d samples, %d refused; median %.0f ms, p99 %.0f ms, max %.0f ms; "
-              "answers %s" % (self.limited, peak, len(took), count, refused, 1000 * took[len(took) // 2],
-                              1000 * took[int(len(took) * 0.99)], 1000 * took[-1], dict(outcomes)), flush=True)
+        print(
+            "\nhostile: limit %s, peak %d MiB; %d writes of %d samples, %d refused; median %.0f ms, p99 %.0f ms, max %.0f ms; "
+            "answers %s"
+            % (
+                self.limited,
+                peak,
+                len(took),
+                count,
+                refused,
+                1000 * took[len(took) // 2],
+                1000 * took[int(len(took) * 0.99)],
+                1000 * took[-1],
+                dict(outcomes),
+            ),
+            flush=True,
+        )
         self.assertEqual([wrong for client in clients for wrong in client.wrong][:5], [])
         self.assertGreater(outcomes["200"], 0)
         # On a busy machine, a query whose result is too large may need more than five seconds to fill its memory.
         pathlib.Path(self.tide.config_path).write_text(CONFIG.replace("timeout: 5s", "timeout: 170s"))
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         now = int(time.time())
-        reply = self.tide.get("/api/v1/query_range", query="last_over_time(wide[1y])", start=now, end=now + 10000, step=1)
-        self.assertEqual((reply.status, b"query.max_memory_per_query" in reply.body[:1000]), (422, True), reply.body[:1000])
+        reply = self.tide.get(
+            "/api/v1/query_range", query="last_over_time(wide[1y])", start=now, end=now + 10000, step=1
+        )
+        self.assertEqual(
+            (reply.status, b"query.max_memory_per_query" in reply.body[:1000]), (422, True), reply.body[:1000]
+        )
         self.check_nothing_is_lost(times, count)
 
     def check_nothing_is_lost(self, times, count):

@@ -1,4 +1,5 @@
-"""A cluster with so many ingesters that they form copysets, and that the control leader relays the leaders of shards."""
+"""A cluster with so many ingesters that they form copysets, and that the control leader relays the leaders of
+shards."""
 import unittest
 
 from cluster import Cluster
@@ -22,6 +23,7 @@ class Large(unittest.TestCase):
 
     def wait_relayed(self, cluster):
         """Waits until each process but one watches a single ingester. Returns the one: the control leader."""
+
         def relay():
             others = [node for node in cluster.nodes.values() if node.metrics()["tide_cluster_watched_nodes"] != 1]
             return others[0] if len(others) == 1 and others[0].metrics()["tide_cluster_control_is_leader"] else None

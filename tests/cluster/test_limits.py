@@ -1,4 +1,5 @@
-"""The limit of series holds exactly for the whole cluster, while shards move, leaders change and processes are killed."""
+"""The limit of series holds exactly for the whole cluster, while shards move, leaders change and processes are
+killed."""
 import threading
 import time
 import unittest
@@ -14,8 +15,9 @@ TENANT = "team"
 
 
 class Writer(threading.Thread):
-    """Writes new series through one distributor. Each request is repeated until it gets another answer than 5xx. The series are divided into
-    parts; a part begins when `stage` has reached its number. Until then the earlier ones are written again."""
+    """Writes new series through one distributor. Each request is repeated until it gets another answer than 5xx. The
+    series are divided into parts; a part begins when `stage` has reached its number. Until then the earlier ones are
+    written again."""
 
     def __init__(self, node, first, count, at):
         super().__init__(daemon=True)
@@ -38,7 +40,7 @@ class Writer(threading.Thread):
         """Returns how many series were refused for good."""
         refused = 0
         for first in range(0, len(series), PER_REQUEST):
-            reply = self.send(series[first:first + PER_REQUEST])
+            reply = self.send(series[first : first + PER_REQUEST])
             if reply.status == 400 and b"series limit exceeded" in reply.body:
                 refused += int(reply.body.split()[0])
             elif reply.status != 204:
@@ -48,9 +50,9 @@ class Writer(threading.Thread):
     def run(self):
         part = len(self.series) // STAGES + 1
         for stage in range(STAGES):
-            self.write(self.series[stage * part:(stage + 1) * part])
+            self.write(self.series[stage * part : (stage + 1) * part])
             while self.stage <= stage:
-                self.write(self.series[:(stage + 1) * part])
+                self.write(self.series[: (stage + 1) * part])
         self.refused = self.write(self.series)
 
 
@@ -59,7 +61,8 @@ class Limits(unittest.TestCase):
         self.at = int(time.time() * 1000)
 
     def write_all(self, cluster, disturbances=()):
-        """Writes twice as many series as the limit allows, through all distributors at once, and disturbs the cluster meanwhile."""
+        """Writes twice as many series as the limit allows, through all distributors at once, and disturbs the cluster
+        meanwhile."""
         part = 2 * LIMIT // len(cluster.distributors) + 1
         writers = [Writer(node, i * part, part, self.at) for i, node in enumerate(cluster.distributors)]
         for writer in writers:
@@ -80,7 +83,8 @@ class Limits(unittest.TestCase):
         return int(cluster.queriers[0].query("count(x)", self.at / 1000, tenant=TENANT)[0]["value"][1])
 
     def used(self, cluster):
-        """Returns what the tenant uses of the limit. A shard whose leader changes is not counted for a moment, which is an error."""
+        """Returns what the tenant uses of the limit. A shard whose leader changes is not counted for a moment, which is
+        an error."""
         deadline = time.monotonic() + TIMEOUT_S
         reply = cluster.queriers[0].get("/api/v1/status/limits", tenant=TENANT)
         while reply.status == 503:
@@ -113,7 +117,8 @@ class Limits(unittest.TestCase):
             self.assertEqual(self.count(cluster), LIMIT)
             used = self.used(cluster)
             self.assertEqual((used["max"], used["used"]), (LIMIT, LIMIT))
-            wait_until(lambda: self.used(cluster)["refused"] != 0, "no refusal was reported")  # Distributors report this once a second.
+            # Distributors report this once a second.
+            wait_until(lambda: self.used(cluster)["refused"] != 0, "no refusal was reported")
             # A higher limit counts at once, and exactly, too.
             self.set_limit(cluster, LIMIT + 500)
             self.assertEqual(self.write_all(cluster), LIMIT + 500)

@@ -1,5 +1,5 @@
-"""A cluster evaluates LogQL on its ingesters. The results are those of a single process, over lines in memory and in blocks, and PromQL can
-join them with metrics."""
+"""A cluster evaluates LogQL on its ingesters. The results are those of a single process, over lines in memory and in
+blocks, and PromQL can join them with metrics."""
 import random
 import time
 import unittest
@@ -31,9 +31,20 @@ ERRORS = 'sum by (app) (count_over_time({app="1"} |= "error" [1h]))'
 def streams(seed):
     """Many lines share a timestamp, within a stream and between streams."""
     rng = random.Random(seed)
-    return [({"app": str(pod % 3), "pod": str(pod)},
-             [(rng.randrange(START, END, 5) * S, "level=%s took=%r" % (rng.choice(["info", "info", "error"]), rng.random()),
-               {"trace": str(rng.randrange(10))}) for _ in range(40)]) for pod in range(12)]
+    return [
+        (
+            {"app": str(pod % 3), "pod": str(pod)},
+            [
+                (
+                    rng.randrange(START, END, 5) * S,
+                    "level=%s took=%r" % (rng.choice(["info", "info", "error"]), rng.random()),
+                    {"trace": str(rng.randrange(10))},
+                )
+                for _ in range(40)
+            ],
+        )
+        for pod in range(12)
+    ]
 
 
 class LogQueries(unittest.TestCase):
@@ -56,7 +67,9 @@ class LogQueries(unittest.TestCase):
 
     def ask(self, tenant, path, **params):
         """Returns the answer on which all processes agree, without its statistics."""
-        answers = [logs.get(node, path, tenant, **{"start": START * S, "end": END * S, **params}) for node in self.readers]
+        answers = [
+            logs.get(node, path, tenant, **{"start": START * S, "end": END * S, **params}) for node in self.readers
+        ]
         answers = [answer["result"] if isinstance(answer, dict) else answer for answer in answers]
         self.assertTrue(answers[0], params)
         self.assertEqual(answers[1:], answers[:1] * 2, params)
@@ -65,10 +78,22 @@ class LogQueries(unittest.TestCase):
     def ask_all(self, tenant):
         answers = [self.ask(tenant, "query_range", query=query, step=40) for query in METRIC_QUERIES]
         for direction in ("forward", "backward"):
-            answers += [self.ask(tenant, "query_range", query=ALL + ' | logfmt | level="error"', direction=direction, limit=25, **more)
-                        for more in ({}, {"interval": 30})]
-        return answers + [self.ask(tenant, "labels"), self.ask(tenant, "label/pod/values", query='{app="1"}'),
-                          self.ask(tenant, "series", **{"match[]": '{app!="1", pod=~".+"}'})]
+            answers += [
+                self.ask(
+                    tenant,
+                    "query_range",
+                    query=ALL + ' | logfmt | level="error"',
+                    direction=direction,
+                    limit=25,
+                    **more,
+                )
+                for more in ({}, {"interval": 30})
+            ]
+        return answers + [
+            self.ask(tenant, "labels"),
+            self.ask(tenant, "label/pod/values", query='{app="1"}'),
+            self.ask(tenant, "series", **{"match[]": '{app!="1", pod=~".+"}'}),
+        ]
 
     def compact(self):
         for node in self.writers:
@@ -92,14 +117,30 @@ class LogQueries(unittest.TestCase):
             result = self.ask("join", "query_range", query=ERRORS, step=60)
             self.assertEqual(result[0]["values"][-1], [END, str(errors)])
             for node in self.readers:
-                reply = node.get("/api/v1/query_range", tenant="join", start=END - 120, end=END, step=60,
-                                 query="logql(`%s`) / on (app) sum by (app) (requests)" % ERRORS)
-                self.assertEqual(reply.json()["data"]["result"], [{"metric": {"app": "1"}, "values": [
-                    [at, "%g" % (errors / 8)] for at in (END - 120, END - 60, END)]}], reply)
+                reply = node.get(
+                    "/api/v1/query_range",
+                    tenant="join",
+                    start=END - 120,
+                    end=END,
+                    step=60,
+                    query="logql(`%s`) / on (app) sum by (app) (requests)" % ERRORS,
+                )
+                self.assertEqual(
+                    reply.json()["data"]["result"],
+                    [
+                        {
+                            "metric": {"app": "1"},
+                            "values": [[at, "%g" % (errors / 8)] for at in (END - 120, END - 60, END)],
+                        }
+                    ],
+                    reply,
+                )
 
         def reused():
-            return [sum(node.metrics()["tide_logs_query_cache_hit_panes_total"] for node in nodes)
-                    for nodes in ([self.alone], self.cluster.ingesters)]
+            return [
+                sum(node.metrics()["tide_logs_query_cache_hit_panes_total"] for node in nodes)
+                for nodes in ([self.alone], self.cluster.ingesters)
+            ]
 
         requests = v1_series({"__name__": "requests", "app": "1"}, [((END - 150) * 1000, 8.0)])
         for node in self.writers:
@@ -113,7 +154,9 @@ class LogQueries(unittest.TestCase):
     def test_an_error_of_an_ingester_reaches_the_user(self):
         self.push("bad", streams(4))
         for node in self.readers:
-            reply = node.get("/loki/api/v1/query", tenant="bad", query="sum by (k) (rate(%s | json [1h]))" % ALL, time=END * S)
+            reply = node.get(
+                "/loki/api/v1/query", tenant="bad", query="sum by (k) (rate(%s | json [1h]))" % ALL, time=END * S
+            )
             self.assertEqual(reply.status, 400, reply)
             self.assertIn(b"pipeline error: 'JSONParserErr'", reply.body)
 

@@ -1,4 +1,5 @@
-"""Log lines in a cluster that keeps its blocks on its own disks: crashes, flushes, deletion and backups, and a node that replaces another."""
+"""Log lines in a cluster that keeps its blocks on its own disks: crashes, flushes, deletion and backups, and a node
+that replaces another."""
 import glob
 import os
 import unittest
@@ -29,7 +30,8 @@ class Replicated(Lifecycle, unittest.TestCase):
 
             self.check_lifecycle(first, crash, other)
 
-            # After a restart the Raft logs are cut, so the new node gets the heads from checkpoints, and the blocks by repair.
+            # After a restart the Raft logs are cut, so the new node gets the heads from checkpoints, and the blocks by
+            # repair.
             send(first, {"g": entries(0, 5), "h": entries(0, 5)})
             expected, listed = stored(first), block_status(first)["logBytes"]
             for node in (first, second):

@@ -1,5 +1,5 @@
-"""Some shards are unavailable. Queries must fail and name one, unless they allow partial results, which name the missing shards. Writes
-must be repeated. Everything must work again when the ingesters are back."""
+"""Some shards are unavailable. Queries must fail and name one, unless they allow partial results, which name the
+missing shards. Writes must be repeated. Everything must work again when the ingesters are back."""
 import concurrent.futures
 import json
 import time
@@ -14,7 +14,9 @@ SERIES = 300
 
 
 def body(step):
-    return b"".join(v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(s))]) for s in range(SERIES))
+    return b"".join(
+        v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(s))]) for s in range(SERIES)
+    )
 
 
 class MissingShards(unittest.TestCase):
@@ -26,6 +28,7 @@ class MissingShards(unittest.TestCase):
         def check():
             reply = node.get("/-/ready")
             self.assertEqual((reply.status, why in str(reply)), (status, True), reply)
+
         eventually(check)
 
     def names_a_shard_at_its_deadline(self, querier, lost):
@@ -45,7 +48,10 @@ class MissingShards(unittest.TestCase):
 
     def series_by_node(self, cluster):
         """Returns how many of the test's series each ingester has, or None until all are counted."""
-        counts = {node: int(node.metrics().get('tide_ingester_tenant_series{tenant="anonymous"}', 0)) for node in cluster.ingesters}
+        counts = {
+            node: int(node.metrics().get('tide_ingester_tenant_series{tenant="anonymous"}', 0))
+            for node in cluster.ingesters
+        }
         return counts if sum(counts.values()) == SERIES else None
 
     def test_one_copy_and_its_ingester_is_dead(self):
@@ -60,10 +66,13 @@ class MissingShards(unittest.TestCase):
             self.assertIn(len(lost), (2, 3))
             self.assertTrue(0 < there < SERIES, there)
             victim.kill()
-            for node, status in ((distributor, 503), (querier, 200)):  # Load balancers keep the querier, for partial responses.
+            # Load balancers keep the querier, for partial responses.
+            for node, status in ((distributor, 503), (querier, 200)):
                 self.wait_readiness(node, status, "%d of 8 shards have no known leader" % len(lost))
 
-            wait_until(lambda: self.names_a_shard_at_its_deadline(querier, lost), lambda: self.query(querier, 1, timeout="3s"))
+            wait_until(
+                lambda: self.names_a_shard_at_its_deadline(querier, lost), lambda: self.query(querier, 1, timeout="3s")
+            )
 
             status, answer = self.query(querier, 1, partial_response="true")
             self.assertEqual(status, 200, answer)
@@ -79,7 +88,9 @@ class MissingShards(unittest.TestCase):
                 self.assertGreater(int(reply.headers["Retry-After"]), 0)
                 reply = influx.result()
             # Telegraf would not send the lines again if it read "partial write".
-            self.assertEqual((reply.status, b"partial" in reply.body, b"line 1" in reply.body), (503, False, False), reply)
+            self.assertEqual(
+                (reply.status, b"partial" in reply.body, b"line 1" in reply.body), (503, False, False), reply
+            )
             self.assert_fails_long_before_its_deadline(querier, lost)
 
             victim.launch()
@@ -93,7 +104,8 @@ class MissingShards(unittest.TestCase):
 
             for node in cluster.ingesters:
                 node.kill()
-            self.wait_readiness(querier, 503, "8 of 8 shards have no known leader")  # As if it were cut off from the network.
+            # As if it were cut off from the network.
+            self.wait_readiness(querier, 503, "8 of 8 shards have no known leader")
 
 
 if __name__ == "__main__":

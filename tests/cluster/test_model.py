@@ -1,6 +1,7 @@
-"""A model-based test of the whole program. It runs random sequences of writes of samples, log lines and spans, compactions, deletions, changes of the
-retention, backups, edits of rules, alerts, splits and crashes, and compares all data with a model after each step (tests/support/model). A seed gives the same sequence
-on any machine. A failure prints its seed and a shortened sequence.
+"""A model-based test of the whole program. It runs random sequences of writes of samples, log lines and spans,
+compactions, deletions, changes of the retention, backups, edits of rules, alerts, splits and crashes, and compares all
+data with a model after each step (tests/support/model). A seed gives the same sequence on any machine. A failure prints
+its seed and a shortened sequence.
 
 TEST_SEED             the first seed
 MODEL_SECONDS         runs further seeds for this time, half of it in one process and half in a cluster
@@ -32,7 +33,10 @@ class WholeProgram(unittest.TestCase):
             print("step %d: %s" % (len(failure.steps), failure.mismatch), flush=True)
             short = sequences.shorten(failure, lambda fewer: sequences.run(fewer, clustered), SHORTEN_SECONDS)
             print(short.logs)
-            self.fail("%s fails at step %d. Shortened, for MODEL_REPLAY:\n%s%s" % (origin, len(failure.steps), sequences.to_text(short.steps), short.mismatch))
+            self.fail(
+                "%s fails at step %d. Shortened, for MODEL_REPLAY:\n%s%s"
+                % (origin, len(failure.steps), sequences.to_text(short.steps), short.mismatch)
+            )
 
     def check_seeds(self, clustered, seeds, steps):
         if "MODEL_REPLAY" in os.environ:
@@ -43,7 +47,9 @@ class WholeProgram(unittest.TestCase):
         for seed in itertools.count(SEED):
             if seed >= SEED + seeds and time.monotonic() >= deadline:
                 break
-            self.check("TEST_SEED=%d" % seed, sequences.draw(seed, int(os.environ.get("MODEL_STEPS", steps)), NAMES), clustered)
+            self.check(
+                "TEST_SEED=%d" % seed, sequences.draw(seed, int(os.environ.get("MODEL_STEPS", steps)), NAMES), clustered
+            )
 
     def test_one_process(self):
         self.check_seeds(clustered=False, seeds=2, steps=100)

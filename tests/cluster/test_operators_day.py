@@ -1,8 +1,10 @@
-"""An operator's day: starts one process, imports data of a Prometheus, moves everything into a new cluster of three, adds an ingester, drains
-one, restarts all processes one after the other, loses an ingester with its disk, and restores a tenant that was deleted by mistake. Senders
-write the whole time. No acknowledged sample may be missing, and no request may be refused for good.
+"""An operator's day: starts one process, imports data of a Prometheus, moves everything into a new cluster of three,
+adds an ingester, drains one, restarts all processes one after the other, loses an ingester with its disk, and restores
+a tenant that was deleted by mistake. Senders write the whole time. No acknowledged sample may be missing, and no
+request may be refused for good.
 
-scripts/operators-day.sh does this with the packages. DAY_SAMPLES_PER_SECOND sets the load, and DAY_PAUSE the seconds between the events."""
+scripts/operators-day.sh does this with the packages. DAY_SAMPLES_PER_SECOND sets the load, and DAY_PAUSE the seconds
+between the events."""
 import os
 import shutil
 import subprocess
@@ -34,10 +36,24 @@ class Day(unittest.TestCase):
         """Makes the data folder of a Prometheus with 6 hours of samples."""
         with open(self.folder + "/text", "w") as f:
             f.write("# TYPE old gauge\n")
-            f.writelines('old{i="%d"} %d %d\n' % (i, t % 1000 + i, t) for i in range(10) for t in range(START, START + 6 * 3600, 60))
+            f.writelines(
+                'old{i="%d"} %d %d\n' % (i, t % 1000 + i, t)
+                for i in range(10)
+                for t in range(START, START + 6 * 3600, 60)
+            )
             f.write("# EOF\n")
-        subprocess.run(["promtool", "tsdb", "create-blocks-from", "openmetrics", self.folder + "/text", self.folder + "/prometheus"],
-                       check=True, capture_output=True)
+        subprocess.run(
+            [
+                "promtool",
+                "tsdb",
+                "create-blocks-from",
+                "openmetrics",
+                self.folder + "/text",
+                self.folder + "/prometheus",
+            ],
+            check=True,
+            capture_output=True,
+        )
         return self.folder + "/prometheus"
 
     def old_samples(self, node):
@@ -62,8 +78,13 @@ class Day(unittest.TestCase):
 
     def wait_replicas(self, cluster):
         """Waits until each shard has three replicas. Blocks may still be copied, which begins once a minute."""
-        self.wait_until(cluster, lambda status: all(
-            [(r["state"], r["live"]) for r in shard["replicas"]] == [("voter", True)] * 3 for shard in status["shards"]))
+        self.wait_until(
+            cluster,
+            lambda status: all(
+                [(r["state"], r["live"]) for r in shard["replicas"]] == [("voter", True)] * 3
+                for shard in status["shards"]
+            ),
+        )
 
     @unittest.skipUnless(shutil.which("promtool"), "no promtool here")
     def test_the_whole_day(self):
@@ -72,10 +93,23 @@ class Day(unittest.TestCase):
         alone = Tidemark(config="shards: 2\n")
         self.addCleanup(alone.close)
         senders_use = [alone.start()]
-        with Load(None, writers=2, series=50, samples_per_second=RATE, tenant="team", nodes=lambda: senders_use) as load:
+        with Load(
+            None, writers=2, series=50, samples_per_second=RATE, tenant="team", nodes=lambda: senders_use
+        ) as load:
             self.next(load, "importing the data of a Prometheus")
-            subprocess.run([PROGRAM, "import", "--url", "http://127.0.0.1:%d" % alone.port, "--tenant", "team", self.prometheus_data()],
-                           check=True, capture_output=True)
+            subprocess.run(
+                [
+                    PROGRAM,
+                    "import",
+                    "--url",
+                    "http://127.0.0.1:%d" % alone.port,
+                    "--tenant",
+                    "team",
+                    self.prometheus_data(),
+                ],
+                check=True,
+                capture_output=True,
+            )
             self.assertEqual(self.old_samples(alone), "3600")
 
             self.next(load, "starting a cluster of three; senders move to it")
@@ -113,13 +147,17 @@ class Day(unittest.TestCase):
             cluster.nodes["i3"].kill()
             shutil.rmtree(cluster.nodes["i3"].data_dir)
             cluster.add("i5", "ingester").launch()
-            self.wait_until(cluster, lambda status: not any(node["alive"] for node in status["nodes"] if str(node["id"]) == number))
+            self.wait_until(
+                cluster, lambda status: not any(node["alive"] for node in status["nodes"] if str(node["id"]) == number)
+            )
             cluster.cli("decommission", number, "--force")
             self.wait_replicas(cluster)
             load.wait_for_progress()
         say("a backup; then the tenant is deleted by mistake, and restored")
         run("backup", querier, place)
-        reply = querier.request("POST", "/api/v1/admin/tsdb/delete_series?match[]={__name__!=''}", headers={"X-Scope-OrgID": "team"})
+        reply = querier.request(
+            "POST", "/api/v1/admin/tsdb/delete_series?match[]={__name__!=''}", headers={"X-Scope-OrgID": "team"}
+        )
         self.assertEqual(reply.status, 204, reply)
         self.assertEqual(querier.query("count(old)", START + 3600, tenant="team"), [])
         run("restore", querier, place, "--tenant", "team")

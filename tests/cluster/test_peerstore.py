@@ -1,5 +1,5 @@
-"""A cluster keeps its blocks on the disks of its ingesters, which is the default. Every acknowledged sample is in the answers, once,
-while ingesters fail."""
+"""A cluster keeps its blocks on the disks of its ingesters, which is the default. Every acknowledged sample is in the
+answers, once, while ingesters fail."""
 import contextlib
 import filecmp
 import glob
@@ -42,7 +42,10 @@ class OwnDisks(unittest.TestCase):
 
     def write(self, hours_ago):
         """Writes a sample of each series."""
-        body = b"".join(v1_series({"__name__": "x", "s": str(s)}, [(self.now_ms - hours_ago * HOUR_MS, float(s))]) for s in range(SERIES))
+        body = b"".join(
+            v1_series({"__name__": "x", "s": str(s)}, [(self.now_ms - hours_ago * HOUR_MS, float(s))])
+            for s in range(SERIES)
+        )
         self.assertEqual(answered(lambda: self.distributor.write(body)).status, 204)
         type(self).written += SERIES
 
@@ -53,8 +56,8 @@ class OwnDisks(unittest.TestCase):
         self.assertEqual(reply.status, 204, reply)
 
     def listed(self, flush="false"):
-        """Returns the names of the blocks in the catalogs. The disks may have others for an hour: those that a node has uploaded
-        just before it was killed or lost the leadership."""
+        """Returns the names of the blocks in the catalogs. The disks may have others for an hour: those that a node has
+        uploaded just before it was killed or lost the leadership."""
         reply = answered(lambda: self.querier.request("POST", "/api/v1/admin/backup?flush=" + flush))
         self.assertEqual(reply.status, 200, reply)
         names = {name.decode() for name in re.findall(rb"anonymous/\d+/[-\w]+\.block", reply.body)}
@@ -63,7 +66,9 @@ class OwnDisks(unittest.TestCase):
         return names
 
     def expect_all(self, **params):
-        reply = self.querier.get("/api/v1/query", query="sum(count_over_time(x[30d]))", time="%.3f" % (self.now_ms / 1000), **params)
+        reply = self.querier.get(
+            "/api/v1/query", query="sum(count_over_time(x[30d]))", time="%.3f" % (self.now_ms / 1000), **params
+        )
         self.assertEqual(reply.status, 200, reply)
         self.assertEqual(int(reply.json()["data"]["result"][0]["value"][1]), self.written)
 
@@ -79,13 +84,22 @@ class OwnDisks(unittest.TestCase):
             self.expect_all()
         self.assertGreater(len(self.blocks(self.cluster.ingesters[0])), 0)
         # A slow replica does not hold up the others, and copies what it lacks a moment later.
-        wait_until(lambda: all(self.listed() <= self.blocks(node) for node in self.cluster.ingesters), "each replica has all blocks")
+        wait_until(
+            lambda: all(self.listed() <= self.blocks(node) for node in self.cluster.ingesters),
+            "each replica has all blocks",
+        )
         # The leader of each shard has merged its blocks. The replaced ones are removed when no query reads them.
         storage = self.querier.get("/api/v1/admin/blocks").json()["data"]
         self.assertLessEqual(self.querier.block_stats()["blocks"], SHARDS * 2)
         # An election interrupts a check, which is recorded and retried.
-        failures = [one for one in storage["compactor"].pop("failures") if not re.search("temporarily unavailable|leader", one["error"])]
-        self.assertEqual((storage["compactor"], failures), ({"pendingCompactions": 0, "pendingBytes": 0, "running": []}, []))
+        failures = [
+            one
+            for one in storage["compactor"].pop("failures")
+            if not re.search("temporarily unavailable|leader", one["error"])
+        ]
+        self.assertEqual(
+            (storage["compactor"], failures), ({"pendingCompactions": 0, "pendingBytes": 0, "running": []}, [])
+        )
         self.assertEqual(self.cluster.wait_settled()["alarms"], [])
 
     def test_2_replaced_blocks_leave_the_disks(self):
@@ -154,8 +168,11 @@ class OwnDisks(unittest.TestCase):
         def found(node):
             return set(re.findall(r"is corrupted; copying it from another node.* block=(\S+)", node.whole_log()))
 
-        wait_until(lambda: any(map(found, damaged)) and not any(found(node).intersection(self.differing(node, good)) for node in damaged),
-                   "damage that was found is repaired")
+        wait_until(
+            lambda: any(map(found, damaged))
+            and not any(found(node).intersection(self.differing(node, good)) for node in damaged),
+            "damage that was found is repaired",
+        )
 
     def test_4_a_disk_is_lost(self):
         node, other = self.cluster.ingesters[0], self.cluster.ingesters[2]

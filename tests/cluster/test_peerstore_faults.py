@@ -1,9 +1,10 @@
-"""A cluster keeps its blocks on the disks of its ingesters. Samples of any age move into blocks every few seconds, blocks are merged and samples
-are deleted, while disks are lost, damaged and full, replicas move, processes crash and hang, and the network fails. Queries must always return every
-acknowledged sample once. At the end the disks must be equal, and one alone must have every sample.
+"""A cluster keeps its blocks on the disks of its ingesters. Samples of any age move into blocks every few seconds,
+blocks are merged and samples are deleted, while disks are lost, damaged and full, replicas move, processes crash and
+hang, and the network fails. Queries must always return every acknowledged sample once. At the end the disks must be
+equal, and one alone must have every sample.
 
-OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI. Network faults and a full disk need
-root permissions."""
+OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI. Network faults and
+a full disk need root permissions."""
 import os
 import random
 import shutil
@@ -30,8 +31,16 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.network, self.disk = namespaces_allowed(), mounts_allowed()
-        self.cluster = Cluster(ingesters=4, distributors=1, queriers=1, shards=SHARDS, checkpoint_threshold="256KiB", network=self.network,
-                               disk_mib=DISK_MIB if self.disk else None, clocks=True)
+        self.cluster = Cluster(
+            ingesters=4,
+            distributors=1,
+            queriers=1,
+            shards=SHARDS,
+            checkpoint_threshold="256KiB",
+            network=self.network,
+            disk_mib=DISK_MIB if self.disk else None,
+            clocks=True,
+        )
         self.addCleanup(self.cluster.close)
 
     # ---- Faults of disks. Each one ends when all blocks have all their copies again. ----
@@ -49,11 +58,13 @@ class Faults(unittest.TestCase):
         number = self.cluster.number_of(node)
         node.kill()
         copies.empty(node.data_dir)
-        wait_until(lambda: self.cluster.cli("decommission", str(number), "--force", check=False)[0] == 0)  # It counts as alive for some seconds.
+        # It counts as alive for some seconds.
+        wait_until(lambda: self.cluster.cli("decommission", str(number), "--force", check=False)[0] == 0)
         faults.wait_ready(self.cluster, node.launch())
 
     def flip_bits(self):
-        """Each block is checked once a week, and a week passes on the ingester with the damage. A new cluster map makes it look at the time."""
+        """Each block is checked once a week, and a week passes on the ingester with the damage. A new cluster map makes
+        it look at the time."""
         node = self.rng.choice(self.cluster.ingesters)
         damaged = copies.flip_bits(node, self.rng)
         node.clock.move(8 * DAY)
@@ -71,20 +82,32 @@ class Faults(unittest.TestCase):
         return lambda: fault(self.cluster, self.rng, seconds=self.rng.uniform(0.5, 4))
 
     def disk_faults(self):
-        return {"blocks are lost": self.lose_blocks, "a disk is lost": self.lose_disk, "bits are flipped": self.flip_bits, "replicas move": self.move,
-                **{name: self.shortly(fault) for name, fault in faults.DISK_FAULTS.items() if self.disk}}
+        return {
+            "blocks are lost": self.lose_blocks,
+            "a disk is lost": self.lose_disk,
+            "bits are flipped": self.flip_bits,
+            "replicas move": self.move,
+            **{name: self.shortly(fault) for name, fault in faults.DISK_FAULTS.items() if self.disk},
+        }
 
     def other_faults(self):
-        return {"kill a leader": self.shortly(faults.kill_leader), "suspend an ingester": self.shortly(faults.suspend_ingester),
-                "restart all": self.shortly(faults.restart_all),
-                **{name: self.shortly(fault) for name, fault in faults.NETWORK_FAULTS.items() if self.network}}
+        return {
+            "kill a leader": self.shortly(faults.kill_leader),
+            "suspend an ingester": self.shortly(faults.suspend_ingester),
+            "restart all": self.shortly(faults.restart_all),
+            **{name: self.shortly(fault) for name, fault in faults.NETWORK_FAULTS.items() if self.network},
+        }
 
     def cause_faults(self, goes_on):
         """Causes all faults of disks in random order, then all others, and so on. Returns their names."""
         waiting, happened = [], []
         while goes_on():
             if not waiting:
-                waiting = [fault for some in (self.other_faults(), self.disk_faults()) for fault in self.rng.sample(sorted(some.items()), len(some))]
+                waiting = [
+                    fault
+                    for some in (self.other_faults(), self.disk_faults())
+                    for fault in self.rng.sample(sorted(some.items()), len(some))
+                ]
             name, fault = waiting.pop()
             happened.append(name)
             print("  seed %d: %s" % (SEED, name), flush=True)
@@ -109,12 +132,24 @@ class Faults(unittest.TestCase):
                 for thread in (watcher, *helpers):
                     thread.start()
                 deadline = time.monotonic() + SECONDS
-                happened = self.cause_faults(lambda: time.monotonic() < deadline and not watcher.wrong and not any(h.wrong for h in helpers))
+                happened = self.cause_faults(
+                    lambda: time.monotonic() < deadline and not watcher.wrong and not any(h.wrong for h in helpers)
+                )
                 load.wait_for_progress()
                 for thread in (*reversed(helpers), watcher):  # Deletions first: merges begin again after each of them.
                     thread.stop()
-            print("seed %d: %d faults, %d answers, %d compactions, %d deletions; the longest answer took %.1f s; not answered: %s"
-                  % (SEED, len(happened), watcher.asked, helpers[0].done, helpers[1].done, watcher.longest, watcher.unanswered or "none"))
+            print(
+                "seed %d: %d faults, %d answers, %d compactions, %d deletions; the longest answer took %.1f s; not answered: %s"
+                % (
+                    SEED,
+                    len(happened),
+                    watcher.asked,
+                    helpers[0].done,
+                    helpers[1].done,
+                    watcher.longest,
+                    watcher.unanswered or "none",
+                )
+            )
             print(load.figures())
             self.check_each_disk(load)
             self.assertEqual(watcher.unanswered, {})
@@ -126,14 +161,17 @@ class Faults(unittest.TestCase):
     def merge_all(self):
         """Moves all samples into blocks, merges them, and waits until replaced blocks are gone."""
         for _ in range(2):  # The second merge removes the blocks that the first one replaced.
-            reply = until_answered(lambda: self.cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true", timeout=300))
+            reply = until_answered(
+                lambda: self.cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true", timeout=300)
+            )
             self.assertEqual(reply.status, 204, reply)
             for node in self.cluster.ingesters:
                 hours_pass(copies.folder(node))
         copies.wait_complete(self.cluster)
 
     def check_each_disk(self, load):
-        """Leaves three ingesters, which have a replica of each shard. Then their disks must be equal, and one alone must have every sample."""
+        """Leaves three ingesters, which have a replica of each shard. Then their disks must be equal, and one alone
+        must have every sample."""
         cluster, (querier,) = self.cluster, self.cluster.queriers
         cluster.wait_settled()
         checked = load.check(querier)
@@ -159,7 +197,10 @@ class Faults(unittest.TestCase):
             cluster.wait_ready()
             self.assertEqual(load.check(querier), checked)
             copies.wait_complete(cluster)
-        print("%d samples are there, each once, in %d blocks on each disk; %d replicas were the same" % (checked, len(first), replicas))
+        print(
+            "%d samples are there, each once, in %d blocks on each disk; %d replicas were the same"
+            % (checked, len(first), replicas)
+        )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
-"""A real Prometheus writes while Tidemark is killed again and again. Afterwards both must have the same samples, bit for bit."""
+"""A real Prometheus writes while Tidemark is killed again and again. Afterwards both must have the same samples, bit
+for bit."""
 import json
 import os
 import shutil
@@ -33,10 +34,13 @@ def ask(port, query, at):
 
 
 def samples(port, start, end):
-    """Returns {labels: {time: value as text}} for [start, end]. The window begins earlier, because only Prometheus 2 includes its left border."""
+    """Returns {labels: {time: value as text}} for [start, end]. The window begins earlier, because only Prometheus 2
+    includes its left border."""
     window = int((end - start + 1) * 1000)
-    return {json.dumps(series["metric"], sort_keys=True): {t: v for t, v in series["values"] if start <= t <= end}
-            for series in ask(port, '{__name__!=""}[%dms]' % window, end)}
+    return {
+        json.dumps(series["metric"], sort_keys=True): {t: v for t, v in series["values"] if start <= t <= end}
+        for series in ask(port, '{__name__!=""}[%dms]' % window, end)
+    }
 
 
 @unittest.skipUnless(shutil.which("prometheus"), "no prometheus program here")
@@ -49,8 +53,15 @@ class RealPrometheus(unittest.TestCase):
             f.write(CONFIG % {"prometheus": self.port, "tidemark": self.tide.port})
         with open(self.dir + "/log", "w") as log:
             self.prometheus = subprocess.Popen(
-                ["prometheus", "--config.file=" + self.dir + "/prometheus.yml", "--storage.tsdb.path=" + self.dir + "/data",
-                 "--web.listen-address=127.0.0.1:%d" % self.port], stdout=log, stderr=log)
+                [
+                    "prometheus",
+                    "--config.file=" + self.dir + "/prometheus.yml",
+                    "--storage.tsdb.path=" + self.dir + "/data",
+                    "--web.listen-address=127.0.0.1:%d" % self.port,
+                ],
+                stdout=log,
+                stderr=log,
+            )
 
     def tearDown(self):
         self.prometheus.terminate()
@@ -71,7 +82,10 @@ class RealPrometheus(unittest.TestCase):
             self.tide.start()
             kills += 1
         # Wait until the newest sample of the tested time range has been sent.
-        wait_until(lambda: ask(self.tide.port, 'min(timestamp(up)) > %.3f' % (end + 1), time.time()), "Prometheus has caught up")
+        wait_until(
+            lambda: ask(self.tide.port, "min(timestamp(up)) > %.3f" % (end + 1), time.time()),
+            "Prometheus has caught up",
+        )
 
         def compare():
             theirs, ours = samples(self.port, start, end), samples(self.tide.port, start, end)

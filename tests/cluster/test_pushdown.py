@@ -1,5 +1,5 @@
-"""A cluster evaluates parts of queries on its ingesters. The results are those of a single process, byte for byte, over samples in memory
-and in blocks, and little data travels for them."""
+"""A cluster evaluates parts of queries on its ingesters. The results are those of a single process, byte for byte, over
+samples in memory and in blocks, and little data travels for them."""
 import random
 import threading
 import time
@@ -19,20 +19,20 @@ PARTS = [  # The ingesters evaluate all of these, so the querier selects no seri
     "avg(load)",
     "stddev by (job) (load)",
     "min(load) + max(load)",
-    "count_values by (job) (\"v\", load > bool 50)",
+    'count_values by (job) ("v", load > bool 50)',
     "topk(3, load)",
     "histogram_quantile(0.9, sum by (job, le) (rate(seconds_bucket[5m])))",
     "max_over_time(sum(rate(requests_total[1m]))[30m:1m])",
-    "sum(rate(requests_total{code=\"500\"}[5m])) / sum(rate(requests_total[5m]))",
+    'sum(rate(requests_total{code="500"}[5m])) / sum(rate(requests_total[5m]))',
     "quantile by (job) (0.9, load)",
     "sum(load - load offset 10m)",
-    "rate(requests_total{job=\"1\"}[10m])",
+    'rate(requests_total{job="1"}[10m])',
     "sort_desc(load @ 1700001000 > scalar(avg(load)))",
     "absent(nothing)",
 ]
 OTHERS = [
-    "requests_total{job=\"2\"}[2m]",
-    "count(requests_total) + on () group_right requests_total{job=\"3\"}",
+    'requests_total{job="2"}[2m]',
+    'count(requests_total) + on () group_right requests_total{job="3"}',
 ]
 
 
@@ -95,7 +95,10 @@ class Parts(unittest.TestCase):
         """Asks both, compares the answers, and returns the bytes of the range query."""
         end = START_MS // 1000 + SCRAPES * INTERVAL_MS // 1000
         length = 0
-        for path, times in (("query", {"time": end - 60}), ("query_range", {"start": end - 2400, "end": end, "step": 40})):
+        for path, times in (
+            ("query", {"time": end - 60}),
+            ("query_range", {"start": end - 2400, "end": end, "step": 40}),
+        ):
             if path == "query_range" and query.endswith("]"):
                 continue
             want, got = (node.get("/api/v1/" + path, query=query, **times) for node in (self.alone, self.querier))
@@ -117,8 +120,13 @@ class Parts(unittest.TestCase):
     def test_long_queries_over_churn_are_split_and_evaluated_by_the_ingesters(self):
         """A matrix of all pods and steps would have 80 MB. Each pod lives for five steps."""
         pods, first = 1400, START_MS // 1000 - 7 * 86400
-        body = b"".join(v1_series({"__name__": name, "pod": str(pod)}, [((first + 300 * pod + 60 * i) * 1000, value) for i in range(5)])
-                        for pod in range(pods) for name, value in (("used", float(pod)), ("limit", 2.0)))
+        body = b"".join(
+            v1_series(
+                {"__name__": name, "pod": str(pod)}, [((first + 300 * pod + 60 * i) * 1000, value) for i in range(5)]
+            )
+            for pod in range(pods)
+            for name, value in (("used", float(pod)), ("limit", 2.0))
+        )
         for node in (self.alone, self.cluster.distributors[0]):
             self.assertEqual(node.write(body, tenant="churn").status, 204)
         times = {"start": first, "end": first + 300 * pods - 60, "step": 60, "lookback_delta": 30}
@@ -132,7 +140,9 @@ class Parts(unittest.TestCase):
                 for step, point in enumerate(points):
                     self.assertEqual(point, (first + 60 * step, step // 5 / 2), query)
                 self.assertGreater(node.metrics()["tide_promql_split_intervals_total"], before, query)
-        self.assertEqual(sum(node.metrics()["tide_shardrpc_read_batches_served_total"] for node in self.cluster.ingesters), sent)
+        self.assertEqual(
+            sum(node.metrics()["tide_shardrpc_read_batches_served_total"] for node in self.cluster.ingesters), sent
+        )
 
     def test_sums_take_few_bytes(self):
         before = self.querier.metrics()["tide_promql_pushdown_received_bytes_total"]
@@ -146,14 +156,18 @@ class Parts(unittest.TestCase):
         end = START_MS // 1000 + SCRAPES * INTERVAL_MS // 1000
         for query in PARTS + OTHERS[1:]:
             params = {"query": query, "start": end - 2400, "end": end, "step": 40, "stats": "all"}
-            want, got = (node.get("/api/v1/query_range", **params).json()["data"]["stats"] for node in (self.alone, self.querier))
+            want, got = (
+                node.get("/api/v1/query_range", **params).json()["data"]["stats"] for node in (self.alone, self.querier)
+            )
             for key in ("totalQueryableSamples", "totalQueryableSamplesPerStep", "peakSamples", "samplesRead"):
                 self.assertEqual(got["samples"][key], want["samples"][key], "%s of %s" % (key, query))
             self.assertEqual([part["evaluatedBy"] for part in want["subexpressions"]], ["querier"])
             self.assertEqual({part["evaluatedBy"] for part in got["subexpressions"]}, {"ingesters", "querier"}, query)
             self.assertEqual(sum(part["samplesRead"] for part in got["subexpressions"]), got["samples"]["samplesRead"])
             self.assertEqual(evaluated(got["tree"]), evaluated(want["tree"]), query)
-            self.assertEqual(sum(samples for _, samples in evaluated(got["tree"])), got["samples"]["samplesRead"], query)
+            self.assertEqual(
+                sum(samples for _, samples in evaluated(got["tree"])), got["samples"]["samplesRead"], query
+            )
             self.assertGreater(got["tree"]["stats"]["evalTime"], 0, query)
             for node, stats in ((self.alone, want), (self.querier, got)):
                 plan = node.get("/api/v1/explain", **params).json()["data"]
@@ -165,16 +179,25 @@ class Parts(unittest.TestCase):
 
     def test_parts_may_be_for_several_tenants(self):
         end = START_MS // 1000 + SCRAPES * INTERVAL_MS // 1000
-        for query in ("sum by (__tenant_id__, job) (rate(requests_total[5m]))", "avg(load{__tenant_id__!=\"b\"})", "topk(3, load)",
-                      "load{job=\"1\",__tenant_id__=\"b\"}"):
+        for query in (
+            "sum by (__tenant_id__, job) (rate(requests_total[5m]))",
+            'avg(load{__tenant_id__!="b"})',
+            "topk(3, load)",
+            'load{job="1",__tenant_id__="b"}',
+        ):
             params = {"query": query, "start": end - 2400, "end": end, "step": 40}
             before = self.querier.metrics()["tide_promql_pushdowns_total"]
-            want, got = (node.get("/api/v1/query_range", tenant=TENANTS, **params) for node in (self.alone, self.querier))
+            want, got = (
+                node.get("/api/v1/query_range", tenant=TENANTS, **params) for node in (self.alone, self.querier)
+            )
             self.assertEqual((want.status, got.status), (200, 200), (want, got))
             self.assertIn(b'"result":[{', want.body, query)
             self.assertEqual(got.body, want.body, query)
             self.assertGreater(self.querier.metrics()["tide_promql_pushdowns_total"], before, query)
-            want, got = (node.get("/api/v1/explain", tenant=TENANTS, **params).json()["data"] for node in (self.alone, self.querier))
+            want, got = (
+                node.get("/api/v1/explain", tenant=TENANTS, **params).json()["data"]
+                for node in (self.alone, self.querier)
+            )
             self.assertGreater(want["seriesMax"], 0)
             self.assertEqual(got["seriesMax"], want["seriesMax"], query)
             self.assertGreater(got["samplesMax"], 0)
@@ -190,9 +213,11 @@ class Parts(unittest.TestCase):
     def test_ingesters_stop_working_for_a_canceled_query(self):
         """Otherwise each of them would go on for many seconds."""
         end = START_MS // 1000 + SCRAPES * INTERVAL_MS // 1000
-        query = "max_over_time(sum(quantile_over_time(0.9, {job!=\"\"}[50m]))[1h:1ms])"
+        query = 'max_over_time(sum(quantile_over_time(0.9, {job!=""}[50m]))[1h:1ms])'
         replies = []
-        client = threading.Thread(target=lambda: replies.append(self.querier.get("/api/v1/query", query=query, time=end)))
+        client = threading.Thread(
+            target=lambda: replies.append(self.querier.get("/api/v1/query", query=query, time=end))
+        )
         before = self.ingesters_tell("process_cpu_seconds_total")
         client.start()
         try:
@@ -208,7 +233,8 @@ class Parts(unittest.TestCase):
             self.assertLess(self.work_since(before)[1], 3)
 
     def test_the_loss_of_ingesters_changes_no_result(self):
-        """One ingester hangs, and later another one crashes, while queries run. Each query returns the right result or an error in time."""
+        """One ingester hangs, and later another one crashes, while queries run. Each query returns the right result or
+        an error in time."""
         end = START_MS // 1000 + SCRAPES * INTERVAL_MS // 1000
         times = {"query": PARTS[0], "start": end - 2400, "end": end, "step": 40, "timeout": "4s"}
         want = answered(lambda: self.alone.get("/api/v1/query_range", **times)).body

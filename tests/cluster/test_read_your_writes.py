@@ -1,5 +1,5 @@
-"""A query that starts after a write was acknowledged must return its sample. Pairs of a write and a read use random processes while leaders
-change all the time.
+"""A query that starts after a write was acknowledged must return its sample. Pairs of a write and a read use random
+processes while leaders change all the time.
 
 PAIRS sets their number. The default is the short mode of CI."""
 import os
@@ -28,7 +28,9 @@ class Pairs(threading.Thread):
         self.failure, self.done, self.written_again, self.read_again = None, 0, 0, 0
 
     def write(self, series, step):
-        body = v1_series({"__name__": "y", "t": str(self.number), "s": str(series)}, [(AT_MS + step * 1000, float(step))])
+        body = v1_series(
+            {"__name__": "y", "t": str(self.number), "s": str(series)}, [(AT_MS + step * 1000, float(step))]
+        )
         deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             try:
@@ -47,7 +49,8 @@ class Pairs(threading.Thread):
         deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             reply = self.rng.choice(self.cluster.queriers).get(
-                "/api/v1/query", query='y{t="%d",s="%d"}' % (self.number, series), time="%.3f" % (AT_MS / 1000 + step))
+                "/api/v1/query", query='y{t="%d",s="%d"}' % (self.number, series), time="%.3f" % (AT_MS / 1000 + step)
+            )
             if reply.status == 200:
                 return reply.json()["data"]["result"]
             self.read_again += 1
@@ -94,9 +97,16 @@ class ReadYourWrites(unittest.TestCase):
                 if thread.failure:
                     raise AssertionError("seed %d" % SEED) from thread.failure
             done = sum(thread.done for thread in pairs)
-            print("%d pairs in %.1f s, %d orders to lead; writes sent again %d, reads asked again %d" % (
-                done, time.monotonic() - started, changes, sum(t.written_again for t in pairs),
-                sum(t.read_again for t in pairs)))
+            print(
+                "%d pairs in %.1f s, %d orders to lead; writes sent again %d, reads asked again %d"
+                % (
+                    done,
+                    time.monotonic() - started,
+                    changes,
+                    sum(t.written_again for t in pairs),
+                    sum(t.read_again for t in pairs),
+                )
+            )
             self.assertEqual(done, PAIRS // THREADS * THREADS)
 
 

@@ -10,7 +10,9 @@ from waiting import answered, eventually, wait_until
 
 class Recover(unittest.TestCase):
     def dry_run(self, cluster, code, text, *lost):
-        """Repeats the command, because a node that stalls for three seconds counts as unreachable. Returns its output."""
+        """Repeats the command, because a node that stalls for three seconds counts as unreachable. Returns its
+        output."""
+
         def check():
             found, said = cluster.cli("recover", *lost, check=False)
             self.assertEqual((found, text in said), (code, True), said)
@@ -38,10 +40,14 @@ class Recover(unittest.TestCase):
             querier = cluster.queriers[0].wait_for("/-/ready")
             self.assertGreater(load.check(querier), 0)
 
-            # If the lost ingesters come back all the same, they are refused, and nobody writes to them. One that hears of it early enough ends.
+            # If the lost ingesters come back all the same, they are refused, and nobody writes to them. One that hears
+            # of it early enough ends.
             old = [cluster.nodes["i2"].launch(), cluster.nodes["i3"].launch()]
             with Load(cluster, writers=2, series=50, samples_per_second=2000, tenant="later") as later:
-                wait_until(lambda: all("decommissioned" in node.whole_log() for node in old), lambda: [node.log() for node in old])
+                wait_until(
+                    lambda: all("decommissioned" in node.whole_log() for node in old),
+                    lambda: [node.log() for node in old],
+                )
                 later.wait_for_progress(10)
             for node in old:
                 node.kill()
@@ -64,14 +70,17 @@ class Recover(unittest.TestCase):
         with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
             with Load(cluster, writers=1, series=50, samples_per_second=2000, tenant="t") as load:
                 load.wait_for_progress(10)
-            self.assertEqual(answered(lambda: cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+            self.assertEqual(
+                answered(lambda: cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true")).status, 204
+            )
             cluster.wait_settled()
             cluster.compare_digests()
             # A file in the place of the new shard's folder holds the split up before it is proposed.
             for node in cluster.ingesters:
                 open(os.path.join(node.data_dir, "blocks", "t", "1"), "w").close()
             wait_until(lambda: cluster.cli("split", "0", check=False)[0] == 0 or len(cluster.status()["shards"]) > 1)
-            survivor = eventually(lambda: cluster.by_number(cluster.status()["controlLeader"]))  # It has the newest map.
+            # It has the newest map.
+            survivor = eventually(lambda: cluster.by_number(cluster.status()["controlLeader"]))
             others = [node for node in cluster.ingesters if node is not survivor]
             lost = [str(cluster.number_of(node)) for node in others]
             for node in others:

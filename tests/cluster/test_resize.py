@@ -1,5 +1,5 @@
-"""Changes a cluster from 3 to 5 and back to 3 ingesters under load. Repeated writes must succeed, the number of active series must not
-change, replicas must be evenly distributed, and every acknowledged sample must be stored once."""
+"""Changes a cluster from 3 to 5 and back to 3 ingesters under load. Repeated writes must succeed, the number of active
+series must not change, replicas must be evenly distributed, and every acknowledged sample must be stored once."""
 import threading
 import time
 import unittest
@@ -42,7 +42,8 @@ class Resize(unittest.TestCase):
         print("replicas: %s, leaders: %s" % (replicas, [nodes[number]["leaders"] for number in numbers]))
 
     def wait_even(self, cluster, numbers):
-        """Waits for an even distribution. Replicas are moved one after the other, so there may be moments without a move."""
+        """Waits for an even distribution. Replicas are moved one after the other, so there may be moments without a
+        move."""
         return eventually(lambda: self.assert_even(cluster, numbers))
 
     def wait_decommissioned(self, node):
@@ -75,8 +76,12 @@ class Resize(unittest.TestCase):
                 staying = ",".join(cluster.nodes[name].rpc for name in ("i2", "i3", "i5"))
                 self.assertNotIn("draining", cluster.cli("drain", "elsewhere-*", "--except", staying, "--wait")[1])
                 cluster.cli("drain", "*", "--except", staying, "--wait", "--timeout", "%ds" % TIMEOUT_S)
-                eventually(lambda: self.assertEqual({node["address"] for node in cluster.status()["nodes"] if node["state"] != "drained"},
-                                                    set(staying.split(","))))
+                eventually(
+                    lambda: self.assertEqual(
+                        {node["address"] for node in cluster.status()["nodes"] if node["state"] != "drained"},
+                        set(staying.split(",")),
+                    )
+                )
                 for name in ("i1", "i4"):
                     number = cluster.number_of(cluster.nodes[name])
                     node = cluster.nodes[name]
@@ -95,8 +100,10 @@ class Resize(unittest.TestCase):
             self.assertEqual(counter.failures, [])
             self.assertGreater(counter.counts, 10)
             count = load.check(*cluster.queriers)
-            print("%d samples are there, each once; %d replicas are the same; series were counted %d times" % (
-                count, cluster.compare_digests(), counter.counts))
+            print(
+                "%d samples are there, each once; %d replicas are the same; series were counted %d times"
+                % (count, cluster.compare_digests(), counter.counts)
+            )
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""Copies the directories of the ingesters one after another during writes, and restores all copies. Their logs contradict each other.
-One log of each shard must win; the other replicas must be replaced and their old files kept."""
+"""Copies the directories of the ingesters one after another during writes, and restores all copies. Their logs
+contradict each other. One log of each shard must win; the other replicas must be replaced and their old files kept."""
 import os
 import shutil
 import time
@@ -16,7 +16,9 @@ SERIES = 200
 class RestoredCopies(unittest.TestCase):
     def write(self, cluster, steps):
         for step in steps:
-            body = b"".join(v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(s))]) for s in range(SERIES))
+            body = b"".join(
+                v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(s))]) for s in range(SERIES)
+            )
             deadline = time.monotonic() + TIMEOUT_S
             while (reply := cluster.nodes["d1"].write(body)).status == 503 and time.monotonic() < deadline:
                 time.sleep(0.1)
@@ -46,14 +48,17 @@ class RestoredCopies(unittest.TestCase):
             ingesters[2].wait_for_log("conflicts with its leader's")
             cluster.wait_settled()
             self.assertEqual(cluster.compare_digests(), 12)
-            self.assertTrue([name for name in os.listdir(ingesters[2].data_dir + "/aside") if name.startswith("shard-")])
+            self.assertTrue(
+                [name for name in os.listdir(ingesters[2].data_dir + "/aside") if name.startswith("shard-")]
+            )
             ingesters[0].kill()
             self.write(cluster, range(200, 202))
             result = cluster.nodes["q1"].query("count_over_time(x[40s])", AT_MS / 1000 + 129)
             self.assertEqual({series["value"][1] for series in result}, {"30"})
 
     def test_one_copy_that_lacks_its_replicas_gets_new_ones(self):
-        """All replicas of an ingester have moved away, and others to it. Then it is restored from a copy from before that."""
+        """All replicas of an ingester have moved away, and others to it. Then it is restored from a copy from before
+        that."""
         with Cluster(ingesters=4, distributors=1, queriers=1, shards=4) as cluster:
             cluster.wait_settled()
             node = cluster.ingesters[3]
@@ -75,15 +80,21 @@ class RestoredCopies(unittest.TestCase):
             node.start()
             wait_until(lambda: not (lost & self.replicas(cluster, number)), "nobody replaces %s" % lost)
             # The cluster is also settled between two moves.
-            wait_until(lambda: [known["replicas"] for known in cluster.wait_settled()["nodes"]] == [3] * 4, cluster.status)
+            wait_until(
+                lambda: [known["replicas"] for known in cluster.wait_settled()["nodes"]] == [3] * 4, cluster.status
+            )
             self.assertEqual(cluster.compare_digests(), 12)
             result = cluster.nodes["q1"].query("count_over_time(x[40s])", AT_MS / 1000 + 39)
             self.assertEqual([series["value"][1] for series in result], ["40"] * SERIES)
 
     def replicas(self, cluster, number):
         """Returns the voters of shards on a node."""
-        return {replica["number"] for shard in cluster.status()["shards"] for replica in shard["replicas"]
-                if replica["node"] == number and replica["state"] == "voter"}
+        return {
+            replica["number"]
+            for shard in cluster.status()["shards"]
+            for replica in shard["replicas"]
+            if replica["node"] == number and replica["state"] == "voter"
+        }
 
 
 if __name__ == "__main__":

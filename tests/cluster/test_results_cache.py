@@ -1,4 +1,5 @@
-"""Ingesters use the results of parts again, while samples of any age and the leaders of shards change. No answer is older than the samples."""
+"""Ingesters use the results of parts again, while samples of any age and the leaders of shards change. No answer is
+older than the samples."""
 import unittest
 
 from cluster import Cluster
@@ -11,7 +12,9 @@ class Reuse(Reusing, unittest.TestCase):
     def change(self):
         if self.random.randrange(8) == 0:
             # The shard keeps its leader if the other replica is not up to date.
-            self.cluster.cli("transfer-leader", str(self.random.randrange(SHARDS)), str(self.random.randint(1, 3)), check=False)
+            self.cluster.cli(
+                "transfer-leader", str(self.random.randrange(SHARDS)), str(self.random.randint(1, 3)), check=False
+            )
         super().change()
 
     def test_answers_are_those_without_results_of_others(self):

@@ -1,5 +1,5 @@
-"""Each role is a process of its own. They must find each other, any querier must return what any distributor accepted, and they must
-report their state and follow commands. Three processes with every role must work as well."""
+"""Each role is a process of its own. They must find each other, any querier must return what any distributor accepted,
+and they must report their state and follow commands. Three processes with every role must work as well."""
 import json
 import subprocess
 import time
@@ -13,8 +13,10 @@ AT_MS = 1_700_000_000_000
 
 
 def body(step, series=200):
-    return b"".join(v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(step * 1000 + s))])
-                    for s in range(series))
+    return b"".join(
+        v1_series({"__name__": "x", "s": "%04d" % s}, [(AT_MS + step * 1000, float(step * 1000 + s))])
+        for s in range(series)
+    )
 
 
 def at(step):
@@ -61,12 +63,20 @@ class Roles(unittest.TestCase):
         self.assertEqual(len(querier.get("/api/v1/label/s/values", start=at(59), end=at(61)).json()["data"]), 200)
 
     def test_a_role_serves_its_paths_only(self):
-        ingester, distributor, querier = (nodes[0] for nodes in (
-            self.cluster.ingesters, self.cluster.distributors, self.cluster.queriers))
+        ingester, distributor, querier = (
+            nodes[0] for nodes in (self.cluster.ingesters, self.cluster.distributors, self.cluster.queriers)
+        )
         for reply, error in (
-                (distributor.get("/api/v1/query", query="1"), "this process only has the role distributor. Send queries to a querier"),
-                (querier.write(body(70)), "this process only has the role querier. Send samples to a distributor"),
-                (ingester.write(body(70)), "this process only has the role ingester. Send samples to a distributor, and queries to a querier")):
+            (
+                distributor.get("/api/v1/query", query="1"),
+                "this process only has the role distributor. Send queries to a querier",
+            ),
+            (querier.write(body(70)), "this process only has the role querier. Send samples to a distributor"),
+            (
+                ingester.write(body(70)),
+                "this process only has the role ingester. Send samples to a distributor, and queries to a querier",
+            ),
+        ):
             self.assertEqual((reply.status, reply.json()["error"]), (404, "not found: " + error))
         for node in (ingester, distributor, querier):
             for path in ("/-/healthy", "/-/ready", "/metrics", "/api/v1/status/cluster", "/"):
@@ -104,17 +114,26 @@ class Roles(unittest.TestCase):
             nodes = sorted(status["nodes"], key=lambda node: node["leaders"])
             leader, other = nodes[-1]["id"], nodes[0]["id"]
             shard = next(shard["shard"] for shard in status["shards"] if shard["leader"] == leader)
-            code, text = self.cluster.cli("transfer-leader", str(shard), str(other), "--wait", "--timeout", "60s", check=False)
+            code, text = self.cluster.cli(
+                "transfer-leader", str(shard), str(other), "--wait", "--timeout", "60s", check=False
+            )
             self.assertEqual((code, self.cluster.leaders()[shard]), (0, other), text)
 
         eventually(transfer)  # After a stall of a node, the cluster chooses leaders anew.
-        for words in (("transfer-leader", "9999", "1"), ("transfer-leader", "0", "77"), ("drain", "77"), ("move", "0", "1", "2"),
-                      ("decommission", "1")):
+        for words in (
+            ("transfer-leader", "9999", "1"),
+            ("transfer-leader", "0", "77"),
+            ("drain", "77"),
+            ("move", "0", "1", "2"),
+            ("decommission", "1"),
+        ):
             code, text = self.cluster.cli(*words, check=False)
             self.assertEqual(code, 1, (words, text))
         for words in ((), ("steer",), ("drain",), ("move", "1"), ("transfer-leader", "a", "b")):
             self.assertEqual(self.cluster.cli(*words, check=False)[0], 2, words)
-        nobody = subprocess.run([PROGRAM, "cluster", "status", "--address", "127.0.0.1:1"], capture_output=True, timeout=60)
+        nobody = subprocess.run(
+            [PROGRAM, "cluster", "status", "--address", "127.0.0.1:1"], capture_output=True, timeout=60
+        )
         self.assertEqual(nobody.returncode, 1)
 
     def test_replicas_have_the_same_digest(self):
@@ -147,7 +166,10 @@ class AllRoles(unittest.TestCase):
             survivor = next(node for node in cluster.nodes.values() if node is not killed)
             survivor.wait_for("/-/ready")
             # Shards that the killed process led are without a leader for some seconds.
-            wait_until(lambda: "lost_quorum" not in cluster.cli("status", check=False)[1], lambda: cluster.cli("status", check=False)[1])
+            wait_until(
+                lambda: "lost_quorum" not in cluster.cli("status", check=False)[1],
+                lambda: cluster.cli("status", check=False)[1],
+            )
             self.assertEqual(answered(lambda: survivor.write(body(9))).status, 204)
             self.assertEqual(survivor.query("count(x)", at(9))[0]["value"][1], "200")
             killed.launch().wait_for("/-/ready")

@@ -1,6 +1,7 @@
-"""Two versions of Tidemark beside each other, under load: a cluster is upgraded process by process, goes back, and is upgraded for good.
-The newer version is the same program under a test variable (libcommon/base/src/format.c): each of its messages has a field that the
-other one does not know, and it begins the next format level, which has new kinds of pushes and of log entries.
+"""Two versions of Tidemark beside each other, under load: a cluster is upgraded process by process, goes back, and is
+upgraded for good. The newer version is the same program under a test variable (libcommon/base/src/format.c): each of
+its messages has a field that the other one does not know, and it begins the next format level, which has new kinds of
+pushes and of log entries.
 
 ROLLING_SECONDS lets processes change their version at random for so long, TEST_SEED chooses which.
 tests/deploy/upgrade.py runs the real previous release."""
@@ -35,7 +36,8 @@ def clock_entries(data):
 
 
 def written(node):
-    """How many pushes of the usual and of the next kind, and entries of the new kind, are in the log files of an ingester."""
+    """How many pushes of the usual and of the next kind, and entries of the new kind, are in the log files of an
+    ingester."""
     counts = [0, 0, 0]
     for path in glob.glob(node.data_dir + "/log/*.log"):
         try:
@@ -75,13 +77,21 @@ class Rolling(TwoVersions):
 
     def await_known(self, level):
         """Waits until the cluster knows that all running processes read a level."""
-        wait_until(lambda: {process["level"] for process in self.cluster.status()["processes"] if process["lastSeenMsAgo"] == 0} == {level},
-                   lambda: self.cluster.status()["processes"])
+        wait_until(
+            lambda: {
+                process["level"] for process in self.cluster.status()["processes"] if process["lastSeenMsAgo"] == 0
+            }
+            == {level},
+            lambda: self.cluster.status()["processes"],
+        )
 
     def await_forgotten(self):
         """Waits until the cluster knows only the running processes."""
-        wait_until(lambda: [process["lastSeenMsAgo"] for process in self.cluster.status()["processes"]] == [0] * len(self.cluster.nodes),
-                   lambda: self.cluster.status()["processes"])
+        wait_until(
+            lambda: [process["lastSeenMsAgo"] for process in self.cluster.status()["processes"]]
+            == [0] * len(self.cluster.nodes),
+            lambda: self.cluster.status()["processes"],
+        )
 
     def await_level(self, level):
         wait_until(lambda: self.cluster.status()["format"]["level"] == level, lambda: self.cluster.status()["format"])
@@ -113,8 +123,16 @@ class Rolling(TwoVersions):
     def at_random(self):
         deadline = time.monotonic() + SECONDS
         while time.monotonic() < deadline:
-            node, newer, kill = self.rng.choice(list(self.cluster.nodes.values())), self.rng.random() < 0.5, self.rng.random() < 0.3
-            print("  seed %d: %s becomes %s%s" % (SEED, node.name, "newer" if newer else "older", ", killed" if kill else ""), flush=True)
+            node, newer, kill = (
+                self.rng.choice(list(self.cluster.nodes.values())),
+                self.rng.random() < 0.5,
+                self.rng.random() < 0.3,
+            )
+            print(
+                "  seed %d: %s becomes %s%s"
+                % (SEED, node.name, "newer" if newer else "older", ", killed" if kill else ""),
+                flush=True,
+            )
             self.restart([node], newer, kill)
 
     def there_and_back(self):
@@ -134,7 +152,8 @@ class Rolling(TwoVersions):
         os.environ.update(NEXT)  # For the command line.
         self.addCleanup(lambda: [os.environ.pop(name) for name in NEXT])
         self.older_is_refused()  # With changes of leaders, who tell the time to the log at once.
-        deadline, counts = time.monotonic() + TIMEOUT_S, [[0, 0, 0]]  # Leaders tell the time each minute, and checkpoints remove old files.
+        # Leaders tell the time each minute, and checkpoints remove old files.
+        deadline, counts = time.monotonic() + TIMEOUT_S, [[0, 0, 0]]
         while not all(min(count[1:]) > 0 for count in counts):
             self.assertLess(time.monotonic(), deadline, counts)
             counts = [written(node) for node in self.cluster.ingesters]
@@ -151,7 +170,9 @@ class Rolling(TwoVersions):
                 load.wait_for_progress()
             watcher.stop()
             print(load.figures())
-            print("%d queries were answered, all right; not answered: %s" % (watcher.asked, watcher.unanswered or "none"))
+            print(
+                "%d queries were answered, all right; not answered: %s" % (watcher.asked, watcher.unanswered or "none")
+            )
             self.cluster.wait_settled()
             count = load.check(*self.cluster.queriers)
             replicas = self.cluster.compare_digests()

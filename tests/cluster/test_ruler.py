@@ -1,5 +1,5 @@
-"""Three nodes share groups of rules, from a file and from a client. When one is killed, the others go on with its groups: no moment is missing, and
-no alert begins anew."""
+"""Three nodes share groups of rules, from a file and from a client. When one is killed, the others go on with its
+groups: no moment is missing, and no alert begins anew."""
 import os
 import tempfile
 import time
@@ -39,7 +39,9 @@ class Ruler(unittest.TestCase):
             path = os.path.join(folder, "rules.yml")
             with open(path, "w") as f:
                 f.write("groups:\n" + "".join(GROUP % (n, n, n) for n in range(GROUPS - 2)))
-            with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more=MORE % (path, manager.url)) as cluster:
+            with Cluster(
+                ingesters=0, distributors=0, queriers=0, all_roles=3, more=MORE % (path, manager.url)
+            ) as cluster:
                 self.run_with(cluster, manager)
 
     def test_only_rulers_publish_files_and_a_missing_ruler_is_an_alarm(self):
@@ -47,8 +49,16 @@ class Ruler(unittest.TestCase):
         path = os.path.join(folder, "rules.yml")
         with open(path, "w") as f:
             f.write("groups:\n" + GROUP % (0, 0, 0))
-        cluster = self.enterContext(Cluster(ingesters=1, distributors=0, queriers=1, shards=1, replication=1,
-                                            more="ruler: {rule_files: ['%s/*.yml'], evaluation_interval: 1s}" % folder))
+        cluster = self.enterContext(
+            Cluster(
+                ingesters=1,
+                distributors=0,
+                queriers=1,
+                shards=1,
+                replication=1,
+                more="ruler: {rule_files: ['%s/*.yml'], evaluation_interval: 1s}" % folder,
+            )
+        )
         querier = cluster.queriers[0]
         alarms = lambda: [alarm["alarm"] for alarm in cluster.status()["alarms"]]
         wait_until(lambda: "no_ruler" in alarms())
@@ -59,22 +69,38 @@ class Ruler(unittest.TestCase):
         querier.start()
         wait_until(lambda: querier.get("/api/v1/rules").json().get("data", {}).get("groups"))
         self.assertEqual(len(ruler.get("/api/v1/ruler/backfill").json()["data"]["groups"]), 1)
-        step = "/api/v1/ruler/backfill?" + urllib.parse.urlencode({"file": path, "group": "g0", "start": int(time.time()) - 3660,
-                                                                  "end": int(time.time()) - 3600})
+        step = "/api/v1/ruler/backfill?" + urllib.parse.urlencode(
+            {"file": path, "group": "g0", "start": int(time.time()) - 3660, "end": int(time.time()) - 3600}
+        )
         wait_until(lambda: querier.request("POST", step).status == 200)
         self.assertTrue(querier.query("r:0", time.time() - 3600))
 
     def test_alerts_wait_for_senders_while_no_distributor_runs(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         with open(folder + "/rules.yml", "w") as f:
-            f.write("groups: [{name: g, rules: [{alert: Full, expr: 'last_over_time(full[25s]) > 0'}, {record: 'r:0', expr: time()}]}]")
-        cluster = self.enterContext(Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1,
-                                            more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s, max_ingestion_wait: 0s}" % folder))
+            f.write(
+                "groups: [{name: g, rules: [{alert: Full, expr: 'last_over_time(full[25s]) > 0'}, {record: 'r:0', expr: time()}]}]"
+            )
+        cluster = self.enterContext(
+            Cluster(
+                ingesters=1,
+                distributors=1,
+                queriers=1,
+                shards=1,
+                replication=1,
+                more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s, max_ingestion_wait: 0s}" % folder,
+            )
+        )
         distributor, querier, ruler = cluster.nodes["d1"], cluster.nodes["q1"], cluster.add("r1", "ruler").start()
         alerts = lambda: querier.get("/api/v1/alerts").json()["data"]["alerts"]
         wait_until(lambda: len(self.values(querier, 0)) >= 3)
         now = int(time.time())
-        self.assertEqual(distributor.write(v1_series({"__name__": "full"}, [(t * 1000, 1.0) for t in range(now - 60, now, 10)])).status, 204)
+        self.assertEqual(
+            distributor.write(
+                v1_series({"__name__": "full"}, [(t * 1000, 1.0) for t in range(now - 60, now, 10)])
+            ).status,
+            204,
+        )
         wait_until(alerts)  # During the outage, it would not begin either.
         distributor.kill()
         wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_suppressed_total"] > 0 or not alerts())
@@ -84,9 +110,19 @@ class Ruler(unittest.TestCase):
         """A series ends while the group moves to a ruler that has just started."""
         folder = self.enterContext(tempfile.TemporaryDirectory())
         with open(folder + "/rules.yml", "w") as f:
-            f.write("groups: [{name: g, rules: [{alert: Gone, expr: 'absent_over_time(up[10s])'}, {record: 'r:0', expr: time()}]}]")
-        cluster = self.enterContext(Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1,
-                                            more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}" % folder))
+            f.write(
+                "groups: [{name: g, rules: [{alert: Gone, expr: 'absent_over_time(up[10s])'}, {record: 'r:0', expr: time()}]}]"
+            )
+        cluster = self.enterContext(
+            Cluster(
+                ingesters=1,
+                distributors=1,
+                queriers=1,
+                shards=1,
+                replication=1,
+                more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}" % folder,
+            )
+        )
         querier, first = cluster.nodes["q1"], cluster.add("r1", "ruler").start()
         alerts = lambda: querier.get("/api/v1/alerts").json()["data"]["alerts"]
         wait_until(lambda: len(self.values(querier, 0)) >= 3)
@@ -94,7 +130,12 @@ class Ruler(unittest.TestCase):
         for ruler in (first, second):
             ruler.wait_for_log("rulers=2")
         now = int(time.time())
-        self.assertEqual(cluster.nodes["d1"].write(v1_series({"__name__": "up"}, [(t * 1000, 1.0) for t in range(now - 60, now + 1, 10)])).status, 204)
+        self.assertEqual(
+            cluster.nodes["d1"]
+            .write(v1_series({"__name__": "up"}, [(t * 1000, 1.0) for t in range(now - 60, now + 1, 10)]))
+            .status,
+            204,
+        )
         wait_until(lambda: not alerts())
         first.stop()
         held = lambda: second.metrics()["tide_ruler_rule_evaluations_suppressed_total"]
@@ -106,8 +147,13 @@ class Ruler(unittest.TestCase):
         self.assertEqual(nodes[0].write(v1_series({"__name__": "load"}, [(int(time.time() * 1000), 1.0)])).status, 204)
         group = (GROUP % ((GROUPS - 2,) * 3))[2:].replace("\n  ", "\n")
         wait_until(lambda: nodes[0].request("POST", "/config/v1/rules/client", body=group).status == 202)
-        wait_until(lambda: logs.push(nodes[0], [({"app": "a"}, [(time.time_ns() - 60 * logs.S, "failed")])]).status == 204)
-        wait_until(lambda: nodes[0].request("POST", "/loki/api/v1/rules/client", body=LOG_GROUP % ((GROUPS - 1,) * 3)).status == 202)
+        wait_until(
+            lambda: logs.push(nodes[0], [({"app": "a"}, [(time.time_ns() - 60 * logs.S, "failed")])]).status == 204
+        )
+        wait_until(
+            lambda: nodes[0].request("POST", "/loki/api/v1/rules/client", body=LOG_GROUP % ((GROUPS - 1,) * 3)).status
+            == 202
+        )
         wait_until(lambda: all(manager.told("A%d" % n) for n in range(GROUPS)))
         wait_until(lambda: manager.told("A%d" % (GROUPS - 1))[-1]["annotations"] == {"lines": "failed"})
         before = self.evaluated(nodes)

@@ -1,7 +1,9 @@
-"""Kills, suspends and cuts off nodes of a cluster that evaluates rules and tells two Alertmanagers. Afterwards each group must have been evaluated
-at each of its moments, and each Alertmanager must know exactly those alerts that follow from the samples, each with one start and its end.
+"""Kills, suspends and cuts off nodes of a cluster that evaluates rules and tells two Alertmanagers. Afterwards each
+group must have been evaluated at each of its moments, and each Alertmanager must know exactly those alerts that follow
+from the samples, each with one start and its end.
 
-RULER_SECONDS, RULER_GROUPS and TEST_SEED set the duration, the number of groups and the seed. The defaults are the short mode of CI."""
+RULER_SECONDS, RULER_GROUPS and TEST_SEED set the duration, the number of groups and the seed. The defaults are the
+short mode of CI."""
 import calendar
 import os
 import random
@@ -70,8 +72,12 @@ class Load(threading.Thread):
                 self.ahead.set()
                 time.sleep(wait)
             seconds = range(first, min(first + step, self.end_s), INTERVAL)
-            body = b"".join(v1_series({"__name__": "load", "g": str(g)}, [((self.start_s + s) * 1000, self.value(g, s)) for s in seconds])
-                            for g in range(GROUPS))
+            body = b"".join(
+                v1_series(
+                    {"__name__": "load", "g": str(g)}, [((self.start_s + s) * 1000, self.value(g, s)) for s in seconds]
+                )
+                for g in range(GROUPS)
+            )
             while not self.sent(body):
                 time.sleep(0.1)
         self.ahead.set()
@@ -113,7 +119,9 @@ class RulerFaults(unittest.TestCase):
         self.faults = [faults.kill_ingester, faults.kill_leader, faults.suspend_ingester]
         self.faults += [faults.cut(True, True), faults.cut_pair] if network else []
         config = CONFIG % (path, *(manager.port for manager in self.managers), INTERVAL)
-        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=8, network=network, more=config)
+        self.cluster = Cluster(
+            ingesters=0, distributors=0, queriers=0, all_roles=3, shards=8, network=network, more=config
+        )
         self.addCleanup(lambda: [manager.close() for manager in self.managers])
         self.addCleanup(self.cluster.close)
 
@@ -142,7 +150,9 @@ class RulerFaults(unittest.TestCase):
         out = []
         for group in range(GROUPS):
             times = moments.get(group, [])
-            if {b - a for a, b in zip(times, times[1:])} != {INTERVAL * 1000} or len(times) < (end_s - start_s) // INTERVAL - 1:
+            if {b - a for a, b in zip(times, times[1:])} != {INTERVAL * 1000} or len(times) < (
+                end_s - start_s
+            ) // INTERVAL - 1:
                 out.append("group %d was evaluated at %s" % (group, times))
         told = [self.told(manager) for manager in self.managers]
         for group in range(GROUPS):
@@ -165,7 +175,11 @@ class RulerFaults(unittest.TestCase):
 
     def test_alerts_follow_from_the_samples_whatever_fails(self):
         self.cluster.start()
-        self.until(lambda: ["%d groups" % n for n in [len(self.moments(int(time.time()) - 60, int(time.time())))] if n < GROUPS])
+        self.until(
+            lambda: [
+                "%d groups" % n for n in [len(self.moments(int(time.time()) - 60, int(time.time())))] if n < GROUPS
+            ]
+        )
         load = Load(self.cluster, self.rng)
         load.ahead.wait()
         self.assertLess(time.time(), load.start_s, "the machine is too slow for this test: samples came late")

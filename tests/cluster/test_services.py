@@ -28,7 +28,9 @@ def declared():
 
 def in_sources():
     """Returns the paths that the code serves, calls or authorizes. Comments do not count."""
-    names = subprocess.check_output(["git", "grep", "--untracked", "-lF", '"/tide.', "*.c", "*.h", ":!*/test/*"], cwd=ROOT, text=True)
+    names = subprocess.check_output(
+        ["git", "grep", "--untracked", "-lF", '"/tide.', "*.c", "*.h", ":!*/test/*"], cwd=ROOT, text=True
+    )
     code = "".join(re.sub(r"(?s)/\*.*?\*/", "", (ROOT / name).read_text(encoding="utf-8")) for name in names.split())
     return set(re.findall(r'"(/tide\.\w+/\w+)', code))
 
@@ -37,7 +39,9 @@ class Services(unittest.TestCase):
     def ingester(self, host="127.0.0.1", port=None, more=""):
         """Starts a cluster of one process, and returns its RPC address."""
         address = "%s:%d" % (host, port or free_port())
-        tide = Tidemark(config="cluster: {seeds: ['%s'], listen: '%s', replication_factor: 1%s}" % (address, address, more))
+        tide = Tidemark(
+            config="cluster: {seeds: ['%s'], listen: '%s', replication_factor: 1%s}" % (address, address, more)
+        )
         self.addCleanup(tide.close)
         tide.start().wait_for("/-/ready")
         return address

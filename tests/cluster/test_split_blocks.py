@@ -1,4 +1,5 @@
-"""The content of heads and blocks across splits: all signals answer the same, count once, and are backed up and restored."""
+"""The content of heads and blocks across splits: all signals answer the same, count once, and are backed up and
+restored."""
 import glob
 import json
 import tempfile
@@ -36,7 +37,10 @@ def call(node, path, tenant=None, **params):
 def split(cluster, shard):
     count = len(cluster.status()["shards"])
     # The command is refused while a replica still copies blocks, or has not reported yet.
-    wait_until(lambda: len(cluster.status()["shards"]) > count or cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
+    wait_until(
+        lambda: len(cluster.status()["shards"]) > count
+        or cluster.cli("split", str(shard), "--wait", check=False)[0] == 0
+    )
     cluster.wait_settled()
 
 
@@ -48,10 +52,22 @@ def write_signals(node, begin_ms):
     """Writes half an hour of samples, exemplars, lines and spans. Each trace gets spans from all calls."""
     for tenant, count in TENANTS.items():
         times = range(begin_ms, begin_ms + HOUR_MS // 2, 300000)
-        write(node, b"".join(v1_series({"__name__": "m", "n": str(n), "only_%d" % (n % 30): "x"}, [(ms, float(n + ms % 7)) for ms in times],
-                                       [({"id": str(n)}, 1.0, times[2])] if begin_ms > OLD_MS else [])
-                             + v1_metadata("m_%d" % n, 1, "Since %d." % begin_ms) for n in range(count)), tenant)
-        streams = [({"service_name": "s", "n": str(n)}, [(ms * MS + n, "line %d" % ms) for ms in times]) for n in range(count)]
+        write(
+            node,
+            b"".join(
+                v1_series(
+                    {"__name__": "m", "n": str(n), "only_%d" % (n % 30): "x"},
+                    [(ms, float(n + ms % 7)) for ms in times],
+                    [({"id": str(n)}, 1.0, times[2])] if begin_ms > OLD_MS else [],
+                )
+                + v1_metadata("m_%d" % n, 1, "Since %d." % begin_ms)
+                for n in range(count)
+            ),
+            tenant,
+        )
+        streams = [
+            ({"service_name": "s", "n": str(n)}, [(ms * MS + n, "line %d" % ms) for ms in times]) for n in range(count)
+        ]
         wait_until(lambda: logs.push(node, streams, tenant).status == 204)
         spans = [Span(n + 1, begin_ms, begin_ms * MS + n * MS, service="s%d" % n) for n in range(count)]
         wait_until(lambda: traces.push(node, spans, tenant).status == 200)
@@ -59,6 +75,7 @@ def write_signals(node, begin_ms):
 
 def answers(node, tenant):
     """Returns what a tenant can read, by request."""
+
     def get(path, **params):
         reply = node.get(path, tenant=tenant, **params)
         if reply.status != 200:
@@ -67,23 +84,41 @@ def answers(node, tenant):
 
     times = {"start": OLD_MS // 1000, "end": NOW_MS // 1000}
     now = NOW_MS // 1000
-    return {"samples": get("/api/v1/query", query="m[60d]", time=now),
-            "pushdown": get("/api/v1/query", query="sum(count_over_time(m[60d]))", time=now),
-            "downsampled": get("/api/v1/query", query="sum(sum_over_time(m[2d]))", time=(OLD_MS + DAY_MS) // 1000, max_source_resolution="1h"),
-            "series": get("/api/v1/series", match="m", **times),
-            "names": get("/api/v1/labels", **times),
-            "values": get("/api/v1/label/n/values", **times),
-            "series count": get("/api/v1/query", query="count(last_over_time(m[60d]))", time=now),
-            "exemplars": get("/api/v1/query_exemplars", query="m", start=now - 86400, end=now),
-            "metadata": get("/api/v1/metadata"),
-            "lines": logs.entries(node, '{service_name="s"}', OLD_MS * MS, NOW_MS * MS, tenant),
-            "line count": get("/loki/api/v1/query", query='sum(count_over_time({service_name="s"}[1d]))', time=NOW_MS * MS)["result"],
-            "streams": get("/loki/api/v1/label/n/values", start=OLD_MS * MS, end=NOW_MS * MS),
-            "search": traces.search(node, OLD_MS * MS, NOW_MS * MS, tenant),
-            "span count": [series["samples"] for series in node.get("/tempo/api/metrics/query_range", tenant=tenant, q="{} | count_over_time()",
-                                                                    start=now - 86400, end=now, step="1d").json()["series"]],
-            "lookups": [traces.trace(node, n + 1, tenant) for n in range(0, TENANTS[tenant], 17)],
-            "services": get("/jaeger/api/services")}
+    return {
+        "samples": get("/api/v1/query", query="m[60d]", time=now),
+        "pushdown": get("/api/v1/query", query="sum(count_over_time(m[60d]))", time=now),
+        "downsampled": get(
+            "/api/v1/query",
+            query="sum(sum_over_time(m[2d]))",
+            time=(OLD_MS + DAY_MS) // 1000,
+            max_source_resolution="1h",
+        ),
+        "series": get("/api/v1/series", match="m", **times),
+        "names": get("/api/v1/labels", **times),
+        "values": get("/api/v1/label/n/values", **times),
+        "series count": get("/api/v1/query", query="count(last_over_time(m[60d]))", time=now),
+        "exemplars": get("/api/v1/query_exemplars", query="m", start=now - 86400, end=now),
+        "metadata": get("/api/v1/metadata"),
+        "lines": logs.entries(node, '{service_name="s"}', OLD_MS * MS, NOW_MS * MS, tenant),
+        "line count": get("/loki/api/v1/query", query='sum(count_over_time({service_name="s"}[1d]))', time=NOW_MS * MS)[
+            "result"
+        ],
+        "streams": get("/loki/api/v1/label/n/values", start=OLD_MS * MS, end=NOW_MS * MS),
+        "search": traces.search(node, OLD_MS * MS, NOW_MS * MS, tenant),
+        "span count": [
+            series["samples"]
+            for series in node.get(
+                "/tempo/api/metrics/query_range",
+                tenant=tenant,
+                q="{} | count_over_time()",
+                start=now - 86400,
+                end=now,
+                step="1d",
+            ).json()["series"]
+        ],
+        "lookups": [traces.trace(node, n + 1, tenant) for n in range(0, TENANTS[tenant], 17)],
+        "services": get("/jaeger/api/services"),
+    }
 
 
 def blocks(node):
@@ -99,7 +134,9 @@ class SplitBlocks(unittest.TestCase):
                 self.assertEqual(answer, wanted[request], "%s of %s" % (request, tenant))
 
     def test_all_signals_answer_the_same(self):
-        with tempfile.TemporaryDirectory() as place, Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST + CONFIG % "0s") as cluster:
+        with tempfile.TemporaryDirectory() as place, Cluster(
+            distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST + CONFIG % "0s"
+        ) as cluster:
             distributor, querier = cluster.distributors[0], cluster.queriers[0]
             write_signals(distributor, OLD_MS)
             write_signals(distributor, NOW_MS - 3 * HOUR_MS)
@@ -115,7 +152,10 @@ class SplitBlocks(unittest.TestCase):
                 split(cluster, shard)
             self.assertGreater(blocks(querier)["blocks"], before)
             for tenant in ("big", "small-*"):
-                self.assertTrue(glob.glob("%s/blocks/%s/[1-9]/*.block" % (cluster.ingesters[0].data_dir, tenant)), "no new shard has " + tenant)
+                self.assertTrue(
+                    glob.glob("%s/blocks/%s/[1-9]/*.block" % (cluster.ingesters[0].data_dir, tenant)),
+                    "no new shard has " + tenant,
+                )
             self.check(querier, expected)
             cluster.compare_digests()
 
@@ -150,23 +190,75 @@ class SplitBlocks(unittest.TestCase):
             begin_ms = NOW_MS - HOUR_MS
 
             def scrape(tenant, replica, ms, value):
-                write(distributor, b"".join(v1_series({"__name__": "ha", "n": str(n), "cluster": "c", "__replica__": replica}, [(ms, value)])
-                                            for n in range(TENANTS[tenant])), tenant)
+                write(
+                    distributor,
+                    b"".join(
+                        v1_series(
+                            {"__name__": "ha", "n": str(n), "cluster": "c", "__replica__": replica}, [(ms, value)]
+                        )
+                        for n in range(TENANTS[tenant])
+                    ),
+                    tenant,
+                )
 
             def add(tenant, ms):
-                points = [{"timeUnixNano": str(ms * MS), "asDouble": 1, "attributes": [{"key": "n", "value": {"intValue": n}}]} for n in range(TENANTS[tenant])]
-                body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": "delta", "sum": {"aggregationTemporality": 1, "dataPoints": points}}]}]}]})
-                reply = wait_until(lambda: (reply := logs.post(distributor, "/v1/metrics", body, "application/json", tenant=tenant)).status == 200 and reply)
+                points = [
+                    {
+                        "timeUnixNano": str(ms * MS),
+                        "asDouble": 1,
+                        "attributes": [{"key": "n", "value": {"intValue": n}}],
+                    }
+                    for n in range(TENANTS[tenant])
+                ]
+                body = json.dumps(
+                    {
+                        "resourceMetrics": [
+                            {
+                                "scopeMetrics": [
+                                    {
+                                        "metrics": [
+                                            {
+                                                "name": "delta",
+                                                "sum": {"aggregationTemporality": 1, "dataPoints": points},
+                                            }
+                                        ]
+                                    }
+                                ]
+                            }
+                        ]
+                    }
+                )
+                reply = wait_until(
+                    lambda: (
+                        reply := logs.post(distributor, "/v1/metrics", body, "application/json", tenant=tenant)
+                    ).status
+                    == 200
+                    and reply
+                )
                 self.assertEqual(reply.json(), {})
 
             def send(tenant, numbers):
                 """Span 1 of each trace is a client, and the others are its servers."""
-                spans = [Span(n + 1, number, begin_ms * MS, 20 * MS, "a" if number == 1 else "b", "get", 99 if number == 1 else 1, CLIENT if number == 1 else SERVER)
-                         for n in range(TENANTS[tenant]) for number in numbers]
+                spans = [
+                    Span(
+                        n + 1,
+                        number,
+                        begin_ms * MS,
+                        20 * MS,
+                        "a" if number == 1 else "b",
+                        "get",
+                        99 if number == 1 else 1,
+                        CLIENT if number == 1 else SERVER,
+                    )
+                    for n in range(TENANTS[tenant])
+                    for number in numbers
+                ]
                 wait_until(lambda: traces.push(distributor, spans, tenant).status == 200)
 
             def total(tenant, query):
-                return sum(float(series["value"][1]) for series in querier.query("sum(%s)" % query, time.time(), tenant))
+                return sum(
+                    float(series["value"][1]) for series in querier.query("sum(%s)" % query, time.time(), tenant)
+                )
 
             rounds = 4
             for step in range(1, rounds + 1):
@@ -178,10 +270,16 @@ class SplitBlocks(unittest.TestCase):
                     scrape(tenant, "a", begin_ms + step * 15000, 1.0)
                     add(tenant, begin_ms + step * 15000)
                     send(tenant, range(1, step + 1))
-                    write(distributor, b"".join(v1_metadata("m_%d" % n, 1, "Step %d." % step) for n in range(TENANTS[tenant])), tenant)
+                    write(
+                        distributor,
+                        b"".join(v1_metadata("m_%d" % n, 1, "Step %d." % step) for n in range(TENANTS[tenant])),
+                        tenant,
+                    )
                 if step == 2:  # The series become idle, and the totals are not empty.
                     call(querier, "/api/v1/admin/compact", wait="true")
-                    eventually(lambda: self.assertEqual(total("big", "traces_spanmetrics_calls_total"), 2 * TENANTS["big"]))
+                    eventually(
+                        lambda: self.assertEqual(total("big", "traces_spanmetrics_calls_total"), 2 * TENANTS["big"])
+                    )
                 if step < rounds:
                     split(cluster, step // 2)
 
@@ -189,13 +287,30 @@ class SplitBlocks(unittest.TestCase):
                 self.assertEqual(total(tenant, "sum_over_time(ha[1d])"), rounds * count, tenant)
                 self.assertEqual(total(tenant, "last_over_time(delta[1d])"), rounds * count, tenant)
                 metadata = querier.get("/api/v1/metadata", tenant=tenant).json()["data"]
-                self.assertEqual([[entry["help"] for entry in metadata["m_%d" % n]] for n in range(count)], [["Step %d." % rounds]] * count, tenant)
+                self.assertEqual(
+                    [[entry["help"] for entry in metadata["m_%d" % n]] for n in range(count)],
+                    [["Step %d." % rounds]] * count,
+                    tenant,
+                )
                 # Each shard counts these after all others.
-                wait_until(lambda: traces.push(distributor, [Span(n + 1, 50, begin_ms * MS, service="last") for n in range(count)], tenant).status == 200)
+                wait_until(
+                    lambda: traces.push(
+                        distributor, [Span(n + 1, 50, begin_ms * MS, service="last") for n in range(count)], tenant
+                    ).status
+                    == 200
+                )
             for tenant, count in TENANTS.items():
-                eventually(lambda: self.assertEqual(total(tenant, 'traces_spanmetrics_calls_total{service="last"}'), count, tenant))
-                self.assertEqual(total(tenant, 'traces_spanmetrics_calls_total{service!="last"}'), rounds * count, tenant)
-                self.assertEqual(total(tenant, 'traces_service_graph_request_total{client="a"}'), (rounds - 1) * count, tenant)
+                eventually(
+                    lambda: self.assertEqual(
+                        total(tenant, 'traces_spanmetrics_calls_total{service="last"}'), count, tenant
+                    )
+                )
+                self.assertEqual(
+                    total(tenant, 'traces_spanmetrics_calls_total{service!="last"}'), rounds * count, tenant
+                )
+                self.assertEqual(
+                    total(tenant, 'traces_service_graph_request_total{client="a"}'), (rounds - 1) * count, tenant
+                )
                 self.assertEqual(total(tenant, "resets(traces_spanmetrics_calls_total[1h])"), 0, tenant)
             cluster.compare_digests()
 

@@ -20,7 +20,9 @@ SERIES = 200
 
 class SplitTest(unittest.TestCase):
     def start(self, more=""):
-        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=more + ONLY_LOAD_OF_TEST)
+        self.cluster = Cluster(
+            ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=more + ONLY_LOAD_OF_TEST
+        )
         self.enterContext(self.cluster)
         self.cluster.wait_settled()
         self.node = self.cluster.nodes["a1"]
@@ -29,7 +31,9 @@ class SplitTest(unittest.TestCase):
     def begin_split(self, shard):
         """The command is refused while a replica still copies blocks, or has not reported yet."""
         count = len(self.cluster.leaders())
-        wait_until(lambda: len(self.cluster.leaders()) > count or self.cluster.cli("split", str(shard), check=False)[0] == 0)
+        wait_until(
+            lambda: len(self.cluster.leaders()) > count or self.cluster.cli("split", str(shard), check=False)[0] == 0
+        )
         wait_until(lambda: len(self.cluster.leaders()) > count)
 
     def split(self, shard):
@@ -42,12 +46,18 @@ class SplitTest(unittest.TestCase):
 
     def write(self, days_ago):
         times = [NOW_MS - days_ago * 24 * HOUR_MS - n * 1000 for n in range(5, 0, -1)]
-        body = b"".join(v1_series({"__name__": "x", "s": str(s)}, [(at, float(s)) for at in times]) for s in range(SERIES))
+        body = b"".join(
+            v1_series({"__name__": "x", "s": str(s)}, [(at, float(s)) for at in times]) for s in range(SERIES)
+        )
         self.assertEqual(answered(lambda: self.node.write(body)).status, 204)
         self.written += SERIES * len(times)
 
     def expect_all(self):
-        reply = answered(lambda: self.node.get("/api/v1/query", query="sum(count_over_time(x[100d]))", time=NOW_MS / 1000, cache="false"))
+        reply = answered(
+            lambda: self.node.get(
+                "/api/v1/query", query="sum(count_over_time(x[100d]))", time=NOW_MS / 1000, cache="false"
+            )
+        )
         self.assertEqual(reply.status, 200, reply)
         self.assertEqual(int(reply.json()["data"]["result"][0]["value"][1]), self.written)
 
@@ -65,7 +75,13 @@ class SplitTest(unittest.TestCase):
         return next(item for item in items if item["limit"] == "max_global_series_per_user")
 
     def blocks(self):
-        return wait_until(lambda: [data for data in [self.node.get("/api/v1/status/blocks").json()["data"]] if not data["unreachableShards"]])[0]
+        return wait_until(
+            lambda: [
+                data
+                for data in [self.node.get("/api/v1/status/blocks").json()["data"]]
+                if not data["unreachableShards"]
+            ]
+        )[0]
 
 
 class SeriesLimits(SplitTest):
@@ -139,7 +155,10 @@ class Positions(SplitTest):
 
 class Blocks(SplitTest):
     def copies(self):
-        return sum(node.metrics()['tide_object_operations_total{operation="copy",outcome="ok"}'] for node in self.cluster.ingesters)
+        return sum(
+            node.metrics()['tide_object_operations_total{operation="copy",outcome="ok"}']
+            for node in self.cluster.ingesters
+        )
 
     def test_a_node_that_missed_the_links_gets_the_blocks(self):
         self.start()
@@ -158,7 +177,10 @@ class Blocks(SplitTest):
         def names(node):
             return {os.path.relpath(path, node.data_dir) for path in glob.glob(node.data_dir + "/blocks/*/1/*.block")}
 
-        wait_until(lambda: len(names(absent)) >= 3 and names(self.node) <= names(absent), lambda: (names(self.node), names(absent)))
+        wait_until(
+            lambda: len(names(absent)) >= 3 and names(self.node) <= names(absent),
+            lambda: (names(self.node), names(absent)),
+        )
         self.assertEqual(self.blocks()["samples"], self.written)
         self.expect_all()
         self.cluster.compare_digests()
@@ -179,11 +201,14 @@ class Blocks(SplitTest):
             self.begin_split(0)
             wait_until(lambda: any("failed to split a shard" in node.whole_log() for node in self.cluster.ingesters))
             self.assertEqual([node.get("/-/ready").status for node in self.cluster.ingesters], [200] * 3)
-            # After a change of limits, a new tenant needs a round of quotas. The new shard has no leader that could answer it.
+            # After a change of limits, a new tenant needs a round of quotas. The new shard has no leader that could
+            # answer it.
             self.cluster.cli("set", "limits.max_global_series_per_user=300")
             wait_until(lambda: (self.usage("new")["max"], self.usage("new")["applied"]) == (300, True))
             self.assertEqual([self.offer(tenant, "y", 400) for tenant in ("a", "b", "c")], [300] * 3)
-            self.cluster.cli("set", "blocks.store=s3://blocks/split", "blocks.s3.endpoint=http://127.0.0.1:%d" % server.port)
+            self.cluster.cli(
+                "set", "blocks.store=s3://blocks/split", "blocks.s3.endpoint=http://127.0.0.1:%d" % server.port
+            )
         self.cluster.wait_settled()
         self.assertNotEqual(glob.glob(folder + "/*/1/*.block"), [])
         self.expect_all()

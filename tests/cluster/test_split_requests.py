@@ -65,7 +65,9 @@ class SplitRequests(unittest.TestCase):
 
     def start(self, more=""):
         """The process a1 reads some shards itself, and q1 none."""
-        self.cluster = Cluster(ingesters=2, all_roles=1, distributors=1, queriers=1, shards=1, more=more + ONLY_LOAD_OF_TEST)
+        self.cluster = Cluster(
+            ingesters=2, all_roles=1, distributors=1, queriers=1, shards=1, more=more + ONLY_LOAD_OF_TEST
+        )
         self.addCleanup(self.cluster.close)
         self.cluster.start().wait_settled()
         self.a1, self.d1, self.q1 = (self.cluster.nodes[name] for name in ("a1", "d1", "q1"))
@@ -73,7 +75,9 @@ class SplitRequests(unittest.TestCase):
     def split(self, shard):
         """The command is refused until the replicas have reported, and have all blocks."""
         count = len(self.cluster.leaders())
-        wait_until(lambda: len(self.cluster.leaders()) > count or self.cluster.cli("split", str(shard), check=False)[0] == 0)
+        wait_until(
+            lambda: len(self.cluster.leaders()) > count or self.cluster.cli("split", str(shard), check=False)[0] == 0
+        )
         wait_until(lambda: self.cluster.leaders().get(count))
 
     def expect(self, status, request):
@@ -83,11 +87,20 @@ class SplitRequests(unittest.TestCase):
 
     def fill(self, tenant, width, first_s):
         times = range(first_s, first_s + 300, 30)
-        series = [v1_series({"__name__": "m%d" % (n % 5), "n": str(n)}, [(s * 1000, n % 7 + s % 11 / 10) for s in times],
-                            [({"trace_id": "%x" % n}, 1.0, first_s * 1000)]) for n in range(width)]
+        series = [
+            v1_series(
+                {"__name__": "m%d" % (n % 5), "n": str(n)},
+                [(s * 1000, n % 7 + s % 11 / 10) for s in times],
+                [({"trace_id": "%x" % n}, 1.0, first_s * 1000)],
+            )
+            for n in range(width)
+        ]
         metadata = [v1_metadata("m%d" % n, 2, "Number %d." % n) for n in range(5)]
         streams = [({"app": "t", "n": str(n)}, [(s * S, "v=%d" % (n % 3)) for s in times]) for n in range(width)]
-        spans = [Span(n + 1, first_s % 1000 + 1, first_s * S, n % 9 * MS, "s%d" % (n % 3), kind=SERVER, status=n % 2 * ERROR) for n in range(width)]
+        spans = [
+            Span(n + 1, first_s % 1000 + 1, first_s * S, n % 9 * MS, "s%d" % (n % 3), kind=SERVER, status=n % 2 * ERROR)
+            for n in range(width)
+        ]
         self.expect(204, lambda: self.d1.write(b"".join(series + metadata), tenant=tenant))
         self.expect(204, lambda: logs.push(self.d1, streams, tenant=tenant))
         self.expect(200, lambda: traces.push(self.d1, spans, tenant=tenant))
@@ -95,8 +108,17 @@ class SplitRequests(unittest.TestCase):
     def test_queries_give_the_same_bytes_after_splits(self):
         begin = int(time.time()) // 600 * 600 - 1200
         span = {"start": begin, "end": begin + 600}
-        queries = [("/api/v1/query_range", {**span, "step": 60, "query": query}) for query in (
-            "sum by (__name__) ({n!=''})", "topk(3, m1)", "limitk(4, m2)", "rate(m0[2m])", "m3 * m3", "quantile(0.3, m4)")]
+        queries = [
+            ("/api/v1/query_range", {**span, "step": 60, "query": query})
+            for query in (
+                "sum by (__name__) ({n!=''})",
+                "topk(3, m1)",
+                "limitk(4, m2)",
+                "rate(m0[2m])",
+                "m3 * m3",
+                "quantile(0.3, m4)",
+            )
+        ]
         queries += [
             ("/api/v1/query", {"time": begin + 600, "query": "{n!=''}[10m]"}),
             ("/api/v1/series", {**span, "match": "{n!=''}", "limit": 30}),
@@ -105,10 +127,14 @@ class SplitRequests(unittest.TestCase):
             ("/api/v1/query_exemplars", {**span, "query": "m1"}),
             ("/api/v1/status/tsdb", {}),
             ("/loki/api/v1/query_range", {**span, "query": '{app="t"}', "limit": 70}),
-            ("/loki/api/v1/query_range", {**span, "step": 60, "query": 'sum by (v) (count_over_time({app="t"} | logfmt [1m]))'}),
+            (
+                "/loki/api/v1/query_range",
+                {**span, "step": 60, "query": 'sum by (v) (count_over_time({app="t"} | logfmt [1m]))'},
+            ),
             ("/loki/api/v1/series", {**span, "match": '{app="t"}'}),
             ("/tempo/api/search", {**span, "q": "{ status = error }", "limit": 7}),
-            ("/tempo/api/metrics/query_range", {**span, "q": "{} | rate() by (resource.service.name)", "step": 300})]
+            ("/tempo/api/metrics/query_range", {**span, "q": "{} | rate() by (resource.service.name)", "step": 300}),
+        ]
         queries += [("/tempo/api/v2/traces/%x" % n, {}) for n in range(1, 9)]
 
         def answers(node):
@@ -128,7 +154,9 @@ class SplitRequests(unittest.TestCase):
             for tenant in TENANTS:
                 self.fill(tenant, 200 if tenant == "large" else 10, first_s)
             if first_s == begin:
-                self.assertEqual(answered(lambda: self.q1.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+                self.assertEqual(
+                    answered(lambda: self.q1.request("POST", "/api/v1/admin/compact?wait=true")).status, 204
+                )
         before = answers(self.q1)
         for shard in 0, 0, 1:  # The keys are then in the order 0, 2, 1, 3.
             self.split(shard)
@@ -142,12 +170,19 @@ class SplitRequests(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         with open(folder.name + "/rules.yml", "w") as f:
             f.write(RULES)
-        self.start("otlp: {delta: cumulative}\nspan_metrics: {interval: 1s}\n"
-                   "ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}\n" % folder.name)
+        self.start(
+            "otlp: {delta: cumulative}\nspan_metrics: {interval: 1s}\n"
+            "ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}\n" % folder.name
+        )
         begin = int(time.time()) - 1800
 
         def write(name, ms):
-            return self.expect(204, lambda: self.d1.write(b"".join(v1_series({"__name__": name, "n": str(n)}, [(ms, 1.0)]) for n in range(WIDTH))))
+            return self.expect(
+                204,
+                lambda: self.d1.write(
+                    b"".join(v1_series({"__name__": name, "n": str(n)}, [(ms, 1.0)]) for n in range(WIDTH))
+                ),
+            )
 
         def total(query, node=self.q1, **params):
             reply = self.expect(200, lambda: node.get("/api/v1/query", query="sum(%s)" % query, **params))
@@ -159,14 +194,40 @@ class SplitRequests(unittest.TestCase):
             self.assertEqual(total("count_over_time(x[1h])", self.a1), (step + 1) * WIDTH)
 
         def deltas(step):
-            points = [{"attributes": [{"key": "n", "value": {"intValue": n}}], "timeUnixNano": str(begin * S + step * MS), "asInt": 1} for n in range(WIDTH)]
-            body = {"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": "d", "sum": {"aggregationTemporality": 1, "dataPoints": points}}]}]}]}
-            reply = self.expect(200, lambda: self.a1.request("POST", "/otlp/v1/metrics", json.dumps(body), {"Content-Type": "application/json"}))
+            points = [
+                {
+                    "attributes": [{"key": "n", "value": {"intValue": n}}],
+                    "timeUnixNano": str(begin * S + step * MS),
+                    "asInt": 1,
+                }
+                for n in range(WIDTH)
+            ]
+            body = {
+                "resourceMetrics": [
+                    {
+                        "scopeMetrics": [
+                            {"metrics": [{"name": "d", "sum": {"aggregationTemporality": 1, "dataPoints": points}}]}
+                        ]
+                    }
+                ]
+            }
+            reply = self.expect(
+                200,
+                lambda: self.a1.request(
+                    "POST", "/otlp/v1/metrics", json.dumps(body), {"Content-Type": "application/json"}
+                ),
+            )
             self.assertEqual(reply.json(), {})
             self.assertEqual(total("last_over_time(d[1h])"), (step + 1) * WIDTH)
 
         def lines(step):
-            self.expect(204, lambda: logs.push(self.d1, [({"app": "t", "n": str(n)}, [(time.time_ns(), "%d %d" % (step, n))]) for n in range(WIDTH)]))
+            self.expect(
+                204,
+                lambda: logs.push(
+                    self.d1,
+                    [({"app": "t", "n": str(n)}, [(time.time_ns(), "%d %d" % (step, n))]) for n in range(WIDTH)],
+                ),
+            )
 
         def spans(step):
             ids = range(step * WIDTH + 1, (step + 1) * WIDTH + 1)

@@ -1,5 +1,5 @@
-"""Splits shards under load: by hand, during faults, and automatically while one process grows into a cluster. Every acknowledged sample must be stored
-once, and queries must give the same bytes before and after.
+"""Splits shards under load: by hand, during faults, and automatically while one process grows into a cluster. Every
+acknowledged sample must be stored once, and queries must give the same bytes before and after.
 
 SPLIT_ROUNDS sets the number of splits with a fault, and SPLIT_INGESTERS the size to which the cluster grows."""
 import os
@@ -18,13 +18,23 @@ ROUNDS = int(os.environ.get("SPLIT_ROUNDS", "4"))
 INGESTERS = int(os.environ.get("SPLIT_INGESTERS", "6"))
 AT = str(START_MS // 1000 + 86400)
 SMALL_TENANTS = ["small-%d" % n for n in range(12)]
-QUERIES = ["y[2d]", "sum by (g) (sum_over_time(y[2d]))", "topk(5, last_over_time(y[2d]))", "quantile(0.3, max_over_time(y[2d]))"]
+QUERIES = [
+    "y[2d]",
+    "sum by (g) (sum_over_time(y[2d]))",
+    "topk(5, last_over_time(y[2d]))",
+    "quantile(0.3, max_over_time(y[2d]))",
+]
 
 
 def write_constant(node, tenant, series, first_step):
     """Writes the series y, which no other writer changes."""
-    body = b"".join(v1_series([("__name__", "y"), ("g", str(n % 5)), ("n", str(n))],
-                              [(START_MS + 1000 * step, n / 7 + step) for step in range(first_step, first_step + 3)]) for n in range(series))
+    body = b"".join(
+        v1_series(
+            [("__name__", "y"), ("g", str(n % 5)), ("n", str(n))],
+            [(START_MS + 1000 * step, n / 7 + step) for step in range(first_step, first_step + 3)],
+        )
+        for n in range(series)
+    )
     reply = answered(lambda: node.write(body, tenant=tenant))
     assert reply.status == 204, reply
 
@@ -45,8 +55,11 @@ def fill(node, querier, large):
 
 
 def answers(node, large):
-    replies = [answered(lambda: node.get("/api/v1/query", query=query, time=AT, tenant=tenant))
-               for tenant in [large] + SMALL_TENANTS for query in QUERIES]
+    replies = [
+        answered(lambda: node.get("/api/v1/query", query=query, time=AT, tenant=tenant))
+        for tenant in [large] + SMALL_TENANTS
+        for query in QUERIES
+    ]
     assert all(reply.status == 200 and reply.json()["data"]["result"] for reply in replies), replies
     return [reply.body for reply in replies]
 
@@ -102,7 +115,12 @@ class Splits(unittest.TestCase):
 
     def test_faults_during_splits(self):
         network = namespaces_allowed()
-        kinds = [faults.kill_leader, faults.restart_all, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
+        kinds = [
+            faults.kill_leader,
+            faults.restart_all,
+            faults.suspend_ingester,
+            faults.cut(True, True) if network else faults.kill_ingester,
+        ]
         rng = random.Random(SEED)
         with Cluster(distributors=1, queriers=1, network=network, checkpoint_threshold="64KiB") as cluster:
             fill(cluster.distributors[0], cluster.queriers[0], "large")
@@ -130,15 +148,26 @@ class Splits(unittest.TestCase):
 
     def test_from_one_process_to_many_ingesters(self):
         network, rng, series = namespaces_allowed(), random.Random(SEED), 3000 * INGESTERS
-        kinds = [faults.kill_leader, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
+        kinds = [
+            faults.kill_leader,
+            faults.suspend_ingester,
+            faults.cut(True, True) if network else faults.kill_ingester,
+        ]
         cluster = Cluster(distributors=1, queriers=1, network=network)
         self.addCleanup(cluster.close)
         alone = Tidemark(data_dir=cluster.ingesters[0].data_dir)
         self.addCleanup(alone.close)
         fill(alone.start(), alone, "large")
         before, targets = answers(alone, "large"), [alone]
-        with Load(cluster, writers=3, series=series // 3, samples_per_second=series / 3, tenant="large", seed=SEED,
-                  nodes=lambda: targets) as load:
+        with Load(
+            cluster,
+            writers=3,
+            series=series // 3,
+            samples_per_second=series / 3,
+            tenant="large",
+            seed=SEED,
+            nodes=lambda: targets,
+        ) as load:
             load.wait_for_progress(1)
             targets[0] = cluster.distributors[0]
             self.assertEqual(alone.stop(), 0)
@@ -148,7 +177,7 @@ class Splits(unittest.TestCase):
                 count = len(cluster.status()["shards"])
                 for node in [cluster.add("i%d" % (n + 1), "ingester").launch() for n in range(3, INGESTERS)]:
                     node.wait_for("/-/healthy", TIMEOUT_S)
-                for kind in kinds[:INGESTERS // 3 - 1]:
+                for kind in kinds[: INGESTERS // 3 - 1]:
                     wait_until(lambda: len(cluster.status()["shards"]) > count)  # A split has just begun.
                     count += 1
                     kind(cluster, rng, seconds=2.0)

@@ -1,5 +1,6 @@
-"""The store of blocks is changed while the cluster runs: from a directory to the disks of the ingesters, then to another
-directory. An ingester that leads shards is killed while blocks are being copied. Queries must always return every acknowledged sample once, also after the old store is gone."""
+"""The store of blocks is changed while the cluster runs: from a directory to the disks of the ingesters, then to
+another directory. An ingester that leads shards is killed while blocks are being copied. Queries must always return
+every acknowledged sample once, also after the old store is gone."""
 import glob
 import os
 import shutil
@@ -55,7 +56,9 @@ class StoreChange(unittest.TestCase):
         first, last = self.folder("first"), self.folder("last")
         cluster = Cluster(ingesters=3, distributors=1, queriers=1, shards=4, more="blocks: {store: %s}\n" % first)
         with cluster:
-            querier, load = cluster.queriers[0], Load(cluster, writers=3, series=40, samples_per_second=6000, times=TIMES)
+            querier, load = cluster.queriers[0], Load(
+                cluster, writers=3, series=40, samples_per_second=6000, times=TIMES
+            )
             watcher, compacts = Watcher(lambda: [querier], load.writers, AT), compacting(querier)
             with load:
                 load.wait_for_progress()
@@ -65,7 +68,9 @@ class StoreChange(unittest.TestCase):
                 # Another Tidemark's store is refused before anything changes.
                 os.makedirs(self.folder("foreign/store"))
                 open(self.folder("foreign/store/identity-00000000000000ab-00000000000000cd"), "w").close()
-                self.assertIn("another Tidemark", self.change(cluster, "blocks.store=" + self.folder("foreign"), code=1))
+                self.assertIn(
+                    "another Tidemark", self.change(cluster, "blocks.store=" + self.folder("foreign"), code=1)
+                )
                 self.assertNotIn("storeMigration", cluster.status())
 
                 # Copying fails while these directories are in the way.

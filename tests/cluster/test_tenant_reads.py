@@ -1,5 +1,5 @@
-"""What tenants may read in a cluster: retention by selector, of which all replicas have the same idea, and limits on queries, which
-ingesters follow when they evaluate parts."""
+"""What tenants may read in a cluster: retention by selector, of which all replicas have the same idea, and limits on
+queries, which ingesters follow when they evaluate parts."""
 import time
 import unittest
 
@@ -44,8 +44,12 @@ class Reading(unittest.TestCase):
         write(old)
         self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         write(old + 1000)
-        reply = self.querier.get("/api/v1/query", tenant="late", query="count_values('samples', count_over_time(late[6d]))")
-        self.assertEqual([(row["metric"], row["value"][1]) for row in reply.json()["data"]["result"]], [({"samples": "2"}, "20")])
+        reply = self.querier.get(
+            "/api/v1/query", tenant="late", query="count_values('samples', count_over_time(late[6d]))"
+        )
+        self.assertEqual(
+            [(row["metric"], row["value"][1]) for row in reply.json()["data"]["result"]], [({"samples": "2"}, "20")]
+        )
 
     def test_selectors(self):
         kept = Kept(self, int(time.time() * 1000))
@@ -82,7 +86,11 @@ class Reading(unittest.TestCase):
         self.assertEqual(self.cluster.distributors[0].write(body, tenant="small").status, 204)
         self.cluster.cli("set", "limits.tenants.small.max_samples_per_query=500")
         self.until(refused, "exceeded the limit on samples")
-        self.cluster.cli("set", "limits.tenants.small.max_samples_per_query=", "limits.tenants.small.blocked_queries=[{pattern: 'count_.*', regex: true}]")
+        self.cluster.cli(
+            "set",
+            "limits.tenants.small.max_samples_per_query=",
+            "limits.tenants.small.blocked_queries=[{pattern: 'count_.*', regex: true}]",
+        )
         self.until(refused, "blocked")
 
 

@@ -1,4 +1,5 @@
-"""Each process of a cluster lists the queries of all queriers and the senders of all distributors, and can cancel their queries."""
+"""Each process of a cluster lists the queries of all queriers and the senders of all distributors, and can cancel their
+queries."""
 import threading
 import time
 import unittest
@@ -29,7 +30,9 @@ class Lists(unittest.TestCase):
             time.sleep(0.05)
 
     def cancel_once(self, query, tenant="team"):
-        return self.here.request("DELETE", "/api/v1/status/active_queries/" + query["id"], headers={"X-Scope-OrgID": tenant}).status
+        return self.here.request(
+            "DELETE", "/api/v1/status/active_queries/" + query["id"], headers={"X-Scope-OrgID": tenant}
+        ).status
 
     def cancel(self, query, tenant="team"):
         """Asks again while a process does not answer in time, which happens on a busy machine."""
@@ -40,7 +43,9 @@ class Lists(unittest.TestCase):
 
     def test_a_query_is_canceled_through_another_process(self):
         replies = []
-        client = threading.Thread(target=lambda: replies.append(self.there.get("/api/v1/query", tenant="team", query=QUERY, time=0)))
+        client = threading.Thread(
+            target=lambda: replies.append(self.there.get("/api/v1/query", tenant="team", query=QUERY, time=0))
+        )
         client.start()
         (query,) = self.ask(self.here, "active_queries", lambda reply: reply["data"])["data"]
         self.assertEqual((query["query"], query["process"]), (QUERY, "%s:%d" % (self.there.host, self.there.port)))
@@ -49,13 +54,19 @@ class Lists(unittest.TestCase):
         self.assertIn(self.cancel(query), (200, 404))  # 404: it was canceled before, but the answer came too late.
         client.join()
         self.assertEqual(replies[0].json()["errorType"], "canceled")
-        self.ask(self.here, "active_queries", lambda reply: not reply["data"])  # The reply comes a moment before the query leaves the list.
+        # The reply comes a moment before the query leaves the list.
+        self.ask(self.here, "active_queries", lambda reply: not reply["data"])
         self.assertEqual(self.cancel(query), 404)
         self.ask(self.here, "top_queries", lambda reply: [one["query"] for one in reply["data"]] == [QUERY])
 
     def test_senders_of_all_distributors_are_listed(self):
         for n, distributor in enumerate(self.cluster.distributors):
-            self.assertEqual(distributor.write(v1_series({"__name__": "x", "n": str(n)}, [(int(time.time() * 1000), 1.0)]), tenant="team").status, 204)
+            self.assertEqual(
+                distributor.write(
+                    v1_series({"__name__": "x", "n": str(n)}, [(int(time.time() * 1000), 1.0)]), tenant="team"
+                ).status,
+                204,
+            )
         for node in self.cluster.nodes.values():
             self.ask(node, "senders", lambda reply: [one["samplesStored"] for one in reply["data"]] == [1, 1])
         self.assertEqual(self.here.get("/api/v1/status/senders", tenant="other").json()["data"], [])

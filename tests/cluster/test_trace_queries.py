@@ -1,4 +1,5 @@
-"""A cluster evaluates queries over traces on its ingesters. The results are those of a single process, in memory and in blocks."""
+"""A cluster evaluates queries over traces on its ingesters. The results are those of a single process, in memory and in
+blocks."""
 import random
 import unittest
 
@@ -12,15 +13,24 @@ START = 1_699_999_200  # 2023-11-14T22:00:00Z
 END = START + 600
 TEMPO = {"start": START, "end": END}
 QUERIES = [
-    ("/tempo/api/search", {**TEMPO, "q": "{ kind = server } >> { status = error } | by(name) | select(.n)", "limit": 7}),
+    (
+        "/tempo/api/search",
+        {**TEMPO, "q": "{ kind = server } >> { status = error } | by(name) | select(.n)", "limit": 7},
+    ),
     ("/tempo/api/search", {**TEMPO, "q": '{ trace:id = "b" }'}),
     ("/tempo/api/v2/traces/b", {}),
     ("/tempo/api/v2/search/tags", TEMPO),
     ("/tempo/api/v2/search/tag/span.n/values", {**TEMPO, "q": "{ status = error }"}),
-    ("/tempo/api/metrics/query_range", {**TEMPO, "q": "{} | quantile_over_time(duration, .5, .9) by (name) | topk(2)", "step": 120}),
-    ("/tempo/api/metrics/query_range", {**TEMPO, "q": "({ status = error } | rate()) / ({} | avg_over_time(.n))", "step": 120}),
+    (
+        "/tempo/api/metrics/query_range",
+        {**TEMPO, "q": "{} | quantile_over_time(duration, .5, .9) by (name) | topk(2)", "step": 120},
+    ),
+    (
+        "/tempo/api/metrics/query_range",
+        {**TEMPO, "q": "({ status = error } | rate()) / ({} | avg_over_time(.n))", "step": 120},
+    ),
     ("/tempo/api/metrics/query", {**TEMPO, "q": "{} | compare({ status = error }, 2)"}),
-    ("/jaeger/api/traces", {"service": "s1", "tag": "n:3", "start": START * 10 ** 6, "end": END * 10 ** 6, "limit": 5}),
+    ("/jaeger/api/traces", {"service": "s1", "tag": "n:3", "start": START * 10**6, "end": END * 10**6, "limit": 5}),
     ("/jaeger/api/services/s1/operations", {}),
     ("/jaeger/api/dependencies", {"endTs": END * 1000, "lookback": 600_000}),
 ]
@@ -31,8 +41,21 @@ def random_spans():
     rng, spans = random.Random(1), []
     for trace in range(1, 61):
         start = rng.randrange(START, END, 20) * S
-        spans += [Span(trace, n, start + n * MS, rng.randrange(1000) * MS, "s%d" % rng.randrange(3), rng.choice("abc"), rng.randrange(n),
-                       rng.choice([SERVER, CLIENT]), rng.choice([0, 0, ERROR]), attributes={"n": rng.randrange(9)}) for n in range(1, 7)]
+        spans += [
+            Span(
+                trace,
+                n,
+                start + n * MS,
+                rng.randrange(1000) * MS,
+                "s%d" % rng.randrange(3),
+                rng.choice("abc"),
+                rng.randrange(n),
+                rng.choice([SERVER, CLIENT]),
+                rng.choice([0, 0, ERROR]),
+                attributes={"n": rng.randrange(9)},
+            )
+            for n in range(1, 7)
+        ]
     return spans
 
 

@@ -1,5 +1,5 @@
-"""Spans through all that a store does with them, in one process and in a cluster: crashes, flushes, merges, a lost and a damaged index, deletion,
-backups, retention and S3."""
+"""Spans through all that a store does with them, in one process and in a cluster: crashes, flushes, merges, a lost and
+a damaged index, deletion, backups, retention and S3."""
 import glob
 import os
 import shutil
@@ -34,7 +34,9 @@ def search(tide, query):
     """Returns the id and the number of spans of each trace that is found."""
     reply = answered(lambda: tide.get("/tempo/api/search", q=query, start=NOW - 29 * DAY, end=NOW + DAY, limit=100))
     assert reply.status == 200, reply
-    return sorted((int(found["traceID"], 16), found["serviceStats"]["service"]["spanCount"]) for found in reply.json()["traces"])
+    return sorted(
+        (int(found["traceID"], 16), found["serviceStats"]["service"]["spanCount"]) for found in reply.json()["traces"]
+    )
 
 
 def lookup(tide, trace_id):
@@ -51,7 +53,10 @@ class Storage(unittest.TestCase):
     def expect(self, tide, *groups):
         """Each trace has one span of each group, the oldest first. The search needs the first and the last."""
         self.assertEqual([lookup(tide, n) for n in IDS], list(map(list, zip(*groups))))
-        self.assertEqual(search(tide, '{name="%s"} && {name="%s"}' % (groups[0][0].name, groups[-1][0].name)), [(n, len(groups)) for n in IDS])
+        self.assertEqual(
+            search(tide, '{name="%s"} && {name="%s"}' % (groups[0][0].name, groups[-1][0].name)),
+            [(n, len(groups)) for n in IDS],
+        )
 
     def test_one_process(self):
         tide, other = self.start("shards: 2\n"), self.start("shards: 3\n")
@@ -91,15 +96,20 @@ class Storage(unittest.TestCase):
         self.expect(other, middle, new)
 
         admin(tide, "traces/delete?start=0")
-        self.assertEqual((lookup(tide, 1), search(tide, "{}"), tide.get("/jaeger/api/services").json()["data"]), ([], [], []))
+        self.assertEqual(
+            (lookup(tide, 1), search(tide, "{}"), tide.get("/jaeger/api/services").json()["data"]), ([], [], [])
+        )
         admin(tide, "compact?wait=true")
         self.assertNotIn("spans", block_status(tide))
 
     def test_s3(self):
         server = object_store.Server()
         self.addCleanup(server.close)
-        tide = self.start("shards: 1\nblocks: {store: 's3://blocks/traces', s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n" % server.port,
-                          env=backups.ENV)
+        tide = self.start(
+            "shards: 1\nblocks: {store: 's3://blocks/traces', s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
+            % server.port,
+            env=backups.ENV,
+        )
         old, new = spans(5, "old"), spans(0, "new")
         for sent in (old, new):
             send(tide, sent)
@@ -127,7 +137,10 @@ class Storage(unittest.TestCase):
         for full, expected in (("logs", (503, 200)), ("traces", (204, 503))):
             tide = self.start("shards: 1\n%s: {min_free_disk_space: 1000TiB}\n" % full)
             wait_until(lambda: tide.metrics()["tide_disk_free_bytes"] > 0)
-            self.assertEqual((logs.push(tide, [({"app": "a"}, entries(0, 1))]).status, traces.push(tide, spans(0, "new")).status), expected)
+            self.assertEqual(
+                (logs.push(tide, [({"app": "a"}, entries(0, 1))]).status, traces.push(tide, spans(0, "new")).status),
+                expected,
+            )
 
     def test_cluster(self):
         with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=2) as cluster:

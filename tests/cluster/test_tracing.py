@@ -32,7 +32,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         for resource in body["resourceSpans"]:
             about = {item["key"]: item["value"]["stringValue"] for item in resource["resource"]["attributes"]}
             assert about["service.name"] == "tidemark"
-            found += [(about["service.instance.id"], span) for scope in resource["scopeSpans"] for span in scope["spans"]]
+            found += [
+                (about["service.instance.id"], span) for scope in resource["scopeSpans"] for span in scope["spans"]
+            ]
         with self.server.lock:
             self.server.spans += found
         self.send_response(200 if self.path == "/v1/traces" else 404)
@@ -74,17 +76,22 @@ class Tracing(unittest.TestCase):
         self.request(distributor, "POST", "/api/v1/write", body, trace=write)
         self.request(querier, "GET", query, trace=read)
 
-        spans = [span for _, span in self.await_spans(write, lambda spans: any(span["name"] == "write" for _, span in spans))]
-        first, = (span for span in spans if span["name"] == "write")
+        spans = [
+            span for _, span in self.await_spans(write, lambda spans: any(span["name"] == "write" for _, span in spans))
+        ]
+        (first,) = (span for span in spans if span["name"] == "write")
         self.assertEqual(first["parentSpanId"], "ab" * 8)
         pushes = [span for span in spans if span["name"] == "push"]
-        self.assertEqual(len({span["attributes"][0]["value"]["stringValue"] for span in pushes}), 8)  # One for each shard.
+        # One for each shard.
+        self.assertEqual(len({span["attributes"][0]["value"]["stringValue"] for span in pushes}), 8)
         self.assertEqual({span["parentSpanId"] for span in pushes}, {first["spanId"]})
         self.assertTrue(all(int(first["startTimeUnixNano"]) < int(span["endTimeUnixNano"]) for span in pushes))
 
         ports = {str(node.port) for node in self.cluster.ingesters}
-        spans = self.await_spans(read, lambda spans: {"query", "evaluate parts of a query"} <= {span["name"] for _, span in spans})
-        (instance, first), = ((instance, span) for instance, span in spans if span["name"] == "query")
+        spans = self.await_spans(
+            read, lambda spans: {"query", "evaluate parts of a query"} <= {span["name"] for _, span in spans}
+        )
+        ((instance, first),) = ((instance, span) for instance, span in spans if span["name"] == "query")
         self.assertEqual((instance.split(":")[1], first["parentSpanId"]), (str(querier.port), "ab" * 8))
         self.assertIn({"key": "url.path", "value": {"stringValue": "/api/v1/query"}}, first["attributes"])
         parts = [(instance, span) for instance, span in spans if span is not first]

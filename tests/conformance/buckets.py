@@ -1,8 +1,9 @@
-"""Quantiles and fractions of one native histogram in the form of the API. The result depends on the assumed range of the zero bucket.
+"""Quantiles and fractions of one native histogram in the form of the API. The result depends on the assumed range of
+the zero bucket.
 
-Prometheus checks whether the histogram has spans of negative buckets. Tidemark checks whether these buckets have observations.
-Prometheus may leave empty spans in its chunks. Two results are therefore correct: that of a zero bucket with both signs, and that with
-one sign."""
+Prometheus checks whether the histogram has spans of negative buckets. Tidemark checks whether these buckets have
+observations. Prometheus may leave empty spans in its chunks. Two results are therefore correct: that of a zero bucket
+with both signs, and that with one sign."""
 import math
 
 
@@ -18,8 +19,14 @@ def shapes(histogram):
     out = [both]
     for side in (1, -1):
         if all(lower < 0 < upper or side * upper > 0 and side * lower >= 0 for lower, upper, _ in both):
-            out.append([((0.0, upper) if side > 0 else (lower, 0.0)) + (count,) if lower < 0 < upper else (lower, upper, count)
-                        for lower, upper, count in both])
+            out.append(
+                [
+                    ((0.0, upper) if side > 0 else (lower, 0.0)) + (count,)
+                    if lower < 0 < upper
+                    else (lower, upper, count)
+                    for lower, upper, count in both
+                ]
+            )
     return out
 
 
@@ -64,4 +71,7 @@ def fraction(shape, low, high):
 
 def possible(name, numbers, histogram):
     """Returns all correct results."""
-    return [quantile(shape, *numbers) if name == "histogram_quantile" else fraction(shape, *numbers) for shape in shapes(histogram)]
+    return [
+        quantile(shape, *numbers) if name == "histogram_quantile" else fraction(shape, *numbers)
+        for shape in shapes(histogram)
+    ]

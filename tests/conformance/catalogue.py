@@ -3,11 +3,29 @@
 C, G, H and S stand for a counter, a gauge, a classic histogram and a metric with NaN and infinities."""
 import re
 
-from grammar import AGGREGATIONS, ARITHMETIC, COMPARISONS, DATE_FUNCTIONS, HISTOGRAM_FUNCTIONS, MATRIX_FUNCTIONS, SETS, \
-    VECTOR_FUNCTIONS
+from grammar import (
+    AGGREGATIONS,
+    ARITHMETIC,
+    COMPARISONS,
+    DATE_FUNCTIONS,
+    HISTOGRAM_FUNCTIONS,
+    MATRIX_FUNCTIONS,
+    SETS,
+    VECTOR_FUNCTIONS,
+)
 
-NAMES = {"C": "requests_total", "G": "temperature", "H": "latency_seconds_bucket", "S": "special", "P": "patchy",
-         "W": "work_seconds_total", "D": "pods_total", "L": "level", "X": "extreme", "B": "broken_bucket"}
+NAMES = {
+    "C": "requests_total",
+    "G": "temperature",
+    "H": "latency_seconds_bucket",
+    "S": "special",
+    "P": "patchy",
+    "W": "work_seconds_total",
+    "D": "pods_total",
+    "L": "level",
+    "X": "extreme",
+    "B": "broken_bucket",
+}
 
 OTHERS = """
 1 | -1 | 0x1F | 017 | 1_000 | 1e3 | .5 | 5. | Inf | -Inf | +Inf | NaN | nan | iNf | 5m | 1h30m | 1d | 1.5e-3 | "text" | 'te"xt' | `raw\\n` | "\\u00e9\\x41"
@@ -71,36 +89,95 @@ def native_queries():
     out = []
     for name in NATIVE_NAMES:
         for function in HISTOGRAM_FUNCTIONS:
-            out += ["%s(%s)" % (function, inner) for inner in (name, "rate(%s[5m])" % name, "sum(%s)" % name, "%s * -1" % name)]
+            out += [
+                "%s(%s)" % (function, inner)
+                for inner in (name, "rate(%s[5m])" % name, "sum(%s)" % name, "%s * -1" % name)
+            ]
         for function in MATRIX_FUNCTIONS:
             out += ["%s(%s[%s])" % (function, name, window) for window in ("5m", "45s", "20s")]
-        out += [re.sub(r"\bI\b", name, query.strip()) for line in NATIVE_OTHERS.strip().splitlines() for query in line.split(" | ")]
+        out += [
+            re.sub(r"\bI\b", name, query.strip())
+            for line in NATIVE_OTHERS.strip().splitlines()
+            for query in line.split(" | ")
+        ]
     return out
 
 
 def queries():
     out = []
     for name in VECTOR_FUNCTIONS + DATE_FUNCTIONS + HISTOGRAM_FUNCTIONS:
-        out += ["%s(%s)" % (name, inner) for inner in ("G", "S", "X", "C", "G / 60", "rate(C[5m])", "none", "vector(-0.5)",
-                                                        "{__name__=~\"bare|slow\"}")]
+        out += [
+            "%s(%s)" % (name, inner)
+            for inner in (
+                "G",
+                "S",
+                "X",
+                "C",
+                "G / 60",
+                "rate(C[5m])",
+                "none",
+                "vector(-0.5)",
+                '{__name__=~"bare|slow"}',
+            )
+        ]
     for name in DATE_FUNCTIONS:
         out += ["%s()" % name, "%s(vector(1709164800))" % name, "%s(vector(-1))" % name, "%s(vector(NaN))" % name]
     for name in MATRIX_FUNCTIONS:
-        out += ["%s(%s)" % (name, inner) for inner in (
-            "C[5m]", "G[5m]", "W[20m]", "S[10m]", "X[10m]", "D[15m]", "P[12m]", "bare[1m]", "none[5m]", "H[5m]",
-            "rate(C[2m])[10m:1m]", "G[1m] offset 5m", "G[90s] @ 1600003600", "slow[5m]")]
+        out += [
+            "%s(%s)" % (name, inner)
+            for inner in (
+                "C[5m]",
+                "G[5m]",
+                "W[20m]",
+                "S[10m]",
+                "X[10m]",
+                "D[15m]",
+                "P[12m]",
+                "bare[1m]",
+                "none[5m]",
+                "H[5m]",
+                "rate(C[2m])[10m:1m]",
+                "G[1m] offset 5m",
+                "G[90s] @ 1600003600",
+                "slow[5m]",
+            )
+        ]
     for name in AGGREGATIONS:
         out += ["%s(%s)" % (name, inner) for inner in ("G", "S", "X", "C", "none", "rate(C[5m])", "D")]
         out += ["%s by (job) (G)" % name, "%s without (instance) (C)" % name, "%s by (i) (W)" % name]
     for op in ARITHMETIC:
-        out += ["G %s G" % op, "G %s 3" % op, "3 %s G" % op, "7 %s 2" % op, "S %s S" % op, "S %s X" % op, "X %s 0" % op,
-                "C %s on (job, instance) group_left sum by (job, instance) (C)" % op, "C %s ignoring (code) group_left G" % op]
+        out += [
+            "G %s G" % op,
+            "G %s 3" % op,
+            "3 %s G" % op,
+            "7 %s 2" % op,
+            "S %s S" % op,
+            "S %s X" % op,
+            "X %s 0" % op,
+            "C %s on (job, instance) group_left sum by (job, instance) (C)" % op,
+            "C %s ignoring (code) group_left G" % op,
+        ]
     for op in COMPARISONS:
-        out += ["G %s 50" % op, "50 %s G" % op, "G %s bool 50" % op, "G %s bool G offset 1m" % op, "S %s 0" % op, "S %s bool S" % op,
-                "7 %s bool 2" % op, "7 %s 2" % op, "G %s on (job) group_right max by (job) (G)" % op,
-                "G %s on (job) group_left max by (job) (G)" % op]
+        out += [
+            "G %s 50" % op,
+            "50 %s G" % op,
+            "G %s bool 50" % op,
+            "G %s bool G offset 1m" % op,
+            "S %s 0" % op,
+            "S %s bool S" % op,
+            "7 %s bool 2" % op,
+            "7 %s 2" % op,
+            "G %s on (job) group_right max by (job) (G)" % op,
+            "G %s on (job) group_left max by (job) (G)" % op,
+        ]
     for op in SETS:
-        out += ["G %s C" % op, "G %s on (job) C" % op, "G %s ignoring (code, zone) C" % op, "G %s on () none" % op, "D %s D offset 5m" % op]
+        out += [
+            "G %s C" % op,
+            "G %s on (job) C" % op,
+            "G %s ignoring (code, zone) C" % op,
+            "G %s on () none" % op,
+            "D %s D offset 5m" % op,
+        ]
     for line in OTHERS.strip().splitlines():
         out += [query.strip() for query in line.split(" | ")]
     return [expand(query) for query in out]

@@ -1,7 +1,7 @@
 """Compares two responses of the query API.
 
-Labels, timestamps and the type of the result must be equal. Values may differ by RELATIVE. Errors must have the same type, and both or
-neither must have warnings or infos. The precision is recorded as "bits" or "close"."""
+Labels, timestamps and the type of the result must be equal. Values may differ by RELATIVE. Errors must have the same
+type, and both or neither must have warnings or infos. The precision is recorded as "bits" or "close"."""
 import json
 import math
 import re
@@ -74,18 +74,24 @@ class Comparison:
         ours, theirs = self.ours, self.theirs
         if ours["status"] != theirs["status"]:
             failed = ours if ours["status"] == "error" else theirs
-            raise Difference("only %s fails" % ("Tidemark" if failed is ours else "Prometheus"),
-                             "%s: %s" % (failed["errorType"], failed["error"]))
+            raise Difference(
+                "only %s fails" % ("Tidemark" if failed is ours else "Prometheus"),
+                "%s: %s" % (failed["errorType"], failed["error"]),
+            )
         if ours["status"] == "error":
             self.same_texts = ours["error"] == theirs["error"]
             if ours["errorType"] != theirs["errorType"]:
-                raise Difference("error type", "%(errorType)s: %(error)s" % ours + " | %(errorType)s: %(error)s" % theirs)
+                raise Difference(
+                    "error type", "%(errorType)s: %(error)s" % ours + " | %(errorType)s: %(error)s" % theirs
+                )
             return
         self.data(ours["data"], theirs["data"])
         for notes in ("warnings", "infos"):
             left, right = ours.get(notes) or [], theirs.get(notes) or []
             if bool(left) != bool(right):
-                raise Difference("%s only from %s" % (notes, "Tidemark" if left else "Prometheus"), "; ".join(left or right))
+                raise Difference(
+                    "%s only from %s" % (notes, "Tidemark" if left else "Prometheus"), "; ".join(left or right)
+                )
             self.same_texts = self.same_texts and sorted(left) == sorted(right)
 
     def data(self, ours, theirs):
@@ -97,8 +103,11 @@ class Comparison:
             return
         left, right = self.by_labels(ours["result"]), self.by_labels(theirs["result"])
         if left.keys() != right.keys():
-            raise Difference("series", "only Tidemark: %s | only Prometheus: %s" % (
-                sorted(left.keys() - right.keys())[:4], sorted(right.keys() - left.keys())[:4]))
+            raise Difference(
+                "series",
+                "only Tidemark: %s | only Prometheus: %s"
+                % (sorted(left.keys() - right.keys())[:4], sorted(right.keys() - left.keys())[:4]),
+            )
         if kind == "matrix" and list(left) != list(right):
             raise Difference("order of a matrix", list(left)[:5])
         for labels in left:
@@ -126,8 +135,11 @@ class Comparison:
             left, right = a.get(field) or [], b.get(field) or []
             times = [[round(p[0] * 1000) for p in points] for points in (left, right)]
             if times[0] != times[1]:
-                raise Difference("timestamps", "%s: only Tidemark %s | only Prometheus %s" % (
-                    labels, sorted(set(times[0]) - set(times[1]))[:5], sorted(set(times[1]) - set(times[0]))[:5]))
+                raise Difference(
+                    "timestamps",
+                    "%s: only Tidemark %s | only Prometheus %s"
+                    % (labels, sorted(set(times[0]) - set(times[1]))[:5], sorted(set(times[1]) - set(times[0]))[:5]),
+                )
             for p, q in zip(left, right):
                 self.point(field[:-1], p, q, labels)
 
@@ -148,6 +160,7 @@ class Comparison:
     def order(self, ours, theirs):
         """Compares the order. Equal values may have any order."""
         for p, q in zip(ours, theirs):
-            if p["metric"] != q["metric"] and ("sort_by" in self.query or "value" not in p
-                                               or not float_equal(p["value"][1], q["value"][1])):
+            if p["metric"] != q["metric"] and (
+                "sort_by" in self.query or "value" not in p or not float_equal(p["value"][1], q["value"][1])
+            ):
                 raise Difference("order of a vector", "%s | %s" % (p, q))

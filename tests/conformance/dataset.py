@@ -1,7 +1,8 @@
-"""The series of the differential test, from a seed. They include everything that a store or a query engine may handle incorrectly.
+"""The series of the differential test, from a seed. They include everything that a store or a query engine may handle
+incorrectly.
 
-The generator of queries chooses from families. A family has a metric name, the labels of its series and a type (counter, gauge, bucket,
-info), which selects the functions that are mostly used."""
+The generator of queries chooses from families. A family has a metric name, the labels of its series and a type
+(counter, gauge, bucket, info), which selects the functions that are mostly used."""
 import math
 import random
 
@@ -25,9 +26,20 @@ class Dataset:
         self.random = random.Random(seed)
         self.series = []  # (labels, [(ms, float or bits)])
         self.families = []
-        for build in (self.counters, self.odd_counters, self.gauges, self.gaps, self.specials, self.extremes,
-                      self.coming_and_going, self.histograms, self.unicode, self.bare, self.small_numbers,
-                      self.infos):
+        for build in (
+            self.counters,
+            self.odd_counters,
+            self.gauges,
+            self.gaps,
+            self.specials,
+            self.extremes,
+            self.coming_and_going,
+            self.histograms,
+            self.unicode,
+            self.bare,
+            self.small_numbers,
+            self.infos,
+        ):
             build()
 
     def add(self, labels, samples):
@@ -67,23 +79,29 @@ class Dataset:
             for instance in labels["instance"]:
                 times = self.times(15000)  # The series of one scrape share their timestamps.
                 for code in labels["code"]:
-                    self.add({"__name__": "requests_total", "job": job, "instance": instance, "code": code},
-                             self.counting(times, 0.01))
+                    self.add(
+                        {"__name__": "requests_total", "job": job, "instance": instance, "code": code},
+                        self.counting(times, 0.01),
+                    )
         self.family("requests_total", "counter", labels)
 
     def odd_counters(self):
         """Counters with irregular times, several intervals, fractions, and resets close to each other."""
         for i, interval in enumerate((1000, 7000, 15000, 61000, 240000, 301000)):
-            self.add({"__name__": "work_seconds_total", "job": "odd", "i": str(i)},
-                     self.counting(self.times(interval, interval // 3), 0.05, False))
+            self.add(
+                {"__name__": "work_seconds_total", "job": "odd", "i": str(i)},
+                self.counting(self.times(interval, interval // 3), 0.05, False),
+            )
         self.family("work_seconds_total", "counter", {"job": ("odd",), "i": "012345"})
 
     def gauges(self):
         labels = {"job": ("api", "web"), "instance": ("a:1", "b:1", "c:1"), "zone": ("eu", "us")}
         for job in labels["job"]:
             for n, instance in enumerate(labels["instance"]):
-                self.add({"__name__": "temperature", "job": job, "instance": instance, "zone": labels["zone"][n % 2]},
-                         self.walking(self.times(15000, 200)))
+                self.add(
+                    {"__name__": "temperature", "job": job, "instance": instance, "zone": labels["zone"][n % 2]},
+                    self.walking(self.times(15000, 200)),
+                )
         self.family("temperature", "gauge", labels)
 
     def gaps(self):
@@ -100,15 +118,21 @@ class Dataset:
     def specials(self):
         choices = (math.nan, math.inf, -math.inf, -0.0, 0.0, 1.0, -1.0, 2.5)
         for i in range(4):
-            self.add({"__name__": "special", "job": "odd", "i": str(i)},
-                     [(at, self.random.choice(choices) if self.random.random() < (0.1, 0.3, 0.6, 1)[i] else value)
-                      for at, value in self.walking(self.times(20000))])
+            self.add(
+                {"__name__": "special", "job": "odd", "i": str(i)},
+                [
+                    (at, self.random.choice(choices) if self.random.random() < (0.1, 0.3, 0.6, 1)[i] else value)
+                    for at, value in self.walking(self.times(20000))
+                ],
+            )
         self.family("special", "gauge", {"job": ("odd",), "i": "0123"}, False)
 
     def extremes(self):
         for i, scale in enumerate((1e308, 5e-324, 1e15, 1e-300)):
-            self.add({"__name__": "extreme", "i": str(i)},
-                     [(at, scale * self.random.choice((1, 1, 1.5, -1, 0.25))) for at in self.times(60000)])
+            self.add(
+                {"__name__": "extreme", "i": str(i)},
+                [(at, scale * self.random.choice((1, 1, 1.5, -1, 0.25))) for at in self.times(60000)],
+            )
         self.family("extreme", "gauge", {"i": "0123"}, False)
 
     def coming_and_going(self):
@@ -139,24 +163,36 @@ class Dataset:
                 rows.append((at, list(counts), total))
             base = {"job": job, "instance": instance}
             for n, bound in enumerate(BOUNDS):
-                self.add({"__name__": "latency_seconds_bucket", **base, "le": bound},
-                         [(at, float(c[n])) for at, c, _ in rows])
+                self.add(
+                    {"__name__": "latency_seconds_bucket", **base, "le": bound},
+                    [(at, float(c[n])) for at, c, _ in rows],
+                )
             self.add({"__name__": "latency_seconds_sum", **base}, [(at, s) for at, _, s in rows])
             self.add({"__name__": "latency_seconds_count", **base}, [(at, float(c[-1])) for at, c, _ in rows])
         labels = {"job": ("api", "web"), "instance": ("a:1", "b:1", "c:1")}
         self.family("latency_seconds_bucket", "bucket", {**labels, "le": BOUNDS}, False)
         self.family("latency_seconds_count", "counter", labels)
-        # Invalid histograms: decreasing counts, no +Inf, a bound that is not a number, and equal bounds with different texts.
+        # Invalid histograms: decreasing counts, no +Inf, a bound that is not a number, and equal bounds with different
+        # texts.
         times = self.times(30000)
-        for i, bounds in enumerate((("1", "2", "5", "+Inf"), ("1", "2", "5"), ("1", "x", "5", "+Inf"),
-                                    ("1", "1.0", "5.00", "Inf"), ("-1", "0", "1", "+Inf"))):
+        for i, bounds in enumerate(
+            (
+                ("1", "2", "5", "+Inf"),
+                ("1", "2", "5"),
+                ("1", "x", "5", "+Inf"),
+                ("1", "1.0", "5.00", "Inf"),
+                ("-1", "0", "1", "+Inf"),
+            )
+        ):
             for n, bound in enumerate(bounds):
-                self.add({"__name__": "broken_bucket", "i": str(i), "le": bound},
-                         [(at, float(n * 10 + self.random.randrange(8 if i else 15))) for at in times])
+                self.add(
+                    {"__name__": "broken_bucket", "i": str(i), "le": bound},
+                    [(at, float(n * 10 + self.random.randrange(8 if i else 15))) for at in times],
+                )
         self.family("broken_bucket", "bucket", {"i": "01234", "le": ("1", "2", "5", "+Inf")}, False)
 
     def unicode(self):
-        labels = {"город": ("Zürich", "東京", "a\"b\\c\nd", ""), "emoji": ("🌊", "𝔸", "é", "e\u0301")}
+        labels = {"город": ("Zürich", "東京", 'a"b\\c\nd', ""), "emoji": ("🌊", "𝔸", "é", "e\u0301")}
         for city in labels["город"]:
             for emoji in labels["emoji"]:
                 row = {"__name__": "метрика.темп", "город": city, "emoji": emoji}
@@ -172,8 +208,10 @@ class Dataset:
     def small_numbers(self):
         """Series with few values, and labels whose order differs between numbers and texts."""
         for i in ("1", "2", "10", "a10", "a9", "A", "-1", "1.5"):
-            self.add({"__name__": "level", "n": i, "job": "api" if i < "2" else "web"},
-                     [(at, float(self.random.randrange(4))) for at in self.times(60000)])
+            self.add(
+                {"__name__": "level", "n": i, "job": "api" if i < "2" else "web"},
+                [(at, float(self.random.randrange(4))) for at in self.times(60000)],
+            )
         self.family("level", "gauge", {"n": ("1", "2", "10", "a10", "a9", "A"), "job": ("api", "web")}, False)
 
     def infos(self):
@@ -181,17 +219,30 @@ class Dataset:
             for n, instance in enumerate(("a:1", "b:1", "c:1")):
                 half = START_MS + SPAN_MS // 2
                 for version, begin, end in (("1.0", START_MS, half), ("1.1", half + 15000, END_MS)):
-                    self.add({"__name__": "target_info", "job": job, "instance": instance, "version": version,
-                              "rack": "r%d" % n},
-                             [(at, 1.0) for at in self.times(60000, 0, begin, end)] + [(end + 60001, STALE_BITS)])
-        self.family("target_info", "info", {"job": ("api", "web"), "instance": ("a:1", "b:1", "c:1"),
-                                            "version": ("1.0", "1.1")}, False)
+                    self.add(
+                        {
+                            "__name__": "target_info",
+                            "job": job,
+                            "instance": instance,
+                            "version": version,
+                            "rack": "r%d" % n,
+                        },
+                        [(at, 1.0) for at in self.times(60000, 0, begin, end)] + [(end + 60001, STALE_BITS)],
+                    )
+        self.family(
+            "target_info",
+            "info",
+            {"job": ("api", "web"), "instance": ("a:1", "b:1", "c:1"), "version": ("1.0", "1.1")},
+            False,
+        )
 
     def bodies(self, series_max=50):
         """Yields remote_write 1.0 bodies without compression."""
         for first in range(0, len(self.series), series_max):
-            yield b"".join(v1_series(sorted(labels.items(), key=lambda kv: kv[0].encode()), sorted(samples, key=lambda s: s[0]))
-                           for labels, samples in self.series[first:first + series_max])
+            yield b"".join(
+                v1_series(sorted(labels.items(), key=lambda kv: kv[0].encode()), sorted(samples, key=lambda s: s[0]))
+                for labels, samples in self.series[first : first + series_max]
+            )
 
     def sample_count(self):
         return sum(len(samples) for _, samples in self.series)

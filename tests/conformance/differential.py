@@ -3,8 +3,9 @@
 
     TIDEMARK=build/release/bin/tidemark PYTHONPATH=tests/support tests/conformance/differential.py --count 5000
 
-The fixed list (catalogue.py) runs as instant and as range queries, followed by --count random queries. The seed is printed first. For
-each difference, the script prints the query, its parameters and both results. It writes them to the file --failures as JSON lines, which
+The fixed list (catalogue.py) runs as instant and as range queries, followed by --count random queries. The seed is
+printed first. For each difference, the script prints the query, its parameters and both results. It writes them to the
+file --failures as JSON lines, which
 --replay repeats. Exits with 0 if known.py explains all differences, and with 3 if there is no Prometheus."""
 import argparse
 import collections
@@ -42,8 +43,9 @@ class Api:
         if self.connection is None:
             self.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         try:
-            self.connection.request("POST", path, urllib.parse.urlencode(params),
-                                    {"Content-Type": "application/x-www-form-urlencoded"})
+            self.connection.request(
+                "POST", path, urllib.parse.urlencode(params), {"Content-Type": "application/x-www-form-urlencoded"}
+            )
             reply = self.connection.getresponse()
             return json.loads(reply.read())
         except (OSError, http.client.HTTPException):
@@ -57,7 +59,12 @@ class Api:
 
 
 def takes_native_histograms(tide):
-    return tide.write(native.series({"__name__": "probe"}, [], [(START_MS, native.NativeHistogram(0))]), tenant="probe").status == 204
+    return (
+        tide.write(
+            native.series({"__name__": "probe"}, [], [(START_MS, native.NativeHistogram(0))]), tenant="probe"
+        ).status
+        == 204
+    )
 
 
 def load(bodies, tide, prometheus):
@@ -85,13 +92,19 @@ def put_into_blocks(tide, out):
 def probe(oracle):
     """Returns the functions and syntax that this Prometheus does not support."""
     forms = {name: "%s(bare[5m])" % name for name in MATRIX_FUNCTIONS}
-    forms.update({
-        "double_exponential_smoothing": "double_exponential_smoothing(bare[5m], 0.5, 0.5)",
-        "sort_by_label": 'sort_by_label(bare, "a")',
-        "duration_arithmetic": "sum_over_time(bare[1m * 2 + 1m])",
-        "duration_functions": "sum_over_time(bare[step() + 1m])"})
-    return sorted(name for name, query in forms.items()
-                  if oracle.ask({"query": query, "time": str(START_MS // 1000)})["status"] == "error")
+    forms.update(
+        {
+            "double_exponential_smoothing": "double_exponential_smoothing(bare[5m], 0.5, 0.5)",
+            "sort_by_label": 'sort_by_label(bare, "a")',
+            "duration_arithmetic": "sum_over_time(bare[1m * 2 + 1m])",
+            "duration_functions": "sum_over_time(bare[step() + 1m])",
+        }
+    )
+    return sorted(
+        name
+        for name, query in forms.items()
+        if oracle.ask({"query": query, "time": str(START_MS // 1000)})["status"] == "error"
+    )
 
 
 def fixed(seed, histograms):
@@ -100,7 +113,12 @@ def fixed(seed, histograms):
     for query in catalogue.queries() + (catalogue.native_queries() if histograms else []):
         at = START_MS + rng.randrange(3600, 7000) * 1000
         yield {"query": query, "time": "%.3f" % (at / 1000)}
-        yield {"query": query, "start": "%.3f" % (at / 1000 - 900), "end": "%.3f" % (at / 1000), "step": rng.choice(("15", "60", "37.5"))}
+        yield {
+            "query": query,
+            "start": "%.3f" % (at / 1000 - 900),
+            "end": "%.3f" % (at / 1000),
+            "step": rng.choice(("15", "60", "37.5")),
+        }
 
 
 def generated(seed, count, families, unsupported):
@@ -113,8 +131,8 @@ Asked = collections.namedtuple("Asked", "ours theirs")
 
 
 def joined(answers):
-    """Combines instant vectors of several times to the matrix that a range query returns. Returns the first error instead, if there is
-    one."""
+    """Combines instant vectors of several times to the matrix that a range query returns. Returns the first error
+    instead, if there is one."""
     series, notes = {}, {"warnings": set(), "infos": set()}
     for answer in answers:
         if answer["status"] != "success" or answer["data"]["resultType"] != "vector":
@@ -126,8 +144,11 @@ def joined(answers):
                     out.setdefault(field + "s", []).append(one[field])
         for kind, texts in notes.items():
             texts.update(answer.get(kind) or [])
-    return {"status": "success", "data": {"resultType": "matrix", "result": [series[key] for key in sorted(series)]},
-            **{kind: sorted(texts) for kind, texts in notes.items()}}
+    return {
+        "status": "success",
+        "data": {"resultType": "matrix", "result": [series[key] for key in sorted(series)]},
+        **{kind: sorted(texts) for kind, texts in notes.items()},
+    }
 
 
 class Run:
@@ -146,12 +167,15 @@ class Run:
             return {"status": "error", "errorType": "no answer", "error": repr(err)}
 
     def fresh_answer(self, api, params):
-        """Returns the result of a newly started Prometheus. Its range queries over subqueries of native histograms reuse memory
-        incorrectly in any case, so each step is queried separately."""
+        """Returns the result of a newly started Prometheus. Its range queries over subqueries of native histograms
+        reuse memory incorrectly in any case, so each step is queried separately."""
         if "step" not in params or not rewrite.native_subquery(params["query"]):
             return self.answer(api, params)
         start, end, step = (round(float(params[name]) * 1000) for name in ("start", "end", "step"))
-        return joined(self.answer(api, {"query": params["query"], "time": "%.3f" % (at / 1000)}) for at in range(start, end + 1, step))
+        return joined(
+            self.answer(api, {"query": params["query"], "time": "%.3f" % (at / 1000)})
+            for at in range(start, end + 1, step)
+        )
 
     def one(self, ours, theirs, params):
         self.counts["queries"] += 1
@@ -174,11 +198,13 @@ class Run:
         self.counts["values bit-equal"] += comparison.values_exact
         self.counts["same words"] += comparison.same_texts
         if self.nearly and not (comparison.same_texts and comparison.exact == 2):
-            self.nearly.write(json.dumps({"params": params, "ours": answers[0], "theirs": answers[1]}, ensure_ascii=False) + "\n")
+            self.nearly.write(
+                json.dumps({"params": params, "ours": answers[0], "theirs": answers[1]}, ensure_ascii=False) + "\n"
+            )
 
     def settle(self, ours, fresh):
-        """Repeats the queries with differences on a newly started Prometheus with the same data. It reuses memory of native histograms
-        incorrectly, and the effect depends on earlier queries."""
+        """Repeats the queries with differences on a newly started Prometheus with the same data. It reuses memory of
+        native histograms incorrectly, and the effect depends on earlier queries."""
         left = []
         for params, answers, difference in self.suspects:
             answers[1] = self.fresh_answer(fresh, params)
@@ -190,8 +216,10 @@ class Run:
                 self.explains("a Prometheus just started says the same")
         self.suspects = []
         for params, answers, difference in left:
-            asked = Asked(lambda query, params=params: self.answer(ours, {**params, "query": query}),
-                          lambda query, params=params: self.fresh_answer(fresh, {**params, "query": query}))
+            asked = Asked(
+                lambda query, params=params: self.answer(ours, {**params, "query": query}),
+                lambda query, params=params: self.fresh_answer(fresh, {**params, "query": query}),
+            )
             # The result of the first Prometheus may have hidden a difference that the normal rules explain.
             reason = known.reason(params, *answers, difference) or known.asking(params, *answers, difference, asked)
             if reason:
@@ -207,33 +235,66 @@ class Run:
         self.counts["different"] += 1
         self.classes[difference.kind] += 1
         if self.failures:
-            self.failures.write(json.dumps({"params": params, "difference": str(difference)}, ensure_ascii=False) + "\n")
+            self.failures.write(
+                json.dumps({"params": params, "difference": str(difference)}, ensure_ascii=False) + "\n"
+            )
         if self.classes[difference.kind] <= SHOWN_PER_CLASS:
-            print("\nDIFFERENCE %s\n  params     %s\n  Tidemark   %s\n  Prometheus %s" % (
-                difference, json.dumps(params, ensure_ascii=False), *(json.dumps(a, ensure_ascii=False)[:600] for a in answers)),
-                file=self.out)
+            print(
+                "\nDIFFERENCE %s\n  params     %s\n  Tidemark   %s\n  Prometheus %s"
+                % (
+                    difference,
+                    json.dumps(params, ensure_ascii=False),
+                    *(json.dumps(a, ensure_ascii=False)[:600] for a in answers),
+                ),
+                file=self.out,
+            )
 
     def report(self, seconds):
         c = self.counts
-        print("\n%d queries in %.0f s: %d equal (%d of them to the bit, %d errors on both sides, %d empty), %d explained, %d different"
-              % (c["queries"], seconds, c["equal"], c["bit-equal"], c["both fail"], c["empty"], c["explained"], c["different"]),
-              file=self.out)
-        print("%d values, %d of them bit-equal; messages in the same words in %d of the equal answers"
-              % (c["values"], c["values bit-equal"], c["same words"]), file=self.out)
+        print(
+            "\n%d queries in %.0f s: %d equal (%d of them to the bit, %d errors on both sides, %d empty), %d explained, %d different"
+            % (
+                c["queries"],
+                seconds,
+                c["equal"],
+                c["bit-equal"],
+                c["both fail"],
+                c["empty"],
+                c["explained"],
+                c["different"],
+            ),
+            file=self.out,
+        )
+        print(
+            "%d values, %d of them bit-equal; messages in the same words in %d of the equal answers"
+            % (c["values"], c["values bit-equal"], c["same words"]),
+            file=self.out,
+        )
         for title, counter in (("explained", self.explained), ("different", self.classes)):
             for what, count in counter.most_common():
                 print("  %-9s %5d  %s" % (title, count, what), file=self.out)
 
 
-def differential(seed, count, failures_path=None, replay=None, fixed_list=True, nearly_path=None, remote_read=False,
-                 blocks=False, out=sys.stdout):
-    """Runs all queries and returns the Run. With remote_read, Prometheus has no data and reads from Tidemark. With blocks, queries read
-    blocks instead of memory. Raises Unavailable."""
+def differential(
+    seed,
+    count,
+    failures_path=None,
+    replay=None,
+    fixed_list=True,
+    nearly_path=None,
+    remote_read=False,
+    blocks=False,
+    out=sys.stdout,
+):
+    """Runs all queries and returns the Run. With remote_read, Prometheus has no data and reads from Tidemark. With
+    blocks, queries read blocks instead of memory. Raises Unavailable."""
     print("seed %d" % seed, file=out, flush=True)
     started = time.monotonic()
     with contextlib.ExitStack() as files:
-        failures, nearly = (files.enter_context(open(path, "w", encoding="utf-8")) if path else None
-                            for path in (failures_path, nearly_path))
+        failures, nearly = (
+            files.enter_context(open(path, "w", encoding="utf-8")) if path else None
+            for path in (failures_path, nearly_path)
+        )
         run = Run(out, failures, nearly)
         ask_all(run, seed, count, replay, fixed_list, remote_read, blocks)
     run.report(time.monotonic() - started)
@@ -241,7 +302,8 @@ def differential(seed, count, failures_path=None, replay=None, fixed_list=True, 
 
 
 def settle(run, tide, bodies, remote_read):
-    """Repeats the remaining differences with a new Prometheus, and then each with its own. Too many of them cannot be a coincidence."""
+    """Repeats the remaining differences with a new Prometheus, and then each with its own. Too many of them cannot be a
+    coincidence."""
     if len(run.suspects) <= SUSPECTS_MAX:
         settle_some(run, tide, bodies, remote_read)
     left = run.suspects
@@ -269,7 +331,10 @@ def ask_all(run, seed, count, replay, fixed_list, remote_read, blocks):
         dataset = Dataset(seed)
         bodies = list(dataset.bodies())
         load(bodies, tide, prometheus)
-        print("%d series, %d samples, from %d to %d" % (len(dataset.series), dataset.sample_count(), START_MS, END_MS), file=run.out)
+        print(
+            "%d series, %d samples, from %d to %d" % (len(dataset.series), dataset.sample_count(), START_MS, END_MS),
+            file=run.out,
+        )
         histograms = takes_native_histograms(tide)
         if histograms:
             data = native.NativeData(dataset)
@@ -306,7 +371,9 @@ def main():
     parser.add_argument("--seed", type=int, default=None, help="default: from the clock")
     parser.add_argument("--count", type=int, default=5000, help="random queries, half of them range queries")
     parser.add_argument("--no-fixed", action="store_true", help="random queries only")
-    parser.add_argument("--remote-read", action="store_true", help="Prometheus has no data of its own, it reads Tidemark's")
+    parser.add_argument(
+        "--remote-read", action="store_true", help="Prometheus has no data of its own, it reads Tidemark's"
+    )
     parser.add_argument("--blocks", action="store_true", help="Tidemark's data leaves memory before the first query")
     parser.add_argument("--failures", default="differences.tmp", help="where differing queries are written")
     parser.add_argument("--nearly", help="write equal answers that differ in bits or words to this file")

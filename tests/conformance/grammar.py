@@ -4,14 +4,60 @@ import random
 from dataset import END_MS, SPAN_MS, START_MS
 
 MATRIX_FUNCTIONS = (
-    "rate", "increase", "delta", "irate", "idelta", "resets", "changes", "deriv", "avg_over_time", "sum_over_time",
-    "min_over_time", "max_over_time", "count_over_time", "stddev_over_time", "stdvar_over_time", "last_over_time",
-    "first_over_time", "present_over_time", "absent_over_time", "mad_over_time", "ts_of_first_over_time",
-    "ts_of_last_over_time", "ts_of_max_over_time", "ts_of_min_over_time")
+    "rate",
+    "increase",
+    "delta",
+    "irate",
+    "idelta",
+    "resets",
+    "changes",
+    "deriv",
+    "avg_over_time",
+    "sum_over_time",
+    "min_over_time",
+    "max_over_time",
+    "count_over_time",
+    "stddev_over_time",
+    "stdvar_over_time",
+    "last_over_time",
+    "first_over_time",
+    "present_over_time",
+    "absent_over_time",
+    "mad_over_time",
+    "ts_of_first_over_time",
+    "ts_of_last_over_time",
+    "ts_of_max_over_time",
+    "ts_of_min_over_time",
+)
 COUNTER_FUNCTIONS = ("rate", "increase", "irate", "resets", "changes", "increase", "rate")
 VECTOR_FUNCTIONS = (
-    "abs", "ceil", "floor", "exp", "ln", "log2", "log10", "sqrt", "sgn", "deg", "rad", "sin", "cos", "tan", "asin", "acos",
-    "atan", "sinh", "cosh", "tanh", "asinh", "acosh", "atanh", "timestamp", "absent", "round")
+    "abs",
+    "ceil",
+    "floor",
+    "exp",
+    "ln",
+    "log2",
+    "log10",
+    "sqrt",
+    "sgn",
+    "deg",
+    "rad",
+    "sin",
+    "cos",
+    "tan",
+    "asin",
+    "acos",
+    "atan",
+    "sinh",
+    "cosh",
+    "tanh",
+    "asinh",
+    "acosh",
+    "atanh",
+    "timestamp",
+    "absent",
+    "round",
+)
 DATE_FUNCTIONS = ("minute", "hour", "day_of_month", "day_of_week", "day_of_year", "days_in_month", "month", "year")
 HISTOGRAM_FUNCTIONS = ("histogram_count", "histogram_sum", "histogram_avg", "histogram_stddev", "histogram_stdvar")
 AGGREGATIONS = ("sum", "avg", "count", "min", "max", "group", "stddev", "stdvar")
@@ -53,8 +99,29 @@ class Grammar:
     # ---- Leaves ----
 
     def number(self):
-        return self.pick(("0", "1", "2", "3", "10", "0.5", "-1", "1e3", "0x1f", ".25", "1_000", "100", "Inf", "-Inf", "NaN",
-                          "5m", "1e-3", "7", "1.5"))
+        return self.pick(
+            (
+                "0",
+                "1",
+                "2",
+                "3",
+                "10",
+                "0.5",
+                "-1",
+                "1e3",
+                "0x1f",
+                ".25",
+                "1_000",
+                "100",
+                "Inf",
+                "-Inf",
+                "NaN",
+                "5m",
+                "1e-3",
+                "7",
+                "1.5",
+            )
+        )
 
     def duration(self):
         if "duration_arithmetic" not in self.unsupported and self.chance(0.05):
@@ -78,8 +145,20 @@ class Grammar:
         if op in ("=", "!="):
             value = self.pick(values + ["", "none"])
         else:
-            value = self.pick((".*", ".+", "", "[a-z].*", "|".join(v.replace("\\", ".") for v in values[:2]), ".*1",
-                               self.pick(values)[:1] + ".*", "(?i:A.*|P.*)", "[^0-9]+", "\\\\d+|web"))
+            value = self.pick(
+                (
+                    ".*",
+                    ".+",
+                    "",
+                    "[a-z].*",
+                    "|".join(v.replace("\\", ".") for v in values[:2]),
+                    ".*1",
+                    self.pick(values)[:1] + ".*",
+                    "(?i:A.*|P.*)",
+                    "[^0-9]+",
+                    "\\\\d+|web",
+                )
+            )
             return "%s%s%s" % (self.label(name), op, '"' + value.replace('"', '\\"').replace("\n", "\\n") + '"')
         return "%s%s%s" % (self.label(name), op, quote(value))
 
@@ -142,10 +221,17 @@ class Grammar:
     def vector(self, depth):
         if depth <= 0:
             return self.selector() + self.modifiers()
-        return self.pick((self.range_call,) * 6 + (self.vector_call,) * 3 + (self.aggregation,) * 6 + (self.choosing,) * 2
-                         + (self.binary_scalar,) * 3 + (self.binary_vector,) * 4 + (self.set_operation,) * 2
-                         + (self.histogram,) * 2 + (self.labels_call, self.date_call, self.sign, self.parentheses,
-                                                    self.from_scalar, self.leaf, self.leaf))(depth - 1)
+        return self.pick(
+            (self.range_call,) * 6
+            + (self.vector_call,) * 3
+            + (self.aggregation,) * 6
+            + (self.choosing,) * 2
+            + (self.binary_scalar,) * 3
+            + (self.binary_vector,) * 4
+            + (self.set_operation,) * 2
+            + (self.histogram,) * 2
+            + (self.labels_call, self.date_call, self.sign, self.parentheses, self.from_scalar, self.leaf, self.leaf)
+        )(depth - 1)
 
     def leaf(self, _):
         return self.selector() + self.modifiers()
@@ -162,13 +248,18 @@ class Grammar:
     def range_call(self, depth):
         roll = self.random.random()
         if roll < 0.08:
-            return "quantile_over_time(%s, %s)" % (self.pick(("0.5", "0.9", "0", "1", "-0.1", "1.1", "NaN", self.scalar(depth))),
-                                                   self.matrix(depth))
+            return "quantile_over_time(%s, %s)" % (
+                self.pick(("0.5", "0.9", "0", "1", "-0.1", "1.1", "NaN", self.scalar(depth))),
+                self.matrix(depth),
+            )
         if roll < 0.14:
             return "predict_linear(%s, %s)" % (self.matrix(depth), self.pick(("60", "3600", "-10", self.scalar(depth))))
         if roll < 0.18 and "double_exponential_smoothing" not in self.unsupported:
             return "double_exponential_smoothing(%s, %s, %s)" % (
-                self.matrix(depth), self.pick(("0.1", "0.5", "0.9")), self.pick(("0.1", "0.5", "0.99")))
+                self.matrix(depth),
+                self.pick(("0.1", "0.5", "0.9")),
+                self.pick(("0.1", "0.5", "0.99")),
+            )
         if roll < 0.5:
             return "%s(%s)" % (self.pick(COUNTER_FUNCTIONS), self.matrix(depth, ("counter", "bucket")))
         return "%s(%s)" % (self.pick(self.known(MATRIX_FUNCTIONS)), self.matrix(depth))
@@ -178,12 +269,19 @@ class Grammar:
         if roll < 0.1:
             return "clamp(%s, %s, %s)" % (self.vector(depth), self.scalar(depth), self.scalar(depth))
         if roll < 0.2:
-            return "%s(%s, %s)" % (self.pick(("clamp_min", "clamp_max", "round")), self.vector(depth), self.scalar(depth))
+            return "%s(%s, %s)" % (
+                self.pick(("clamp_min", "clamp_max", "round")),
+                self.vector(depth),
+                self.scalar(depth),
+            )
         if roll < 0.3:
             return "%s(%s)" % (self.pick(("sort", "sort_desc")), self.vector(depth))
         if roll < 0.35 and "sort_by_label" not in self.unsupported:
-            return "%s(%s, %s)" % (self.pick(("sort_by_label", "sort_by_label_desc")), self.vector(depth),
-                                   quote(self.pick(self.label_names)))
+            return "%s(%s, %s)" % (
+                self.pick(("sort_by_label", "sort_by_label_desc")),
+                self.vector(depth),
+                quote(self.pick(self.label_names)),
+            )
         return "%s(%s)" % (self.pick(VECTOR_FUNCTIONS), self.vector(depth))
 
     def date_call(self, depth):
@@ -197,26 +295,64 @@ class Grammar:
         roll = self.random.random()
         name = self.pick(("latency_seconds_bucket", "latency_seconds_bucket", "broken_bucket"))
         inner = "%s[%s]%s" % (name, self.duration(), self.modifiers())
-        inner = self.pick(("rate(%s)", "increase(%s)", "sum by (le) (rate(%s))", "sum by (job, le) (rate(%s))",
-                           "sum without (instance) (rate(%s))")) % inner if self.chance(0.7) else name + self.modifiers()
+        inner = (
+            self.pick(
+                (
+                    "rate(%s)",
+                    "increase(%s)",
+                    "sum by (le) (rate(%s))",
+                    "sum by (job, le) (rate(%s))",
+                    "sum without (instance) (rate(%s))",
+                )
+            )
+            % inner
+            if self.chance(0.7)
+            else name + self.modifiers()
+        )
         if roll < 0.3:
-            return "histogram_fraction(%s, %s, %s)" % (self.pick(("0", "-Inf", "0.02", "0.1", "NaN")),
-                                                       self.pick(("0.1", "0.3", "1", "Inf", "0.01")), inner)
-        return "histogram_quantile(%s, %s)" % (self.pick(("0.5", "0.9", "0.99", "0", "1", "-1", "2", "NaN", self.scalar(depth))),
-                                               inner)
+            return "histogram_fraction(%s, %s, %s)" % (
+                self.pick(("0", "-Inf", "0.02", "0.1", "NaN")),
+                self.pick(("0.1", "0.3", "1", "Inf", "0.01")),
+                inner,
+            )
+        return "histogram_quantile(%s, %s)" % (
+            self.pick(("0.5", "0.9", "0.99", "0", "1", "-1", "2", "NaN", self.scalar(depth))),
+            inner,
+        )
 
     def native(self, depth):
         """Returns a function for native histograms, mostly with a native histogram."""
         selector = self.selector(("native",))
-        inner = self.pick(("%s", "rate(%s[5m])", "increase(%s[3m])", "sum(%s)", "avg by (job) (%s)", "sum(rate(%s[5m]))",
-                           "%s * 2", "avg_over_time(%s[2m])", "sum_over_time(%s[2m])", "last_over_time(%s[2m])",
-                           "idelta(%s[2m])", "irate(%s[2m])", "delta(%s[2m])", "-%s", "%s - %s", "%s + %s")).replace("%s", selector)
+        inner = self.pick(
+            (
+                "%s",
+                "rate(%s[5m])",
+                "increase(%s[3m])",
+                "sum(%s)",
+                "avg by (job) (%s)",
+                "sum(rate(%s[5m]))",
+                "%s * 2",
+                "avg_over_time(%s[2m])",
+                "sum_over_time(%s[2m])",
+                "last_over_time(%s[2m])",
+                "idelta(%s[2m])",
+                "irate(%s[2m])",
+                "delta(%s[2m])",
+                "-%s",
+                "%s - %s",
+                "%s + %s",
+            )
+        ).replace("%s", selector)
         inner = inner if self.chance(0.8) else self.vector(depth)
         roll = self.random.random()
         if roll < 0.3:
             return "histogram_quantile(%s, %s)" % (self.pick(("0.5", "0.9", "0", "1", "-1", "2", "NaN", "0.01")), inner)
         if roll < 0.45:
-            return "histogram_fraction(%s, %s, %s)" % (self.pick(("0", "-Inf", "0.2", "-0.5")), self.pick(("1", "Inf", "0.3")), inner)
+            return "histogram_fraction(%s, %s, %s)" % (
+                self.pick(("0", "-Inf", "0.2", "-0.5")),
+                self.pick(("1", "Inf", "0.3")),
+                inner,
+            )
         if roll < 0.8:
             return "%s(%s)" % (self.pick(HISTOGRAM_FUNCTIONS), inner)
         return inner
@@ -227,17 +363,29 @@ class Grammar:
         source, target = self.pick(names + ["__name__"]), self.pick(("made", "job", "__name__", "i"))
         if self.chance(0.6):
             return "label_replace(%s, %s, %s, %s, %s)" % (
-                inner, quote(target), self.pick(('"$1"', '"x-$1"', '""', '"$0$1"', '"${1}s"', '"$name"')), quote(source),
-                self.pick(('"(.*)"', '"([a-z]).*"', '"(.).*(.)"', '"none"', '""', '"(?P<name>.*)"')))
-        return "label_join(%s, %s, %s, %s)" % (inner, quote(target), self.pick(('","', '""', '"-"')),
-                                              ", ".join(quote(n) for n in self.random.sample(names, min(2, len(names)))))
+                inner,
+                quote(target),
+                self.pick(('"$1"', '"x-$1"', '""', '"$0$1"', '"${1}s"', '"$name"')),
+                quote(source),
+                self.pick(('"(.*)"', '"([a-z]).*"', '"(.).*(.)"', '"none"', '""', '"(?P<name>.*)"')),
+            )
+        return "label_join(%s, %s, %s, %s)" % (
+            inner,
+            quote(target),
+            self.pick(('","', '""', '"-"')),
+            ", ".join(quote(n) for n in self.random.sample(names, min(2, len(names)))),
+        )
 
     def aggregation(self, depth):
         inner = self.vector(depth)
         grouping = self.grouping()
         roll = self.random.random()
         if roll < 0.12:
-            return "quantile %s(%s, %s)" % (grouping, self.pick(("0.5", "0.1", "1", "0", "-1", "2", "NaN", self.scalar(depth))), inner)
+            return "quantile %s(%s, %s)" % (
+                grouping,
+                self.pick(("0.5", "0.1", "1", "0", "-1", "2", "NaN", self.scalar(depth))),
+                inner,
+            )
         if roll < 0.18:
             return "count_values %s(%s, %s)" % (grouping, self.pick(('"v"', '"job"', '"value"')), inner)
         name = self.pick(AGGREGATIONS)
@@ -246,7 +394,8 @@ class Grammar:
         return "%s %s(%s)" % (name, grouping, inner)
 
     def choosing(self, depth):
-        """Returns an aggregation such as topk. Its choice must depend only on the data, not on the order of the series."""
+        """Returns an aggregation such as topk. Its choice must depend only on the data, not on the order of the
+        series."""
         roll = self.random.random()
         if roll < 0.15:
             inner = self.vector(depth)
@@ -254,14 +403,22 @@ class Grammar:
             return "count %s(limitk %s(%s, %s))" % (grouping, grouping, self.pick("0123"), inner)
         if roll < 0.35:
             inner = self.vector(depth)
-            return "limit_ratio %s(%s, %s)" % (self.grouping(), self.pick(("0.5", "-0.5", "0.1", "-0.9", "0.8", "1.5")), inner)
+            return "limit_ratio %s(%s, %s)" % (
+                self.grouping(),
+                self.pick(("0.5", "-0.5", "0.1", "-0.9", "0.8", "1.5")),
+                inner,
+            )
         kinds = [f for f in self.families if f.distinct and f.kind == "gauge"]
         family = self.family = self.pick(kinds)
         inner = family.name if plain(family.name) else "{%s}" % quote(family.name)
         if self.chance(0.4):
             inner = self.pick(("avg_over_time(%s[5m])", "abs(%s)", "sum_over_time(%s[90s])", "-%s", "%s + 1")) % inner
-        return "%s %s(%s, %s)" % (self.pick(("topk", "bottomk")), self.grouping(), self.pick(("1", "2", "3", "0", "100", "-1")),
-                                  inner)
+        return "%s %s(%s, %s)" % (
+            self.pick(("topk", "bottomk")),
+            self.grouping(),
+            self.pick(("1", "2", "3", "0", "100", "-1")),
+            inner,
+        )
 
     def binary_scalar(self, depth):
         op = self.pick(ARITHMETIC + COMPARISONS)
@@ -283,15 +440,29 @@ class Grammar:
         if roll < 0.3:
             # Both sides have the same series, so they match without a modifier.
             inner = self.selector()
-            return "%s %s%s %s" % (self.pick(("%s", "rate(%s[5m])", "%s offset 5m")) % inner, op, modifier,
-                                   self.pick(("%s", "avg_over_time(%s[10m])", "(%s offset 1m)")) % inner)
+            return "%s %s%s %s" % (
+                self.pick(("%s", "rate(%s[5m])", "%s offset 5m")) % inner,
+                op,
+                modifier,
+                self.pick(("%s", "avg_over_time(%s[10m])", "(%s offset 1m)")) % inner,
+            )
         if roll < 0.6:
             inner = self.selector()
             names = list(self.family.labels) or ["job"]
-            keep = ", ".join(self.label(n) for n in self.random.sample(names, min(len(names), self.random.randrange(1, 3))))
+            keep = ", ".join(
+                self.label(n) for n in self.random.sample(names, min(len(names), self.random.randrange(1, 3)))
+            )
             extra = self.pick(("", "", self.label(self.pick(names))))
             if self.chance(0.5):
-                return "%s %s%s on (%s) group_left (%s) sum by (%s) (%s)" % (inner, op, modifier, keep, extra, keep, inner)
+                return "%s %s%s on (%s) group_left (%s) sum by (%s) (%s)" % (
+                    inner,
+                    op,
+                    modifier,
+                    keep,
+                    extra,
+                    keep,
+                    inner,
+                )
             return "max by (%s) (%s) %s%s on (%s) group_right (%s) %s" % (keep, inner, op, modifier, keep, extra, inner)
         matching = ""
         if self.chance(0.7):
@@ -318,10 +489,30 @@ class Grammar:
         roll = self.random.random()
         if roll < 0.4 and len(text) > 2:
             at = self.random.randrange(len(text))
-            return text[:at] + self.pick(("", "(", ")", "{", "}", "[", "]", ",", "by", "5", '"', "+", " ", "=")) + text[at + 1:]
-        return self.pick(("rate(%s)", "%s[5m] + 1", "sum(%s[5m])", "scalar(1)", "%s and 1", "topk(%s, 1)", "%s == \"a\"",
-                          "1 == 2", "absent(%s[5m])", "%s offset", "histogram_quantile(%s)", "count_values(1, %s)",
-                          "vector(%s)", "%s or bool %s", "label_replace(%s, \"\", \"\", \"\", \"(\")")).replace("%s", text)
+            return (
+                text[:at]
+                + self.pick(("", "(", ")", "{", "}", "[", "]", ",", "by", "5", '"', "+", " ", "="))
+                + text[at + 1 :]
+            )
+        return self.pick(
+            (
+                "rate(%s)",
+                "%s[5m] + 1",
+                "sum(%s[5m])",
+                "scalar(1)",
+                "%s and 1",
+                "topk(%s, 1)",
+                '%s == "a"',
+                "1 == 2",
+                "absent(%s[5m])",
+                "%s offset",
+                "histogram_quantile(%s)",
+                "count_values(1, %s)",
+                "vector(%s)",
+                "%s or bool %s",
+                'label_replace(%s, "", "", "", "(")',
+            )
+        ).replace("%s", text)
 
     def query(self):
         roll = self.random.random()
@@ -340,8 +531,12 @@ class Grammar:
         step = self.pick((1000, 15000, 15000, 30000, 60000, 61003, 300000, 7))
         count = self.random.randrange(1, 25)
         start = self.moment()
-        return {"query": self.query(), "start": "%.3f" % (start / 1000), "end": "%.3f" % ((start + count * step) / 1000),
-                "step": "%.3f" % (step / 1000)}
+        return {
+            "query": self.query(),
+            "start": "%.3f" % (start / 1000),
+            "end": "%.3f" % ((start + count * step) / 1000),
+            "step": "%.3f" % (step / 1000),
+        }
 
     def moment(self):
         """Returns a time, mostly within the data and sometimes near its ends, at scrape times or between them."""

@@ -1,7 +1,7 @@
 """Known differences between Tidemark and Prometheus with their reasons. This list should stay short.
 
-Tidemark implements the language of Prometheus 3.14. The Prometheus that it is compared with is version 3.5 or newer, so it may lack some
-features."""
+Tidemark implements the language of Prometheus 3.14. The Prometheus that it is compared with is version 3.5 or newer, so
+it may lack some features."""
 import copy
 import math
 import re
@@ -10,11 +10,14 @@ import buckets
 import rewrite
 from compare import Comparison, Difference, float_equal
 
-NOT_PARSED = re.compile(r'parse error: (unknown function with name|unexpected identifier|unexpected "\("|'
-                        r"unexpected character in duration expression)")
+NOT_PARSED = re.compile(
+    r'parse error: (unknown function with name|unexpected identifier|unexpected "\("|'
+    r"unexpected character in duration expression)"
+)
 NEWER = re.compile(
     r"\b(first_over_time|ts_of_first_over_time|ts_of_last_over_time|ts_of_max_over_time|ts_of_min_over_time|histogram_quantiles|start_timestamp|integral"
-    r"|min_of|max_of|start|end|step|range)\s*\(|\b(anchored|smoothed|fill|fill_left|fill_right)\b")
+    r"|min_of|max_of|start|end|step|range)\s*\(|\b(anchored|smoothed|fill|fill_left|fill_right)\b"
+)
 
 
 def newer_language(query, ours, theirs, difference):
@@ -25,18 +28,25 @@ NEWER_WARNINGS = ("sort is ineffective for range queries", "conflicting counter 
 
 
 def newer_warning(query, ours, theirs, difference):
-    return (difference.kind == "warnings only from Tidemark"
-            and all(any(newer in text for newer in NEWER_WARNINGS) for text in ours["warnings"]))
+    return difference.kind == "warnings only from Tidemark" and all(
+        any(newer in text for newer in NEWER_WARNINGS) for text in ours["warnings"]
+    )
 
 
 def without_names(answer):
-    return {tuple(sorted((k, v) for k, v in series["metric"].items() if k != "__name__"))
-            for series in answer["data"]["result"]}
+    return {
+        tuple(sorted((k, v) for k, v in series["metric"].items() if k != "__name__"))
+        for series in answer["data"]["result"]
+    }
 
 
 def last_of_subquery(query, ours, theirs, difference):
-    return (re.search(r"last_over_time\s*\(", query) and ":" in query and difference.kind == "series"
-            and without_names(ours) == without_names(theirs))
+    return (
+        re.search(r"last_over_time\s*\(", query)
+        and ":" in query
+        and difference.kind == "series"
+        and without_names(ours) == without_names(theirs)
+    )
 
 
 def name_of_either(query, ours, theirs, difference):
@@ -44,29 +54,46 @@ def name_of_either(query, ours, theirs, difference):
 
 
 def name_of_info(query, ours, theirs, difference):
-    return re.search(r"\binfo\s*\(", query) and difference.kind == "series" and without_names(ours) == without_names(theirs)
+    return (
+        re.search(r"\binfo\s*\(", query)
+        and difference.kind == "series"
+        and without_names(ours) == without_names(theirs)
+    )
 
 
 def name_of_comparison(query, ours, theirs, difference):
     operators = re.sub(r"\{[^}]*\}", "", query)
-    return (re.search(r"(==|!=|[<>]=?)(?!=|\s*bool)", operators) and difference.kind == "series"
-            and without_names(ours) == without_names(theirs))
+    return (
+        re.search(r"(==|!=|[<>]=?)(?!=|\s*bool)", operators)
+        and difference.kind == "series"
+        and without_names(ours) == without_names(theirs)
+    )
 
 
 def time_of_info(query, ours, theirs, difference):
-    return (re.search(r"\binfo\s*\(.*(@|\boffset\b)", query, re.S)
-            and difference.kind in ("series", "timestamps", "only Tidemark fails", "only Prometheus fails"))
+    return re.search(r"\binfo\s*\(.*(@|\boffset\b)", query, re.S) and difference.kind in (
+        "series",
+        "timestamps",
+        "only Tidemark fails",
+        "only Prometheus fails",
+    )
 
 
 def filtered_matches(query, ours, theirs, difference):
     operators = re.sub(r"\{[^}]*\}", "", query)
-    return (difference.kind == "only Tidemark fails" and ours["error"].startswith("multiple matches for labels")
-            and re.search(r"(==|!=|[<>]=?)(?!\s*bool)", operators))
+    return (
+        difference.kind == "only Tidemark fails"
+        and ours["error"].startswith("multiple matches for labels")
+        and re.search(r"(==|!=|[<>]=?)(?!\s*bool)", operators)
+    )
 
 
 def merged_labels(query, ours, theirs, difference):
-    return (difference.kind == "only Prometheus fails" and re.search(r"\blabel_(replace|join)\b|\bor\b", query)
-            and theirs["error"] == "vector cannot contain metrics with the same labelset")
+    return (
+        difference.kind == "only Prometheus fails"
+        and re.search(r"\blabel_(replace|join)\b|\bor\b", query)
+        and theirs["error"] == "vector cannot contain metrics with the same labelset"
+    )
 
 
 def colon(query, ours, theirs, difference):
@@ -78,10 +105,11 @@ def natural(text):
 
 
 def label_order(query, ours, theirs, difference):
-    """Prometheus and Tidemark sort an empty value, and values that differ only in zeros ("0.1", "0.01"), differently."""
+    """Prometheus and Tidemark sort an empty value, and values that differ only in zeros ("0.1", "0.01"),
+    differently."""
     if "sort_by_label" not in query or difference.kind != "order of a vector":
         return False
-    for name in re.findall(r'"([^"]*)"', query[query.rfind("}"):] if "}" in query else query):
+    for name in re.findall(r'"([^"]*)"', query[query.rfind("}") :] if "}" in query else query):
         values = {series["metric"].get(name, "") for series in ours["data"]["result"]}
         if ("" in values and len(values) > 1) or len({natural(value) for value in values}) < len(values):
             return True
@@ -112,8 +140,11 @@ def ill_conditioned(query, ours, theirs, difference):
 
 def periodic(query, ours, theirs, difference):
     """The last bit of a power, exponential or variance may be larger than a period."""
-    return (difference.kind == "values" and re.search(r"\b(sin|cos|tan)\s*\(|%", query)
-            and re.search(r"\^|\b(exp|sinh|cosh|extreme|time|stddev|stdvar)\b", query))
+    return (
+        difference.kind == "values"
+        and re.search(r"\b(sin|cos|tan)\s*\(|%", query)
+        and re.search(r"\^|\b(exp|sinh|cosh|extreme|time|stddev|stdvar)\b", query)
+    )
 
 
 def at_a_border(query, ours, theirs, difference):
@@ -121,14 +152,21 @@ def at_a_border(query, ours, theirs, difference):
     if difference.kind != "values" or not re.search(r"\b(bool|floor|ceil|round)\b", query):
         return False
     a, b = two_values(difference)
-    return abs(a - b) == 1 and bool(re.search(r"\^|\b(stddev|stdvar|avg|exp|ln|log2|log10|sin|cos|tan|a?(sin|cos|tan)h?)\b", query))
+    return abs(a - b) == 1 and bool(
+        re.search(r"\^|\b(stddev|stdvar|avg|exp|ln|log2|log10|sin|cos|tan|a?(sin|cos|tan)h?)\b", query)
+    )
 
 
 def outside(query, ours, theirs, difference):
     """The last bit decides whether a value is within the valid range of a function that returns 0 at its end."""
     values = two_values(difference)
-    return (difference.kind == "values" and {0} == {v for v in values if not math.isnan(v)} and any(map(math.isnan, values))
-            and re.search(r"\b(acosh|acos|asin|sqrt)\s*\(", query) and re.search(r"\b(stddev|stdvar|avg|quantile|rate)", query))
+    return (
+        difference.kind == "values"
+        and {0} == {v for v in values if not math.isnan(v)}
+        and any(map(math.isnan, values))
+        and re.search(r"\b(acosh|acos|asin|sqrt)\s*\(", query)
+        and re.search(r"\b(stddev|stdvar|avg|quantile|rate)", query)
+    )
 
 
 def zero_sign(query, ours, theirs, difference):
@@ -140,16 +178,22 @@ def zero_sign(query, ours, theirs, difference):
 
 
 def timestamp_at(query, ours, theirs, difference):
-    return (re.search(r"\btimestamp\s*\(", query) and "@" in query and "offset" in query
-            and difference.kind in ("values", "series", "timestamps"))
+    return (
+        re.search(r"\btimestamp\s*\(", query)
+        and "@" in query
+        and "offset" in query
+        and difference.kind in ("values", "series", "timestamps")
+    )
 
 
 def rounded(answer):
     """Returns the label sets with numbers rounded to ten digits, and without negative zeros."""
+
     def cut(text):
         if text == "-0":
             return "0"
         return re.sub(r"\d+(\.\d+)?(e[+-]\d+)?", lambda number: "%.10g" % float(number.group()), text)
+
     return {tuple(sorted((k, cut(v)) for k, v in series["metric"].items())) for series in answer["data"]["result"]}
 
 
@@ -158,6 +202,7 @@ def value_in_label(query, ours, theirs, difference):
 
 
 # ---- Rules that ask again, in other words ----
+
 
 def equal(query, ours, theirs):
     """Returns true if two results have the same data or the same kind of error. Warnings and infos may differ."""
@@ -201,8 +246,12 @@ def scaled(ours, theirs):
         return float(ours["count"]) == 0
     factor = float(ours["count"]) / float(theirs["count"])
     left, right = ({tuple(b[:3]): float(b[3]) for b in side.get("buckets") or []} for side in (ours, theirs))
-    pairs = [(float(ours["sum"]), float(theirs["sum"]))] + [(left.get(b, 0.0), right.get(b, 0.0)) for b in {*left, *right}]
-    return 0 <= factor <= 1 + 1e-9 and all(abs(a - factor * b) <= 1e-9 * max(abs(a), abs(factor * b), 1e-3) for a, b in pairs)
+    pairs = [(float(ours["sum"]), float(theirs["sum"]))] + [
+        (left.get(b, 0.0), right.get(b, 0.0)) for b in {*left, *right}
+    ]
+    return 0 <= factor <= 1 + 1e-9 and all(
+        abs(a - factor * b) <= 1e-9 * max(abs(a), abs(factor * b), 1e-3) for a, b in pairs
+    )
 
 
 def same_but_for_the_limit(query, asked):
@@ -210,7 +259,12 @@ def same_but_for_the_limit(query, asked):
     for begin, end, _, args in rewrite.calls(query, ("rate", "increase")):
         if rewrite.is_native_rate(args):
             left, right = points(asked.ours(query[begin:end])), points(asked.theirs(query[begin:end]))
-            if left is None or right is None or left.keys() != right.keys() or not all(scaled(left[k], right[k]) for k in left):
+            if (
+                left is None
+                or right is None
+                or left.keys() != right.keys()
+                or not all(scaled(left[k], right[k]) for k in left)
+            ):
                 return False
     return True
 
@@ -220,18 +274,28 @@ def histogram_rate(query, ours, theirs, difference, asked):
     whole = rewrite.whole_call(query, ("histogram_quantile",))
     if whole:  # A last bit matters at the border of a bucket, but not for the histogram itself.
         others |= {rewrite.differences(whole[1][-1])} - {whole[1][-1]}
-    return (difference.kind in ("values", "series", "timestamps") and same_but_for_the_limit(query, asked)
-            and any(equal(query, asked.ours(other), asked.theirs(other)) for other in others))
+    return (
+        difference.kind in ("values", "series", "timestamps")
+        and same_but_for_the_limit(query, asked)
+        and any(equal(query, asked.ours(other), asked.theirs(other)) for other in others)
+    )
 
 
 def custom_bounds(query, ours, theirs, difference, asked):
     """There is no difference without the series that have other bounds."""
-    if not ("incompatible custom buckets" in str(theirs.get("warnings")) or "incompatible bucket layout" in str(theirs.get("warnings"))
-            or "mismatched custom buckets were reconciled" in str(ours.get("infos"))):
+    if not (
+        "incompatible custom buckets" in str(theirs.get("warnings"))
+        or "incompatible bucket layout" in str(theirs.get("warnings"))
+        or "mismatched custom buckets were reconciled" in str(ours.get("infos"))
+    ):
         return False
     bounded = rewrite.same_bounds(query)
     other = rewrite.differences(bounded)
-    return bounded != query and same_but_for_the_limit(bounded, asked) and equal(query, asked.ours(other), asked.theirs(other))
+    return (
+        bounded != query
+        and same_but_for_the_limit(bounded, asked)
+        and equal(query, asked.ours(other), asked.theirs(other))
+    )
 
 
 def fraction_call(query, ours, asked):
@@ -250,7 +314,10 @@ def fraction(query, ours, theirs, difference, asked):
     if fraction_call(query, ours, asked):
         return True
     calls = [query[begin:end] for begin, end, _, _ in rewrite.calls(query, ("histogram_fraction",))]
-    return any(not equal(call, asked.ours(call), asked.theirs(call)) and fraction_call(call, asked.ours(call), asked) for call in calls)
+    return any(
+        not equal(call, asked.ours(call), asked.theirs(call)) and fraction_call(call, asked.ours(call), asked)
+        for call in calls
+    )
 
 
 def info(query, ours, theirs, difference, asked):
@@ -260,23 +327,38 @@ def info(query, ours, theirs, difference, asked):
 
 def deviation_of_nan(query, ours, theirs, difference, asked):
     """Each mad_over_time() in the query equals that of Prometheus, except for windows whose sum is NaN."""
-    calls = [(query[begin:end], args[0]) for begin, end, _, args in rewrite.calls(query, ("mad_over_time",)) if len(args) == 1]
+    calls = [
+        (query[begin:end], args[0])
+        for begin, end, _, args in rewrite.calls(query, ("mad_over_time",))
+        if len(args) == 1
+    ]
     for call, arg in calls:
-        left, right, sums = points(asked.ours(call)), points(asked.theirs(call)), points(asked.ours("sum_over_time(%s)" % arg))
-        if not left or not right or left.keys() != right.keys() or not all(
-                float_equal(left[k], right[k]) or (left[k] == "NaN" and sums[k] == "NaN") for k in left):
+        left, right, sums = (
+            points(asked.ours(call)),
+            points(asked.theirs(call)),
+            points(asked.ours("sum_over_time(%s)" % arg)),
+        )
+        if (
+            not left
+            or not right
+            or left.keys() != right.keys()
+            or not all(float_equal(left[k], right[k]) or (left[k] == "NaN" and sums[k] == "NaN") for k in left)
+        ):
             return False
     return bool(calls)
 
 
 def info_of_remote(query, ours, theirs, difference, asked):
-    return (difference.kind == "only Prometheus fails" and re.search(r"\binfo\s*\(", query)
-            and "Select invoked after first Next" in theirs["error"])
+    return (
+        difference.kind == "only Prometheus fails"
+        and re.search(r"\binfo\s*\(", query)
+        and "Select invoked after first Next" in theirs["error"]
+    )
 
 
 def zero_bucket(query, ours, theirs, difference, asked):
-    """A quantile or fraction in the query differs, and each result is correct for the same histogram with another range of the zero
-    bucket."""
+    """A quantile or fraction in the query differs, and each result is correct for the same histogram with another range
+    of the zero bucket."""
     differ = False
     for begin, end, name, args in rewrite.calls(query, ("histogram_quantile", "histogram_fraction")):
         if not rewrite.NATIVE.search(args[-1]):
@@ -286,7 +368,11 @@ def zero_bucket(query, ours, theirs, difference, asked):
         except ValueError:
             return False
         call = query[begin:end]
-        left, right, inner = points(asked.ours(call)), points(asked.theirs(call)), points(nameless(asked.ours(args[-1])))
+        left, right, inner = (
+            points(asked.ours(call)),
+            points(asked.theirs(call)),
+            points(nameless(asked.ours(args[-1]))),
+        )
         if not left or not right or left.keys() != right.keys() or not inner:
             return False
         for key in left:
@@ -301,11 +387,18 @@ def zero_bucket(query, ours, theirs, difference, asked):
 
 
 def without_buckets(query, ours, theirs, difference, asked):
-    """Prometheus does not read buckets within these functions, unless the call is the whole query. Such a query is sent instead."""
-    inner = [query[begin:end] for begin, end, _, args in rewrite.calls(query, ("histogram_count", "histogram_sum", "histogram_avg"))
-             if rewrite.NATIVE.search(args[-1]) and end - begin < len(query)]
-    return (bool(inner) and difference.kind in ("values", "series", "timestamps", "warnings only from Prometheus")
-            and all(equal(call, asked.ours(call), asked.theirs(call)) for call in inner))
+    """Prometheus does not read buckets within these functions, unless the call is the whole query. Such a query is sent
+    instead."""
+    inner = [
+        query[begin:end]
+        for begin, end, _, args in rewrite.calls(query, ("histogram_count", "histogram_sum", "histogram_avg"))
+        if rewrite.NATIVE.search(args[-1]) and end - begin < len(query)
+    ]
+    return (
+        bool(inner)
+        and difference.kind in ("values", "series", "timestamps", "warnings only from Prometheus")
+        and all(equal(call, asked.ours(call), asked.theirs(call)) for call in inner)
+    )
 
 
 def without_nan(histogram):
@@ -315,18 +408,38 @@ def without_nan(histogram):
 def empty_times_nan(query, ours, theirs, difference, asked):
     """Histograms that differ only in buckets with NaN, which were empty."""
     left, right = points(ours), points(theirs)
-    return bool(left and right and left.keys() == right.keys() and all(
-        without_nan(left[k]) == without_nan(right[k]) and left[k]["count"] == right[k]["count"]
-        if isinstance(left[k], dict) and isinstance(right[k], dict) else left[k] == right[k] for k in left))
+    return bool(
+        left
+        and right
+        and left.keys() == right.keys()
+        and all(
+            without_nan(left[k]) == without_nan(right[k]) and left[k]["count"] == right[k]["count"]
+            if isinstance(left[k], dict) and isinstance(right[k], dict)
+            else left[k] == right[k]
+            for k in left
+        )
+    )
 
 
 def empty_buckets(query, ours, theirs, difference, asked):
     """Comparisons of native histograms with each other, and quantiles of negated histograms."""
     names = (rewrite.NATIVE.pattern,) * 4
-    kinds = ("values", "series", "timestamps", "infos only from Tidemark", "infos only from Prometheus", "only Prometheus fails",
-             "only Tidemark fails")
-    return difference.kind in kinds and bool(re.search(
-        r"\bchanges\s*\([^)]*%s|%s[^()]*(==|!=)|(==|!=)[^()]*%s|histogram_quantile\s*\([^,]*, *-(\{[^()]*)?%s" % names, query))
+    kinds = (
+        "values",
+        "series",
+        "timestamps",
+        "infos only from Tidemark",
+        "infos only from Prometheus",
+        "only Prometheus fails",
+        "only Tidemark fails",
+    )
+    return difference.kind in kinds and bool(
+        re.search(
+            r"\bchanges\s*\([^)]*%s|%s[^()]*(==|!=)|(==|!=)[^()]*%s|histogram_quantile\s*\([^,]*, *-(\{[^()]*)?%s"
+            % names,
+            query,
+        )
+    )
 
 
 RULES = (
@@ -335,7 +448,10 @@ RULES = (
     ("newer than 3.5: last_over_time of a subquery keeps no name that is to go", last_of_subquery),
     ("newer than 3.5: names among the sides of `or`, where one is to go", name_of_either),
     ("newer than 3.5: info() lets names go that are to go", name_of_info),
-    ("only with promql-delayed-name-removal, a comparison of vectors brings back a name that a function has removed", name_of_comparison),
+    (
+        "only with promql-delayed-name-removal, a comparison of vectors brings back a name that a function has removed",
+        name_of_comparison,
+    ),
     ("newer than 3.5: info() looks at info series at the time of `@` and `offset`", time_of_info),
     ("newer than 3.5: what a comparison filters away has been matched", filtered_matches),
     ("newer than 3.5: label_replace, label_join and names that go merge series of disjoint steps", merged_labels),
@@ -375,8 +491,8 @@ def reason(params, ours, theirs, difference):
 
 
 def asking(params, ours, theirs, difference, asked):
-    """Returns the reason if further queries are needed for it. asked.ours(query) and asked.theirs(query) return the results of another
-    query for the same time."""
+    """Returns the reason if further queries are needed for it. asked.ours(query) and asked.theirs(query) return the
+    results of another query for the same time."""
     for text, rule in ASKING:
         if rule(params["query"], ours, theirs, difference, asked):
             return text

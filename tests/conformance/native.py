@@ -10,7 +10,8 @@ ZERO_THRESHOLD = 1e-3
 
 
 class NativeHistogram:
-    """Buckets by index. Counts are floats unless `whole` is set. `bounds` has the upper bounds of custom buckets, without +Inf."""
+    """Buckets by index. Counts are floats unless `whole` is set. `bounds` has the upper bounds of custom buckets,
+    without +Inf."""
 
     def __init__(self, schema, whole=True, bounds=()):
         self.schema, self.whole, self.bounds = schema, whole, tuple(bounds)
@@ -31,7 +32,7 @@ class NativeHistogram:
         elif abs(value) <= ZERO_THRESHOLD:
             self.zero += times
         else:
-            index = math.ceil(math.log2(abs(value)) * 2.0 ** self.schema)
+            index = math.ceil(math.log2(abs(value)) * 2.0**self.schema)
             buckets = self.positive if value > 0 else self.negative
             buckets[index] = buckets.get(index, 0) + times
 
@@ -73,7 +74,9 @@ def message(histogram, ms):
     out = field_varint(1, h.count) if h.whole else field_double(2, float(h.count))
     out += field_double(3, h.sum) + signed(4, h.schema)
     if h.schema != CUSTOM:
-        out += field_double(5, ZERO_THRESHOLD) + (field_varint(6, h.zero) if h.whole else field_double(7, float(h.zero)))
+        out += field_double(5, ZERO_THRESHOLD) + (
+            field_varint(6, h.zero) if h.whole else field_double(7, float(h.zero))
+        )
     out += bucket_fields(h.negative, 8, 9, 10, h.whole) + bucket_fields(h.positive, 11, 12, 13, h.whole)
     out += field_varint(14, h.hint) + field_varint(15, ms)
     if h.bounds:
@@ -83,9 +86,12 @@ def message(histogram, ms):
 
 def series(labels, floats, histograms):
     """Encodes a TimeSeries with floats (ms, value) and histograms (ms, NativeHistogram or None)."""
-    return field_bytes(1, v1_labels(sorted(labels.items()))
-                       + b"".join(field_bytes(2, field_double(1, value) + field_varint(2, ms)) for ms, value in floats)
-                       + b"".join(field_bytes(4, message(histogram, ms)) for ms, histogram in histograms))
+    return field_bytes(
+        1,
+        v1_labels(sorted(labels.items()))
+        + b"".join(field_bytes(2, field_double(1, value) + field_varint(2, ms)) for ms, value in floats)
+        + b"".join(field_bytes(4, message(histogram, ms)) for ms, histogram in histograms),
+    )
 
 
 class NativeData:
@@ -106,27 +112,38 @@ class NativeData:
                 histogram = NativeHistogram(schema, whole, bounds)
             for _ in range(self.random.randrange(6)):
                 value = self.random.lognormvariate(-1, 1.5) * (self.random.choice((1, 1, -1)) if signed_values else 1)
-                histogram.observe(0.0 if self.random.random() < 0.05 else value,
-                                  1 if whole else self.random.randrange(1, 9) / 4)
+                histogram.observe(
+                    0.0 if self.random.random() < 0.05 else value, 1 if whole else self.random.randrange(1, 9) / 4
+                )
             out.append((at, histogram.copy()))
         return out
 
     def counters(self):
         labels = {"job": ("api", "web"), "instance": ("a:1", "b:1", "c:1")}
         for job, instance, schema in (("api", "a:1", 3), ("api", "b:1", 0), ("web", "a:1", 3), ("web", "c:1", -1)):
-            self.series.append(({"__name__": "size_bytes", "job": job, "instance": instance}, [],
-                                self.observing(self.dataset.times(15000), schema)))
+            self.series.append(
+                (
+                    {"__name__": "size_bytes", "job": job, "instance": instance},
+                    [],
+                    self.observing(self.dataset.times(15000), schema),
+                )
+            )
         # The resolution decreases, and a scrape target ends with a stale marker and continues later.
         times = self.dataset.times(20000)
         third = len(times) // 3
-        histograms = self.observing(times[:third], 4) + [(times[third], None)] + self.observing(times[third + 10:], 2)
+        histograms = self.observing(times[:third], 4) + [(times[third], None)] + self.observing(times[third + 10 :], 2)
         self.series.append(({"__name__": "size_bytes", "job": "web", "instance": "d:1"}, [], histograms))
         self.dataset.family("size_bytes", "native", labels, False)
 
     def custom(self):
         for instance, bounds in (("a:1", (0.1, 0.5, 1, 5)), ("b:1", (0.1, 0.5, 1, 5)), ("c:1", (0.1, 1, 10))):
-            self.series.append(({"__name__": "wait_seconds", "instance": instance}, [],
-                                self.observing(self.dataset.times(15000), CUSTOM, bounds)))
+            self.series.append(
+                (
+                    {"__name__": "wait_seconds", "instance": instance},
+                    [],
+                    self.observing(self.dataset.times(15000), CUSTOM, bounds),
+                )
+            )
         self.dataset.family("wait_seconds", "native", {"instance": ("a:1", "b:1", "c:1")}, False)
 
     def gauges(self):
@@ -142,9 +159,14 @@ class NativeData:
         times = self.dataset.times(20000)
         histograms = self.observing(times, 1)
         for first in range(0, len(times), 40):  # In the order of time, because late samples may be rejected.
-            self.series.append(({"__name__": "either_total", "i": "0"}, [], histograms[first:first + 20]))
-            self.series.append(({"__name__": "either_total", "i": "0"},
-                                [(at, float(n)) for n, at in enumerate(times[first + 20:first + 40])], []))
+            self.series.append(({"__name__": "either_total", "i": "0"}, [], histograms[first : first + 20]))
+            self.series.append(
+                (
+                    {"__name__": "either_total", "i": "0"},
+                    [(at, float(n)) for n, at in enumerate(times[first + 20 : first + 40])],
+                    [],
+                )
+            )
         self.series.append(({"__name__": "either_total", "i": "1"}, self.dataset.counting(times), []))
         self.series.append(({"__name__": "either_total", "i": "2"}, [], self.observing(times, 1)))
         self.dataset.family("either_total", "native", {"i": "012"}, False)

@@ -1,11 +1,22 @@
 """Generates remote_write requests from valid to malformed, and determines which samples may be stored.
 
-A request has a few series. Each is valid at first, and then errors are added. Every receiver corrects some errors, such as unsorted
-labels. Others invalidate an exemplar, a sample, the series, or the whole request."""
+A request has a few series. Each is valid at first, and then errors are added. Every receiver corrects some errors, such
+as unsorted labels. Others invalidate an exemplar, a sample, the series, or the whole request."""
 import copy
 import math
 
-from tidemark import V1, V2, field_bytes, field_double, field_varint, histogram, v1_metadata, v1_series, v2_request, varint
+from tidemark import (
+    V1,
+    V2,
+    field_bytes,
+    field_double,
+    field_varint,
+    histogram,
+    v1_metadata,
+    v1_series,
+    v2_request,
+    varint,
+)
 
 STEP_MS = 15000
 DAY_MS = 86400000
@@ -21,13 +32,24 @@ def identity(pairs):
         return None
     names = [name for name, _ in pairs]
     kept = {name: value for name, value in pairs if value}
-    return None if "" in names or len(set(names)) < len(names) or "__name__" not in kept else tuple(sorted(kept.items()))
+    return (
+        None if "" in names or len(set(names)) < len(names) or "__name__" not in kept else tuple(sorted(kept.items()))
+    )
 
 
 class Series:
     def __init__(self, rng, number, at, start_ms):
-        self.labels = [("__name__", "m%d" % at), ("instance", "host-%d:9100" % rng.randrange(9)), ("job", "node"), (MARK, str(number))]
-        self.labels += [(name, rng.choice(("a", "\u00fc n\u00efc\u00f6de", "x" * 300))) for name in ("zone", "zz") if rng.random() < 0.5]
+        self.labels = [
+            ("__name__", "m%d" % at),
+            ("instance", "host-%d:9100" % rng.randrange(9)),
+            ("job", "node"),
+            (MARK, str(number)),
+        ]
+        self.labels += [
+            (name, rng.choice(("a", "\u00fc n\u00efc\u00f6de", "x" * 300)))
+            for name in ("zone", "zz")
+            if rng.random() < 0.5
+        ]
         self.samples = [(start_ms + STEP_MS * k, rng.choice(VALUES)) for k in range(rng.randrange(1, 5))]
         self.end_ms = self.samples[-1][0]
         self.histograms = []  # (ms, record)
@@ -48,6 +70,7 @@ class Series:
 
 # ---- Flaws that cost no sample ----
 
+
 def shuffled_labels(rng, series):
     rng.shuffle(series.labels)
 
@@ -66,8 +89,15 @@ def sample_twice(rng, series):
 
 def native_histograms(rng, series):
     whole = rng.random() < 0.7
-    series.histograms = [(ms, histogram(ms, 6 + k, 2.5, rng.choice((-4, 0, 3, 8)), (1 + k, 0.001), [(-2, [1, 2]), (3, [2])], integers=whole))
-                         for k, (ms, _) in enumerate(sorted(set(series.samples)))]
+    series.histograms = [
+        (
+            ms,
+            histogram(
+                ms, 6 + k, 2.5, rng.choice((-4, 0, 3, 8)), (1 + k, 0.001), [(-2, [1, 2]), (3, [2])], integers=whole
+            ),
+        )
+        for k, (ms, _) in enumerate(sorted(set(series.samples)))
+    ]
     series.samples = []
 
 
@@ -81,7 +111,9 @@ def no_samples(rng, series):
 
 
 def exemplar(rng, series, labels=None):
-    series.exemplars.append((labels or [("trace_id", "%032x" % rng.getrandbits(128))], 1.0, series.end_ms + len(series.exemplars)))
+    series.exemplars.append(
+        (labels or [("trace_id", "%032x" % rng.getrandbits(128))], 1.0, series.end_ms + len(series.exemplars))
+    )
 
 
 def exemplar_too_long(rng, series):
@@ -96,11 +128,23 @@ def exemplar_without_labels(rng, series):
     exemplar(rng, series, [("trace_id", "")])
 
 
-HARMLESS = (shuffled_labels, label_without_value, samples_in_disorder, sample_twice, native_histograms, old_sample, no_samples,
-            exemplar, exemplar_too_long, exemplar_with_a_label_twice, exemplar_without_labels)
+HARMLESS = (
+    shuffled_labels,
+    label_without_value,
+    samples_in_disorder,
+    sample_twice,
+    native_histograms,
+    old_sample,
+    no_samples,
+    exemplar,
+    exemplar_too_long,
+    exemplar_with_a_label_twice,
+    exemplar_without_labels,
+)
 
 
 # ---- Flaws that cost samples ----
+
 
 def label_twice(rng, series):
     name, value = rng.choice(series.labels)
@@ -128,8 +172,14 @@ def histogram_with_too_much_in_its_buckets(rng, series):
     series.bad_histograms.append(histogram(series.end_ms + STEP_MS, 1, 2.5, 0, positive=[(0, [5, 5])]))
 
 
-COSTLY = (label_twice, no_metric_name, label_without_name, bytes_that_are_no_text, two_values_at_a_time,
-          histogram_with_too_much_in_its_buckets)
+COSTLY = (
+    label_twice,
+    no_metric_name,
+    label_without_name,
+    bytes_that_are_no_text,
+    two_values_at_a_time,
+    histogram_with_too_much_in_its_buckets,
+)
 
 
 # ---- Requests ----
@@ -151,14 +201,22 @@ class Request:
 def encode(version, series):
     records = [[record for _, record in s.histograms] + s.bad_histograms for s in series]
     if version == 1:
-        return b"".join(v1_series(s.labels, s.samples + s.second_values, s.exemplars, r) for s, r in zip(series, records))
+        return b"".join(
+            v1_series(s.labels, s.samples + s.second_values, s.exemplars, r) for s, r in zip(series, records)
+        )
     return v2_request([(s.labels, s.samples + s.second_values, s.exemplars, None, *r) for s, r in zip(series, records)])
 
 
 def beside(rng, version):
     """Adds records that belong to no series and are ignored, such as unknown fields and invalid metadata."""
-    return b"".join(rng.sample([field_varint(99, 7), field_bytes(98, "later"), UNKNOWN_GROUP] + [
-        v1_metadata("m", 77, "Help."), v1_metadata("", 1, "No name."), v1_metadata("m", 1, b"\xff")] * (version == 1), 2))
+    return b"".join(
+        rng.sample(
+            [field_varint(99, 7), field_bytes(98, "later"), UNKNOWN_GROUP]
+            + [v1_metadata("m", 77, "Help."), v1_metadata("", 1, "No name."), v1_metadata("m", 1, b"\xff")]
+            * (version == 1),
+            2,
+        )
+    )
 
 
 def in_halves(rng, series):
@@ -178,14 +236,23 @@ def generate(rng, number, start_ms):
         flaw(rng, rng.choice(series))
     if rng.random() < 0.2:
         series += in_halves(rng, series.pop())
-    return Request(version, encode(version, series) + beside(rng, version) * rng.randrange(2), series, [f.__name__ for f in flaws])
+    return Request(
+        version, encode(version, series) + beside(rng, version) * rng.randrange(2), series, [f.__name__ for f in flaws]
+    )
 
 
 def malformed(rng, number, start_ms):
     """Truncates or changes a body so that it is no longer a valid message."""
     whole = generate(rng, number, start_ms)
     tag = 5 if whole.version == 2 else 1
-    body = rng.choice((whole.body + field_varint(tag, 1), whole.body + field_bytes(tag, field_double(2, 1.0)),
-                       whole.body + varint(tag << 3 | 2) + b"\x7f", whole.body + b"\x80", whole.body + b"\x00",
-                       whole.body + field_bytes(tag, field_bytes(2, b"\x10\x80"))))
+    body = rng.choice(
+        (
+            whole.body + field_varint(tag, 1),
+            whole.body + field_bytes(tag, field_double(2, 1.0)),
+            whole.body + varint(tag << 3 | 2) + b"\x7f",
+            whole.body + b"\x80",
+            whole.body + b"\x00",
+            whole.body + field_bytes(tag, field_bytes(2, b"\x10\x80")),
+        )
+    )
     return Request(whole.version, body, flaws=["malformed"], malformed=True)

@@ -1,5 +1,5 @@
-"""Finds calls in queries, and rewrites queries in an equivalent form. A difference is explained only if it disappears with the other
-form, so that a known difference of one function cannot hide an error elsewhere."""
+"""Finds calls in queries, and rewrites queries in an equivalent form. A difference is explained only if it disappears
+with the other form, so that a known difference of one function cannot hide an error elsewhere."""
 import re
 
 OPENING, CLOSING = "([{", ")]}"
@@ -51,7 +51,7 @@ def replaced(query, names, change):
         found = call_at(query, match.end() - 1)
         new = found and change(match.group(1), found[1])
         if new:
-            query = query[:match.start()] + new + query[found[0]:]
+            query = query[: match.start()] + new + query[found[0] :]
     return query
 
 
@@ -78,36 +78,46 @@ def is_native_rate(args):
 
 
 def differences(query, divided=True):
-    """Rewrites rates of native histograms as differences with the same extrapolation, but without the limit at zero. Rates become
-    increases, because a division would change the last bits."""
+    """Rewrites rates of native histograms as differences with the same extrapolation, but without the limit at zero.
+    Rates become increases, because a division would change the last bits."""
+
     def change(name, args):
         if not is_native_rate(args):
             return None
         seconds = window_seconds(args[0]) if divided and name == "rate" else None
         return "(delta(%s) / %g)" % (args[0], seconds) if seconds else "delta(%s)" % args[0]
+
     return replaced(query, ("rate", "increase"), change)
 
 
 def same_bounds(query):
     """Restricts the query to the series of wait_seconds with equal custom bounds."""
+
     def change(match):
         if match.group().startswith('"'):
             return match.group()
         return 'wait_seconds{instance!="c:1"%s' % ("," if match.group(1) else "}")
+
     query = re.sub(STRING + r"|\bwait_seconds\b(\s*\{)?", change, query)
     return re.sub(r"\{(?=__name__\s*=~\s*\"[^\"]*wait.seconds)", '{instance!="c:1",', query)
 
 
 # ---- Classic histograms ----
 
+
 def explicit_zero(query):
-    """Rewrites histogram_fraction for classic histograms whose first bucket ends at 0. Its lower bound then does not matter."""
+    """Rewrites histogram_fraction for classic histograms whose first bucket ends at 0. Its lower bound then does not
+    matter."""
+
     def change(name, args):
         if len(args) != 3 or "_bucket" not in args[2]:
             return None
-        empty = "".join(' or label_replace(group without (le) (%s) * 0, "le", "%s", "", "")' % (args[2], bound) for bound in (-1, 0))
+        empty = "".join(
+            ' or label_replace(group without (le) (%s) * 0, "le", "%s", "", "")' % (args[2], bound) for bound in (-1, 0)
+        )
         buckets = 'label_replace(%s%s, "__name__", "of_one_name", "", "")' % (args[2], empty)
         return "%s(%s, %s, %s)" % (name, args[0], args[1], buckets)
+
     return replaced(query, ("histogram_fraction",), change)
 
 
@@ -117,8 +127,9 @@ DATA_LABELS = ("rack", "version")
 
 
 def joins(query):
-    """Rewrites info() as a join with the newest info metric, which loses metric names. If a matcher rejects an empty data label, only
-    these labels are added, and series without them are dropped."""
+    """Rewrites info() as a join with the newest info metric, which loses metric names. If a matcher rejects an empty
+    data label, only these labels are added, and series without them are dropped."""
+
     def change(name, args):
         matchers = args[1] if len(args) == 2 else ""
         labels = [label for label in DATA_LABELS if re.search(r"\b%s\s*=~?\s*\"[^\"]" % label, matchers)]
@@ -126,6 +137,11 @@ def joins(query):
         if len(args) > 2 or not plain and not labels:
             return None
         newest = "(topk by (job, instance) (1, timestamp(target_info%s)) * 0 + 1)" % ("" if plain else matchers)
-        join = "(%s) * on (job, instance) group_left (%s) %s" % (args[0], ", ".join(DATA_LABELS if plain else labels), newest)
+        join = "(%s) * on (job, instance) group_left (%s) %s" % (
+            args[0],
+            ", ".join(DATA_LABELS if plain else labels),
+            newest,
+        )
         return "(%s or ignoring (version, rack) (%s))" % (join, args[0]) if plain else "(%s)" % join
+
     return replaced(query, ("info",), change)

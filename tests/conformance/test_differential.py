@@ -1,5 +1,5 @@
-"""Sends the same queries to Tidemark and to a real Prometheus 3. DIFFERENTIAL_COUNT sets the number of random queries and
-TEST_SEED their seed. `differential.py --seed` repeats a difference."""
+"""Sends the same queries to Tidemark and to a real Prometheus 3. DIFFERENTIAL_COUNT sets the number of random queries
+and TEST_SEED their seed. `differential.py --seed` repeats a difference."""
 import os
 import pathlib
 import re
@@ -22,7 +22,9 @@ class Catalogue(unittest.TestCase):
         aggregations = [*grammar.AGGREGATIONS, "topk", "bottomk", "quantile", "count_values", "limitk", "limit_ratio"]
         self.assertEqual([f for f in functions if not re.search(r"\b%s\(" % f, text)], [])
         self.assertEqual([a for a in aggregations if not re.search(r"\b%s\b" % a, text)], [])
-        self.assertEqual([op for op in grammar.ARITHMETIC + grammar.COMPARISONS + grammar.SETS if " %s " % op not in text], [])
+        self.assertEqual(
+            [op for op in grammar.ARITHMETIC + grammar.COMPARISONS + grammar.SETS if " %s " % op not in text], []
+        )
 
 
 class Differential(unittest.TestCase):

@@ -1,5 +1,5 @@
-"""Sends the same HTTP requests to Tidemark and to a real Prometheus 3 with the same data. Compares the status, the type of error and the
-result.
+"""Sends the same HTTP requests to Tidemark and to a real Prometheus 3 with the same data. Compares the status, the type
+of error and the result.
 
 It does not test information about the server itself and the differences in docs/api.md."""
 import http.client
@@ -42,7 +42,7 @@ REQUESTS = {
         start=END&end=BEGIN | match[]={job=""}
         """,
     "label/job/values": "unknown=1 | match[]=requests | match[]=up{ | limit=1 | limit=x | start=BEGIN&end=END | start=x",
-    "label/__name__/values": "limit=40000 | match[]={__name__=~\"u.*\"} | match[]=up&match[]=requests",
+    "label/__name__/values": 'limit=40000 | match[]={__name__=~"u.*"} | match[]=up&match[]=requests',
     "label/nosuch/values": "unknown=1",
     "label/%C3%BCn%C3%AF/values": "unknown=1",
     "label/U___fc_n_ef_/values": "unknown=1",
@@ -93,7 +93,9 @@ def ask(port, method, path, params, form=False):
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     try:
         url = "/api/v1/" + path + ("" if form else "?" + params)
-        connection.request(method, url, params if form else None, {"Content-Type": "application/x-www-form-urlencoded"} if form else {})
+        connection.request(
+            method, url, params if form else None, {"Content-Type": "application/x-www-form-urlencoded"} if form else {}
+        )
         reply = connection.getresponse()
         return reply.status, reply.read()
     finally:
@@ -111,7 +113,11 @@ def essence(status, body):
     if answer["status"] == "error":
         return status, answer["errorType"]
     content = answer["data"]
-    if isinstance(content, dict) and isinstance(content.get("result"), list) and content["resultType"] in ("vector", "matrix"):
+    if (
+        isinstance(content, dict)
+        and isinstance(content.get("result"), list)
+        and content["resultType"] in ("vector", "matrix")
+    ):
         content = {"resultType": content["resultType"], "result": sorted(content["result"], key=json.dumps)}
     elif isinstance(content, list):
         content = sorted(content, key=lambda item: json.dumps(item, sort_keys=True))
@@ -131,11 +137,17 @@ class Http(unittest.TestCase):
             for path, params in requests():
                 # It is undefined which series remain with a limit.
                 limited = "limit=1" in params or "limit=2" in params
-                forms = [("GET", False)] + ([("POST", True)] if path in ("query", "query_range", "series", "labels") else [])
+                forms = [("GET", False)] + (
+                    [("POST", True)] if path in ("query", "query_range", "series", "labels") else []
+                )
                 for method, form in forms:
-                    ours, theirs = (essence(*ask(port, method, path, params, form)) for port in (tide.port, prometheus.port))
+                    ours, theirs = (
+                        essence(*ask(port, method, path, params, form)) for port in (tide.port, prometheus.port)
+                    )
                     if limited and ours[0] == theirs[0] == 200 and path in ("query", "query_range", "series"):
-                        ours, theirs = ((a[0], len(a[1]["result"] if "result" in a[1] else a[1]), *a[2:]) for a in (ours, theirs))
+                        ours, theirs = (
+                            (a[0], len(a[1]["result"] if "result" in a[1] else a[1]), *a[2:]) for a in (ours, theirs)
+                        )
                     with self.subTest(method=method, path=path, params=urllib.parse.unquote(params)):
                         self.assertEqual(ours, theirs)
                     count += 1

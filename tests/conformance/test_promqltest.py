@@ -1,7 +1,8 @@
 """Runs Prometheus' acceptance scripts, each section with its own tenant.
 
-The scripts and their runner are next to the repository, in ../shared/promqltest. floor.json has the number of evaluations that passed in
-each script. The test fails if fewer pass. PROMQLTEST_RAISE=1 writes higher numbers to the file."""
+The scripts and their runner are next to the repository, in ../shared/promqltest. floor.json has the number of
+evaluations that passed in each script. The test fails if fewer pass. PROMQLTEST_RAISE=1 writes higher numbers to the
+file."""
 import http.client
 import http.server
 import json
@@ -30,7 +31,8 @@ class Forwarder:
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
-            disable_nagle_algorithm = True  # Otherwise each response waits 40 ms for the client's delayed acknowledgement.
+            # Otherwise each response waits 40 ms for the client's delayed acknowledgement.
+            disable_nagle_algorithm = True
 
             def forward(self):
                 body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -73,16 +75,31 @@ class Forwarder:
 
 
 def run_scripts(scripts, every=0):
-    """Returns the report of the runner. It has rows with line, expr, status and reason for each script. All samples move to blocks after
-    each `every` writes; 0 keeps them in memory."""
-    with Tidemark(config="query: {use_start_timestamps: true}\n") as tide, tempfile.TemporaryDirectory(prefix="tidemark-promqltest-") as folder:
+    """Returns the report of the runner. It has rows with line, expr, status and reason for each script. All samples
+    move to blocks after each `every` writes; 0 keeps them in memory."""
+    with Tidemark(config="query: {use_start_timestamps: true}\n") as tide, tempfile.TemporaryDirectory(
+        prefix="tidemark-promqltest-"
+    ) as folder:
         forwarder = Forwarder(tide, every) if every else None
         port = forwarder.port if forwarder else tide.port
         report = os.path.join(folder, "report.json")
         done = subprocess.run(
-            [sys.executable, str(SCRIPTS / "run_promtests.py"), "--isolate", "tenant", "--url",
-             "http://127.0.0.1:%d" % port, "--json", report, *map(str, scripts)],
-            capture_output=True, text=True, timeout=600, check=False)
+            [
+                sys.executable,
+                str(SCRIPTS / "run_promtests.py"),
+                "--isolate",
+                "tenant",
+                "--url",
+                "http://127.0.0.1:%d" % port,
+                "--json",
+                report,
+                *map(str, scripts),
+            ],
+            capture_output=True,
+            text=True,
+            timeout=600,
+            check=False,
+        )
         if forwarder:
             forwarder.close()
         if not os.path.exists(report):
@@ -94,7 +111,8 @@ def run_scripts(scripts, every=0):
 @unittest.skipUnless((SCRIPTS / "run_promtests.py").exists(), "the acceptance scripts are not at ../shared/promqltest")
 class Promqltest(unittest.TestCase):
     def test_samples_in_blocks_answer_the_same(self):
-        """Moves all samples to blocks after each write, and then after every second one, so that results combine blocks and memory."""
+        """Moves all samples to blocks after each write, and then after every second one, so that results combine blocks
+        and memory."""
         scripts = sorted(SCRIPTS.glob("*.test"))
         heads = run_scripts(scripts)
         for every in (1, 2):
@@ -104,7 +122,9 @@ class Promqltest(unittest.TestCase):
                 for row in report["rows"]:
                     other = there[(row["line"], row["expr"])]
                     with self.subTest(script=name, line=row["line"], every=every):
-                        self.assertEqual(row["status"], other["status"], other["expr"] + ": " + str(other["reason"])[:300])
+                        self.assertEqual(
+                            row["status"], other["status"], other["expr"] + ": " + str(other["reason"])[:300]
+                        )
 
     def test_no_script_falls_below_its_floor(self):
         scripts = sorted(SCRIPTS.glob("*.test"))
@@ -118,8 +138,10 @@ class Promqltest(unittest.TestCase):
             print("%-28s %4d of %4d passed, floor %4d" % (name, passed[name], report["evals"], floor.get(name, 0)))
             if passed[name] < floor.get(name, 0):
                 below += ["%s: %d passed, floor %d" % (name, passed[name], floor[name])]
-                below += ["  line %d: %s\n    %s" % (row["line"], row["expr"], row["reason"][:300])
-                          for row in failed[:REASONS_SHOWN_MAX]]
+                below += [
+                    "  line %d: %s\n    %s" % (row["line"], row["expr"], row["reason"][:300])
+                    for row in failed[:REASONS_SHOWN_MAX]
+                ]
         print("%d of %d passed" % (sum(passed.values()), sum(report["evals"] for report in files.values())))
         self.assertEqual(sorted(set(floor) - set(files)), [], "scripts with a floor are gone")
         self.assertEqual(below, [], "\n" + "\n".join(below))

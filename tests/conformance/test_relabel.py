@@ -1,6 +1,6 @@
-"""Sends generated series to a real Prometheus, which relabels them in many ways and forwards them by remote_write. Tidemark gets the
-same series and has the same rules, so both must end with the same label sets. RELABEL_SERIES and RELABEL_LISTS set how many series and
-lists of rules there are, and TEST_SEED their seed."""
+"""Sends generated series to a real Prometheus, which relabels them in many ways and forwards them by remote_write.
+Tidemark gets the same series and has the same rules, so both must end with the same label sets. RELABEL_SERIES and
+RELABEL_LISTS set how many series and lists of rules there are, and TEST_SEED their seed."""
 import json
 import os
 import random
@@ -13,17 +13,69 @@ from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S
 
 NAMES = ("job", "instance", "pod", "zone", "_tmp", "__meta_x", "größe", "a.b")
-VALUES = ("api", "API", "api-7", "host-1:9100", "host-2:9100", "Straße", "ΑΘΗΝΑ", "İi", "a;b", "a\nb", "$1", "7", "x" * 70, "ŉdž")
-REGEXES = ("(.*)", ".*", "", ".+", "api.*", "(?i)api(-?)(.*)", "(host)-(\\d+):(?P<port>.*)", "([a-z_]+);(.*)", "(.)(.*)", "[^;]*;.*", "a.b",
-           "7|api", "(x+?)(x*)", "\\pL+", "(a)|(7)", "(job|instance)", "_.*", "(.*)_(.*)", "__name__|job", "__name__|.*[eo].*")
+VALUES = (
+    "api",
+    "API",
+    "api-7",
+    "host-1:9100",
+    "host-2:9100",
+    "Straße",
+    "ΑΘΗΝΑ",
+    "İi",
+    "a;b",
+    "a\nb",
+    "$1",
+    "7",
+    "x" * 70,
+    "ŉdž",
+)
+REGEXES = (
+    "(.*)",
+    ".*",
+    "",
+    ".+",
+    "api.*",
+    "(?i)api(-?)(.*)",
+    "(host)-(\\d+):(?P<port>.*)",
+    "([a-z_]+);(.*)",
+    "(.)(.*)",
+    "[^;]*;.*",
+    "a.b",
+    "7|api",
+    "(x+?)(x*)",
+    "\\pL+",
+    "(a)|(7)",
+    "(job|instance)",
+    "_.*",
+    "(.*)_(.*)",
+    "__name__|job",
+    "__name__|.*[eo].*",
+)
 TEMPLATES = ("$1", "$2", "${1}_$2", "new", "", "$0", "${port}", "$$", "$1$1", "x${2}y", "$port:$1", "$", "${1", "$10")
 TARGETS = NAMES + ("__name__", "new", "$1", "${2}", "t_$1", "t_${port}")
 
 
 def rule(rng):
     """Returns a rule that Prometheus accepts."""
-    action = rng.choice(("replace", "replace", "replace", "replace", "keep", "drop", "keepequal", "dropequal", "hashmod", "labelmap", "labelmap",
-                         "labeldrop", "labelkeep", "lowercase", "uppercase"))
+    action = rng.choice(
+        (
+            "replace",
+            "replace",
+            "replace",
+            "replace",
+            "keep",
+            "drop",
+            "keepequal",
+            "dropequal",
+            "hashmod",
+            "labelmap",
+            "labelmap",
+            "labeldrop",
+            "labelkeep",
+            "lowercase",
+            "uppercase",
+        )
+    )
     out = {"action": action}
     if action not in ("labelmap", "labeldrop", "labelkeep") and rng.random() < 0.9:
         out["source_labels"] = [rng.choice(NAMES + ("__name__",)) for _ in range(rng.choice((1, 1, 2, 3)))]
@@ -38,7 +90,7 @@ def rule(rng):
     if action == "labelmap" and rng.random() < 0.7:
         out["replacement"] = rng.choice([text for text in TEMPLATES if text])
     if action == "hashmod":
-        out["modulus"] = rng.choice((1, 7, 2 ** 63 + 9))
+        out["modulus"] = rng.choice((1, 7, 2**63 + 9))
     if action in ("keep", "drop", "keepequal", "dropequal") and rng.random() < 0.7:
         return rule(rng)  # Rules that drop most series make the others pointless.
     return out
@@ -49,12 +101,30 @@ def series(rng, number):
     return dict(labels, __name__="metric_%d" % number)
 
 
-BAD = ({"action": "replace"}, {"action": "hashmod", "target_label": "a"}, {"action": "hashmod", "modulus": 3}, {"action": "nothing"},
-       {"target_label": "a", "regex": "("}, {"action": "lowercase", "target_label": "a", "replacement": "b"}, {"action": "labeldrop", "target_label": "a"},
-       {"action": "labelkeep", "source_labels": ["a"]}, {"action": "keepequal", "target_label": "a", "regex": "b"}, {"action": "uppercase"},
-       {"action": "labelmap", "replacement": ""}, {"target_label": "a", "source_labels": [""]}, {"action": "dropequal"}, {"target_label": ""})
-GOOD = ({"action": "Replace", "target_label": "a"}, {"target_label": "a", "replacement": ""}, {"action": "drop"}, {"action": "labelmap"},
-        {"action": "labeldrop", "separator": ";", "replacement": "$1"}, {"target_label": "a b"})
+BAD = (
+    {"action": "replace"},
+    {"action": "hashmod", "target_label": "a"},
+    {"action": "hashmod", "modulus": 3},
+    {"action": "nothing"},
+    {"target_label": "a", "regex": "("},
+    {"action": "lowercase", "target_label": "a", "replacement": "b"},
+    {"action": "labeldrop", "target_label": "a"},
+    {"action": "labelkeep", "source_labels": ["a"]},
+    {"action": "keepequal", "target_label": "a", "regex": "b"},
+    {"action": "uppercase"},
+    {"action": "labelmap", "replacement": ""},
+    {"target_label": "a", "source_labels": [""]},
+    {"action": "dropequal"},
+    {"target_label": ""},
+)
+GOOD = (
+    {"action": "Replace", "target_label": "a"},
+    {"target_label": "a", "replacement": ""},
+    {"action": "drop"},
+    {"action": "labelmap"},
+    {"action": "labeldrop", "separator": ";", "replacement": "$1"},
+    {"target_label": "a b"},
+)
 
 
 class Relabel(unittest.TestCase):
@@ -73,11 +143,17 @@ class Relabel(unittest.TestCase):
             for line in prometheus.request("GET", "/metrics")[1].decode().splitlines():
                 if line.startswith("prometheus_remote_storage_samples_pending{"):
                     pending += float(line.rsplit(" ", 1)[1])
-                if line.startswith(("prometheus_remote_storage_samples_total{", "prometheus_remote_storage_samples_dropped_total{")):
+                if line.startswith(
+                    ("prometheus_remote_storage_samples_total{", "prometheus_remote_storage_samples_dropped_total{")
+                ):
                     done += float(line.rsplit(" ", 1)[1])
             if done >= lists * count and pending == 0:
                 return
-            self.assertLess(time.monotonic(), deadline, "%d of %d, %d pending\n%s" % (done, lists * count, pending, prometheus.log()))
+            self.assertLess(
+                time.monotonic(),
+                deadline,
+                "%d of %d, %d pending\n%s" % (done, lists * count, pending, prometheus.log()),
+            )
             time.sleep(0.05)
 
     @staticmethod
@@ -88,13 +164,22 @@ class Relabel(unittest.TestCase):
     def test_generated_rules_make_the_same_series(self):
         seed, count = SEED, int(os.environ.get("RELABEL_SERIES", "150"))
         rng = random.Random(seed)
-        lists = [[rule(rng) for _ in range(rng.randrange(1, 5))] for _ in range(int(os.environ.get("RELABEL_LISTS", "40")))]
+        lists = [
+            [rule(rng) for _ in range(rng.randrange(1, 5))] for _ in range(int(os.environ.get("RELABEL_LISTS", "40")))
+        ]
         sent = [series(rng, number) for number in range(count)]
         tenants = [{"name": "ours-%d" % at, "write_relabel_configs": rules} for at, rules in enumerate(lists)]
         with Tidemark(config=json.dumps({"limits": {"tenants": tenants}})) as tide:
-            writers = [{"url": "http://127.0.0.1:%d/api/v1/write" % tide.port, "name": "list-%d" % at, "write_relabel_configs": rules,
-                        "headers": {"X-Scope-OrgID": "theirs-%d" % at},
-                        "queue_config": {"batch_send_deadline": "200ms", "max_shards": 1}} for at, rules in enumerate(lists)]
+            writers = [
+                {
+                    "url": "http://127.0.0.1:%d/api/v1/write" % tide.port,
+                    "name": "list-%d" % at,
+                    "write_relabel_configs": rules,
+                    "headers": {"X-Scope-OrgID": "theirs-%d" % at},
+                    "queue_config": {"batch_send_deadline": "200ms", "max_shards": 1},
+                }
+                for at, rules in enumerate(lists)
+            ]
             with oracle.Prometheus(self.prometheus3, config="remote_write: %s\n" % json.dumps(writers)) as prometheus:
                 # Prometheus forwards only samples that are newer than the start of its writers.
                 at_ms = int(time.time() * 1000) + 60000
@@ -114,14 +199,18 @@ class Relabel(unittest.TestCase):
         self.assertGreater(kept, len(lists) * count // 4)
 
     def test_the_same_rules_are_refused(self):
-        with Tidemark(config="{log: {level: info}}") as tide, oracle.Prometheus(self.prometheus3, extra=["--web.enable-lifecycle"]) as prometheus:
+        with Tidemark(config="{log: {level: info}}") as tide, oracle.Prometheus(
+            self.prometheus3, extra=["--web.enable-lifecycle"]
+        ) as prometheus:
             for bad, rules in ((True, BAD), (False, GOOD)):
                 for one in rules:
                     with self.subTest(rule=one):
                         with open(tide.config_path, "w", encoding="utf-8") as f:
                             json.dump({"write_relabel_configs": [one]}, f)
                         with open(prometheus.folder + "/prometheus.yml", "w", encoding="utf-8") as f:
-                            json.dump({"remote_write": [{"url": "http://127.0.0.1:1", "write_relabel_configs": [one]}]}, f)
+                            json.dump(
+                                {"remote_write": [{"url": "http://127.0.0.1:1", "write_relabel_configs": [one]}]}, f
+                            )
                         ours, theirs = tide.request("POST", "/-/reload"), prometheus.request("POST", "/-/reload")
                         self.assertEqual((theirs[0], ours.status), (500, 500) if bad else (200, 200), (theirs, ours))
 

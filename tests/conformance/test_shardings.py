@@ -1,5 +1,5 @@
-"""The same generated queries get the same bytes from processes with 1, 4, 16 and 64 shards, and from a cluster that evaluates them in parts.
-SHARDINGS_COUNT sets their number and TEST_SEED their seed."""
+"""The same generated queries get the same bytes from processes with 1, 4, 16 and 64 shards, and from a cluster that
+evaluates them in parts. SHARDINGS_COUNT sets their number and TEST_SEED their seed."""
 import contextlib
 import http.client
 import os
@@ -22,7 +22,9 @@ class Asker:
 
     def ask(self, params):
         path = "/api/v1/query" if "time" in params else "/api/v1/query_range"
-        self.connection.request("POST", path, urllib.parse.urlencode(params), {"Content-Type": "application/x-www-form-urlencoded"})
+        self.connection.request(
+            "POST", path, urllib.parse.urlencode(params), {"Content-Type": "application/x-www-form-urlencoded"}
+        )
         response = self.connection.getresponse()
         return response.status, response.read()
 

@@ -1,5 +1,5 @@
-"""The statistics of queries (`stats=all`) must be those of a real Prometheus 3. docs/api.md lists what differs. A query must not read more
-or need more than `/api/v1/explain` tells."""
+"""The statistics of queries (`stats=all`) must be those of a real Prometheus 3. docs/api.md lists what differs. A query
+must not read more or need more than `/api/v1/explain` tells."""
 import unittest
 
 import differential
@@ -27,9 +27,13 @@ class Statistics(unittest.TestCase):
     def check_plan(self, api, params, samples):
         reply = api.ask(params, "explain")
         self.assertEqual(reply["status"], "success", params)
-        most, read = ([entry[key] for key in keys] for entry, keys in (
-            (reply["data"], ("seriesMax", "samplesMax", "bytesMax")),
-            (samples, ("seriesRead", "samplesRead", "bytesRead"))))
+        most, read = (
+            [entry[key] for key in keys]
+            for entry, keys in (
+                (reply["data"], ("seriesMax", "samplesMax", "bytesMax")),
+                (samples, ("seriesRead", "samplesRead", "bytesRead")),
+            )
+        )
         self.assertTrue(all(a >= b for a, b in zip(most, read)), (params, most, read))
         self.plans.append([a <= 2 * b for a, b in zip(most, read)])
 

@@ -1,5 +1,6 @@
-"""Compares the program of the preset arm64, under qemu-user, with that of this machine, and runs its packages. `scripts/test.sh arm64`
-builds both first. ARM64_QUERIES sets the number of generated queries, and TEST_SEED their seed."""
+"""Compares the program of the preset arm64, under qemu-user, with that of this machine, and runs its packages.
+`scripts/test.sh arm64` builds both first. ARM64_QUERIES sets the number of generated queries, and TEST_SEED their
+seed."""
 import contextlib
 import io
 import json
@@ -41,13 +42,27 @@ def process(program, **options):
 
 
 def sweeps():
-    """Yields queries that call the functions of the C library with 40,000 arguments each. Few of their results may differ."""
-    forms = ["%s(vector(X))" % name for name in "exp ln log2 log10 sin cos tan asin acos atan sinh cosh tanh asinh acosh atanh".split()]
-    forms += ["X ^ 1.7", "X atan2 0.3", "histogram_quantile(X / 3, sum(size_bytes @ start()))", "histogram_fraction(0, X, sum(wait_seconds @ start()))"]
+    """Yields queries that call the functions of the C library with 40,000 arguments each. Few of their results may
+    differ."""
+    forms = [
+        "%s(vector(X))" % name
+        for name in "exp ln log2 log10 sin cos tan asin acos atan sinh cosh tanh asinh acosh atanh".split()
+    ]
+    forms += [
+        "X ^ 1.7",
+        "X atan2 0.3",
+        "histogram_quantile(X / 3, sum(size_bytes @ start()))",
+        "histogram_fraction(0, X, sum(wait_seconds @ start()))",
+    ]
     start = START_MS // 1000 + 3600
     for form in forms:
         for offset in (0, 1, 2, 30):
-            yield {"query": form.replace("X", "((time() - %d) / 1000 + %d)" % (start, offset)), "start": start, "end": start + 1000, "step": "0.1"}
+            yield {
+                "query": form.replace("X", "((time() - %d) / 1000 + %d)" % (start, offset)),
+                "start": start,
+                "end": start + 1000,
+                "step": "0.1",
+            }
 
 
 class Architectures(unittest.TestCase):
@@ -65,7 +80,11 @@ class Architectures(unittest.TestCase):
     def test_promql_answers_have_the_same_bytes(self):
         data = Dataset(SEED)
         bodies = [*data.bodies(), *NativeData(data).bodies()]
-        queries = [*fixed(SEED, True), *generated(SEED, int(os.environ.get("ARM64_QUERIES", "1000")), data.families, ()), *sweeps()]
+        queries = [
+            *fixed(SEED, True),
+            *generated(SEED, int(os.environ.get("ARM64_QUERIES", "1000")), data.families, ()),
+            *sweeps(),
+        ]
         with contextlib.ExitStack() as stack:
             askers = []
             for program in (PROGRAM, EMULATED):
@@ -81,7 +100,9 @@ class Architectures(unittest.TestCase):
                 with_result += b'"result":[{' in amd64[1]
                 if amd64 != arm64:
                     at = max(0, len(os.path.commonprefix([amd64[1], arm64[1]])) - 30)
-                    different.append("%s\n  amd64: %s\n  arm64: %s" % (params, amd64[1][at:at + 60], arm64[1][at:at + 60]))
+                    different.append(
+                        "%s\n  amd64: %s\n  arm64: %s" % (params, amd64[1][at : at + 60], arm64[1][at : at + 60])
+                    )
         print("%d queries, %d with a result, %d different" % (len(queries), with_result, len(different)))
         self.assertGreater(with_result, len(queries) // 4)
         self.assertEqual(len(different), 0, "seed %d:\n%s" % (SEED, "\n".join(different[:50])))
@@ -102,15 +123,25 @@ class Packages(unittest.TestCase):
             self.assertEqual(tide.stop(), 0)
 
     def test_debian_package(self):
-        """apt can install it on a Debian for arm64 that has nothing, and chooses a package for each library of the program."""
-        deb, = self.folder.glob("tidemark_*_arm64.deb")
-        apt = [ROOT / "scripts/private-apt.sh", self.folder / "apt", "bookworm", "apt-get", "-oAPT::Architecture=arm64", "-oAPT::Architectures=arm64"]
+        """apt can install it on a Debian for arm64 that has nothing, and chooses a package for each library of the
+        program."""
+        (deb,) = self.folder.glob("tidemark_*_arm64.deb")
+        apt = [
+            ROOT / "scripts/private-apt.sh",
+            self.folder / "apt",
+            "bookworm",
+            "apt-get",
+            "-oAPT::Architecture=arm64",
+            "-oAPT::Architectures=arm64",
+        ]
         output(*apt, "update")
         chosen = re.findall(r"(?m)^Inst (\S+)", output(*apt, "install", "--simulate", "--no-install-recommends", deb))
         output("dpkg-deb", "--extract", deb, self.folder / "deb")
         program = self.folder / "deb/usr/bin/tidemark"
         sysroot = ROOT / "build/arm64-sysroot"
-        files = "".join(path.read_text(encoding="utf-8") for path in sysroot.glob("var/lib/dpkg/info/*.list") if path.stem in chosen)
+        files = "".join(
+            path.read_text(encoding="utf-8") for path in sysroot.glob("var/lib/dpkg/info/*.list") if path.stem in chosen
+        )
         needed = re.findall(r"NEEDED +(\S+)", output("aarch64-linux-gnu-objdump", "-p", program))
         self.assertIn("libc.so.6", needed)
         self.assertEqual([library for library in needed if "/%s\n" % library not in files], [])
@@ -118,21 +149,28 @@ class Packages(unittest.TestCase):
 
     def test_image(self):
         with tarfile.open(*self.folder.glob("*-image-arm64.tar")) as layout:
-            manifest, = json.load(layout.extractfile("manifest.json"))
+            (manifest,) = json.load(layout.extractfile("manifest.json"))
             self.assertEqual(json.load(layout.extractfile(manifest["Config"]))["architecture"], "arm64")
             with tarfile.open(fileobj=io.BytesIO(layout.extractfile(*manifest["Layers"]).read())) as layer:
                 layer.extractall(self.folder / "container")
-        self.assertIn("======== gnutls28 ", (self.folder / "container/usr/share/doc/tidemark/copyright.bundled").read_text(encoding="utf-8"))
+        self.assertIn(
+            "======== gnutls28 ",
+            (self.folder / "container/usr/share/doc/tidemark/copyright.bundled").read_text(encoding="utf-8"),
+        )
         self.write_and_read(self.folder / "container/usr/bin/tidemark", "-L", self.folder / "container")
 
     def test_archive(self):
         with tarfile.open(*self.folder.glob("*-linux-arm64.tar.gz")) as archive:
             archive.extractall(self.folder / "archive")
-        root, = self.folder.glob("archive/*")
+        (root,) = self.folder.glob("archive/*")
         libraries = root / "lib/tidemark"
         # The launcher gets as far as the loader, which the kernel cannot start unless it has a handler for arm64.
-        launcher = subprocess.run(["qemu-aarch64", root / "bin/tidemark", "--version"], check=False, capture_output=True, text=True)
-        self.assertRegex(launcher.stdout + launcher.stderr, r"^tidemark \d|lib/tidemark/loader/tidemark: Exec format error")
+        launcher = subprocess.run(
+            ["qemu-aarch64", root / "bin/tidemark", "--version"], check=False, capture_output=True, text=True
+        )
+        self.assertRegex(
+            launcher.stdout + launcher.stderr, r"^tidemark \d|lib/tidemark/loader/tidemark: Exec format error"
+        )
         self.write_and_read(libraries / "tidemark", libraries / "loader/tidemark", "--library-path", libraries)
 
 

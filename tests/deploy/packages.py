@@ -1,5 +1,6 @@
-"""Installs the Debian package under a real systemd, and runs the image in Docker and Podman, with the commands of README.md. Each class
-has its own bare Debian 12, which boots in a sandbox. `scripts/test.sh systemd containers` runs this. Exits with 77 if it is skipped.
+"""Installs the Debian package under a real systemd, and runs the image in Docker and Podman, with the commands of
+README.md. Each class has its own bare Debian 12, which boots in a sandbox. `scripts/test.sh systemd containers` runs
+this. Exits with 77 if it is skipped.
 
 PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built."""
 import json
@@ -33,7 +34,9 @@ def setUpModule():
     if not os.environ.get("PACKAGES"):
         subprocess.run([ROOT / "scripts/package.sh", packages], check=True)
     subprocess.run(debian.bootstrap(base, "systemd-sysv", "dbus", "curl"), check=True)
-    (base / "etc/apt/apt.conf.d/90tests").write_text('APT::Get::Assume-Yes "true";\nDPkg::Options:: "--force-unsafe-io";\n', encoding="ascii")
+    (base / "etc/apt/apt.conf.d/90tests").write_text(
+        'APT::Get::Assume-Yes "true";\nDPkg::Options:: "--force-unsafe-io";\n', encoding="ascii"
+    )
     for file in packages.glob("tidemark[-_]*"):
         shutil.copy(file, base / "root")
 
@@ -118,11 +121,16 @@ class Systemd(OnMachine):
         self.assert_stored("booted")
 
     def test_another_directory_needs_the_setting_that_the_documents_name(self):
-        setting, folder = re.search(r"`(ReadWritePaths=(/[^`]+))`", (ROOT / "docs/getting-started.md").read_text(encoding="utf-8")).groups()
+        setting, folder = re.search(
+            r"`(ReadWritePaths=(/[^`]+))`", (ROOT / "docs/getting-started.md").read_text(encoding="utf-8")
+        ).groups()
         self.sh("install -d -o tidemark %s; sed -i 's|^data_dir: .*|data_dir: %s|' %s" % (folder, folder, CONFIG))
         self.sh("if systemctl restart tidemark; then exit 1; fi")
         eventually(lambda: self.assertRegex(self.sh("journalctl --unit tidemark"), folder + ".*Read-only file system"))
-        self.sh("cd /etc/systemd/system; mkdir tidemark.service.d; printf '[Service]\\n%s\\n' >tidemark.service.d/override.conf" % setting)
+        self.sh(
+            "cd /etc/systemd/system; mkdir tidemark.service.d; printf '[Service]\\n%s\\n' >tidemark.service.d/override.conf"
+            % setting
+        )
         self.sh("systemctl daemon-reload; systemctl restart tidemark")
         self.write("elsewhere")
         self.assert_stored("elsewhere")
@@ -173,10 +181,12 @@ class Docker(Container, OnMachine):
 class Podman(Container, OnMachine):
     @classmethod
     def setUpClass(cls):
-        cls.install("apt install --no-install-recommends podman podman-docker runc iptables")  # With a command `docker`.
+        # With a command `docker`.
+        cls.install("apt install --no-install-recommends podman podman-docker runc iptables")
         # Podman would raise these limits, which needs a permission that root lacks on some build machines.
         (cls.machine.root / "etc/containers/containers.conf").write_text(
-            '[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n', encoding="ascii")
+            '[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n', encoding="ascii"
+        )
 
 
 if __name__ == "__main__":

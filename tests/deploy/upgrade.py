@@ -1,5 +1,6 @@
-"""The previous release and this program in one cluster: a rolling upgrade and a downgrade, while samples, log lines and spans are written
-and rules are evaluated. scripts/build-previous.sh builds that release, unless TIDEMARK_PREVIOUS names its program."""
+"""The previous release and this program in one cluster: a rolling upgrade and a downgrade, while samples, log lines and
+spans are written and rules are evaluated. scripts/build-previous.sh builds that release, unless TIDEMARK_PREVIOUS names
+its program."""
 import contextlib
 import json
 import os
@@ -24,10 +25,13 @@ SERIES = 101  # Odd, so that the median is one of the values.
 RULES = {
     "name": "g",
     "interval": "1s",
-    "rules": [{"record": "load:sum", "expr": "sum(last_over_time(load[1d]))"}, {"alert": "Loaded", "expr": "load:sum > 0"}],
+    "rules": [
+        {"record": "load:sum", "expr": "sum(last_over_time(load[1d]))"},
+        {"alert": "Loaded", "expr": "load:sum > 0"},
+    ],
 }
-# The processes that get another version in each stage, and whether that is the newer one. Every role works with ingesters that are all
-# older, all newer, and mixed.
+# The processes that get another version in each stage, and whether that is the newer one. Every role works with
+# ingesters that are all older, all newer, and mixed.
 STAGES = [
     ("d1 q1 r1 d2 q2 r2", True),
     ("i1", True),
@@ -98,7 +102,10 @@ class Upgrade(TwoVersions):
         cluster.compare_digests()
         self.writers += writers
         upgraded = " ".join(node.name for node in cluster.nodes.values() if node.program == PROGRAM)
-        print("upgraded: %s; %d samples, %d log lines and %d spans are there, each once" % (upgraded or "none", *counts), flush=True)
+        print(
+            "upgraded: %s; %d samples, %d log lines and %d spans are there, each once" % (upgraded or "none", *counts),
+            flush=True,
+        )
 
     def check_pushdown(self, tenant):
         """A querier reads the series if ingesters decline a pushdown, so a right result is not enough."""
@@ -116,7 +123,8 @@ class Upgrade(TwoVersions):
                 self.assertGreater(now, then, query)
 
     def check_rules(self):
-        """Waits for a new result of the recording rule, and checks that none is missing. Returns when the alert began."""
+        """Waits for a new result of the recording rule, and checks that none is missing. Returns when the alert
+        began."""
         now = time.time()
 
         def recorded():
@@ -131,17 +139,23 @@ class Upgrade(TwoVersions):
         return [alert["activeAt"] for alert in self.data("/api/v1/alerts")["alerts"]]
 
     def shorten_retention(self):
-        """Makes the leaders write settings. The grace period that follows is part of the state that replicas compare."""
+        """Makes the leaders write settings. The grace period that follows is part of the state that replicas
+        compare."""
         self.retention_days -= 1
         self.cluster.cli("set", "retention=%dd" % self.retention_days)
-        wait_until(lambda: all(node.metrics()["tide_ingester_retention_grace_seconds"] > 0 for node in self.cluster.ingesters))
+        wait_until(
+            lambda: all(node.metrics()["tide_ingester_retention_grace_seconds"] > 0 for node in self.cluster.ingesters)
+        )
 
     def test_upgrade_and_downgrade(self):
         with self.running(newer=""):
             querier = self.cluster.queriers[0]
             self.write("expiring", START_MS - 1000 * DAY * 1000, "old")
             self.write("load", int(time.time() - 60) * 1000)
-            self.assertEqual(answered(lambda: querier.request("POST", "/config/v1/rules/upgrade", body=json.dumps(RULES))).status, 202)
+            self.assertEqual(
+                answered(lambda: querier.request("POST", "/config/v1/rules/upgrade", body=json.dumps(RULES))).status,
+                202,
+            )
             wait_until(lambda: self.queriers[0].get("/api/v1/alerts").json()["data"]["alerts"])
             active_at = self.check_rules()
             for names, newer in STAGES:
@@ -156,7 +170,10 @@ class Upgrade(TwoVersions):
         with self.running(newer="i1 d1 q1 r1"):
             self.stage("", True)
             shard = max(self.cluster.status()["shards"], key=lambda shard: shard["series"])["shard"]
-            wait_until(lambda: len(self.cluster.status()["shards"]) > 3 or self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
+            wait_until(
+                lambda: len(self.cluster.status()["shards"]) > 3
+                or self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0
+            )
             self.stage("i2", True)
             for writer in self.writers:
                 writer.check(*self.queriers)

@@ -1,5 +1,5 @@
-"""What a Kubernetes cluster usually gets from images: a name server for Services, and a provisioner of volumes. Both run in threads until
-the process ends."""
+"""What a Kubernetes cluster usually gets from images: a name server for Services, and a provisioner of volumes. Both
+run in threads until the process ends."""
 import contextlib
 import http.client
 import json
@@ -30,7 +30,9 @@ class Api:
 
         def follow():
             while True:
-                with contextlib.suppress(OSError, http.client.HTTPException), self.open(path + "?watch=true&timeoutSeconds=1000000") as events:
+                with contextlib.suppress(OSError, http.client.HTTPException), self.open(
+                    path + "?watch=true&timeoutSeconds=1000000"
+                ) as events:
                     items.clear()  # A watch begins with all objects that exist.
                     for event in map(json.loads, events):
                         if event["type"] == "DELETED":
@@ -45,10 +47,13 @@ class Api:
 
 
 class NameServer:
-    """Answers questions for the A records of Kubernetes' specification of DNS-based service discovery. It has no cache."""
+    """Answers questions for the A records of Kubernetes' specification of DNS-based service discovery. It has no
+    cache."""
 
     def __init__(self, api, address):
-        self.services, self.slices = api.mirror("/api/v1/services"), api.mirror("/apis/discovery.k8s.io/v1/endpointslices")
+        self.services, self.slices = api.mirror("/api/v1/services"), api.mirror(
+            "/apis/discovery.k8s.io/v1/endpointslices"
+        )
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.bind((address, 53))
         background(self.serve)
@@ -71,13 +76,17 @@ class NameServer:
         end = query.index(0, 12) + 1
         rest, labels = query[12:end], []
         while rest[0]:
-            labels.append(rest[1:1 + rest[0]].decode().lower())
-            rest = rest[1 + rest[0]:]
+            labels.append(rest[1 : 1 + rest[0]].decode().lower())
+            rest = rest[1 + rest[0] :]
         addresses = [address for name, address in self.records() if name == ".".join(labels)]
         authoritative_answer, no_such_name, type_a, ttl_s = 0x8480, 3, b"\0\1", 5
-        answers = [query[12:end + 4] + struct.pack(">IH4s", ttl_s, 4, socket.inet_aton(address)) for address in addresses if query[end:end + 2] == type_a]
+        answers = [
+            query[12 : end + 4] + struct.pack(">IH4s", ttl_s, 4, socket.inet_aton(address))
+            for address in addresses
+            if query[end : end + 2] == type_a
+        ]
         flags = authoritative_answer | (0 if addresses else no_such_name)
-        return query[:2] + struct.pack(">HHHHH", flags, 1, len(answers), 0, 0) + query[12:end + 4] + b"".join(answers)
+        return query[:2] + struct.pack(">HHHHH", flags, 1, len(answers), 0, 0) + query[12 : end + 4] + b"".join(answers)
 
     def serve(self):
         while True:
@@ -87,13 +96,19 @@ class NameServer:
 
 
 class Provisioner:
-    """The default storage class. A volume is a folder that every node can mount, like a network disk. Its size is only a number."""
+    """The default storage class. A volume is a folder that every node can mount, like a network disk. Its size is only
+    a number."""
 
     def __init__(self, api, folder):
         self.api, self.folder = api, folder
-        api.open("/apis/storage.k8s.io/v1/storageclasses", {
-            "metadata": {"name": "folders", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-            "provisioner": "test/folders", "allowVolumeExpansion": True}).close()
+        api.open(
+            "/apis/storage.k8s.io/v1/storageclasses",
+            {
+                "metadata": {"name": "folders", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+                "provisioner": "test/folders",
+                "allowVolumeExpansion": True,
+            },
+        ).close()
         api.mirror("/api/v1/persistentvolumeclaims", self.provision)
 
     def provision(self, claim):
@@ -101,8 +116,27 @@ class Provisioner:
         if (self.folder / uid).exists():
             return
         (self.folder / uid / "lost+found").mkdir(0o700, parents=True)  # As in a new file system.
-        self.api.open("/api/v1/persistentvolumes", {"metadata": {"name": uid}, "spec": {
-            "claimRef": {"namespace": claim["metadata"]["namespace"], "name": claim["metadata"]["name"], "uid": uid},
-            "storageClassName": "folders", "accessModes": spec["accessModes"], "capacity": spec["resources"]["requests"],
-            "local": {"path": str(self.folder / uid)},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}]}}}}).close()
+        self.api.open(
+            "/api/v1/persistentvolumes",
+            {
+                "metadata": {"name": uid},
+                "spec": {
+                    "claimRef": {
+                        "namespace": claim["metadata"]["namespace"],
+                        "name": claim["metadata"]["name"],
+                        "uid": uid,
+                    },
+                    "storageClassName": "folders",
+                    "accessModes": spec["accessModes"],
+                    "capacity": spec["resources"]["requests"],
+                    "local": {"path": str(self.folder / uid)},
+                    "nodeAffinity": {
+                        "required": {
+                            "nodeSelectorTerms": [
+                                {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}
+                            ]
+                        }
+                    },
+                },
+            },
+        ).close()

@@ -1,4 +1,5 @@
-"""Tests the Helm chart on a real Kubernetes with four nodes: `scripts/test.sh kubernetes`. Exits with 77 if this machine cannot run one.
+"""Tests the Helm chart on a real Kubernetes with four nodes: `scripts/test.sh kubernetes`. Exits with 77 if this
+machine cannot run one.
 
     PYTHONPATH=tests/support python3 tests/kubernetes/chart.py [CLASS[.TEST]...]
 
@@ -31,18 +32,32 @@ from waiting import wait_until
 
 SOAK_SECONDS = int(os.environ.get("SOAK_SECONDS", "0"))
 # With these requests, five ingesters fit on four nodes with two cores, and all pods fit while a node is drained.
-SMALL = {role: {"resources": {"requests": {"cpu": "100m", "memory": "256Mi"}}} for role in ("ingester", "distributor", "querier", "ruler", "compactor")}
+SMALL = {
+    role: {"resources": {"requests": {"cpu": "100m", "memory": "256Mi"}}}
+    for role in ("ingester", "distributor", "querier", "ruler", "compactor")
+}
 # Here, the Services learn at once of a pod that stops. This saves 24 s in each rolling upgrade.
 QUICK = {**SMALL, "config": {"http": {"shutdown_delay": "2s"}}}
-RULES = {"test.yml": {"groups": [{"name": "test", "interval": "5s", "rules": [{"record": "recorded", "expr": "vector(time())"},
-                                                                              {"alert": "Always", "expr": "vector(1)"}]}]}}
+RULES = {
+    "test.yml": {
+        "groups": [
+            {
+                "name": "test",
+                "interval": "5s",
+                "rules": [{"record": "recorded", "expr": "vector(time())"}, {"alert": "Always", "expr": "vector(1)"}],
+            }
+        ]
+    }
+}
 kubernetes = None
 
 
 def setUpModule():
     global kubernetes
     version = re.search(r"(?m)^appVersion: (.*)", (ROOT / "helm/tidemark/Chart.yaml").read_text(encoding="utf-8"))[1]
-    kubernetes = Kubernetes(os.environ["KUBERNETES_FOLDER"], "%s/tidemark-%s-image.tar" % (os.environ["PACKAGES"], version), nodes=4)
+    kubernetes = Kubernetes(
+        os.environ["KUBERNETES_FOLDER"], "%s/tidemark-%s-image.tar" % (os.environ["PACKAGES"], version), nodes=4
+    )
     unittest.addModuleCleanup(kubernetes.close)
     kubernetes.start()
 
@@ -125,7 +140,9 @@ class Defaults(Installed):
             release.settle(5)
             notes = release.upgrade({"ingester": {"replicas": 3}})
             release.settle(3)
-            commands = [line.split()[3:] for line in notes.splitlines() if " decommission " in line or " delete pvc " in line]
+            commands = [
+                line.split()[3:] for line in notes.splitlines() if " decommission " in line or " delete pvc " in line
+            ]
             self.assertEqual(len(commands), 4, notes)
             for words in commands:
                 release.kubectl(*words)
@@ -171,20 +188,34 @@ class Incidents(Installed):
         pods = release.uids("ingester")
         self.assert_refused(larger, "Larger volumes")
         for ordinal in range(3):
-            release.kubectl("patch", "pvc", "data-%s-%d" % (INGESTERS, ordinal), "--patch", '{"spec": {"resources": {"requests": {"storage": "100Gi"}}}}')
+            release.kubectl(
+                "patch",
+                "pvc",
+                "data-%s-%d" % (INGESTERS, ordinal),
+                "--patch",
+                '{"spec": {"resources": {"requests": {"storage": "100Gi"}}}}',
+            )
         release.kubectl("delete", "statefulset", INGESTERS, "--cascade=orphan")
         release.upgrade(larger)
         release.settle()
         self.assertEqual(release.uids("ingester"), pods)
-        self.assertEqual(release.kubectl("get", "statefulset", INGESTERS, "--output=jsonpath={..volumeClaimTemplates..storage}"), "100Gi")
+        self.assertEqual(
+            release.kubectl("get", "statefulset", INGESTERS, "--output=jsonpath={..volumeClaimTemplates..storage}"),
+            "100Gi",
+        )
 
     def test_rollback_of_an_invalid_configuration(self):
         release = self.release
         last = INGESTERS + "-2"
         with release.under_load():
             release.upgrade({"config": {"retention": "13m"}}, options=[])
-            wait_until(lambda: release.kubectl("get", "pod", last, "--ignore-not-found", "--output=jsonpath={..lastState..exitCode}") == "1"
-                       or time.sleep(1))
+            wait_until(
+                lambda: release.kubectl(
+                    "get", "pod", last, "--ignore-not-found", "--output=jsonpath={..lastState..exitCode}"
+                )
+                == "1"
+                or time.sleep(1)
+            )
             self.kill(INGESTERS + "-0")  # It still has the old configuration.
             release.helm("rollback", *WAIT)
             release.settle()
@@ -196,7 +227,13 @@ class Incidents(Installed):
         release.kubectl("delete", "pod", INGESTERS + "-0")
         release.kubectl("wait", "statefulset", INGESTERS, "--for=jsonpath={.status.readyReplicas}=2", WAIT[1])
         # Only the first ingester cannot start now.
-        release.kubectl("patch", "pod", INGESTERS + "-0", "--patch", '{"spec": {"containers": [{"name": "tidemark", "image": "missing"}]}}')
+        release.kubectl(
+            "patch",
+            "pod",
+            INGESTERS + "-0",
+            "--patch",
+            '{"spec": {"containers": [{"name": "tidemark", "image": "missing"}]}}',
+        )
         release.kubectl("uncordon", *kubernetes.nodes)
         pods = release.uids("ingester")
         done = release.upgrade({"ingester": {"podAnnotations": {"a": "b"}}}, options=["--timeout=15s"], check=False)
@@ -207,10 +244,13 @@ class Incidents(Installed):
 
 
 def cluster_secrets(release, names=()):
-    """Creates the Secrets for TLS between the pods and for the join token. Returns their values, and the files of the first one."""
+    """Creates the Secrets for TLS between the pods and for the join token. Returns their values, and the files of the
+    first one."""
     path = str(kubernetes.folder / release.namespace)
     certificates.authority(path + "-ca", "authority")
-    certificates.certificate(path, path + "-ca", 1, alternatives=",".join("DNS:" + name for name in ["tidemark", *names]))
+    certificates.certificate(
+        path, path + "-ca", 1, alternatives=",".join("DNS:" + name for name in ["tidemark", *names])
+    )
     files = {"ca.crt": path + "-ca.pem", "tls.crt": path + ".pem", "tls.key": path + ".key"}
     release.create("Secret", "tls", contents(files))
     release.create("Secret", "join", {"token": "0123456789abcdef"})
@@ -233,8 +273,11 @@ class SecuredLater(Installed):
         for key, value in secrets.items():
             self.assert_refused({key: value}, "one step in each upgrade")
         with release.under_load():
-            for step in ({"tls": {**secrets["tls"], "mode": "allow"}, "joinToken": {**secrets["joinToken"], "optional": True}},
-                         {"tls": {"mode": "prefer"}, "joinToken": {"optional": False}}, {"tls": {"mode": "require"}}):
+            for step in (
+                {"tls": {**secrets["tls"], "mode": "allow"}, "joinToken": {**secrets["joinToken"], "optional": True}},
+                {"tls": {"mode": "prefer"}, "joinToken": {"optional": False}},
+                {"tls": {"mode": "require"}},
+            ):
                 release.upgrade(step)
             release.settle()
         pods, running = release.uids(), release.revision()
@@ -262,17 +305,34 @@ class Single(Installed):
 
 class WithEverything(Installed):
     """Mutual TLS, a join token, HTTPS with users, OTLP/gRPC, S3, rules and dashboards."""
+
     rules, tenant = RULES, "anonymous"
 
     @classmethod
     def values(cls):
         release = cls.release
         services = [release.distributor, release.querier]
-        values, files = cluster_secrets(release, [name for service in services for name in (service.host, service.host.split(".")[0])])
-        users = [{"username": "load", "certificate": "tidemark", "tenants": ["*"], "rights": ["read", "write", "admin"]},
-                 {"username": "test", "bearer_token": hashlib.sha256(b"secret").hexdigest(), "tenants": ["helm-test"], "rights": ["read", "write"]}]
-        https = {"cert_file": "tls.crt", "key_file": "tls.key", "client_ca_file": "ca.crt", "client_auth_type": "VerifyClientCertIfGiven"}
-        release.create("Secret", "web", {"web.yaml": json.dumps({"tls_server_config": https, "users": users}), **contents(files)})
+        values, files = cluster_secrets(
+            release, [name for service in services for name in (service.host, service.host.split(".")[0])]
+        )
+        users = [
+            {"username": "load", "certificate": "tidemark", "tenants": ["*"], "rights": ["read", "write", "admin"]},
+            {
+                "username": "test",
+                "bearer_token": hashlib.sha256(b"secret").hexdigest(),
+                "tenants": ["helm-test"],
+                "rights": ["read", "write"],
+            },
+        ]
+        https = {
+            "cert_file": "tls.crt",
+            "key_file": "tls.key",
+            "client_ca_file": "ca.crt",
+            "client_auth_type": "VerifyClientCertIfGiven",
+        }
+        release.create(
+            "Secret", "web", {"web.yaml": json.dumps({"tls_server_config": https, "users": users}), **contents(files)}
+        )
         login = {"authorization": {"credentials": "secret"}, "tls_config": {"ca_file": "ca.crt"}}
         release.create("Secret", "test", {"http.yaml": json.dumps(login), "ca.crt": contents(files)["ca.crt"]})
         cls.stranger = Service(release.querier.host, ssl.create_default_context(cafile=files["ca.crt"]))
@@ -284,15 +344,35 @@ class WithEverything(Installed):
         cls.addClassCleanup(cls.s3.close)
         cls.addClassCleanup(cls.alertmanager.close)
         release.create("Secret", "s3", object_store.KEYS)
-        release.create("ConfigMap", "dashboards", {"mine.json": json.dumps({"uid": "mine", "title": "Mine", "panels": []})})
-        return {**values, **SMALL, "web": {"secret": "web", "https": True}, "test": {"secret": "test"}, "rules": cls.rules,
-                "s3": {"bucket": "blocks", "endpoint": "http://%s:%d" % (ROUTER, cls.s3.port), "pathStyle": True, "secret": "s3"},
-                "dashboards": {"configMap": "dashboards"}, "networkPolicy": {"enabled": True},
-                "config": {"otlp": {"grpc_listen": ":4317"}, "ruler": {"alertmanagers": [cls.alertmanager.url], "tenant": cls.tenant}}}
+        release.create(
+            "ConfigMap", "dashboards", {"mine.json": json.dumps({"uid": "mine", "title": "Mine", "panels": []})}
+        )
+        return {
+            **values,
+            **SMALL,
+            "web": {"secret": "web", "https": True},
+            "test": {"secret": "test"},
+            "rules": cls.rules,
+            "s3": {
+                "bucket": "blocks",
+                "endpoint": "http://%s:%d" % (ROUTER, cls.s3.port),
+                "pathStyle": True,
+                "secret": "s3",
+            },
+            "dashboards": {"configMap": "dashboards"},
+            "networkPolicy": {"enabled": True},
+            "config": {
+                "otlp": {"grpc_listen": ":4317"},
+                "ruler": {"alertmanagers": [cls.alertmanager.url], "tenant": cls.tenant},
+            },
+        }
 
     def assert_rules_are_evaluated(self):
         since = time.time()
-        wait_until(lambda: self.release.querier.query("recorded > %f" % since, time.time(), self.tenant) or time.sleep(1), "no rule is recorded")
+        wait_until(
+            lambda: self.release.querier.query("recorded > %f" % since, time.time(), self.tenant) or time.sleep(1),
+            "no rule is recorded",
+        )
         wait_until(lambda: self.alertmanager.told("Always"))
 
 
@@ -326,7 +406,9 @@ class Secured(WithEverything):
 
 @unittest.skipUnless(SOAK_SECONDS, "needs SOAK_SECONDS")
 class Soak(WithEverything):
-    """Kills a pod every five minutes, splits a shard, and upgrades after a third of the time. The alerts of docs/alerts.yaml watch the cluster."""
+    """Kills a pod every five minutes, splits a shard, and upgrades after a third of the time. The alerts of
+    docs/alerts.yaml watch the cluster."""
+
     tenant = "_tidemark"
     KILL_EVERY_S = 300
     # The load adds a few MiB of samples, lines and spans in an hour, and each restarted process adds its own series.
@@ -335,9 +417,15 @@ class Soak(WithEverything):
     @classmethod
     def values(cls):
         values = super().values()
-        cls.release.create("ConfigMap", "alerts", {"alerts.yaml": (ROOT / "docs/alerts.yaml").read_text(encoding="utf-8")})
+        cls.release.create(
+            "ConfigMap", "alerts", {"alerts.yaml": (ROOT / "docs/alerts.yaml").read_text(encoding="utf-8")}
+        )
         values["config"]["ruler"]["rule_files"] = ["/etc/tidemark/rules/*", "/etc/alerts/*.yaml"]
-        return {**values, "volumes": [{"name": "alerts", "configMap": {"name": "alerts"}}], "volumeMounts": [{"name": "alerts", "mountPath": "/etc/alerts"}]}
+        return {
+            **values,
+            "volumes": [{"name": "alerts", "configMap": {"name": "alerts"}}],
+            "volumeMounts": [{"name": "alerts", "mountPath": "/etc/alerts"}],
+        }
 
     def test_soak(self):
         started = time.time()
@@ -348,19 +436,30 @@ class Soak(WithEverything):
             self.release.cluster("digest")
         with self.subTest("no false alert"):
             self.assert_rules_are_evaluated()
-            fired = {(alert["labels"]["alertname"], alert["labels"].get("instance")) for _, alert in self.alertmanager.alerts}
+            fired = {
+                (alert["labels"]["alertname"], alert["labels"].get("instance")) for _, alert in self.alertmanager.alerts
+            }
             print("alerts: %s" % sorted(fired, key=str))
-            right = {("TidemarkRestartingFrequently", name + ":9009") for name, count in self.restarts.items() if count > 2}
+            right = {
+                ("TidemarkRestartingFrequently", name + ":9009") for name, count in self.restarts.items() if count > 2
+            }
             self.assertEqual(fired - right, {("Always", None)})
         with self.subTest("memory is flat"):
-            self.assertEqual({role: mib for role, mib in self.memory_growth(started).items() if mib > self.GROWTH_MIB_MAX}, {})
+            self.assertEqual(
+                {role: mib for role, mib in self.memory_growth(started).items() if mib > self.GROWTH_MIB_MAX}, {}
+            )
 
     def cause_events(self, started):
-        """Every other victim is an ingester. Counts in `restarts` how often each name of a pod has got a new process."""
+        """Every other victim is an ingester. Counts in `restarts` how often each name of a pod has got a new
+        process."""
         release, self.restarts = self.release, collections.Counter()
-        rng, roles = random.Random(SEED), itertools.cycle(role for other in SMALL if other != "ingester" for role in ("ingester", other))
+        rng, roles = random.Random(SEED), itertools.cycle(
+            role for other in SMALL if other != "ingester" for role in ("ingester", other)
+        )
         kills = [(at, "kill") for at in range(self.KILL_EVERY_S // 2, SOAK_SECONDS, self.KILL_EVERY_S)]
-        for at, event in sorted([*kills, (SOAK_SECONDS // 6, "split"), (SOAK_SECONDS // 3, "upgrade"), (SOAK_SECONDS, "end")]):
+        for at, event in sorted(
+            [*kills, (SOAK_SECONDS // 6, "split"), (SOAK_SECONDS // 3, "upgrade"), (SOAK_SECONDS, "end")]
+        ):
             time.sleep(max(0, started + at - time.time()))
             if event == "kill":
                 names = sorted(release.pods(next(roles)))
@@ -374,14 +473,24 @@ class Soak(WithEverything):
                 self.restarts.update(list(release.pods("ingester")))  # The pods of other roles get new names.
                 release.upgrade({"config": {"query": {"timeout": "1m"}}})
             release.settle()
-            print("%4d s: %s; settled after %.0f s, with %d shards" % (at, event, time.time() - started - at, release.shard_count()))
+            print(
+                "%4d s: %s; settled after %.0f s, with %d shards"
+                % (at, event, time.time() - started - at, release.shard_count())
+            )
 
     def memory_growth(self, started):
-        """Prints the memory of the largest process of each role in six periods. Returns {role: MiB} by which the last exceeds the first half."""
+        """Prints the memory of the largest process of each role in six periods. Returns {role: MiB} by which the last
+        exceeds the first half."""
         growth = {}
         for role in SMALL:
-            query = 'max(avg_over_time(process_resident_memory_anon_bytes{instance=~".*-%s-.*"}[%ds])) / 2^20' % (role, SOAK_SECONDS // 6)
-            mib = [float(self.release.querier.query(query, started + SOAK_SECONDS * part / 6, self.tenant)[0]["value"][1]) for part in range(1, 7)]
+            query = 'max(avg_over_time(process_resident_memory_anon_bytes{instance=~".*-%s-.*"}[%ds])) / 2^20' % (
+                role,
+                SOAK_SECONDS // 6,
+            )
+            mib = [
+                float(self.release.querier.query(query, started + SOAK_SECONDS * part / 6, self.tenant)[0]["value"][1])
+                for part in range(1, 7)
+            ]
             print("MiB of a %-11s %s" % (role, " ".join("%5.0f" % value for value in mib)))
             growth[role] = mib[-1] - max(mib[:3])
         return growth

@@ -26,7 +26,9 @@ def address_of(ordinal):
 
 
 def is_ready(pod):
-    return "deletionTimestamp" not in pod["metadata"] and any(container["ready"] for container in pod["status"].get("containerStatuses", []))
+    return "deletionTimestamp" not in pod["metadata"] and any(
+        container["ready"] for container in pod["status"].get("containerStatuses", [])
+    )
 
 
 class Service(Client):
@@ -37,7 +39,11 @@ class Service(Client):
         self.tls = tls
 
     def connect(self, timeout):
-        return http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=self.tls) if self.tls else super().connect(timeout)
+        return (
+            http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=self.tls)
+            if self.tls
+            else super().connect(timeout)
+        )
 
 
 class Release:
@@ -60,35 +66,74 @@ class Release:
 
     def create(self, kind, name, files):
         """Creates a Secret or a ConfigMap."""
-        self.kubectl("create", "--filename=-", text=json.dumps(
-            {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "stringData" if kind == "Secret" else "data": files}))
+        self.kubectl(
+            "create",
+            "--filename=-",
+            text=json.dumps(
+                {
+                    "apiVersion": "v1",
+                    "kind": kind,
+                    "metadata": {"name": name},
+                    "stringData" if kind == "Secret" else "data": files,
+                }
+            ),
+        )
 
     def install(self, values):
         self.helm("install", ROOT / "helm/tidemark", "--values=-", *WAIT, text=json.dumps(values))
 
     def upgrade(self, values, options=WAIT, check=True):
-        return self.helm("upgrade", ROOT / "helm/tidemark", "--reuse-values", "--values=-", *options, text=json.dumps(values), check=check)
+        return self.helm(
+            "upgrade",
+            ROOT / "helm/tidemark",
+            "--reuse-values",
+            "--values=-",
+            *options,
+            text=json.dumps(values),
+            check=check,
+        )
 
     def revision(self):
         return json.loads(self.helm("status", "--output=json"))["version"]
 
     def pods(self, *roles):
         """Returns {name: object}, by default for all pods that run a role."""
-        selector = "app.kubernetes.io/component in (%s)" % ",".join(roles or ["ingester", "distributor", "querier", "ruler", "compactor", "single"])
-        return {pod["metadata"]["name"]: pod for pod in json.loads(self.kubectl("get", "pods", "--selector", selector, "--output=json"))["items"]}
+        selector = "app.kubernetes.io/component in (%s)" % ",".join(
+            roles or ["ingester", "distributor", "querier", "ruler", "compactor", "single"]
+        )
+        return {
+            pod["metadata"]["name"]: pod
+            for pod in json.loads(self.kubectl("get", "pods", "--selector", selector, "--output=json"))["items"]
+        }
 
     def uids(self, *roles):
         return {pod["metadata"]["uid"] for pod in self.pods(*roles).values()}
 
     def cluster(self, *words, **options):
         """Runs `tidemark cluster` as helm/README.md does."""
-        return self.kubectl("exec", INGESTERS + "-0", "--", "tidemark", "cluster", *words, "--config.file", "/etc/tidemark/config/tidemark.yaml", **options)
+        return self.kubectl(
+            "exec",
+            INGESTERS + "-0",
+            "--",
+            "tidemark",
+            "cluster",
+            *words,
+            "--config.file",
+            "/etc/tidemark/config/tidemark.yaml",
+            **options,
+        )
 
     def settle(self, ingesters=3):
-        """Waits until just so many ingesters are active, all of them have replicas, and no pod is starting or stopping. Returns their status."""
+        """Waits until just so many ingesters are active, all of them have replicas, and no pod is starting or stopping.
+        Returns their status."""
+
         def active():
             done = self.cluster("status", "--json", "--wait", "--timeout=20s", check=False)
-            nodes = [node for node in json.loads(done.stdout)["nodes"] if node["state"] == "active"] if done.returncode == 0 else []
+            nodes = (
+                [node for node in json.loads(done.stdout)["nodes"] if node["state"] == "active"]
+                if done.returncode == 0
+                else []
+            )
             return len(nodes) == ingesters and all(node["replicas"] for node in nodes) and nodes
 
         self.kubectl("rollout", "status", "statefulset,deployment", WAIT[1])
@@ -101,14 +146,31 @@ class Release:
     def split(self):
         """Splits the first shard. That is refused while a replica has not reported on the current map."""
         before = self.shard_count()
-        wait_until(lambda: self.cluster("split", "0", "--wait", check=False).returncode == 0, lambda: self.cluster("split", "0", check=False))
+        wait_until(
+            lambda: self.cluster("split", "0", "--wait", check=False).returncode == 0,
+            lambda: self.cluster("split", "0", check=False),
+        )
         assert self.shard_count() > before
 
     def describe(self):
         """Returns the state of the pods, why they are not ready, and the ends of their logs."""
-        logs = self.kubectl("logs", "--selector=app.kubernetes.io/instance=metrics", "--prefix", "--tail=20", "--ignore-errors", check=False)
+        logs = self.kubectl(
+            "logs",
+            "--selector=app.kubernetes.io/instance=metrics",
+            "--prefix",
+            "--tail=20",
+            "--ignore-errors",
+            check=False,
+        )
         reasons = ["%s: %s\n" % (name, self.readiness(pod)) for name, pod in self.pods().items() if not is_ready(pod)]
-        return "".join([self.kubectl("get", "pods,jobs,pvc", "--output=wide"), *reasons, self.kubectl("events", "--types=Warning")[-3000:], logs.stdout])
+        return "".join(
+            [
+                self.kubectl("get", "pods,jobs,pvc", "--output=wide"),
+                *reasons,
+                self.kubectl("events", "--types=Warning")[-3000:],
+                logs.stdout,
+            ]
+        )
 
     def readiness(self, pod):
         tls = self.querier.tls and ssl._create_unverified_context()  # The certificate does not have the address.
@@ -123,13 +185,16 @@ class Release:
 
     @contextlib.contextmanager
     def under_load(self):
-        """Writes samples, log lines and spans to a new tenant during the block, and counts the samples all the time. Afterwards all that was
-        acknowledged must be stored once. Yields the Load."""
+        """Writes samples, log lines and spans to a new tenant during the block, and counts the samples all the time.
+        Afterwards all that was acknowledged must be stored once. Yields the Load."""
         self.tenants += 1
         tenant, distributors = "load%d" % self.tenants, lambda: [self.distributor]
-        with Load(None, writers=2, series=50, samples_per_second=500, tenant=tenant, seed=SEED, nodes=distributors) as load, \
-                LogWriter(distributors, tenant, SEED, steps_per_second=5) as lines, SpanWriter(distributors, tenant, SEED) as spans:
-            watcher = Watcher(lambda: [self.querier], load.writers, time_ms(10 ** 7) / 1000, seed=SEED, pause_s=1)
+        with Load(
+            None, writers=2, series=50, samples_per_second=500, tenant=tenant, seed=SEED, nodes=distributors
+        ) as load, LogWriter(distributors, tenant, SEED, steps_per_second=5) as lines, SpanWriter(
+            distributors, tenant, SEED
+        ) as spans:
+            watcher = Watcher(lambda: [self.querier], load.writers, time_ms(10**7) / 1000, seed=SEED, pause_s=1)
             watcher.start()
             try:
                 yield load
@@ -138,6 +203,11 @@ class Release:
                 spans.finish()
             finally:
                 watcher.stop()
-        print("\n%s; %d counts were right, %d failed, the longest took %.1f s" % (
-            load.figures(), watcher.asked, sum(watcher.unanswered.values()), watcher.longest))
-        print("stored once: %d samples, %d log lines, %d spans" % tuple(writer.check(Retrying(self.querier)) for writer in (load, lines, spans)))
+        print(
+            "\n%s; %d counts were right, %d failed, the longest took %.1f s"
+            % (load.figures(), watcher.asked, sum(watcher.unanswered.values()), watcher.longest)
+        )
+        print(
+            "stored once: %d samples, %d log lines, %d spans"
+            % tuple(writer.check(Retrying(self.querier)) for writer in (load, lines, spans))
+        )

@@ -1,5 +1,5 @@
-"""Uses S3 behind a proxy with network and server errors. Acknowledged objects must exist, reads must be correct, and other operations
-must return an error that names the object."""
+"""Uses S3 behind a proxy with network and server errors. Acknowledged objects must exist, reads must be correct, and
+other operations must return an error that names the object."""
 import os
 import random
 import shutil
@@ -7,8 +7,19 @@ import tempfile
 import time
 import unittest
 
-from object_store import (Proxy, Server, Store, change_answer, change_request, cut_answer, lose_answer, refuse, say,
-                          stall_answer, with_header)
+from object_store import (
+    Proxy,
+    Server,
+    Store,
+    change_answer,
+    change_request,
+    cut_answer,
+    lose_answer,
+    refuse,
+    say,
+    stall_answer,
+    with_header,
+)
 
 PART = 100_000
 SLOW_DOWN = b"<Error><Code>SlowDown</Code><Message>Reduce your request rate.</Message></Error>"
@@ -37,8 +48,11 @@ class Faults(unittest.TestCase):
         self.store = self.open()
 
     def open(self, **options):
-        store = Store(self.url, {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % self.proxy.port},
-                      **dict(dict(part_bytes=PART, stall_ms=60000, deadline_ms=120000), **options))
+        store = Store(
+            self.url,
+            {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % self.proxy.port},
+            **dict(dict(part_bytes=PART, stall_ms=60000, deadline_ms=120000), **options),
+        )
         self.assertEqual(store.opened, ("ok", ""))
         return store
 
@@ -49,7 +63,9 @@ class Faults(unittest.TestCase):
     def tearDown(self):
         self.assertEqual(self.store.close(), 0)
         self.proxy.close()
-        self.assertEqual({method: left for method, left in self.proxy.faults.items() if left}, {}, "faults that nothing met")
+        self.assertEqual(
+            {method: left for method, left in self.proxy.faults.items() if left}, {}, "faults that nothing met"
+        )
 
     def ok(self, answer):
         self.assertEqual(answer.status, "ok", answer.text)
@@ -72,10 +88,17 @@ class Faults(unittest.TestCase):
 
     def test_a_put_outlives_what_passes(self):
         for name, fault in {
-                "500": say(500, INTERNAL), "502": say(502, b"<html>Bad gateway</html>"), "503": say(503, SLOW_DOWN),
-                "504": say(504), "429": say(429), "timeout": say(400, b"<Error><Code>RequestTimeout</Code></Error>"),
-                "refused": refuse, "cut": "cut_body", "lost": lose_answer,
-                "spoiled": change_request(lambda body: bytes([body[0] ^ 1]) + body[1:])}.items():
+            "500": say(500, INTERNAL),
+            "502": say(502, b"<html>Bad gateway</html>"),
+            "503": say(503, SLOW_DOWN),
+            "504": say(504),
+            "429": say(429),
+            "timeout": say(400, b"<Error><Code>RequestTimeout</Code></Error>"),
+            "refused": refuse,
+            "cut": "cut_body",
+            "lost": lose_answer,
+            "spoiled": change_request(lambda body: bytes([body[0] ^ 1]) + body[1:]),
+        }.items():
             with self.subTest(fault=name):
                 before = len(self.proxy.seen("PUT"))
                 self.proxy.next("PUT", fault)
@@ -108,20 +131,31 @@ class Faults(unittest.TestCase):
         self.ok(answer)
         self.ok(self.store.open("object"))
         for name, fault in {
-                "503": say(503, SLOW_DOWN), "refused": refuse, "cut": cut_answer(PART // 3),
-                "too short": change_answer(lambda status, headers, body: (status, headers, body[:-1])),
-                "another range": change_answer(lambda status, headers, body: (
-                    status, [("Content-Range", "bytes 0-49999/100000") if name.lower() == "content-range" else (name, value)
-                             for name, value in headers], body[::-1])),
-                "no range": change_answer(lambda status, headers, body: (200, headers, body[::-1]))}.items():
+            "503": say(503, SLOW_DOWN),
+            "refused": refuse,
+            "cut": cut_answer(PART // 3),
+            "too short": change_answer(lambda status, headers, body: (status, headers, body[:-1])),
+            "another range": change_answer(
+                lambda status, headers, body: (
+                    status,
+                    [
+                        ("Content-Range", "bytes 0-49999/100000") if name.lower() == "content-range" else (name, value)
+                        for name, value in headers
+                    ],
+                    body[::-1],
+                )
+            ),
+            "no range": change_answer(lambda status, headers, body: (200, headers, body[::-1])),
+        }.items():
             with self.subTest(fault=name):
                 self.proxy.next("GET", fault)
                 self.ok(self.store.read(1000, PART // 2, folder + "/got"))
                 with open(folder + "/got", "rb") as file:
-                    self.assertEqual(file.read(), content[1000:1000 + PART // 2])
+                    self.assertEqual(file.read(), content[1000 : 1000 + PART // 2])
 
     def test_a_put_and_a_read_outlive_a_stall(self):
-        """On a busy machine the server stalls, too. So only this test has a short limit, and it allows for more attempts."""
+        """On a busy machine the server stalls, too. So only this test has a short limit, and it allows for more
+        attempts."""
         self.reopen(stall_ms=2000)
         self.proxy.next("PUT", stall_answer(0))
         content, answer = self.put("stalled", PART // 2)
@@ -147,14 +181,20 @@ class Faults(unittest.TestCase):
 
     def test_parts_outlive_what_passes(self):
         self.proxy.next("POST", refuse, say(503))
-        self.proxy.next("PUT", say(503, SLOW_DOWN), "cut_body", lose_answer, None, change_request(lambda body: body[::-1]))
+        self.proxy.next(
+            "PUT", say(503, SLOW_DOWN), "cut_body", lose_answer, None, change_request(lambda body: body[::-1])
+        )
         content, answer = self.put("parts", 5 * PART + 1)
         self.ok(answer)
         self.check("parts", content)
 
     def test_completing_outlives_what_passes(self):
         gone = say(404, b"<Error><Code>NoSuchUpload</Code></Error>")  # Amazon returns this if the request is repeated.
-        for name, faults in {"error_in_a_200": [say(200, INTERNAL)], "refused": [refuse], "lost": [lose_answer, gone]}.items():
+        for name, faults in {
+            "error_in_a_200": [say(200, INTERNAL)],
+            "refused": [refuse],
+            "lost": [lose_answer, gone],
+        }.items():
             with self.subTest(fault=name):
                 self.proxy.next("POST", None, *faults)
                 content, answer = self.put(name, 2 * PART + 1)
@@ -178,9 +218,11 @@ class Faults(unittest.TestCase):
     # ---- What does not pass ----
 
     def test_other_bytes_than_were_sent_are_no_success(self):
-        for size, method, fault in ((100, "PUT", with_header("ETag", '"%032x"' % 7)),
-                                    (3 * PART, "HEAD", with_header("ETag", '"%032x-3"' % 7)),
-                                    (3 * PART, "HEAD", with_header("Content-Length", "7"))):
+        for size, method, fault in (
+            (100, "PUT", with_header("ETag", '"%032x"' % 7)),
+            (3 * PART, "HEAD", with_header("ETag", '"%032x-3"' % 7)),
+            (3 * PART, "HEAD", with_header("Content-Length", "7")),
+        ):
             with self.subTest(size=size, method=method):
                 self.proxy.next(method, fault)
                 answer = self.put("spoiled", size)[1]
@@ -189,9 +231,14 @@ class Faults(unittest.TestCase):
                 self.assertEqual(self.store.objects(), {})
 
     def test_digests_of_other_kinds_are_not_compared(self):
-        encrypted = change_answer(lambda status, headers, body: (
-            status, [pair for pair in headers if pair[0].lower() != "etag"]
-            + [("ETag", '"%032x"' % 7), ("x-amz-server-side-encryption", "aws:kms")], body))
+        encrypted = change_answer(
+            lambda status, headers, body: (
+                status,
+                [pair for pair in headers if pair[0].lower() != "etag"]
+                + [("ETag", '"%032x"' % 7), ("x-amz-server-side-encryption", "aws:kms")],
+                body,
+            )
+        )
         self.proxy.next("PUT", encrypted, with_header("ETag", '"drawn-by-chance"'))
         self.ok(self.put("encrypted", 100)[1])
         self.ok(self.put("chance", 100)[1])
@@ -204,8 +251,13 @@ class Faults(unittest.TestCase):
         self.assertEqual(len(self.proxy.seen("PUT")), 1)
 
     def test_answers_that_are_no_listing_are_no_empty_store(self):
-        for body in (b"<html><body>Log in</body></html>", b"", b"<ListBucketResult>", b"<ListBucketResult><IsTruncated>true"
-                     b"</IsTruncated></ListBucketResult>", b"<!DOCTYPE x [<!ENTITY e 'x'>]><ListBucketResult/>"):
+        for body in (
+            b"<html><body>Log in</body></html>",
+            b"",
+            b"<ListBucketResult>",
+            b"<ListBucketResult><IsTruncated>true" b"</IsTruncated></ListBucketResult>",
+            b"<!DOCTYPE x [<!ENTITY e 'x'>]><ListBucketResult/>",
+        ):
             with self.subTest(body=body):
                 self.proxy.next("GET", say(200, body))
                 self.assertEqual(self.store.list().status, "IO")

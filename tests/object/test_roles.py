@@ -35,8 +35,8 @@ def tearDownModule():
 
 
 class Service:
-    """All three services. Gives out the keys of the S3 server with the session tokens "session-1", "session-2" and so on. `answers` has
-    the next ones: a status, a change of the keys, or bytes."""
+    """All three services. Gives out the keys of the S3 server with the session tokens "session-1", "session-2" and so
+    on. `answers` has the next ones: a status, a change of the keys, or bytes."""
 
     def __init__(self):
         self.asked, self.problems, self.answers, self.lifetime = 0, [], [], 3600
@@ -45,12 +45,22 @@ class Service:
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
                 form = urllib.parse.parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
-                self.expect(form, {"Action": ["AssumeRoleWithWebIdentity"], "Version": ["2011-06-15"], "RoleArn": [ROLE],
-                                   "RoleSessionName": ["a-pod"], "WebIdentityToken": ["identity-of-the-pod"]})
+                self.expect(
+                    form,
+                    {
+                        "Action": ["AssumeRoleWithWebIdentity"],
+                        "Version": ["2011-06-15"],
+                        "RoleArn": [ROLE],
+                        "RoleSessionName": ["a-pod"],
+                        "WebIdentityToken": ["identity-of-the-pod"],
+                    },
+                )
                 self.give(lambda keys: STS_ANSWER % keys)
 
             def do_PUT(self):
-                self.expect((self.path, self.headers["X-aws-ec2-metadata-token-ttl-seconds"]), ("/latest/api/token", "60"))
+                self.expect(
+                    (self.path, self.headers["X-aws-ec2-metadata-token-ttl-seconds"]), ("/latest/api/token", "60")
+                )
                 self.say(200, b"metadata-token")
 
             def do_GET(self):
@@ -75,8 +85,12 @@ class Service:
                 if isinstance(answer, bytes):
                     return self.say(200, answer)
                 expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + service.lifetime))
-                keys = {"AccessKeyId": KEYS["AWS_ACCESS_KEY_ID"], "SecretAccessKey": KEYS["AWS_SECRET_ACCESS_KEY"],
-                        "Token": "session-%d" % service.asked, "Expiration": expires}
+                keys = {
+                    "AccessKeyId": KEYS["AWS_ACCESS_KEY_ID"],
+                    "SecretAccessKey": KEYS["AWS_SECRET_ACCESS_KEY"],
+                    "Token": "session-%d" % service.asked,
+                    "Expiration": expires,
+                }
                 return self.say(200, write(dict(keys, **answer)).encode())
 
             def say(self, status, body):
@@ -94,9 +108,17 @@ class Service:
         token = folder + "/token"
         self.roles = {
             "machine": {"AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url + "/"},
-            "container": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": self.url + "/container", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": token},
-            "web identity": {"AWS_WEB_IDENTITY_TOKEN_FILE": token, "AWS_ROLE_ARN": ROLE, "AWS_ROLE_SESSION_NAME": "a-pod",
-                             "AWS_ENDPOINT_URL_STS": self.url}}
+            "container": {
+                "AWS_CONTAINER_CREDENTIALS_FULL_URI": self.url + "/container",
+                "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": token,
+            },
+            "web identity": {
+                "AWS_WEB_IDENTITY_TOKEN_FILE": token,
+                "AWS_ROLE_ARN": ROLE,
+                "AWS_ROLE_SESSION_NAME": "a-pod",
+                "AWS_ENDPOINT_URL_STS": self.url,
+            },
+        }
 
     def close(self):
         self.http.shutdown()
@@ -173,8 +195,10 @@ class Roles(unittest.TestCase):
                 self.use(store)
                 self.assertEqual(store.close(), 0)
                 self.assertEqual(self.service.asked, 2)
-                self.assertEqual([request.headers["x-amz-security-token"] for request in self.proxy.seen(method)][:2],
-                                 ["session-1", "session-2"])
+                self.assertEqual(
+                    [request.headers["x-amz-security-token"] for request in self.proxy.seen(method)][:2],
+                    ["session-1", "session-2"],
+                )
 
     def test_a_server_that_refuses_all_keys_does_not_cause_endless_renewals(self):
         store = self.open("machine", deadline_ms=5000)
@@ -189,10 +213,16 @@ class Roles(unittest.TestCase):
     def test_wrong_answers_are_named_without_secrets(self):
         past = {"Expiration": "2020-01-01T00:00:00Z"}
         for answer, status, text in (
-                (403, "IO", "HTTP 403 AccessDenied"), (503, "UNAVAILABLE", "HTTP 503"), (past, "UNAVAILABLE", "expired"),
-                (b"", "IO", "no valid keys"), (b"testing", "IO", "no valid keys"), ({"Expiration": "soon"}, "IO", "no valid keys"),
-                ({"Token": ""}, "IO", "no valid keys"), ({"Token": "a\nHost: b"}, "IO", "no valid keys"),
-                (b"x" * 70000, "UNAVAILABLE", self.service.url)):
+            (403, "IO", "HTTP 403 AccessDenied"),
+            (503, "UNAVAILABLE", "HTTP 503"),
+            (past, "UNAVAILABLE", "expired"),
+            (b"", "IO", "no valid keys"),
+            (b"testing", "IO", "no valid keys"),
+            ({"Expiration": "soon"}, "IO", "no valid keys"),
+            ({"Token": ""}, "IO", "no valid keys"),
+            ({"Token": "a\nHost: b"}, "IO", "no valid keys"),
+            (b"x" * 70000, "UNAVAILABLE", self.service.url),
+        ):
             for role in self.service.roles:
                 with self.subTest(answer=str(answer)[:99], role=role):
                     self.service.answers = [answer]
@@ -205,9 +235,11 @@ class Roles(unittest.TestCase):
         self.assertEqual(self.proxy.requests, [])
 
     def test_what_is_missing_is_named(self):
-        for role, env, text in (("web identity", {"AWS_WEB_IDENTITY_TOKEN_FILE": folder + "/none"}, folder + "/none"),
-                                ("container", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://other.example/"}, "https://"),
-                                ("container", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:1@other.example/"}, "https://")):
+        for role, env, text in (
+            ("web identity", {"AWS_WEB_IDENTITY_TOKEN_FILE": folder + "/none"}, folder + "/none"),
+            ("container", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://other.example/"}, "https://"),
+            ("container", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:1@other.example/"}, "https://"),
+        ):
             self.service.roles[role].update(env)
             store = self.open(role)
             self.assertEqual(store.close(), 1)

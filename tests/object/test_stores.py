@@ -1,4 +1,5 @@
-"""Tests the guarantees of libcommon/object for a local directory and a real S3 server. For S3 it also tests keys, addresses and TLS."""
+"""Tests the guarantees of libcommon/object for a local directory and a real S3 server. For S3 it also tests keys,
+addresses and TLS."""
 import os
 import random
 import shutil
@@ -61,11 +62,22 @@ class Contract:
                 if size > 2:
                     self.ok(self.store.read(size // 3, size // 2, folder + "/got"))
                     with open(folder + "/got", "rb") as file:
-                        self.assertEqual(file.read(), content[size // 3:size // 3 + size // 2])
+                        self.assertEqual(file.read(), content[size // 3 : size // 3 + size // 2])
                 self.assertEqual(self.store.read(size, 1, folder + "/got").status, "CORRUPT")
 
     def test_names_are_taken_as_they_are(self):
-        names = ["plain", "a/b/c", "%2e%2e/x", "..x/y..", "q?a=b&c", "#x", "+/=", "'\"<>&;", "!()*@:,$[]\\^`{|}~", "x" * 255]
+        names = [
+            "plain",
+            "a/b/c",
+            "%2e%2e/x",
+            "..x/y..",
+            "q?a=b&c",
+            "#x",
+            "+/=",
+            "'\"<>&;",
+            "!()*@:,$[]\\^`{|}~",
+            "x" * 255,
+        ]
         if Server is SeaweedFS:  # It turns a backslash into a slash. No name of a tenant or of a block has one.
             names = [name.replace("\\", "") for name in names]
         for name in names:
@@ -101,7 +113,11 @@ class Contract:
     def test_a_copy_outlives_its_original(self):
         for size in (0, 100, 2 * PART + 1):
             with self.subTest(size=size):
-                content, original, copy = random.Random(size).randbytes(size), "a%%2F+b/0/%d" % size, "a%%2F+b/1/%d" % size
+                content, original, copy = (
+                    random.Random(size).randbytes(size),
+                    "a%%2F+b/0/%d" % size,
+                    "a%%2F+b/1/%d" % size,
+                )
                 self.assertEqual(self.store.copy(original, copy).status, "NOT_FOUND")
                 self.ok(self.store.put(original, file_of(content)))
                 self.ok(self.store.copy(original, copy))
@@ -142,7 +158,13 @@ class S3(Contract, unittest.TestCase):
 
     def test_an_object_of_known_size_is_checked_by_its_first_read(self):
         self.ok(self.store.put("a", file_of(b"0123456789")))
-        for name, size, status in (("a", 10, "ok"), ("a", 9, "CORRUPT"), ("a", 11, "CORRUPT"), ("a", 100, "CORRUPT"), ("b", 10, "NOT_FOUND")):
+        for name, size, status in (
+            ("a", 10, "ok"),
+            ("a", 9, "CORRUPT"),
+            ("a", 11, "CORRUPT"),
+            ("a", 100, "CORRUPT"),
+            ("b", 10, "NOT_FOUND"),
+        ):
             with self.subTest(name=name, size=size):
                 self.ok(self.store.open(name, size))
                 self.assertEqual(self.store.read(size - 3, 3, folder + "/got").status, status)
@@ -185,8 +207,9 @@ class Access(unittest.TestCase):
     @unittest.skipIf(Server is SeaweedFS, "SeaweedFS refuses tokens that it has not issued")
     def test_a_session_token_is_sent_and_signed(self):
         proxy = Proxy(server.port)
-        self.assertEqual(self.opened(endpoint="http://127.0.0.1:%d" % proxy.port, env={"AWS_SESSION_TOKEN": "a token"}),
-                         ("ok", ""))
+        self.assertEqual(
+            self.opened(endpoint="http://127.0.0.1:%d" % proxy.port, env={"AWS_SESSION_TOKEN": "a token"}), ("ok", "")
+        )
         for request in proxy.requests:
             self.assertEqual(request.headers["x-amz-security-token"], "a token")
             self.assertIn(";x-amz-security-token", request.headers["authorization"])
@@ -195,9 +218,30 @@ class Access(unittest.TestCase):
     @unittest.skipUnless(shutil.which("openssl"), "no openssl here")
     def test_tls(self):
         key, certificate = folder + "/key.pem", folder + "/cert.pem"
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days",
-                        "2", "-subj", "/CN=s3", "-addext", "subjectAltName=DNS:*.localhost,IP:127.0.0.1", "-keyout", key, "-out",
-                        certificate], check=True, capture_output=True)
+        subprocess.run(
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:prime256v1",
+                "-nodes",
+                "-days",
+                "2",
+                "-subj",
+                "/CN=s3",
+                "-addext",
+                "subjectAltName=DNS:*.localhost,IP:127.0.0.1",
+                "-keyout",
+                key,
+                "-out",
+                certificate,
+            ],
+            check=True,
+            capture_output=True,
+        )
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(certificate, key)
         proxy = Proxy(server.port, tls)

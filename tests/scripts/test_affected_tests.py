@@ -20,14 +20,28 @@ class AffectedTests(unittest.TestCase):
         self.assertEqual((set(selected) - names, set(left_out) & names), (set(), set()))
 
     def test_a_source_affects_what_links_it(self):
-        self.expect("signals/metrics/chunk/src/encode.c", ["chunk/test_chunk", "head/test_head", "api/test_write", "helm/chart"], ["base/test_file", "sim/patches"])
+        self.expect(
+            "signals/metrics/chunk/src/encode.c",
+            ["chunk/test_chunk", "head/test_head", "api/test_write", "helm/chart"],
+            ["base/test_file", "sim/patches"],
+        )
 
     def test_a_header_affects_what_includes_it(self):
-        self.expect("libcommon/raft/src/group/libraft_patches_private.h", ["sim/patches", "ingester/test_checkpoint", "api/test_write"], ["chunk/test_chunk"])
+        self.expect(
+            "libcommon/raft/src/group/libraft_patches_private.h",
+            ["sim/patches", "ingester/test_checkpoint", "api/test_write"],
+            ["chunk/test_chunk"],
+        )
 
     def test_a_test_affects_only_itself(self):
-        self.assertEqual(affected_tests.affected(BUILD, [ROOT / "signals/metrics/head/test/test_head.c"]), ["head/test_head"])
-        self.expect("tests/cluster/test_roles.py", ["cluster/test_roles"], ["api/test_write", "cluster/test_tls", "head/test_head"])
+        self.assertEqual(
+            affected_tests.affected(BUILD, [ROOT / "signals/metrics/head/test/test_head.c"]), ["head/test_head"]
+        )
+        self.expect(
+            "tests/cluster/test_roles.py",
+            ["cluster/test_roles"],
+            ["api/test_write", "cluster/test_tls", "head/test_head"],
+        )
 
     def test_a_module_affects_what_imports_it_indirectly(self):
         self.expect("tests/support/hostile.py", ["cluster/test_network_faults"], ["api/test_write", "head/test_head"])
@@ -37,7 +51,10 @@ class AffectedTests(unittest.TestCase):
             self.expect("bench/%s.py" % name, ["scripts/test_benchmarks"], ["api/test_write"])
 
     def test_data_affects_what_reads_it(self):
-        for folder, name in (("ingester/test/golden", "ingester/test_golden"), ("signals/metrics/model/fuzz/corpus/push", "model/fuzz_push")):
+        for folder, name in (
+            ("ingester/test/golden", "ingester/test_golden"),
+            ("signals/metrics/model/fuzz/corpus/push", "model/fuzz_push"),
+        ):
             self.expect(next(path for path in (ROOT / folder).rglob("*") if path.is_file()), [name], ["head/test_head"])
         self.expect("docs/api.md", ["api/test_docs"], ["head/test_head", "cluster/test_faults"])
         self.expect("helm/tidemark/values.yaml", ["helm/chart"], ["head/test_head", "cluster/test_faults"])

@@ -11,7 +11,9 @@ SYSTEM_HEADERS = re.compile(r"(std\w+|assert|errno|float|inttypes|limits|math|pt
 
 @functools.cache
 def files(*patterns):
-    names = subprocess.check_output(["git", "ls-files", "--cached", "--others", "--exclude-standard", *patterns], cwd=ROOT, text=True)
+    names = subprocess.check_output(
+        ["git", "ls-files", "--cached", "--others", "--exclude-standard", *patterns], cwd=ROOT, text=True
+    )
     return [name for name in names.splitlines() if (ROOT / name).exists()]
 
 
@@ -50,23 +52,36 @@ class Layout(unittest.TestCase):
         upward, checked = [], 0
         for name in files("*.c", "*.h", "*.cc"):
             folder = max((folder for folder in self.folders if name.startswith(folder + "/")), key=len, default=None)
-            if folder is None or name[len(folder):].startswith(("/test/", "/fuzz/", "/bench/")):
+            if folder is None or name[len(folder) :].startswith(("/test/", "/fuzz/", "/bench/")):
                 continue
             checked += 1
-            above = self.folders[:self.folders.index(folder)]
-            upward += ["%s includes %s" % (name, header) for header in includes(name) if self.headers.get(header) in above]
+            above = self.folders[: self.folders.index(folder)]
+            upward += [
+                "%s includes %s" % (name, header) for header in includes(name) if self.headers.get(header) in above
+            ]
         self.assertEqual(upward, [])
         self.assertGreater(checked, 500)
 
     def test_the_shared_libraries_are_below_all_signals(self):
         last_signal = max(i for i, folder in enumerate(self.folders) if folder.startswith("signals/"))
-        self.assertEqual([folder for folder in self.folders[:last_signal] if folder.startswith(("ingester", "compactor", "libcommon/"))], [])
+        self.assertEqual(
+            [
+                folder
+                for folder in self.folders[:last_signal]
+                if folder.startswith(("ingester", "compactor", "libcommon/"))
+            ],
+            [],
+        )
 
     def test_public_headers_include_no_third_party_or_generated_header(self):
         """The header of `proto` goes with the generated code, and counts as generated."""
         own = {header: folder for header, folder in self.headers.items() if folder != "proto"}
-        foreign = ["%s includes %s" % (name, header) for name, folder in own.items() for header in includes(folder + "/include/" + name)
-                   if header not in own and not SYSTEM_HEADERS.fullmatch(header)]
+        foreign = [
+            "%s includes %s" % (name, header)
+            for name, folder in own.items()
+            for header in includes(folder + "/include/" + name)
+            if header not in own and not SYSTEM_HEADERS.fullmatch(header)
+        ]
         self.assertEqual(foreign, [])
 
     def test_one_file_sees_the_private_fields_of_libraft(self):

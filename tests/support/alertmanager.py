@@ -6,7 +6,8 @@ import time
 
 
 class Alertmanager:
-    """`alerts` has (time of arrival, alert) in the order in which they came, `authorization` that header of the last request."""
+    """`alerts` has (time of arrival, alert) in the order in which they came, `authorization` that header of the last
+    request."""
 
     def __init__(self, host="127.0.0.1"):
         outer = self

@@ -6,14 +6,28 @@ from object_store import KEYS
 from steps import time_ms
 from tidemark import PROGRAM
 
-ENV = dict({name: value for name, value in os.environ.items() if not name.upper().startswith("AWS_")}, no_proxy="*", **KEYS)
+ENV = dict(
+    {name: value for name, value in os.environ.items() if not name.upper().startswith("AWS_")}, no_proxy="*", **KEYS
+)
 
 
 def start(command, node, place, *args, env=None, program=PROGRAM):
     """Starts `tidemark backup` or `tidemark restore`."""
-    return subprocess.Popen([program, command, "--to" if command == "backup" else "--from", place, "--url",
-                             "http://%s:%d" % (node.host, node.port), *args],
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=dict(ENV, **(env or {})))
+    return subprocess.Popen(
+        [
+            program,
+            command,
+            "--to" if command == "backup" else "--from",
+            place,
+            "--url",
+            "http://%s:%d" % (node.host, node.port),
+            *args,
+        ],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        env=dict(ENV, **(env or {})),
+    )
 
 
 def run(*args, code=0, **options):
@@ -26,10 +40,13 @@ def run(*args, code=0, **options):
 
 
 def check_steps(node, writers, acknowledged):
-    """Checks that the node has all steps that each writer had acknowledged, in each of its series. Returns the number of samples."""
+    """Checks that the node has all steps that each writer had acknowledged, in each of its series. Returns the number
+    of samples."""
     samples = 0
     for writer, done in zip(writers, acknowledged):
-        result = node.query('x{w="%d"}[10y]' % writer.number, "%.3f" % (time_ms(1_000_000) / 1000), tenant=writer.tenant)
+        result = node.query(
+            'x{w="%d"}[10y]' % writer.number, "%.3f" % (time_ms(1_000_000) / 1000), tenant=writer.tenant
+        )
         if len(result) != writer.series and done > 0:
             raise AssertionError("writer %d: %d of %d series" % (writer.number, len(result), writer.series))
         for series in result:

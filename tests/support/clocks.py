@@ -1,4 +1,5 @@
-"""Gives each process a wall clock that the test can change. The monotonic clock is not affected, except in processes with PASSED_TIME."""
+"""Gives each process a wall clock that the test can change. The monotonic clock is not affected, except in processes
+with PASSED_TIME."""
 import os
 import struct
 import tempfile
@@ -15,8 +16,8 @@ MINUTE, HOUR, DAY, YEAR = 60, 3600, 86400, 365 * 86400
 
 
 class Clock:
-    """Processes with the environment clock.env use this clock. clock.move(YEAR) sets it a year ahead. The wall clock is ahead by another
-    `wall_ahead` seconds."""
+    """Processes with the environment clock.env use this clock. clock.move(YEAR) sets it a year ahead. The wall clock is
+    ahead by another `wall_ahead` seconds."""
 
     def __init__(self, library=LIBRARY, wall_ahead=0):
         if not os.path.exists(library):  # The loader would only warn, and the clock would not move.
@@ -31,7 +32,9 @@ class Clock:
         os.pwrite(self.file.fileno(), struct.pack("=qq", self.wall_ahead + seconds, seconds), 0)
 
     def pass_grace_period(self, tide, has_begun=False):
-        """Lets time pass until a changed retention applies in a process with PASSED_TIME. Longer steps would count as a halt of the process."""
+        """Lets time pass until a changed retention applies in a process with PASSED_TIME. Longer steps would count as a
+        halt of the process."""
+
         def left():
             return tide.metrics()["tide_ingester_retention_grace_seconds"]
 

@@ -1,5 +1,6 @@
-"""Runs a cluster of Tidemark processes for a test, on loopback ports or with a network namespace for each process. With namespaces, the
-test can interrupt the network between any two processes, in one direction or both. Uses only the standard library."""
+"""Runs a cluster of Tidemark processes for a test, on loopback ports or with a network namespace for each process. With
+namespaces, the test can interrupt the network between any two processes, in one direction or both. Uses only the
+standard library."""
 import contextlib
 import ctypes
 import json
@@ -16,7 +17,8 @@ from waiting import TIMEOUT_S
 
 # A library for LD_PRELOAD that makes every fsync slow, built with the program.
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/release/tests/libslow_disk.so")
-# For tests in which a split must cut through a little data. A split halves the load of a shard, so it would cut the processes' own metrics.
+# For tests in which a split must cut through a little data. A split halves the load of a shard, so it would cut the
+# processes' own metrics.
 ONLY_LOAD_OF_TEST = "self_scrape: {interval: 0s}\n"
 
 
@@ -40,11 +42,13 @@ def namespaces_allowed():
 def own_loopback():
     """Moves this thread, and the processes that it starts, into a network namespace that has only a loopback interface.
 
-    Browsers need this. When an address of the machine changes, Chromium fails all requests that are waiting for a connection
-    (ERR_NETWORK_CHANGED), and each Network of another test adds an address. Without the permission for namespaces, no test does that."""
+    Browsers need this. When an address of the machine changes, Chromium fails all requests that are waiting for a
+    connection (ERR_NETWORK_CHANGED), and each Network of another test adds an address. Without the permission for
+    namespaces, no test does that."""
     clone_newnet = 0x40000000
     libc = ctypes.CDLL(None, use_errno=True)
     with open("/proc/thread-self/ns/net", "rb") as before:
+
         def go_back():
             return libc.setns(before.fileno(), clone_newnet) == 0
 
@@ -98,15 +102,28 @@ class Network:
 
     def cut(self, sender, receiver):
         """Stops all packets from sender to receiver by sending them to an unused address."""
-        run("ip", "-n", self.namespace(sender), "neigh", "replace", self.addresses[receiver], "lladdr", "02:00:00:00:00:99",
-            "dev", "eth0", "nud", "permanent")
+        run(
+            "ip",
+            "-n",
+            self.namespace(sender),
+            "neigh",
+            "replace",
+            self.addresses[receiver],
+            "lladdr",
+            "02:00:00:00:00:99",
+            "dev",
+            "eth0",
+            "nud",
+            "permanent",
+        )
 
     def heal(self, sender, receiver):
         run("ip", "-n", self.namespace(sender), "neigh", "del", self.addresses[receiver], "dev", "eth0", check=False)
 
     def close(self):
         for number, name in enumerate(self.addresses, 1):
-            # The kernel removes the links of a namespace only later, and the next network of this process needs their names.
+            # The kernel removes the links of a namespace only later, and the next network of this process needs their
+            # names.
             run("ip", "link", "del", "%so%d" % (self.tag, number), check=False)
             run("ip", "netns", "del", self.namespace(name), check=False)
         run("ip", "link", "del", self.tag, check=False)
@@ -120,7 +137,8 @@ class Node(Tidemark):
         self.name, self.role, self.rpc = name, role, rpc
 
     def suspend(self):
-        """Stops the process, and waits until all its threads have stopped. They go on answering for a moment after the signal was sent."""
+        """Stops the process, and waits until all its threads have stopped. They go on answering for a moment after the
+        signal was sent."""
         self.process.send_signal(signal.SIGSTOP)
         if self.process.returncode is None:
             os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
@@ -130,12 +148,28 @@ class Node(Tidemark):
 
 
 class Cluster:
-    """Usage: `with Cluster() as cluster:` starts three ingesters, two distributors and two queriers, and waits until they are ready."""
+    """Usage: `with Cluster() as cluster:` starts three ingesters, two distributors and two queriers, and waits until
+    they are ready."""
 
-    def __init__(self, ingesters=3, distributors=2, queriers=2, all_roles=0, shards=None, replication=None, network=False,
-                 checkpoint_threshold=None, more="", tls=None, disk_mib=None, slow_disk=False, clocks=False):
-        """A setting that is not given has its default. With `clocks`, each process has its own wall clock, node.clock, which the test can change. In `more`, GATEWAY stands for the address
-        at which the processes reach servers of the test that listen everywhere."""
+    def __init__(
+        self,
+        ingesters=3,
+        distributors=2,
+        queriers=2,
+        all_roles=0,
+        shards=None,
+        replication=None,
+        network=False,
+        checkpoint_threshold=None,
+        more="",
+        tls=None,
+        disk_mib=None,
+        slow_disk=False,
+        clocks=False,
+    ):
+        """A setting that is not given has its default. With `clocks`, each process has its own wall clock, node.clock,
+        which the test can change. In `more`, GATEWAY stands for the address at which the processes reach servers of the
+        test that listen everywhere."""
         self.dir = tempfile.mkdtemp(prefix="tidemark-cluster-")
         self.network = Network() if network else None
         self.tls, self.disk_mib, self.mounts = tls, disk_mib, []
@@ -170,7 +204,9 @@ class Cluster:
 
     def tls_lines(self):
         return "  tls: {%s, server_name: tidemark}\n" % ", ".join(
-            "%s: %s" % (key + "_file" if key in ("ca", "cert", "key") else key, value) for key, value in self.tls.items())
+            "%s: %s" % (key + "_file" if key in ("ca", "cert", "key") else key, value)
+            for key, value in self.tls.items()
+        )
 
     def place(self, name):
         if self.network:
@@ -189,8 +225,18 @@ class Cluster:
     def make(self, name, role, host, rpc, prefix):
         config = self.config.replace("SEEDS", json.dumps(self.seeds))
         args = ["--target", role] + (["--rpc-listen", rpc] if role in ("ingester", "all") else [])
-        self.nodes[name] = Node(name, role, rpc, data_dir=self.data_dir(name), config=config, args=args, host=host,
-                                port=9009 if prefix else None, prefix=prefix, env=self.env)
+        self.nodes[name] = Node(
+            name,
+            role,
+            rpc,
+            data_dir=self.data_dir(name),
+            config=config,
+            args=args,
+            host=host,
+            port=9009 if prefix else None,
+            prefix=prefix,
+            env=self.env,
+        )
         if self.clocks:
             self.nodes[name].clock = Clock()
             self.nodes[name].env.update(self.nodes[name].clock.env)
@@ -277,8 +323,16 @@ class Cluster:
         addresses = ",".join(node.rpc for node in self.ingesters if node.alive())
         command = [PROGRAM, "cluster", *words, "--address", addresses]
         if self.tls:
-            command += ["--tls-ca", self.tls["ca"], "--tls-cert", self.tls["cert"], "--tls-key", self.tls["key"],
-                        "--tls-server-name", "tidemark"]
+            command += [
+                "--tls-ca",
+                self.tls["ca"],
+                "--tls-cert",
+                self.tls["cert"],
+                "--tls-key",
+                self.tls["key"],
+                "--tls-server-name",
+                "tidemark",
+            ]
         done = subprocess.run(command, capture_output=True, text=True, timeout=timeout)
         if check and done.returncode != 0:
             raise RuntimeError("%s: exit %d: %s%s" % (" ".join(words), done.returncode, done.stdout, done.stderr))
@@ -303,7 +357,8 @@ class Cluster:
         return {shard["shard"]: shard["leader"] for shard in self.status()["shards"]}
 
     def wait_settled(self, timeout=TIMEOUT_S):
-        """Waits until all replicas are running and up to date, every shard has a leader, and no replica is being moved."""
+        """Waits until all replicas are running and up to date, every shard has a leader, and no replica is being
+        moved."""
         deadline = time.monotonic() + timeout
         matter = "nothing was answered"
         while time.monotonic() < deadline:

@@ -1,4 +1,5 @@
-"""The blocks on the disks of a cluster whose ingesters keep them: compares them with the catalogs in the shards' logs, and damages them."""
+"""The blocks on the disks of a cluster whose ingesters keep them: compares them with the catalogs in the shards' logs,
+and damages them."""
 import contextlib
 import glob
 import hashlib
@@ -57,14 +58,21 @@ def differences(cluster):
             node = cluster.by_number(replica["node"])
             there = files(node, number)
             found += ["%s lacks %s" % (node.name, name) for name in sorted(listed.keys() - there.keys())]
-            found += ["%s has %s, which is not in the catalog" % (node.name, name) for name in sorted(there.keys() - listed.keys())]
-            found += ["%s has %d bytes of %s" % (node.name, there[name], name) for name in sorted(listed.keys() & there.keys())
-                      if there[name] != listed[name]]
+            found += [
+                "%s has %s, which is not in the catalog" % (node.name, name)
+                for name in sorted(there.keys() - listed.keys())
+            ]
+            found += [
+                "%s has %d bytes of %s" % (node.name, there[name], name)
+                for name in sorted(listed.keys() & there.keys())
+                if there[name] != listed[name]
+            ]
     return found
 
 
 def wait_complete(cluster, only_missing=False, timeout=TIMEOUT_S):
-    """Waits until each replica has the blocks of its shard's catalog and no others. With `only_missing`, others are ignored."""
+    """Waits until each replica has the blocks of its shard's catalog and no others. With `only_missing`, others are
+    ignored."""
     deadline, found = time.monotonic() + timeout, []
     while time.monotonic() < deadline:
         try:
@@ -81,7 +89,11 @@ def digests(node, names=None):
     """Checks these blocks on a node, or all. Returns the SHA-256 of each file by name."""
     names = sorted(names or files(node))
     paths = [os.path.join(folder(node), name) for name in names]
-    done = subprocess.run([PROGRAM, "block", "verify", *paths], capture_output=True, text=True, timeout=300) if paths else None
+    done = (
+        subprocess.run([PROGRAM, "block", "verify", *paths], capture_output=True, text=True, timeout=300)
+        if paths
+        else None
+    )
     if done and done.returncode != 0:
         raise AssertionError("%s: %s" % (node.name, done.stderr))
     result = {}
@@ -101,7 +113,8 @@ def empty(path):
 
 
 def flip_bits(node, rng, count=4):
-    """Changes one bit in some blocks of a node and keeps their times, like a failing disk. Returns the damaged contents by name."""
+    """Changes one bit in some blocks of a node and keeps their times, like a failing disk. Returns the damaged contents
+    by name."""
     damaged = {}
     names = sorted(files(node))
     for name in rng.sample(names, min(count, len(names))):
@@ -111,7 +124,7 @@ def flip_bits(node, rng, count=4):
             at = rng.randrange(len(content))
             content[at] ^= 1 << rng.randrange(8)
             file.seek(at)
-            file.write(content[at:at + 1])
+            file.write(content[at : at + 1])
             file.flush()
             os.utime(path, ns=(stat.st_atime_ns, stat.st_mtime_ns))
             damaged[name] = bytes(content)
@@ -120,6 +133,7 @@ def flip_bits(node, rng, count=4):
 
 def wait_mended(cluster, node, damaged, timeout=TIMEOUT_S):
     """Waits until no block that flip_bits() damaged is in the catalog and still as it was."""
+
     def is_damaged(name):
         with contextlib.suppress(FileNotFoundError), open(os.path.join(folder(node), name), "rb") as file:
             return file.read() == damaged[name]
@@ -128,5 +142,7 @@ def wait_mended(cluster, node, damaged, timeout=TIMEOUT_S):
     deadline = time.monotonic() + timeout
     while left := [name for name in damaged if is_damaged(name) and is_listed(cluster, name)]:
         if time.monotonic() >= deadline:
-            raise AssertionError("after %d s, %d of %d damaged blocks are still there: %s" % (timeout, len(left), len(damaged), left))
+            raise AssertionError(
+                "after %d s, %d of %d damaged blocks are still there: %s" % (timeout, len(left), len(damaged), left)
+            )
         time.sleep(0.1)

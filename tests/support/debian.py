@@ -9,8 +9,9 @@ from waiting import eventually
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 ENVIRONMENT = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
 
-# Runs as process 1 of the machine. /sys and /proc/sys are those of the sandbox, so systemd cannot change the settings of the kernel, and
-# there are no devices of disks or consoles. The arguments keep systemd from the control groups of version 2, which the sandbox does not confine.
+# Runs as process 1 of the machine. /sys and /proc/sys are those of the sandbox, so systemd cannot change the settings
+# of the kernel, and there are no devices of disks or consoles. The arguments keep systemd from the control groups of
+# version 2, which the sandbox does not confine.
 BOOT = """
 mount --bind "$0" "$0"
 cd "$0"
@@ -31,37 +32,76 @@ exec env -i container=sandbox /lib/systemd/systemd systemd.unified_cgroup_hierar
 def bootstrap(folder, *packages):
     """Returns the command that makes a Debian with apt, its lists, and these packages."""
     mirror = subprocess.check_output([ROOT / "scripts/debian-mirror.sh"], text=True).strip()
-    return ["mmdebstrap", "--quiet", "--variant=apt", "--skip=cleanup/apt/lists", "--format=directory",
-            *("--include=" + package for package in packages), "bookworm", folder, "deb %s bookworm main" % mirror]
+    return [
+        "mmdebstrap",
+        "--quiet",
+        "--variant=apt",
+        "--skip=cleanup/apt/lists",
+        "--format=directory",
+        *("--include=" + package for package in packages),
+        "bookworm",
+        folder,
+        "deb %s bookworm main" % mirror,
+    ]
 
 
 class Machine:
-    """Boots the Debian in the folder `root`, which needs the packages systemd-sysv and dbus. Its network has no route out."""
+    """Boots the Debian in the folder `root`, which needs the packages systemd-sysv and dbus. Its network has no route
+    out."""
 
     def __init__(self, root):
         self.root, self.sandbox = root, None
 
     def download(self, *arguments):
         """Fetches what `apt install` with these arguments will need. Relative paths are in /root."""
-        subprocess.run(["chroot", self.root, *ENVIRONMENT, "env", "--chdir=/root", "apt-get", "install", "-qq", "--download-only", *arguments],
-                       check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(
+            [
+                "chroot",
+                self.root,
+                *ENVIRONMENT,
+                "env",
+                "--chdir=/root",
+                "apt-get",
+                "install",
+                "-qq",
+                "--download-only",
+                *arguments,
+            ],
+            check=True,
+            stdout=subprocess.DEVNULL,
+        )
 
     def boot(self):
         self.sandbox = Sandbox("debian", cpu_weight=4)
         log = self.root / "boot.log"
-        init = self.sandbox.start("sh", "-c", 'echo $$ >/run/machine.pid; exec unshare --mount --pid --fork sh -ec "$@"', "sh", BOOT, self.root, log=log)
+        init = self.sandbox.start(
+            "sh",
+            "-c",
+            'echo $$ >/run/machine.pid; exec unshare --mount --pid --fork sh -ec "$@"',
+            "sh",
+            BOOT,
+            self.root,
+            log=log,
+        )
 
         def check():
             if init.poll() is not None:
-                raise RuntimeError("process 1 has exited with %d:\n%s" % (init.returncode, log.read_text(encoding="utf-8")))
+                raise RuntimeError(
+                    "process 1 has exited with %d:\n%s" % (init.returncode, log.read_text(encoding="utf-8"))
+                )
             # Units that need a permission which the sandbox lacks may have failed.
             self.run("systemctl is-system-running --wait | grep -x -e running -e degraded")
+
         eventually(check)
 
     def run(self, script, **options):
         """Returns the output of a shell script, which runs in /root and must succeed."""
-        enter = 'read -r pid </run/machine.pid; exec nsenter --target=$pid --mount --pid=/proc/$pid/ns/pid_for_children '
-        return self.sandbox.run(enter + shlex.join([*ENVIRONMENT, "sh", "-ec", "test -d /run/systemd/system; cd; " + script]), **options)
+        enter = (
+            "read -r pid </run/machine.pid; exec nsenter --target=$pid --mount --pid=/proc/$pid/ns/pid_for_children "
+        )
+        return self.sandbox.run(
+            enter + shlex.join([*ENVIRONMENT, "sh", "-ec", "test -d /run/systemd/system; cd; " + script]), **options
+        )
 
     def power_off(self):
         """Kills all processes at once."""

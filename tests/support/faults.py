@@ -38,7 +38,9 @@ def miss_a_map(cluster, rng, seconds=1.0):
     numbers = [known["id"] for known in cluster.status()["nodes"] if known["address"] != node.rpc]
     shard, leader = rng.choice(sorted(cluster.leaders().items()))
     node.kill()
-    cluster.cli("transfer-leader", str(shard), str(rng.choice([number for number in numbers if number != leader])), check=False)
+    cluster.cli(
+        "transfer-leader", str(shard), str(rng.choice([number for number in numbers if number != leader])), check=False
+    )
     time.sleep(seconds)
     wait_ready(cluster, node.launch())
 
@@ -59,6 +61,7 @@ def cut(outgoing, incoming):
         time.sleep(seconds)
         cluster.heal()
         wait_ready(cluster, node)
+
     return fault
 
 
@@ -107,8 +110,8 @@ def kill_two_in_turn(cluster, rng, seconds=4.0):
 
 
 def kill_leader_in_fetch(cluster, rng):
-    """Moves all replicas of an ingester to nodes that need checkpoints for them. Kills a leader that may be sending one. Needs one
-    ingester more than there are replicas."""
+    """Moves all replicas of an ingester to nodes that need checkpoints for them. Kills a leader that may be sending
+    one. Needs one ingester more than there are replicas."""
     status = cluster.wait_settled()
     number = rng.choice([node["id"] for node in status["nodes"] if node["replicas"] > 0])
     cluster.cli("drain", str(number))
@@ -158,10 +161,23 @@ def move_clock(cluster, rng, seconds=3.0):
     node.clock.move(0)
 
 
-PROCESS_FAULTS = {"kill an ingester": kill_ingester, "kill a leader": kill_leader, "suspend an ingester": suspend_ingester,
-                  "kill two in turn": kill_two_in_turn, "miss a map": miss_a_map, "restart all": restart_all,
-                  "kill every role": kill_every_role, "stop an ingester": stop_ingester, "move a clock": move_clock,
-                  "readers stall": stall_readers, "a tenant is hostile": hostile_tenant}
-NETWORK_FAULTS = {"nothing an ingester sends arrives": cut(True, False), "nothing reaches an ingester": cut(False, True),
-                  "an ingester is cut off": cut(True, True), "two ingesters are cut apart": cut_pair}
+PROCESS_FAULTS = {
+    "kill an ingester": kill_ingester,
+    "kill a leader": kill_leader,
+    "suspend an ingester": suspend_ingester,
+    "kill two in turn": kill_two_in_turn,
+    "miss a map": miss_a_map,
+    "restart all": restart_all,
+    "kill every role": kill_every_role,
+    "stop an ingester": stop_ingester,
+    "move a clock": move_clock,
+    "readers stall": stall_readers,
+    "a tenant is hostile": hostile_tenant,
+}
+NETWORK_FAULTS = {
+    "nothing an ingester sends arrives": cut(True, False),
+    "nothing reaches an ingester": cut(False, True),
+    "an ingester is cut off": cut(True, True),
+    "two ingesters are cut apart": cut_pair,
+}
 DISK_FAULTS = {"an ingester's disk is full": fill_disk}

@@ -1,10 +1,10 @@
-"""One program writes a data directory and a backup, and another one must give the same answers from them: a later version, or the program
-of another architecture.
+"""One program writes a data directory and a backup, and another one must give the same answers from them: a later
+version, or the program of another architecture.
 
     PYTHONPATH=tests/support python3 tests/support/golden.py tests/golden/VERSION.tar.gz
 
-The files are tidemark.yaml, rules.yml, data/, backup/ and answers.json, which has each request with its response. So a reader needs nothing
-else, and what is written here may change without a change of older files."""
+The files are tidemark.yaml, rules.yml, data/, backup/ and answers.json, which has each request with its response. So a
+reader needs nothing else, and what is written here may change without a change of older files."""
 import contextlib
 import json
 import math
@@ -24,7 +24,7 @@ import traces
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_metadata, v1_series
 from waiting import answered, eventually, wait_until
 
-START, HOUR, S = 1_700_006_400, 3600, 10 ** 9
+START, HOUR, S = 1_700_006_400, 3600, 10**9
 END = START + 3 * HOUR
 TENANT = "team-a"
 HEADERS = {"X-Scope-OrgID": TENANT}
@@ -42,7 +42,21 @@ DASHBOARD = {"uid": "shop", "title": "Shop", "panels": [{"type": "stat", "target
 # Bytes above 127 are negative in a char of amd64, and positive in one of arm64.
 SERVICES = ("cart", "zoo", "küche", "店")
 # With the NaNs that amd64 and arm64 compute.
-SPECIAL_VALUES = (0.0, -0.0, math.inf, -math.inf, 0xFFF8 << 48, 0x7FF8 << 48, STALE_BITS, 5e-324, 1.7e308, 2.0 ** 63, -2.0 ** 63, 1e19, 0.1)
+SPECIAL_VALUES = (
+    0.0,
+    -0.0,
+    math.inf,
+    -math.inf,
+    0xFFF8 << 48,
+    0x7FF8 << 48,
+    STALE_BITS,
+    5e-324,
+    1.7e308,
+    2.0**63,
+    -(2.0**63),
+    1e19,
+    0.1,
+)
 
 
 def expect(reply, status):
@@ -58,30 +72,73 @@ def write_hour(tide, hour):
     """Writes all three signals. Samples come last first for one series, so that some are out of order."""
     rng = random.Random(hour)
     times = range(START + hour * HOUR, START + (hour + 1) * HOUR, 60)
-    values = {"requests_total": lambda t: float((t - START) % 7000 * 3 + rng.randrange(60)), "load": lambda t: rng.randrange(10_000) / 100,
-              "noise": lambda t: rng.random() * 10 ** rng.randrange(-3, 4), "special": lambda t: rng.choice(SPECIAL_VALUES)}
+    values = {
+        "requests_total": lambda t: float((t - START) % 7000 * 3 + rng.randrange(60)),
+        "load": lambda t: rng.randrange(10_000) / 100,
+        "noise": lambda t: rng.random() * 10 ** rng.randrange(-3, 4),
+        "special": lambda t: rng.choice(SPECIAL_VALUES),
+    }
     body = v1_metadata("load", 2, "The load.", "percent")
     for i, service in enumerate(SERVICES):
         for name, value in values.items():
-            body += v1_series({"__name__": name, "service": service}, [(t * 1000 + rng.randrange(1 + i), value(t)) for t in times])
-        body += v1_series({"__name__": "seconds", "service": service}, [], [({"trace_id": "%032x" % (hour + 1)}, 0.25, times[0] * 1000)],
-                          [histogram(t * 1000, 6 * n, n / 3, schema=i, positive=[(-2, (n, 2 * n)), (3, (3 * n,))], integers=i < 2)
-                           for t in times[::5] for n in [(t - START) // 60 + 1]])
+            body += v1_series(
+                {"__name__": name, "service": service}, [(t * 1000 + rng.randrange(1 + i), value(t)) for t in times]
+            )
+        body += v1_series(
+            {"__name__": "seconds", "service": service},
+            [],
+            [({"trace_id": "%032x" % (hour + 1)}, 0.25, times[0] * 1000)],
+            [
+                histogram(t * 1000, 6 * n, n / 3, schema=i, positive=[(-2, (n, 2 * n)), (3, (3 * n,))], integers=i < 2)
+                for t in times[::5]
+                for n in [(t - START) // 60 + 1]
+            ],
+        )
     expect(tide.write(body, tenant=TENANT), 204)
     for t in reversed(times[::20]):
         expect(tide.write(v1_series({"__name__": "late"}, [(t * 1000, t / 7)]), tenant=TENANT), 204)
 
     def entry(t):
-        line = "level=%s user=%s took=%.3f id=%x" % (rng.choice(("info", "error")), rng.choice(SERVICES), rng.random(), rng.getrandbits(64))
+        line = "level=%s user=%s took=%.3f id=%x" % (
+            rng.choice(("info", "error")),
+            rng.choice(SERVICES),
+            rng.random(),
+            rng.getrandbits(64),
+        )
         return t * S + rng.randrange(S), line, {"trace_id": "%032x" % t}
 
-    expect(logs.push(tide, [({"service": service}, [entry(t) for t in times[::2]]) for service in SERVICES], TENANT), 204)
-    traces.store(tide, [
-        traces.Span(t << 96 | t, i + 1, t * S + i, rng.randrange(S), service, "get " + service, parent_id=i, kind=traces.SERVER, status=rng.randrange(3),
-                    attributes={"n": rng.randrange(-5, 5), "share": rng.random(), "zero": rng.choice((0.0, -0.0)), "ok": i > 1,
-                                "list": [service, 1], "raw": b"\xff\x00"},
-                    events=[traces.Event(t * S + 9, "retry", {"after": 0.5})], links=[traces.Link(7, 8, {})])
-        for t in times[::6] for i, service in enumerate(SERVICES)], tenant=TENANT)
+    expect(
+        logs.push(tide, [({"service": service}, [entry(t) for t in times[::2]]) for service in SERVICES], TENANT), 204
+    )
+    traces.store(
+        tide,
+        [
+            traces.Span(
+                t << 96 | t,
+                i + 1,
+                t * S + i,
+                rng.randrange(S),
+                service,
+                "get " + service,
+                parent_id=i,
+                kind=traces.SERVER,
+                status=rng.randrange(3),
+                attributes={
+                    "n": rng.randrange(-5, 5),
+                    "share": rng.random(),
+                    "zero": rng.choice((0.0, -0.0)),
+                    "ok": i > 1,
+                    "list": [service, 1],
+                    "raw": b"\xff\x00",
+                },
+                events=[traces.Event(t * S + 9, "retry", {"after": 0.5})],
+                links=[traces.Link(7, 8, {})],
+            )
+            for t in times[::6]
+            for i, service in enumerate(SERVICES)
+        ],
+        tenant=TENANT,
+    )
 
 
 def requests():
@@ -89,23 +146,54 @@ def requests():
         return path + "?" + urllib.parse.urlencode({"start": START, "end": END, **params})
 
     return [
-        "/api/v1/query?" + urllib.parse.urlencode({"query": '{__name__=~"requests_total|load|noise|special|seconds|late"}[4h]', "time": END}),
-        *(get("/api/v1/query_range", query=query, step=900) for query in (
-            "sum(rate(requests_total[10m]))", "stddev(noise)", "topk(1, load)", "max_over_time(special[3m])", "sum(rate(seconds[20m]))")),
-        get("/api/v1/label/service/values"), get("/api/v1/query_exemplars", query="seconds"), "/api/v1/metadata?metric=load",
-        *(get("/loki/api/v1/query_range", query=query, limit=1000, step=900) for query in (
-            '{service=~".+"}', '{service="zoo"} |= "küche"', '{service=~".+"} | trace_id="%032x"' % (START + 120),
-            'sum by (user) (sum_over_time({service=~".+"} | logfmt | unwrap took [15m]))')),
+        "/api/v1/query?"
+        + urllib.parse.urlencode(
+            {"query": '{__name__=~"requests_total|load|noise|special|seconds|late"}[4h]', "time": END}
+        ),
+        *(
+            get("/api/v1/query_range", query=query, step=900)
+            for query in (
+                "sum(rate(requests_total[10m]))",
+                "stddev(noise)",
+                "topk(1, load)",
+                "max_over_time(special[3m])",
+                "sum(rate(seconds[20m]))",
+            )
+        ),
+        get("/api/v1/label/service/values"),
+        get("/api/v1/query_exemplars", query="seconds"),
+        "/api/v1/metadata?metric=load",
+        *(
+            get("/loki/api/v1/query_range", query=query, limit=1000, step=900)
+            for query in (
+                '{service=~".+"}',
+                '{service="zoo"} |= "küche"',
+                '{service=~".+"} | trace_id="%032x"' % (START + 120),
+                'sum by (user) (sum_over_time({service=~".+"} | logfmt | unwrap took [15m]))',
+            )
+        ),
         *("/tempo/api/v2/traces/%032x" % (t << 96 | t) for t in range(START, END, HOUR // 2)),
-        *(get("/tempo/api/search", q=query, limit=100) for query in ("{}", '{resource.service.name = "küche" && span.n < 0}')),
-        *(get("/tempo/api/metrics/query_range", q="{} | %s by (name)" % function, step="30m", exemplars=0) for function in (
-            "sum_over_time(span.n)", "min_over_time(span.zero)", "max_over_time(span.zero)", "quantile_over_time(duration, 0.7)")),
-        "/config/v1/rules", "/api/v1/dashboards/shop"]
+        *(
+            get("/tempo/api/search", q=query, limit=100)
+            for query in ("{}", '{resource.service.name = "küche" && span.n < 0}')
+        ),
+        *(
+            get("/tempo/api/metrics/query_range", q="{} | %s by (name)" % function, step="30m", exemplars=0)
+            for function in (
+                "sum_over_time(span.n)",
+                "min_over_time(span.zero)",
+                "max_over_time(span.zero)",
+                "quantile_over_time(duration, 0.7)",
+            )
+        ),
+        "/config/v1/rules",
+        "/api/v1/dashboards/shop",
+    ]
 
 
 def ask(tide, request):
-    """Returns the response without the statistics of Loki and Tempo, which depend on time and on where the data is, and without the
-    version of a dashboard, which a restore changes."""
+    """Returns the response without the statistics of Loki and Tempo, which depend on time and on where the data is, and
+    without the version of a dashboard, which a restore changes."""
     reply = answered(lambda: tide.request("GET", request, headers=HEADERS))
     expect(reply, 200)
     return re.sub(r'"stats":\{"summary":\{[^}]*\}\}|"metrics":\{[^}]*\}|"version":\d+', "", reply.body.decode())
@@ -113,14 +201,19 @@ def ask(tide, request):
 
 def alerts(tide):
     """Returns the state and the start of each alert."""
-    return {alert["labels"]["alertname"]: [alert["state"], alert["activeAt"]] for tenant in (None, TENANT)
-            for alert in answered(lambda: tide.get("/api/v1/alerts", tenant=tenant)).json()["data"]["alerts"]}
+    return {
+        alert["labels"]["alertname"]: [alert["state"], alert["activeAt"]]
+        for tenant in (None, TENANT)
+        for alert in answered(lambda: tide.get("/api/v1/alerts", tenant=tenant)).json()["data"]["alerts"]
+    }
 
 
 @contextlib.contextmanager
 def running(program, folder, data, env=None):
     # Alert state belongs to the path of its rule file, so that must be the same in any folder.
-    tide = Tidemark(str(folder / data), args=["--config.file", "tidemark.yaml"], prefix=["env", "-C", str(folder)], env=env)
+    tide = Tidemark(
+        str(folder / data), args=["--config.file", "tidemark.yaml"], prefix=["env", "-C", str(folder)], env=env
+    )
     tide.program = os.path.abspath(program)
     with tide:
         yield tide
@@ -158,14 +251,15 @@ def write(program, folder):
 
 
 def check(test, program, folder, env=None):
-    """Asserts that the program gives the recorded answers from the data directory, after a compaction, and from the backup. Changes the
-    folder."""
+    """Asserts that the program gives the recorded answers from the data directory, after a compaction, and from the
+    backup. Changes the folder."""
     answers = json.loads((folder / "answers.json").read_text(encoding="ascii"))
 
     def compare(tide, source):
         for request, expected in answers["responses"].items():
             with test.subTest(source=source, request=request):
-                test.assertEqual(ask(tide, request).split("},"), expected.split("},"))  # In pieces, for a readable difference.
+                # In pieces, for a readable difference.
+                test.assertEqual(ask(tide, request).split("},"), expected.split("},"))
         eventually(lambda: test.assertEqual(alerts(tide), answers["alerts"], source))
 
     with running(program, folder, "data", env) as tide:

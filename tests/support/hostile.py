@@ -25,8 +25,10 @@ def stall_readers(cluster, rng, seconds=3.0):
             client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             client.settimeout(10)
             client.connect((querier.host, querier.port))
-            client.sendall(b"POST /api/v1/query_range HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: stalled\r\nContent-Type: %s\r\n"
-                           b"Content-Length: %d\r\n\r\n%s" % (FORM.encode(), len(form), form))
+            client.sendall(
+                b"POST /api/v1/query_range HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: stalled\r\nContent-Type: %s\r\n"
+                b"Content-Length: %d\r\n\r\n%s" % (FORM.encode(), len(form), form)
+            )
             clients.append(client)
     time.sleep(seconds)
     for client in clients:
@@ -48,24 +50,45 @@ def call(node, method, path, body, headers):
 def write_new_series(cluster, rng):
     now_ms, run = int(time.time() * 1000), rng.getrandbits(64)
     body = b"".join(tm.v1_series({"__name__": "new", "run": str(run), "n": str(n)}, [(now_ms, n)]) for n in range(2000))
-    call(rng.choice(cluster.distributors), "POST", "/api/v1/write", tm.snappy(body),
-         {"Content-Type": tm.V1, "Content-Encoding": "snappy"})
+    call(
+        rng.choice(cluster.distributors),
+        "POST",
+        "/api/v1/write",
+        tm.snappy(body),
+        {"Content-Type": tm.V1, "Content-Encoding": "snappy"},
+    )
 
 
 def write_zeros(cluster, rng):
     """Sends 60 KB that expand to 60 MB and are not a valid request."""
-    call(rng.choice(cluster.distributors), "POST", "/api/v1/write", ZEROS, {"Content-Type": tm.V1, "Content-Encoding": "gzip"})
+    call(
+        rng.choice(cluster.distributors),
+        "POST",
+        "/api/v1/write",
+        ZEROS,
+        {"Content-Type": tm.V1, "Content-Encoding": "gzip"},
+    )
 
 
 def ask_much(cluster, rng):
     query = 'count by (n) (count_over_time({__name__=~".*(e|w)+.*"}[1h:1s]))'
-    call(rng.choice(cluster.queriers), "POST", "/api/v1/query", urllib.parse.urlencode({"query": query, "timeout": "5s"}),
-         {"Content-Type": FORM})
+    call(
+        rng.choice(cluster.queriers),
+        "POST",
+        "/api/v1/query",
+        urllib.parse.urlencode({"query": query, "timeout": "5s"}),
+        {"Content-Type": FORM},
+    )
 
 
 def delete_all(cluster, rng):
-    call(rng.choice(cluster.queriers), "POST", "/api/v1/admin/tsdb/delete_series",
-         urllib.parse.urlencode({"match[]": '{run=~".*%d.*"}' % rng.randrange(10)}), {"Content-Type": FORM})
+    call(
+        rng.choice(cluster.queriers),
+        "POST",
+        "/api/v1/admin/tsdb/delete_series",
+        urllib.parse.urlencode({"match[]": '{run=~".*%d.*"}' % rng.randrange(10)}),
+        {"Content-Type": FORM},
+    )
 
 
 def hostile_tenant(cluster, rng, seconds=3.0):
@@ -76,7 +99,9 @@ def hostile_tenant(cluster, rng, seconds=3.0):
         while time.monotonic() < deadline:
             what(cluster, rng)
 
-    threads = [threading.Thread(target=again, args=(what,)) for what in (write_new_series, write_zeros, ask_much, delete_all)]
+    threads = [
+        threading.Thread(target=again, args=(what,)) for what in (write_new_series, write_zeros, ask_much, delete_all)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:

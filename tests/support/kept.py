@@ -1,4 +1,5 @@
-"""Samples of several ages, and a check that the API shows those that the retention of their series keeps, and no others."""
+"""Samples of several ages, and a check that the API shows those that the retention of their series keeps, and no
+others."""
 import glob
 import json
 import os
@@ -29,13 +30,15 @@ class Kept:
 
     def data(self, node, path, since=25, until=0, **params):
         """Asks about the time between so many days ago."""
-        reply = node.get(path, start=(self.now - since * DAY_MS) / 1000, end=(self.now - until * DAY_MS) / 1000, **params)
+        reply = node.get(
+            path, start=(self.now - since * DAY_MS) / 1000, end=(self.now - until * DAY_MS) / 1000, **params
+        )
         self.test.assertEqual(reply.status, 200, reply)
         return reply.json()["data"]
 
     def check(self, node, expected, exemplars=None, **params):
-        """Compares the answers of a node with the days of each metric that are left. Exemplars are only hidden, never erased by merging: if
-        no selector is in force any more, `exemplars` has their days."""
+        """Compares the answers of a node with the days of each metric that are left. Exemplars are only hidden, never
+        erased by merging: if no selector is in force any more, `exemplars` has their days."""
         test, at = self.test, self.now / 1000
         vector = node.query("last_over_time(%s[25d])" % EVERY, at, **params)
         test.assertEqual({s["metric"]["__name__"] for s in vector}, set(expected))
@@ -46,7 +49,13 @@ class Kept:
             test.assertEqual(counted[0]["value"][1], str(SERIES * len(days)), name)
         for name in set(ALL) - set(expected):
             test.assertEqual(node.query("count_over_time(%s[25d])" % name, at, **params), [])
-        steps = self.data(node, "/api/v1/query_range", query="count by (__name__) (last_over_time(%s[1h]))" % EVERY, step="3600", **params)
+        steps = self.data(
+            node,
+            "/api/v1/query_range",
+            query="count by (__name__) (last_over_time(%s[1h]))" % EVERY,
+            step="3600",
+            **params,
+        )
         test.assertEqual({s["metric"]["__name__"] for s in steps["result"]}, set(expected))
         series = self.data(node, "/api/v1/series", match=EVERY, **params)
         test.assertEqual({s["__name__"] for s in series}, set(expected))
@@ -61,14 +70,16 @@ class Kept:
         test.assertEqual({s["__name__"] for s in old}, {name for name, days in expected.items() if 20 in days})
 
     def check_files(self, data_dir, expected):
-        """Compares the samples in all blocks below a data directory with the days of each metric that are left. Waits, because replaced
-        blocks and orphans are removed in the background."""
+        """Compares the samples in all blocks below a data directory with the days of each metric that are left. Waits,
+        because replaced blocks and orphans are removed in the background."""
         eventually(lambda: self.check_files_now(data_dir, expected))
 
     def check_files_now(self, data_dir, expected):
         found = {}
         for path in glob.glob(os.path.join(data_dir, "blocks", "anonymous", "*", "*.block")):
-            told = subprocess.run([PROGRAM, "block", "inspect", "--json", "--series", path], capture_output=True, text=True, timeout=60)
+            told = subprocess.run(
+                [PROGRAM, "block", "inspect", "--json", "--series", path], capture_output=True, text=True, timeout=60
+            )
             self.test.assertEqual(told.returncode, 0, told.stderr)
             for series in json.loads(told.stdout)["labelSets"]:
                 name = series["labels"]["__name__"]

@@ -1,4 +1,5 @@
-"""Takes log lines through all that a store does with them, in one process or in a cluster. Streams are given as {app: [(nanoseconds, line)]}."""
+"""Takes log lines through all that a store does with them, in one process or in a cluster. Streams are given as {app:
+[(nanoseconds, line)]}."""
 import tempfile
 import time
 import urllib.parse
@@ -14,7 +15,10 @@ NOW = int(time.time())
 
 def entries(days_ago, count):
     """Three lines at a time have the same timestamp, and are not in alphabetical order."""
-    return [((NOW - days_ago * DAY - 100 + n // 3) * logs.S, "%s %d" % (("zero", "one", "two")[n % 3], n)) for n in range(count)]
+    return [
+        ((NOW - days_ago * DAY - 100 + n // 3) * logs.S, "%s %d" % (("zero", "one", "two")[n % 3], n))
+        for n in range(count)
+    ]
 
 
 def send(tide, streams, tenant=None):
@@ -23,8 +27,17 @@ def send(tide, streams, tenant=None):
 
 
 def stored(tide, tenant=None):
-    reply = answered(lambda: tide.get("/loki/api/v1/query_range", tenant, query='{app=~".+"}', start=NOW - 29 * DAY, end=NOW + DAY,
-                                      direction="forward", limit=5000))
+    reply = answered(
+        lambda: tide.get(
+            "/loki/api/v1/query_range",
+            tenant,
+            query='{app=~".+"}',
+            start=NOW - 29 * DAY,
+            end=NOW + DAY,
+            direction="forward",
+            limit=5000,
+        )
+    )
     assert reply.status == 200, reply
     found = {}
     for stream in reply.json()["data"]["result"]:
@@ -44,6 +57,7 @@ def admin(tide, call):
 
 def block_status(tide):
     """Returns the sums of the blocks of all shards. A response leaves out those that are electing a leader."""
+
     def complete():
         status = answered(lambda: tide.get("/api/v1/admin/blocks")).json()["data"]
         return status["unreachableShards"] == 0 and status
@@ -57,7 +71,9 @@ class Lifecycle:
     def check_lifecycle(self, tide, crash, other):
         """crash() kills the store of `tide` and starts it again. `other` is an empty store, which gets a backup."""
         apps = "abcdef"
-        self.assertEqual(answered(lambda: tide.write(v1_series({"__name__": "x", "app": "a"}, [(NOW * 1000, 1.0)]))).status, 204)
+        self.assertEqual(
+            answered(lambda: tide.write(v1_series({"__name__": "x", "app": "a"}, [(NOW * 1000, 1.0)]))).status, 204
+        )
         send(tide, {app: entries(0, 10) + entries(20, 10) for app in apps})
         expected = {app: entries(20, 10) + entries(0, 10) for app in apps}
         crash()

@@ -1,4 +1,5 @@
-"""A writer of log lines that records what was acknowledged, like those of steps.py, and a check that all of it is answered once and in order."""
+"""A writer of log lines that records what was acknowledged, like those of steps.py, and a check that all of it is
+answered once and in order."""
 import logs
 from steps import Writer, time_ms
 from waiting import wait_until
@@ -11,7 +12,7 @@ STEPS_READ = 100 * STEPS_AT_ONCE
 
 
 def time_ns(step):
-    return time_ms(step // STEPS_AT_ONCE) * 10 ** 6
+    return time_ms(step // STEPS_AT_ONCE) * 10**6
 
 
 def entries(stream, step):
@@ -22,11 +23,15 @@ def entries(stream, step):
 class Body:
     @staticmethod
     def step(step):
-        return logs.json_body([({"job": "steps", "s": str(stream)}, entries(stream, step)) for stream in range(STREAMS)])
+        return logs.json_body(
+            [({"job": "steps", "s": str(stream)}, entries(stream, step)) for stream in range(STREAMS)]
+        )
 
 
 class LogWriter(Writer):
-    """Usage: `with LogWriter(…) as writer: …`, then writer.check(querier). The block begins when the first step is acknowledged."""
+    """Usage: `with LogWriter(…) as writer: …`, then writer.check(querier). The block begins when the first step is
+    acknowledged."""
+
     path, headers = logs.PUSH, {"Content-Type": "application/json"}
 
     def __init__(self, nodes, tenant=None, seed=1, steps_per_second=10):
@@ -54,13 +59,21 @@ class LogWriter(Writer):
         for node in nodes:
             found = {str(stream): [] for stream in range(STREAMS)}
             for first in range(0, done + 2, STEPS_READ):
-                for ns, line, labels in logs.entries(node, '{job="steps"}', time_ns(first), time_ns(first + STEPS_READ), self.tenant):
+                for ns, line, labels in logs.entries(
+                    node, '{job="steps"}', time_ns(first), time_ns(first + STEPS_READ), self.tenant
+                ):
                     found[labels["s"]].append((ns, line))
             for stream in range(STREAMS):
                 expected = [entry for step in range(1, done + 1) for entry in entries(stream, step)]
                 got = found[str(stream)]
-                if got not in (expected, expected + entries(stream, done + 1)):  # The last step may be stored without an acknowledgement.
-                    at = next((i for i, pair in enumerate(zip(got, expected)) if pair[0] != pair[1]), min(len(got), len(expected)))
-                    raise AssertionError("stream %d has %d lines instead of %d; from line %d on %s instead of %s" % (
-                        stream, len(got), len(expected), at, got[at:at + 4], expected[at:at + 4]))
+                # The last step may be stored without an acknowledgement.
+                if got not in (expected, expected + entries(stream, done + 1)):
+                    at = next(
+                        (i for i, pair in enumerate(zip(got, expected)) if pair[0] != pair[1]),
+                        min(len(got), len(expected)),
+                    )
+                    raise AssertionError(
+                        "stream %d has %d lines instead of %d; from line %d on %s instead of %s"
+                        % (stream, len(got), len(expected), at, got[at : at + 4], expected[at : at + 4])
+                    )
         return done * STREAMS * 2

@@ -1,5 +1,6 @@
-"""Machines for tests that run commands with fixed host names, ports and paths. A machine is a network namespace and a root directory of its
-own, which has the programs and libraries of this computer, and the program under test as `tidemark`. Needs root permissions."""
+"""Machines for tests that run commands with fixed host names, ports and paths. A machine is a network namespace and a
+root directory of its own, which has the programs and libraries of this computer, and the program under test as
+`tidemark`. Needs root permissions."""
 import contextlib
 import http.client
 import os
@@ -26,20 +27,30 @@ class Server:
     def __init__(self, machine, command):
         self.machine, self.command = machine, command
         self.log = tempfile.TemporaryFile("w+", errors="replace")
-        self.process = subprocess.Popen(machine.words("exec " + command), env=machine.site.env, stdout=self.log, stderr=self.log)
+        self.process = subprocess.Popen(
+            machine.words("exec " + command), env=machine.site.env, stdout=self.log, stderr=self.log
+        )
 
     def describe(self):
         self.log.seek(0)
-        return "%s\non %s, exit code %s:\n%s" % (self.command, self.machine.name, self.process.poll(), self.log.read()[-3000:])
+        return "%s\non %s, exit code %s:\n%s" % (
+            self.command,
+            self.machine.name,
+            self.process.poll(),
+            self.log.read()[-3000:],
+        )
 
     def wait_ready(self):
         port = 9090 if self.command.startswith("prometheus") else 9009
         deadline = time.monotonic() + TIMEOUT_S
         while self.process.poll() is None and time.monotonic() < deadline:
-            with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(self.machine.address, port, timeout=10)) as connection:
+            with contextlib.suppress(OSError), contextlib.closing(
+                http.client.HTTPConnection(self.machine.address, port, timeout=10)
+            ) as connection:
                 connection.request("GET", "/-/ready")
                 reply = connection.getresponse()
-                if reply.status == 200 and not reply.read().startswith(b"Tidemark is ready, but"):  # A querier that lacks leaders.
+                # A querier that lacks leaders.
+                if reply.status == 200 and not reply.read().startswith(b"Tidemark is ready, but"):
                     return self
             time.sleep(0.05)
         raise AssertionError("not ready: " + self.describe())
@@ -58,7 +69,8 @@ class Machine:
         self.wipe()
 
     def wipe(self):
-        """Kills the servers, and removes all files that are not shared. Nothing is mounted there for the process of the test."""
+        """Kills the servers, and removes all files that are not shared. Nothing is mounted there for the process of the
+        test."""
         while self.servers:
             self.servers.pop().stop()
         shutil.rmtree(self.root, ignore_errors=True)
@@ -69,16 +81,31 @@ class Machine:
     def words(self, command):
         """Returns the arguments of a process that runs a shell command on this machine, in /root."""
         mounts = [("/" + folder, folder) for folder in SYSTEM_FOLDERS if os.path.exists("/" + folder)]
-        mounts += [(self.site.shared / folder, folder) for folder in SHARED_FOLDERS] + [(os.path.abspath(PROGRAM), "opt/bin/tidemark")]
-        script = "".join("mount --rbind -o X-mount.mkdir %s %s\n" % (shlex.quote(str(source)), self.root / target) for source, target in mounts)
+        mounts += [(self.site.shared / folder, folder) for folder in SHARED_FOLDERS] + [
+            (os.path.abspath(PROGRAM), "opt/bin/tidemark")
+        ]
+        script = "".join(
+            "mount --rbind -o X-mount.mkdir %s %s\n" % (shlex.quote(str(source)), self.root / target)
+            for source, target in mounts
+        )
         script += "exec chroot %s sh -ec %s" % (self.root, shlex.quote("cd /root\n" + command))
         return [*self.prefix, "unshare", "--mount", "sh", "-ec", script]
 
     def run(self, command):
         """Returns the output of a command, which must succeed."""
-        done = subprocess.run(self.words(command), env=self.site.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S)
+        done = subprocess.run(
+            self.words(command),
+            env=self.site.env,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+        )
         if done.returncode != 0:
-            raise AssertionError("%s\non %s, exit code %d:\n%s%s" % (command, self.name, done.returncode, done.stdout[-3000:], done.stderr[-3000:]))
+            raise AssertionError(
+                "%s\non %s, exit code %d:\n%s%s"
+                % (command, self.name, done.returncode, done.stdout[-3000:], done.stderr[-3000:])
+            )
         return done.stdout
 
     def start(self, command):
@@ -100,7 +127,10 @@ class Site:
             (self.shared / folder).mkdir(parents=True)
         for name in ("nsswitch.conf", "ld.so.cache"):
             shutil.copy("/etc/" + name, self.shared / "etc")
-        self.write("/etc/hosts", "127.0.0.1 localhost\n" + "".join("%s %s\n" % (self[line.split()[0]].address, line) for line in names))
+        self.write(
+            "/etc/hosts",
+            "127.0.0.1 localhost\n" + "".join("%s %s\n" % (self[line.split()[0]].address, line) for line in names),
+        )
 
     def __getitem__(self, name):
         return self.machines[name]

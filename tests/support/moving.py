@@ -1,5 +1,5 @@
-"""Background activity while samples move from heads to blocks: writes of any age, compactions, and deletions that are checked
-immediately."""
+"""Background activity while samples move from heads to blocks: writes of any age, compactions, and deletions that are
+checked immediately."""
 import contextlib
 import glob
 import http.client
@@ -15,9 +15,11 @@ HOUR_MS = 3600 * 1000
 NOW_MS = int(time.time() * 1000)
 
 # For steps.Load: new samples, late ones in random order, and a backfill that starts ten days ago.
-TIMES = (lambda step: NOW_MS + step * 25,
-         lambda step: NOW_MS - 7 * HOUR_MS + step * 7919 % 1000003 * 25,
-         lambda step: NOW_MS - 240 * HOUR_MS + step * 1500)
+TIMES = (
+    lambda step: NOW_MS + step * 25,
+    lambda step: NOW_MS - 7 * HOUR_MS + step * 7919 % 1000003 * 25,
+    lambda step: NOW_MS - 240 * HOUR_MS + step * 1500,
+)
 # At this time, a range of 30 days includes all of them.
 AT = NOW_MS / 1000 + 10 * 86400
 
@@ -27,7 +29,8 @@ REFUSED = b"/in progress"
 
 
 def hours_pass(store, but_last=0):
-    """Makes the files in the store (a directory) look hours old, except those of the last seconds. Unlisted files may then be removed."""
+    """Makes the files in the store (a directory) look hours old, except those of the last seconds. Unlisted files may
+    then be removed."""
     now = time.time()
     for path in glob.glob(store + "/*/*/*.block"):
         try:
@@ -38,8 +41,8 @@ def hours_pass(store, but_last=0):
 
 
 class Refusing:
-    """Within `with Refusing(store)`, the directory accepts no new files, but reads work. New files are first written to this
-    subdirectory."""
+    """Within `with Refusing(store)`, the directory accepts no new files, but reads work. New files are first written to
+    this subdirectory."""
 
     def __init__(self, store):
         self.place = store + "/in progress"
@@ -47,7 +50,8 @@ class Refusing:
     def __enter__(self):
         def replace():
             shutil.rmtree(self.place, ignore_errors=True)
-            with contextlib.suppress(FileExistsError), open(self.place, "x"):  # Every upload creates the subdirectory again.
+            # Every upload creates the subdirectory again.
+            with contextlib.suppress(FileExistsError), open(self.place, "x"):
                 return True
 
         os.makedirs(os.path.dirname(self.place), exist_ok=True)
@@ -93,16 +97,20 @@ class Repeated(threading.Thread):
 
 def compacting(node):
     """Moves all samples in memory to blocks, and merges the blocks."""
+
     def compact():
         reply = until_answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true", timeout=300))
         assert reply.status == 204, reply
+
     return Repeated(compact)
 
 
 def tidy(node, store, left_max, timeout=TIMEOUT_S):
     """Merges everything, and waits until the store has at most the given number of blocks. Returns their number."""
     for _ in range(2):  # The second merge removes the blocks that the first one replaced.
-        assert until_answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true", timeout=300)).status == 204
+        assert (
+            until_answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true", timeout=300)).status == 204
+        )
         hours_pass(store)
     deadline, left = time.monotonic() + timeout, []
     while time.monotonic() < deadline:
@@ -116,15 +124,19 @@ def tidy(node, store, left_max, timeout=TIMEOUT_S):
 def deleting(writer, querier):
     """Writes its own series, deletes parts of them and then all, writes them again, and checks the result each time."""
     begin = NOW_MS - 30 * HOUR_MS
-    body = b"".join(v1_series({"__name__": "gone", "s": str(s)}, [(begin + i * 60000, float(i)) for i in range(20)])
-                    for s in range(20))
+    body = b"".join(
+        v1_series({"__name__": "gone", "s": str(s)}, [(begin + i * 60000, float(i)) for i in range(20)])
+        for s in range(20)
+    )
 
     def write():
         reply = until_answered(lambda: writer.write(body))
         assert reply.status == 204, reply
 
     def delete(more=""):
-        reply = until_answered(lambda: querier.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=gone" + more, timeout=300))
+        reply = until_answered(
+            lambda: querier.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=gone" + more, timeout=300)
+        )
         assert reply.status == 204, reply
 
     def expect(count, when):

@@ -1,5 +1,5 @@
-"""Object stores for tests: a program that calls libcommon/object, a real S3 server, and a proxy that causes errors. The server is
-OpenStack Swift, or SeaweedFS with S3_SERVER=seaweedfs. Uses only the standard library."""
+"""Object stores for tests: a program that calls libcommon/object, a real S3 server, and a proxy that causes errors. The
+server is OpenStack Swift, or SeaweedFS with S3_SERVER=seaweedfs. Uses only the standard library."""
 import collections
 import contextlib
 import http.client
@@ -25,14 +25,16 @@ Answer = collections.namedtuple("Answer", "status text")
 
 
 class Store:
-    """Runs the tool. store.put(…).status is "ok" or the name of an error. Its log goes to the file `log`, if that is given."""
+    """Runs the tool. store.put(…).status is "ok" or the name of an error. Its log goes to the file `log`, if that is
+    given."""
 
     def __init__(self, url, env=None, log=None, **options):
         words = ["%s=%d" % option for option in options.items()]
         environment = {name: value for name, value in os.environ.items() if not name.upper().startswith("AWS_")}
         environment.update(KEYS, no_proxy="*", **(env or {}))
-        self.process = subprocess.Popen([TOOL, url, *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True,
-                                        env=environment)
+        self.process = subprocess.Popen(
+            [TOOL, url, *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, env=environment
+        )
         self.opened = self.answer()
 
     def answer(self):
@@ -60,8 +62,11 @@ class Store:
 
     def metric(self, name):
         """Returns the value of a metric, or the sum if it has labels."""
-        return sum(float(word.rpartition("=")[2]) for word in self.call("metrics").text.split()
-                   if word.startswith((name + "=", name + "{")))
+        return sum(
+            float(word.rpartition("=")[2])
+            for word in self.call("metrics").text.split()
+            if word.startswith((name + "=", name + "{"))
+        )
 
     def close(self):
         """Returns the exit code, which is not 0 if a sanitizer reported an error."""
@@ -73,15 +78,24 @@ class Store:
 
 class Swift:
     """Runs tests/support/s3_server.py with its own directory. `arguments` are its address and buckets."""
+
     PART_BYTES = 100_000  # It accepts parts of this size.
 
     def __init__(self, *arguments):
-        python = next((path for path in (sys.executable, "/usr/bin/python3")
-                       if subprocess.run([path, "-c", "import swift"], capture_output=True).returncode == 0), None)
+        python = next(
+            (
+                path
+                for path in (sys.executable, "/usr/bin/python3")
+                if subprocess.run([path, "-c", "import swift"], capture_output=True).returncode == 0
+            ),
+            None,
+        )
         if python is None:
             raise unittest.SkipTest("there is no S3 server here: install python3-swift")
         self.folder = tempfile.mkdtemp(prefix="tidemark-s3-")
-        self.process = subprocess.Popen([python, SERVER, self.folder, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = subprocess.Popen(
+            [python, SERVER, self.folder, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
         self.port = int(self.process.stdout.readline() or 0)
         if self.port == 0:
             self.close()
@@ -96,6 +110,7 @@ class Swift:
 
 class SeaweedFS:
     """Does the same with SeaweedFS, an independent implementation of S3."""
+
     PART_BYTES = 5 << 20  # The least that S3 accepts.
 
     @staticmethod
@@ -110,18 +125,43 @@ class SeaweedFS:
             json.dump({"identities": [{"name": "tester", "credentials": [keys], "actions": ["Admin"]}]}, file)
         servers = ("master", "volume", "filer", "s3")
         options = {"%s.%s" % (server, port): free_port() for server in servers for port in ("port", "port.grpc")}
-        options.update({"dir": ".", "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "master.telemetry": "false", "master.volumeSizeLimitMB": 64,
-                        "volume.max": 100, "filer.localSocket": "filer.sock", "s3": "true", "s3.ip.bind": host, "s3.config": "s3.json",
-                        "s3.domainName": "localhost", "s3.localSocket": "s3.sock", "s3.port.iceberg": 0})
+        options.update(
+            {
+                "dir": ".",
+                "ip": "127.0.0.1",
+                "ip.bind": "127.0.0.1",
+                "master.telemetry": "false",
+                "master.volumeSizeLimitMB": 64,
+                "volume.max": 100,
+                "filer.localSocket": "filer.sock",
+                "s3": "true",
+                "s3.ip.bind": host,
+                "s3.config": "s3.json",
+                "s3.domainName": "localhost",
+                "s3.localSocket": "s3.sock",
+                "s3.port.iceberg": 0,
+            }
+        )
         self.port = options["s3.port"]
         # No option moves these.
-        self.sockets = [pathlib.Path("/tmp/seaweedfs-%s-grpc-%d.sock" % (server, options[server + ".port.grpc"])) for server in servers]
+        self.sockets = [
+            pathlib.Path("/tmp/seaweedfs-%s-grpc-%d.sock" % (server, options[server + ".port.grpc"]))
+            for server in servers
+        ]
         with open(self.folder + "/log", "wb") as log:
-            self.process = subprocess.Popen(["setpriv", "--pdeathsig=KILL", weed, "server", *("-%s=%s" % pair for pair in options.items())],
-                                            cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                ["setpriv", "--pdeathsig=KILL", weed, "server", *("-%s=%s" % pair for pair in options.items())],
+                cwd=self.folder,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
         try:
             for bucket in buckets or ["blocks"]:  # A bucket is a folder of the filer.
-                wait_until(lambda: status_of("127.0.0.1", options["filer.port"], "POST", "/buckets/%s/" % bucket) == 201, self.log)
+                wait_until(
+                    lambda: status_of("127.0.0.1", options["filer.port"], "POST", "/buckets/%s/" % bucket) == 201,
+                    self.log,
+                )
             wait_until(lambda: status_of(host, self.port, "GET", "/") == 403, self.log)
         except BaseException:
             self.close()
@@ -141,7 +181,9 @@ class SeaweedFS:
 
 def status_of(host, port, method, path):
     """Returns the status of the response, or None if there is none."""
-    with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)) as connection:
+    with contextlib.suppress(OSError), contextlib.closing(
+        http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
+    ) as connection:
         connection.request(method, path)
         return connection.getresponse().status
 
@@ -161,8 +203,10 @@ def head(status, headers):
 
 def say(status, body=b"", **headers):
     """The proxy responds, and the server does not get the request."""
+
     def fault(client, request, ask):
         client.sendall(head(status, [("Content-Length", len(body)), *headers.items()]) + body)
+
     return fault
 
 
@@ -179,16 +223,19 @@ def lose_answer(client, request, ask):
 
 def cut_answer(after):
     """Closes the connection after this many bytes of the response body."""
+
     def fault(client, request, ask):
         status, headers, body = ask()
         assert len(body) > after, "the answer is too short to be cut"
         client.sendall(head(status, headers) + body[:after])
         return "cut"
+
     return fault
 
 
 def stall_answer(after):
     """Sends only this many bytes of the response body and keeps the connection open. 0: sends not even the headers."""
+
     def fault(client, request, ask):
         status, headers, body = ask()
         if after > 0:
@@ -196,36 +243,48 @@ def stall_answer(after):
         while client.recv(65536):
             pass
         return "cut"
+
     return fault
 
 
 def change_answer(change):
     """Sends what change(status, headers, body) returns. The length is that of the new body."""
+
     def fault(client, request, ask):
         status, headers, body = change(*ask())
         if request.method != "HEAD":
-            headers = [pair for pair in headers if pair[0].lower() != "content-length"] + [("Content-Length", len(body))]
+            headers = [pair for pair in headers if pair[0].lower() != "content-length"] + [
+                ("Content-Length", len(body))
+            ]
         client.sendall(head(status, headers) + body)
+
     return fault
 
 
 def with_header(name, value):
-    return change_answer(lambda status, headers, body:
-                         (status, [pair for pair in headers if pair[0].lower() != name.lower()] + [(name, value)], body))
+    return change_answer(
+        lambda status, headers, body: (
+            status,
+            [pair for pair in headers if pair[0].lower() != name.lower()] + [(name, value)],
+            body,
+        )
+    )
 
 
 def change_request(change):
     """Changes the body of the request before the server gets it."""
+
     def fault(client, request, ask):
         status, headers, body = ask(change(request.body))
         client.sendall(head(status, headers) + body)
+
     return fault
 
 
 class Proxy:
-    """A proxy for a server. `requests` lists the requests it got. proxy.next("PUT", fault, fault) applies these faults to the next
-    requests with that method, one each; None means no fault. proxy.always["PUT"] applies to all others. "cut_body" closes the connection
-    in the middle of the request's body."""
+    """A proxy for a server. `requests` lists the requests it got. proxy.next("PUT", fault, fault) applies these faults
+    to the next requests with that method, one each; None means no fault. proxy.always["PUT"] applies to all others.
+    "cut_body" closes the connection in the middle of the request's body."""
 
     def __init__(self, port, tls=None):
         self.server_port, self.tls = port, tls

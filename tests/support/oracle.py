@@ -20,11 +20,13 @@ class Unavailable(Exception):
 
 
 def binary():
-    """Returns the path of a Prometheus 3.5 or newer: $PROMETHEUS3, or the result of get-prometheus3.sh. Raises Unavailable."""
+    """Returns the path of a Prometheus 3.5 or newer: $PROMETHEUS3, or the result of get-prometheus3.sh. Raises
+    Unavailable."""
     if os.environ.get("PROMETHEUS3"):
         return os.environ["PROMETHEUS3"]
-    done = subprocess.run([str(ROOT / "scripts" / "get-prometheus3.sh")], capture_output=True, text=True, timeout=300,
-                          check=False)
+    done = subprocess.run(
+        [str(ROOT / "scripts" / "get-prometheus3.sh")], capture_output=True, text=True, timeout=300, check=False
+    )
     if done.returncode == UNAVAILABLE:
         raise Unavailable(done.stderr.strip())
     if done.returncode != 0:
@@ -33,9 +35,9 @@ def binary():
 
 
 class Prometheus:
-    """A process that accepts remote_write with samples of any age; samples of a series may be late by an hour. With remote_read, it has
-    no data and reads from the Tidemark on that port in streamed chunks. `data` has blocks to copy and start with. `extra` has more
-    flags, and `config` more lines of the configuration."""
+    """A process that accepts remote_write with samples of any age; samples of a series may be late by an hour. With
+    remote_read, it has no data and reads from the Tidemark on that port in streamed chunks. `data` has blocks to copy
+    and start with. `extra` has more flags, and `config` more lines of the configuration."""
 
     def __init__(self, path, remote_read=None, data=None, extra=(), config=""):
         self.path, self.remote_read, self.extra, self.config = path, remote_read, list(extra), config
@@ -49,14 +51,27 @@ class Prometheus:
         with open(self.folder + "/prometheus.yml", "w") as f:
             f.write("storage:\n  tsdb:\n    out_of_order_time_window: 1h\n" + self.config)
             if self.remote_read:
-                f.write("remote_read: [{url: 'http://127.0.0.1:%d/api/v1/read', read_recent: true}]\n" % self.remote_read)
+                f.write(
+                    "remote_read: [{url: 'http://127.0.0.1:%d/api/v1/read', read_recent: true}]\n" % self.remote_read
+                )
         with open(self.folder + "/log", "w") as log:
             self.process = subprocess.Popen(
-                [self.path, "--config.file=" + self.folder + "/prometheus.yml",
-                 "--storage.tsdb.path=" + self.folder + "/data", "--web.listen-address=127.0.0.1:%d" % self.port,
-                 "--web.enable-remote-write-receiver", "--log.level=warn", "--storage.tsdb.min-block-duration=24h",
-                 "--storage.tsdb.max-block-duration=24h", "--storage.tsdb.retention.time=100y",
-                 "--enable-feature=" + FEATURES, *self.extra], stdout=log, stderr=log)
+                [
+                    self.path,
+                    "--config.file=" + self.folder + "/prometheus.yml",
+                    "--storage.tsdb.path=" + self.folder + "/data",
+                    "--web.listen-address=127.0.0.1:%d" % self.port,
+                    "--web.enable-remote-write-receiver",
+                    "--log.level=warn",
+                    "--storage.tsdb.min-block-duration=24h",
+                    "--storage.tsdb.max-block-duration=24h",
+                    "--storage.tsdb.retention.time=100y",
+                    "--enable-feature=" + FEATURES,
+                    *self.extra,
+                ],
+                stdout=log,
+                stderr=log,
+            )
         deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
             if self.process.poll() is not None:
@@ -95,5 +110,9 @@ class Prometheus:
             connection.close()
 
     def write(self, body):
-        return self.request("POST", "/api/v1/write", snappy(body), {
-            "Content-Type": V1, "Content-Encoding": "snappy", "X-Prometheus-Remote-Write-Version": "0.1.0"})
+        return self.request(
+            "POST",
+            "/api/v1/write",
+            snappy(body),
+            {"Content-Type": V1, "Content-Encoding": "snappy", "X-Prometheus-Remote-Write-Version": "0.1.0"},
+        )

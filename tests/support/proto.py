@@ -1,5 +1,5 @@
-"""Encodes and decodes Protocol Buffers without a compiler, for tests that forge or read messages between processes. proto/*.proto has the
-field numbers. Uses only the standard library.
+"""Encodes and decodes Protocol Buffers without a compiler, for tests that forge or read messages between processes.
+proto/*.proto has the field numbers. Uses only the standard library.
 
     message({1: 7, 2: b"name", 3: [message({1: -1}), message({})], 4: Fixed64(9)})
     fields(bytes) -> {1: [7], 2: [b"name"], ...}"""
@@ -61,6 +61,6 @@ def fields(data):
             value, at = take_uvarint(data, at)
         else:
             size, at = {1: (8, at), 5: (4, at)}.get(key & 7) or take_uvarint(data, at)
-            value, at = data[at:at + size], at + size
+            value, at = data[at : at + size], at + size
         out.setdefault(key >> 3, []).append(value)
     return out

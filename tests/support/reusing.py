@@ -1,5 +1,5 @@
-"""Compares queries that use earlier results with those that do not, while samples of any age change. REUSE_ROUNDS makes a test longer,
-TEST_SEED changes its choices."""
+"""Compares queries that use earlier results with those that do not, while samples of any age change. REUSE_ROUNDS makes
+a test longer, TEST_SEED changes its choices."""
 import os
 import random
 import time
@@ -19,7 +19,7 @@ QUERIES = [
     "topk(2, load)",
     "max_over_time(sum(load)[30m:1m])",
     "sum(rate(requests_total[1m])) > 0 or sum(load @ end())",
-    "count({job=~\"a|b\"})",
+    'count({job=~"a|b"})',
 ]
 
 
@@ -60,17 +60,25 @@ class Reusing:
             self.admin("compact?wait=true")
         elif kind == 1:
             start = (self.now - ago) / 1000
-            self.admin("tsdb/delete_series?match[]=load{instance=\"%d\"}&start=%f&end=%f" % (self.random.randrange(6), start, start + 1000))
+            self.admin(
+                'tsdb/delete_series?match[]=load{instance="%d"}&start=%f&end=%f'
+                % (self.random.randrange(6), start, start + 1000)
+            )
         elif kind == 2:
             self.admin("tsdb/clean_tombstones")
         elif kind < 6:
-            self.write(self.random.randrange(1, 30), ago // 1000 * 1000 + 500, self.random.choice([("load",), ("requests_total",), ("new",)]))
+            self.write(
+                self.random.randrange(1, 30),
+                ago // 1000 * 1000 + 500,
+                self.random.choice([("load",), ("requests_total",), ("new",)]),
+            )
         else:
             self.now += STEP
             self.write(1)
 
     def compare(self, query, steps):
-        """Retention by selector hides more samples as time passes. Answers may differ only if that has happened between them."""
+        """Retention by selector hides more samples as time passes. Answers may differ only if that has happened between
+        them."""
         fresh = self.ask(query, steps, nocache=1)
         while (reused := self.ask(query, steps)).body != fresh.body:
             before, fresh = fresh, self.ask(query, steps, nocache=1)

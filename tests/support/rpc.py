@@ -1,5 +1,5 @@
-"""Sends messages to a Tidemark process like another process of its cluster, or like a foreign program. Implements gRPC streams over
-plain HTTP/2, so that a test can send any bytes. Uses only the standard library."""
+"""Sends messages to a Tidemark process like another process of its cluster, or like a foreign program. Implements gRPC
+streams over plain HTTP/2, so that a test can send any bytes. Uses only the standard library."""
 import socket
 import struct
 import urllib.parse
@@ -28,8 +28,15 @@ def header(name, value):
 
 
 def beginning(stream, method, headers):
-    fields = [(b":method", b"POST"), (b":scheme", b"http"), (b":path", method.encode()), (b":authority", b"x"),
-              (b"content-type", b"application/grpc"), (b"te", b"trailers"), *headers]
+    fields = [
+        (b":method", b"POST"),
+        (b":scheme", b"http"),
+        (b":path", method.encode()),
+        (b":authority", b"x"),
+        (b"content-type", b"application/grpc"),
+        (b"te", b"trailers"),
+        *headers,
+    ]
     return frame(HEADERS, END_HEADERS, stream, b"".join(header(*field) for field in fields))
 
 
@@ -76,8 +83,8 @@ class Stream:
             size = int.from_bytes(self.received[:3], "big")
             if len(self.received) < 9 + size:
                 return
-            kind, flags, payload = self.received[3], self.received[4], self.received[9:9 + size]
-            self.received = self.received[9 + size:]
+            kind, flags, payload = self.received[3], self.received[4], self.received[9 : 9 + size]
+            self.received = self.received[9 + size :]
             if kind == SETTINGS and not flags & ACK:
                 self.socket.sendall(frame(SETTINGS, ACK, 0, b""))
             elif kind == PING and not flags & ACK:
@@ -89,8 +96,8 @@ class Stream:
             size = int.from_bytes(self.data[1:5], "big")
             if len(self.data) < 5 + size:
                 return
-            self.messages.append(self.data[5:5 + size])
-            self.data = self.data[5 + size:]
+            self.messages.append(self.data[5 : 5 + size])
+            self.data = self.data[5 + size :]
 
 
 def call(address, method, message):
@@ -110,7 +117,7 @@ def value_of(block, name):
     if size == 127:
         more, at = take_uvarint(block, at)
         size += more
-    return urllib.parse.unquote(block[at:at + size].decode())
+    return urllib.parse.unquote(block[at : at + size].decode())
 
 
 class Connection:
@@ -134,15 +141,20 @@ class Connection:
     def call(self, method, message, headers=None, compressed=False):
         """Sends a call and returns its stream. If message is None, only its head is sent."""
         self.last += 2
-        sent = beginning(self.last, method, [(name.lower().encode(), value.encode()) for name, value in (headers or {}).items()])
+        sent = beginning(
+            self.last, method, [(name.lower().encode(), value.encode()) for name, value in (headers or {}).items()]
+        )
         data = b"" if message is None else struct.pack(">?I", compressed, len(message)) + message
         for at in range(0, len(data), FRAME_BYTES_MAX):
-            sent += frame(DATA, END_STREAM if at + FRAME_BYTES_MAX >= len(data) else 0, self.last, data[at:at + FRAME_BYTES_MAX])
+            sent += frame(
+                DATA, END_STREAM if at + FRAME_BYTES_MAX >= len(data) else 0, self.last, data[at : at + FRAME_BYTES_MAX]
+            )
         self.socket.sendall(sent)
         return self.last
 
     def result(self, stream):
-        """Waits for the end of a call. Returns its status and text, or None if the stream was reset or the connection closed."""
+        """Waits for the end of a call. Returns its status and text, or None if the stream was reset or the connection
+        closed."""
         while stream not in self.results:
             try:
                 head = self.file.read(9)

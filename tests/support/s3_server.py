@@ -1,15 +1,17 @@
-"""Serves S3 from a directory. Runs the four servers of OpenStack Swift (Debian's python3-swift) in one process. Checks signatures, digests
-and conditions like S3.
+"""Serves S3 from a directory. Runs the four servers of OpenStack Swift (Debian's python3-swift) in one process. Checks
+signatures, digests and conditions like S3.
 
     python3 s3_server.py FOLDER [ADDRESS BUCKET…]
 
-Prints its port when it is ready. The key is "test:tester", the secret "testing", and by default the only bucket is "blocks". The bucket can be
-part of the path (http://127.0.0.1:PORT/blocks) or of the host (http://blocks.localhost:PORT). Exits when its standard input ends."""
+Prints its port when it is ready. The key is "test:tester", the secret "testing", and by default the only bucket is
+"blocks". The bucket can be part of the path (http://127.0.0.1:PORT/blocks) or of the host
+(http://blocks.localhost:PORT). Exits when its standard input ends."""
 import os
 import sys
 
 try:
     import eventlet
+
     eventlet.monkey_patch()
     import swift.common.utils as swift_utils
 except ImportError as error:
@@ -103,8 +105,12 @@ def make_ring(folder, kind, port):
 def serve(sock, app):
     from swift.common.wsgi import SwiftHttpProtocol
 
-    threading.Thread(target=eventlet.wsgi.server, args=(sock, app), daemon=True,
-                     kwargs={"log_output": False, "protocol": SwiftHttpProtocol, "socket_timeout": 60}).start()
+    threading.Thread(
+        target=eventlet.wsgi.server,
+        args=(sock, app),
+        daemon=True,
+        kwargs={"log_output": False, "protocol": SwiftHttpProtocol, "socket_timeout": 60},
+    ).start()
 
 
 def request(address, method, path, headers):
@@ -124,7 +130,10 @@ def main(folder, host="127.0.0.1", *buckets):
     swift_utils.SWIFT_CONF_FILE = write(os.path.join(folder, "swift.conf"), SWIFT)
     from swift.common.wsgi import loadapp
 
-    sockets = {kind: eventlet.listen((host if kind == "proxy" else "127.0.0.1", 0)) for kind in ("account", "container", "object", "proxy")}
+    sockets = {
+        kind: eventlet.listen((host if kind == "proxy" else "127.0.0.1", 0))
+        for kind in ("account", "container", "object", "proxy")
+    }
     for kind in ("account", "container", "object"):
         make_ring(folder, kind, sockets[kind].getsockname()[1])
     for kind in ("account", "container", "object"):

@@ -1,8 +1,9 @@
 """Sandboxes for programs that take over a machine, such as a container runtime, a kubelet or systemd.
 
-A sandbox has its own processes, mounts, host name, /run and network (only loopback), and sees its own control groups as the root. The
-settings of the kernel are read-only, except those of its network. All other files are those of this machine: mount an empty folder where
-a program writes. A sandbox ends with all its processes when it is closed, or when its owner ends in any way. Sandboxes can be nested.
+A sandbox has its own processes, mounts, host name, /run and network (only loopback), and sees its own control groups as
+the root. The settings of the kernel are read-only, except those of its network. All other files are those of this
+machine: mount an empty folder where a program writes. A sandbox ends with all its processes when it is closed, or when
+its owner ends in any way. Sandboxes can be nested.
 
 Needs root permissions, and control groups of version 1."""
 import contextlib
@@ -21,9 +22,14 @@ INSIDE = "TIDEMARK_TEST_SANDBOX"
 
 
 def hierarchies():
-    """Returns {controllers: this process's group} for the hierarchies of version 1. A hierarchy without controllers is `name=NAME`."""
+    """Returns {controllers: this process's group} for the hierarchies of version 1. A hierarchy without controllers is
+    `name=NAME`."""
     rows = (line.split(":", 2) for line in pathlib.Path("/proc/self/cgroup").read_text(encoding="utf-8").splitlines())
-    return {controllers: CGROUPS / controllers.removeprefix("name=") / group[1:] for _, controllers, group in rows if controllers}
+    return {
+        controllers: CGROUPS / controllers.removeprefix("name=") / group[1:]
+        for _, controllers, group in rows
+        if controllers
+    }
 
 
 @functools.cache
@@ -38,18 +44,30 @@ def unavailable():
 
 def in_groups(groups):
     """Returns the first arguments of a command that runs in these control groups."""
-    return ["sh", "-ec", 'while [ "$1" != -- ]; do echo $$ >"$1/cgroup.procs"; shift; done; shift; exec "$@"', "sh", *map(str, groups), "--"]
+    return [
+        "sh",
+        "-ec",
+        'while [ "$1" != -- ]; do echo $$ >"$1/cgroup.procs"; shift; done; shift; exec "$@"',
+        "sh",
+        *map(str, groups),
+        "--",
+    ]
 
 
 class Sandbox:
-    """`name` is the host name. When processor time is scarce, the sandbox as a whole gets as much as `cpu_weight` processes.
-    `pid` is a process in its namespaces, as for `ip link set DEVICE netns PID`."""
+    """`name` is the host name. When processor time is scarce, the sandbox as a whole gets as much as `cpu_weight`
+    processes. `pid` is a process in its namespaces, as for `ip link set DEVICE netns PID`."""
 
     def __init__(self, name, cpu_weight=1):
         self.name, self.started = name, []
         # In a session of its own, the keeper outlives a Ctrl-C and cleans up.
-        self.keeper = subprocess.Popen([sys.executable, __file__, "keep", name, str(cpu_weight)], stdin=subprocess.PIPE,
-                                       stdout=subprocess.PIPE, text=True, start_new_session=True)
+        self.keeper = subprocess.Popen(
+            [sys.executable, __file__, "keep", name, str(cpu_weight)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
         self.groups = groups_of(name, self.keeper.pid).values()
         with self.keeper.stdout:
             self.pid = int(self.keeper.stdout.readline() or 0)
@@ -59,20 +77,43 @@ class Sandbox:
 
     def words(self, *command):
         """Returns the arguments of a process that runs a command inside, in the current directory."""
-        return [*in_groups(self.groups), "nsenter", "--target=%d" % self.pid, "--cgroup", "--ipc", "--mount", "--net", "--uts",
-                "--pid=/proc/%d/ns/pid_for_children" % self.pid, "env", "--chdir=" + os.getcwd(), *map(str, command)]
+        return [
+            *in_groups(self.groups),
+            "nsenter",
+            "--target=%d" % self.pid,
+            "--cgroup",
+            "--ipc",
+            "--mount",
+            "--net",
+            "--uts",
+            "--pid=/proc/%d/ns/pid_for_children" % self.pid,
+            "env",
+            "--chdir=" + os.getcwd(),
+            *map(str, command),
+        ]
 
     def run(self, script, **options):
         """Returns the output of a shell script, which must succeed. The options are those of subprocess.run()."""
-        done = subprocess.run(self.words("sh", "-ec", script), **{"input": "", "timeout": TIMEOUT_S, **options}, capture_output=True, text=True)
+        done = subprocess.run(
+            self.words("sh", "-ec", script),
+            **{"input": "", "timeout": TIMEOUT_S, **options},
+            capture_output=True,
+            text=True,
+        )
         if done.returncode != 0:
-            raise AssertionError("%s\nin %s, exit code %d:\n%s%s" % (script, self.name, done.returncode, done.stdout[-3000:], done.stderr[-3000:]))
+            raise AssertionError(
+                "%s\nin %s, exit code %d:\n%s%s"
+                % (script, self.name, done.returncode, done.stdout[-3000:], done.stderr[-3000:])
+            )
         return done.stdout
 
     def start(self, *command, log):
-        """Starts a command that runs until the sandbox ends, and appends its output to the file `log`. Returns a Popen to poll."""
+        """Starts a command that runs until the sandbox ends, and appends its output to the file `log`. Returns a Popen
+        to poll."""
         with open(log, "ab") as file:
-            self.started.append(subprocess.Popen(self.words(*command), stdin=subprocess.DEVNULL, stdout=file, stderr=file))
+            self.started.append(
+                subprocess.Popen(self.words(*command), stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+            )
         return self.started[-1]
 
     def close(self):
@@ -117,23 +158,39 @@ def keep(name, cpu_weight):
             group.mkdir()
             if (group / "cpu.shares").exists():
                 (group / "cpu.shares").write_text(str(1024 * int(cpu_weight)))
-            for file in (group / "cpuset.cpus", group / "cpuset.mems"):  # A new group has none, and then takes no process.
+            # A new group has none, and then takes no process.
+            for file in (group / "cpuset.cpus", group / "cpuset.mems"):
                 if file.exists():
                     file.write_text((group.parent / file.name).read_text())
-        with subprocess.Popen([*in_groups(groups.values()), *UNSHARE, sys.executable, __file__, "init", name], stdout=subprocess.PIPE) as unshare:
+        with subprocess.Popen(
+            [*in_groups(groups.values()), *UNSHARE, sys.executable, __file__, "init", name], stdout=subprocess.PIPE
+        ) as unshare:
             print(unshare.pid if unshare.stdout.readline() else 0, flush=True)
     finally:
-        wait_until(lambda: all(remove_group(group) for group in groups.values()), "the control groups of %s are in use" % name)
+        wait_until(
+            lambda: all(remove_group(group) for group in groups.values()), "the control groups of %s are in use" % name
+        )
 
 
 def init(name):
     """Runs as process 1 until the owner closes the standard input. The kernel then kills all other processes."""
-    script = ["hostname " + name, "ip link set lo up", "mount -t tmpfs -o mode=755 run /run", "mount -t sysfs -o ro sys /sys",
-              "mount -t tmpfs -o mode=755 groups %s" % CGROUPS]
+    script = [
+        "hostname " + name,
+        "ip link set lo up",
+        "mount -t tmpfs -o mode=755 run /run",
+        "mount -t sysfs -o ro sys /sys",
+        "mount -t tmpfs -o mode=755 groups %s" % CGROUPS,
+    ]
     for controllers in hierarchies():
         options = "none," + controllers if controllers.startswith("name=") else controllers
-        script.append("mount -t cgroup -o X-mount.mkdir,%s cgroup %s" % (options, CGROUPS / controllers.removeprefix("name=")))
-    script += ["mount -o bind,ro {0} {0}".format(folder) for folder in pathlib.Path("/proc/sys").iterdir() if folder.name != "net"]
+        script.append(
+            "mount -t cgroup -o X-mount.mkdir,%s cgroup %s" % (options, CGROUPS / controllers.removeprefix("name="))
+        )
+    script += [
+        "mount -o bind,ro {0} {0}".format(folder)
+        for folder in pathlib.Path("/proc/sys").iterdir()
+        if folder.name != "net"
+    ]
     subprocess.run(["sh", "-ec", "\n".join(script)], stdin=subprocess.DEVNULL, check=True)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # Orphans leave no zombies.
     print("ready", flush=True)

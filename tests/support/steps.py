@@ -1,8 +1,8 @@
 """Writers that record what was acknowledged, and a check that all of it is stored once.
 
-A writer has its own series and sends one sample of each in every request, which is a step. Like Prometheus, it repeats a step without a
-response, or with 429 or 5xx, until it is acknowledged. At the end, every step before the last is therefore acknowledged and must be
-stored."""
+A writer has its own series and sends one sample of each in every request, which is a step. Like Prometheus, it repeats
+a step without a response, or with 429 or 5xx, until it is acknowledged. At the end, every step before the last is
+therefore acknowledged and must be stored."""
 import http.client
 import random
 import struct
@@ -34,8 +34,15 @@ class Body:
         raw, self.places, self.times = bytearray(), [], times
         self.first = writer * series
         for number in range(self.first, self.first + series):
-            labels = v1_labels([("__name__", "x"), ("instance", str(number % 97)), ("job", "j%d" % (number % 7)),
-                                ("s", "%06d" % number), ("w", str(writer))])
+            labels = v1_labels(
+                [
+                    ("__name__", "x"),
+                    ("instance", str(number % 97)),
+                    ("job", "j%d" % (number % 7)),
+                    ("s", "%06d" % number),
+                    ("w", str(writer)),
+                ]
+            )
             sample = field_bytes(2, field_double(1, 0.0) + field_varint(2, times(1)))
             raw += field_bytes(1, labels + sample)
             # The value's 8 bytes, a tag, and the time as a varint, which has 6 bytes for all times used here.
@@ -52,7 +59,7 @@ class Body:
             number += 1
         out = bytearray(varint(len(raw)))
         for at in range(0, len(raw), 65536):
-            piece = raw[at:at + 65536]
+            piece = raw[at : at + 65536]
             out += b"\xf4" + struct.pack("<H", len(piece) - 1) + piece
         return bytes(out)
 
@@ -68,7 +75,8 @@ class Writer(threading.Thread):
         self.body = Body(number, series, times)
         self.acknowledged = 0  # Steps 1 to this number are acknowledged.
         self.stopping = False
-        self.seconds = []  # For each step: the time from the first attempt to the acknowledgement, and the time of the acknowledgement.
+        # For each step: the time from the first attempt to the acknowledgement, and the time of the acknowledgement.
+        self.seconds = []
         self.refused = {}  # Rejected attempts by status or kind of error.
         self.fatal = None
         self.connection, self.connected = None, None
@@ -117,14 +125,25 @@ class Writer(threading.Thread):
 class Load:
     """Several writers. Usage: `with Load(cluster) as load: …`, then load.check(querier)."""
 
-    def __init__(self, cluster, writers=4, series=1000, samples_per_second=50_000, tenant=None, seed=1, nodes=None,
-                 times=(time_ms,)):
+    def __init__(
+        self,
+        cluster,
+        writers=4,
+        series=1000,
+        samples_per_second=50_000,
+        tenant=None,
+        seed=1,
+        nodes=None,
+        times=(time_ms,),
+    ):
         """The writers use the functions in `times` in turn."""
         self.cluster = cluster
         self.tenant = tenant
         nodes = nodes or (lambda: cluster.distributors)
-        self.writers = [Writer(nodes, n, series, samples_per_second / writers / series, tenant, seed, times[n % len(times)])
-                        for n in range(writers)]
+        self.writers = [
+            Writer(nodes, n, series, samples_per_second / writers / series, tenant, seed, times[n % len(times)])
+            for n in range(writers)
+        ]
 
     def __enter__(self):
         self.started = time.monotonic()
@@ -165,14 +184,26 @@ class Load:
         return all_seconds[min(len(all_seconds) - 1, int(len(all_seconds) * quantile))]
 
     def figures(self):
-        return "%d samples acknowledged, %.0f a second; step p50 %.0f ms, p99 %.0f ms, longest %.0f ms; sent again: %s" % (
-            self.samples(), self.samples() / max(0.001, getattr(self, "stopped", time.monotonic()) - self.started),
-            self.latency(0.5) * 1000, self.latency(0.99) * 1000, self.longest_wait() * 1000,
-            {k: sum(w.refused.get(k, 0) for w in self.writers) for k in {k for w in self.writers for k in w.refused}} or "none")
+        return (
+            "%d samples acknowledged, %.0f a second; step p50 %.0f ms, p99 %.0f ms, longest %.0f ms; sent again: %s"
+            % (
+                self.samples(),
+                self.samples() / max(0.001, getattr(self, "stopped", time.monotonic()) - self.started),
+                self.latency(0.5) * 1000,
+                self.latency(0.99) * 1000,
+                self.longest_wait() * 1000,
+                {
+                    k: sum(w.refused.get(k, 0) for w in self.writers)
+                    for k in {k for w in self.writers for k in w.refused}
+                }
+                or "none",
+            )
+        )
 
     def check(self, *nodes):
-        """Reads all samples from each node. Raises if an acknowledged sample is missing or duplicated, if a sample was never sent, or if
-        the nodes do not return the same bytes. Call it after stop(). Returns the number of samples."""
+        """Reads all samples from each node. Raises if an acknowledged sample is missing or duplicated, if a sample was
+        never sent, or if the nodes do not return the same bytes. Call it after stop(). Returns the number of
+        samples."""
         compared = 0
         for writer in self.writers:
             if writer.fatal:
@@ -199,7 +230,12 @@ def check_writer(nodes, writer):
     for first in range(writer.body.first, writer.body.first + writer.series, SERIES_AT_ONCE):
         last = min(first + SERIES_AT_ONCE, writer.body.first + writer.series)
         names = "|".join("%06d" % n for n in range(first, last))
-        result = same_answer(nodes, 'x{w="%d",s=~"%s"}[%dms]' % (writer.number, names, window_ms), "%.3f" % (end_ms / 1000), writer.tenant)
+        result = same_answer(
+            nodes,
+            'x{w="%d",s=~"%s"}[%dms]' % (writer.number, names, window_ms),
+            "%.3f" % (end_ms / 1000),
+            writer.tenant,
+        )
         if len(result) != last - first and done > 0:
             raise AssertionError("%d of %d series of writer %d are there" % (len(result), last - first, writer.number))
         for series in result:
@@ -207,8 +243,16 @@ def check_writer(nodes, writer):
             found = [round(at * 1000) for at, _ in series["values"]]
             if found != sorted(set(found)) or not expected.keys() <= set(found) <= possible.keys():
                 missing = sorted(expected.keys() - set(found))
-                raise AssertionError("series %d: %d acknowledged samples are missing (%s …), %d stand twice, %d were never sent" % (
-                    number, len(missing), missing[:5], len(found) - len(set(found)), len(set(found) - possible.keys())))
+                raise AssertionError(
+                    "series %d: %d acknowledged samples are missing (%s …), %d stand twice, %d were never sent"
+                    % (
+                        number,
+                        len(missing),
+                        missing[:5],
+                        len(found) - len(set(found)),
+                        len(set(found) - possible.keys()),
+                    )
+                )
             base = value(number, 0)
             if [float(text) - base for _, text in series["values"]] != [possible[at] for at in found]:
                 raise AssertionError("series %d has other values than were sent" % number)
@@ -217,11 +261,12 @@ def check_writer(nodes, writer):
 
 
 class Watcher(threading.Thread):
-    """Counts a writer's samples continuously. The number must be at least that of the samples acknowledged before the query, and at most
-    that of the samples sent before the response."""
+    """Counts a writer's samples continuously. The number must be at least that of the samples acknowledged before the
+    query, and at most that of the samples sent before the response."""
 
     def __init__(self, nodes, writers, at, span="30d", seed=1, pause_s=0):
-        """`nodes` is a function that returns the processes to query. The range of `span` before `at` must include all samples."""
+        """`nodes` is a function that returns the processes to query. The range of `span` before `at` must include all
+        samples."""
         super().__init__(daemon=True)
         self.nodes, self.writers, self.at, self.span, self.rng = nodes, writers, at, span, random.Random(seed)
         self.pause_s = pause_s
@@ -235,8 +280,12 @@ class Watcher(threading.Thread):
             writer, started = self.rng.choice(self.writers), time.monotonic()
             least = writer.acknowledged * writer.series
             try:
-                reply = self.rng.choice(self.nodes()).get("/api/v1/query", time=self.at, tenant=writer.tenant,
-                                                          query='sum(count_over_time(x{w="%d"}[%s]))' % (writer.number, self.span))
+                reply = self.rng.choice(self.nodes()).get(
+                    "/api/v1/query",
+                    time=self.at,
+                    tenant=writer.tenant,
+                    query='sum(count_over_time(x{w="%d"}[%s]))' % (writer.number, self.span),
+                )
             except (OSError, http.client.HTTPException):
                 time.sleep(0.01)
                 continue  # The process was killed.
@@ -250,12 +299,16 @@ class Watcher(threading.Thread):
             result = reply.json()["data"]["result"]
             count = int(result[0]["value"][1]) if result else 0
             if not least <= count <= most:
-                self.wrong.append("%s writer %d has %d samples, not %d to %d" % (time.strftime("%H:%M:%S"), writer.number, count,
-                                                                                least, most))
+                self.wrong.append(
+                    "%s writer %d has %d samples, not %d to %d"
+                    % (time.strftime("%H:%M:%S"), writer.number, count, least, most)
+                )
 
     def stop(self):
         """Stops. Raises if a result was wrong."""
         self.stopping = True
         self.join(timeout=180)
         if self.wrong:
-            raise AssertionError("%d of %d answers were wrong: %s" % (len(self.wrong), self.asked, "; ".join(self.wrong[:5])))
+            raise AssertionError(
+                "%d of %d answers were wrong: %s" % (len(self.wrong), self.asked, "; ".join(self.wrong[:5]))
+            )

@@ -20,10 +20,23 @@ class Tail:
         if context:
             self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
         self.file = self.socket.makefile("rb")
-        fields = {"Host": "%s:%d" % (tide.host, tide.port), "Upgrade": "websocket", "Connection": "keep-alive, Upgrade", "Sec-WebSocket-Key": KEY,
-                  "Sec-WebSocket-Version": "13", **(headers or {})}
-        self.socket.sendall(("GET /loki/api/v1/tail?%s HTTP/1.1\r\n%s\r\n" % (
-            urllib.parse.urlencode(dict(params, query=query)), "".join("%s: %s\r\n" % field for field in fields.items()))).encode())
+        fields = {
+            "Host": "%s:%d" % (tide.host, tide.port),
+            "Upgrade": "websocket",
+            "Connection": "keep-alive, Upgrade",
+            "Sec-WebSocket-Key": KEY,
+            "Sec-WebSocket-Version": "13",
+            **(headers or {}),
+        }
+        self.socket.sendall(
+            (
+                "GET /loki/api/v1/tail?%s HTTP/1.1\r\n%s\r\n"
+                % (
+                    urllib.parse.urlencode(dict(params, query=query)),
+                    "".join("%s: %s\r\n" % field for field in fields.items()),
+                )
+            ).encode()
+        )
         self.status = int(self.file.readline().split()[1])
         head = dict(line.decode().strip().split(": ", 1) for line in iter(self.file.readline, b"\r\n"))
         self.error = self.file.read(int(head.get("Content-Length", 0))).decode()

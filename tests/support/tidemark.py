@@ -31,6 +31,7 @@ V2 = "application/x-protobuf;proto=io.prometheus.write.v2.Request"
 
 # ---- Protocol buffers and Snappy, as far as remote_write needs them ----
 
+
 def varint(n):
     n &= 0xFFFFFFFFFFFFFFFF
     out = bytearray()
@@ -75,7 +76,7 @@ def snappy(data):
     """Returns a valid Snappy block that has only literals."""
     out = bytearray(varint(len(data)))
     for at in range(0, len(data), 65536):
-        piece = data[at:at + 65536]
+        piece = data[at : at + 65536]
         out += bytes([61 << 2]) + struct.pack("<H", len(piece) - 1) + piece
     return bytes(out)
 
@@ -94,7 +95,8 @@ def field_signed(number, n):
 
 
 def histogram(ms, count, total, schema=0, zero=(0, 0), positive=(), negative=(), custom=(), reset=0, integers=True):
-    """Encodes a Histogram. `zero` is (count, threshold). `positive` and `negative` are runs of buckets as (first index, counts)."""
+    """Encodes a Histogram. `zero` is (count, threshold). `positive` and `negative` are runs of buckets as (first index,
+    counts)."""
     number = field_varint if integers else field_double
     out = number(1 if integers else 2, count if integers else float(count)) + field_double(3, total)
     out += field_signed(4, schema) + field_double(5, float(zero[1]))
@@ -115,8 +117,8 @@ def histogram(ms, count, total, schema=0, zero=(0, 0), positive=(), negative=(),
 
 
 def v1_series(labels, samples, exemplars=(), histograms=()):
-    """Encodes a series of version 1.0. `labels`: see pairs_of(). `samples`: (ms, value). `exemplars`: (labels, value, ms). `histograms`:
-    encoded records."""
+    """Encodes a series of version 1.0. `labels`: see pairs_of(). `samples`: (ms, value). `exemplars`: (labels, value,
+    ms). `histograms`: encoded records."""
     out = v1_labels(pairs_of(labels))
     for ms, value in samples:
         out += field_bytes(2, field_double(1, value) + field_varint(2, ms))
@@ -128,13 +130,14 @@ def v1_series(labels, samples, exemplars=(), histograms=()):
 
 
 def v1_metadata(metric, kind, help_text, unit=""):
-    return field_bytes(3, field_varint(1, kind) + field_bytes(2, metric) + field_bytes(4, help_text)
-                       + field_bytes(5, unit))
+    return field_bytes(
+        3, field_varint(1, kind) + field_bytes(2, metric) + field_bytes(4, help_text) + field_bytes(5, unit)
+    )
 
 
 def v2_request(series):
-    """Encodes a request of version 2.0. `series` is a list of (labels, samples, exemplars, (type, help, unit) or None), optionally with
-    histogram records. `labels`: see pairs_of(). `samples`: (ms, value), or (ms, value, start ms)."""
+    """Encodes a request of version 2.0. `series` is a list of (labels, samples, exemplars, (type, help, unit) or None),
+    optionally with histogram records. `labels`: see pairs_of(). `samples`: (ms, value), or (ms, value, start ms)."""
     symbols = {"": 0}
 
     def ref(text):
@@ -149,8 +152,9 @@ def v2_request(series):
         for record in histograms:
             out += field_bytes(3, record)
         for ms, value, *start in samples:
-            out += field_bytes(2, field_double(1, value) + field_varint(2, ms)
-                               + b"".join(field_varint(3, n) for n in start))
+            out += field_bytes(
+                2, field_double(1, value) + field_varint(2, ms) + b"".join(field_varint(3, n) for n in start)
+            )
         for exemplar_labels, value, ms in exemplars:
             out += field_bytes(4, field_bytes(1, refs(exemplar_labels)) + field_double(2, value) + field_varint(3, ms))
         if metadata:
@@ -166,8 +170,9 @@ ports_reserved = []
 
 
 def free_port():
-    """Returns a free port and reserves it until this test ends. No other test on this machine takes it, not even while its process is down:
-    the reservation is a local socket with the name of the port. All ports are below the range for outgoing connections."""
+    """Returns a free port and reserves it until this test ends. No other test on this machine takes it, not even while
+    its process is down: the reservation is a local socket with the name of the port. All ports are below the range for
+    outgoing connections."""
     while True:
         port, reservation = random.randrange(16000, 32000), socket.socket(socket.AF_UNIX)
         try:
@@ -182,7 +187,8 @@ def free_port():
 
 
 def no_room_for_chunks():
-    """Returns a key of `storage` with which the disk has room for writes, but not for the head chunk file, which leaves twice as much free."""
+    """Returns a key of `storage` with which the disk has room for writes, but not for the head chunk file, which leaves
+    twice as much free."""
     return "min_free_disk_space: %dMiB" % (shutil.disk_usage(tempfile.gettempdir()).free * 2 // 3 >> 20)
 
 
@@ -221,8 +227,11 @@ class Client:
             connection.close()
 
     def get(self, path, tenant=None, **params):
-        pairs = [(k.replace("match", "match[]"), v) for k, vs in params.items()
-                 for v in (vs if isinstance(vs, list) else [vs])]
+        pairs = [
+            (k.replace("match", "match[]"), v)
+            for k, vs in params.items()
+            for v in (vs if isinstance(vs, list) else [vs])
+        ]
         query = "?" + urllib.parse.urlencode(pairs) if pairs else ""
         return self.request("GET", path + query, headers={"X-Scope-OrgID": tenant} if tenant else None)
 
@@ -258,9 +267,11 @@ class Client:
 class Tidemark(Client):
     """A process with its data directory. After kill(), start() continues with the same data."""
 
-    def __init__(self, data_dir=None, config=None, args=(), host="127.0.0.1", port=None, prefix=(), env=None, log_file=None):
-        """`prefix` has words before the command, for example to enter a network namespace. `env` has additional environment variables.
-        `log_file` is a file descriptor for the log, instead of the file that log() reads."""
+    def __init__(
+        self, data_dir=None, config=None, args=(), host="127.0.0.1", port=None, prefix=(), env=None, log_file=None
+    ):
+        """`prefix` has words before the command, for example to enter a network namespace. `env` has additional
+        environment variables. `log_file` is a file descriptor for the log, instead of the file that log() reads."""
         self.own_dir = None
         if data_dir is None:
             self.own_dir = data_dir = tempfile.mkdtemp(prefix="tidemark-test-")
@@ -288,8 +299,17 @@ class Tidemark(Client):
 
     def command(self):
         config = ["--config.file", self.config_path] if self.config_path else []
-        return [*self.prefix, self.program, "run", "--data-dir", self.data_dir, "--web.listen-address",
-                "%s:%d" % (self.host, self.port), *config, *self.args]
+        return [
+            *self.prefix,
+            self.program,
+            "run",
+            "--data-dir",
+            self.data_dir,
+            "--web.listen-address",
+            "%s:%d" % (self.host, self.port),
+            *config,
+            *self.args,
+        ]
 
     def launch(self):
         with open(self.log_path, "ab") as log:
@@ -341,7 +361,8 @@ class Tidemark(Client):
         self.process.wait()
 
     def cpu_seconds(self):
-        """Returns the CPU time that the process has used. Unlike the time of an answer, it does not depend on what else the machine does."""
+        """Returns the CPU time that the process has used. Unlike the time of an answer, it does not depend on what else
+        the machine does."""
         with open("/proc/%d/stat" % self.process.pid) as f:
             user, system = f.read().rpartition(")")[2].split()[11:13]
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
@@ -365,12 +386,16 @@ class Tidemark(Client):
                 shutil.rmtree(folder, ignore_errors=True)
 
     def block_files(self):
-        """Returns the paths of the test's blocks in the catalog, after a compaction. Waits for the removal of those that it has replaced."""
+        """Returns the paths of the test's blocks in the catalog, after a compaction. Waits for the removal of those
+        that it has replaced."""
+
         def files():
             return sorted(glob.glob(self.data_dir + "/blocks/*/*/*.block"))
 
         listed = self.get("/api/v1/admin/blocks").json()["data"]["blocks"]
-        wait_until(lambda: len(files()) <= listed, lambda: "the catalog has %d blocks, the store %s" % (listed, files()))
+        wait_until(
+            lambda: len(files()) <= listed, lambda: "the catalog has %d blocks, the store %s" % (listed, files())
+        )
         return block_paths(self.data_dir + "/blocks")
 
     def metrics(self):

@@ -1,7 +1,8 @@
-"""The base of tests that cause faults in a cluster while samples, log lines and spans are written. Afterwards all that was acknowledged
-must be stored once, and all replicas must be equal, bit for bit.
+"""The base of tests that cause faults in a cluster while samples, log lines and spans are written. Afterwards all that
+was acknowledged must be stored once, and all replicas must be equal, bit for bit.
 
-CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are skipped with a message."""
+CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are
+skipped with a message."""
 import os
 import random
 import time
@@ -22,8 +23,8 @@ DISK_MIB = 512
 
 
 class Retrying:
-    """A querier whose temporary errors are retried. A settled cluster has them too: after a stall of the machine, and for some seconds after
-    the index of trace ids has met a full disk."""
+    """A querier whose temporary errors are retried. A settled cluster has them too: after a stall of the machine, and
+    for some seconds after the index of trace ids has met a full disk."""
 
     def __init__(self, node):
         self.node = node
@@ -33,18 +34,31 @@ class Retrying:
 
 
 class UnderLoad(unittest.TestCase):
-    """One cluster for all tests of a class. Each ingester leads some shards and often writes checkpoints, so that faults meet both."""
+    """One cluster for all tests of a class. Each ingester leads some shards and often writes checkpoints, so that
+    faults meet both."""
+
     # If a clock that is a year ahead were accepted, everything would be deleted and rejected.
-    options = {"clocks": True, "more": "logs: {head_memory_limit: 2MiB}\ntraces: {head_memory_limit: 2MiB}\nspan_metrics: {interval: 1s}\n"
-                                       "retention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
+    options = {
+        "clocks": True,
+        "more": "logs: {head_memory_limit: 2MiB}\ntraces: {head_memory_limit: 2MiB}\nspan_metrics: {interval: 1s}\n"
+        "retention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180),
+    }
 
     @classmethod
     def setUpClass(cls):
         cls.network, cls.disk = namespaces_allowed(), mounts_allowed()
-        print("network %s, disks %s" % (("can be cut" if cls.network else "cannot be cut: not root"),
-                                        "can be filled" if cls.disk else "cannot be filled: not root"))
-        cls.cluster = Cluster(network=cls.network, disk_mib=DISK_MIB if cls.disk else None,
-                              **{"shards": 8, "checkpoint_threshold": "1MiB", **cls.options})
+        print(
+            "network %s, disks %s"
+            % (
+                ("can be cut" if cls.network else "cannot be cut: not root"),
+                "can be filled" if cls.disk else "cannot be filled: not root",
+            )
+        )
+        cls.cluster = Cluster(
+            network=cls.network,
+            disk_mib=DISK_MIB if cls.disk else None,
+            **{"shards": 8, "checkpoint_threshold": "1MiB", **cls.options},
+        )
         cls.rng = random.Random(SEED)
         cls.tenants = 0
         try:
@@ -75,9 +89,11 @@ class UnderLoad(unittest.TestCase):
                 if not node.alive():
                     node.launch()
             self.cluster.wait_ready()
-            with Load(self.cluster, series=RATE // 50, samples_per_second=RATE, tenant=tenant, seed=SEED) as load, \
-                    LogWriter(lambda: self.cluster.distributors, tenant, SEED) as log_writer, \
-                    SpanWriter(lambda: self.cluster.distributors, tenant, SEED) as span_writer:
+            with Load(
+                self.cluster, series=RATE // 50, samples_per_second=RATE, tenant=tenant, seed=SEED
+            ) as load, LogWriter(lambda: self.cluster.distributors, tenant, SEED) as log_writer, SpanWriter(
+                lambda: self.cluster.distributors, tenant, SEED
+            ) as span_writer:
                 self.load = load
                 load.wait_for_progress()
                 began = time.monotonic()
@@ -94,8 +110,10 @@ class UnderLoad(unittest.TestCase):
                 lines = log_writer.check(*queriers)
                 spans = span_writer.check(*queriers)
             self.assertGreater(count, 0)
-            print("%s: %d samples, %d log lines and %d spans are there, each once; %d replicas are the same" % (
-                self._testMethodName, count, lines, spans, replicas.result()))
+            print(
+                "%s: %d samples, %d log lines and %d spans are there, each once; %d replicas are the same"
+                % (self._testMethodName, count, lines, spans, replicas.result())
+            )
             return load.longest_wait(began)
         except BaseException:
             print("seed %d" % SEED)

@@ -1,4 +1,5 @@
-"""Waits for events. A test never waits for a fixed time, and never asserts how long something took: the machine may be slow."""
+"""Waits for events. A test never waits for a fixed time, and never asserts how long something took: the machine may be
+slow."""
 import os
 import time
 
@@ -7,11 +8,14 @@ TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT_S", 300))
 
 
 def wait_until(condition, message=None):
-    """Calls condition() until its result is true, and returns the result. `message` is a text for the failure, or a function that returns one."""
+    """Calls condition() until its result is true, and returns the result. `message` is a text for the failure, or a
+    function that returns one."""
     deadline, pause = time.monotonic() + TIMEOUT_S, 0.01
     while not (result := condition()):
         if time.monotonic() >= deadline:
-            raise AssertionError("still false after %d s: %s" % (TIMEOUT_S, (message() if callable(message) else message) or condition))
+            raise AssertionError(
+                "still false after %d s: %s" % (TIMEOUT_S, (message() if callable(message) else message) or condition)
+            )
         time.sleep(pause)
         pause = min(pause * 1.5, 0.25)  # Short waits end soon, and long ones leave the processor to others.
     return result

@@ -9,12 +9,15 @@ WEB = pathlib.Path(__file__).resolve().parents[2] / "web"
 
 def run_node(*command, **environment):
     """Runs Node.js in web/, and fails with its output if it fails."""
-    done = subprocess.run(["node", *command], cwd=WEB, env={**os.environ, **environment}, capture_output=True, text=True, timeout=800)
+    done = subprocess.run(
+        ["node", *command], cwd=WEB, env={**os.environ, **environment}, capture_output=True, text=True, timeout=800
+    )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 def run_in_browser(*files, **servers):
-    """Runs the tests of some files in web/test, in one Chromium. Each keyword becomes an environment variable with the address of a process."""
+    """Runs the tests of some files in web/test, in one Chromium. Each keyword becomes an environment variable with the
+    address of a process."""
     addresses = {name: "http://%s:%d" % (server.host, server.port) for name, server in servers.items()}
     imports = "".join('import "./test/%s";' % file for file in files)
     run_node("--input-type=module", "--eval", imports, CHROMIUM=shutil.which("chromium"), **addresses)

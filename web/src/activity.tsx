@@ -14,8 +14,14 @@ const POINTS = 90; /* Three minutes. */
 const HISTORY = [
   ["Samples stored per second", 'sum(rate(tide_distributor_samples_total{outcome="stored"}[5m]))'],
   ["Queries per second", "sum(rate(tide_querier_requests_total[5m]))"],
-  ["Write latency (p99)", "histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_duration_seconds_bucket[5m])))"],
-  ["Query latency (p99)", "histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))"],
+  [
+    "Write latency (p99)",
+    "histogram_quantile(0.99, sum by (le) (rate(tide_distributor_write_duration_seconds_bucket[5m])))",
+  ],
+  [
+    "Query latency (p99)",
+    "histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))",
+  ],
 ] as const;
 
 interface Active {
@@ -80,24 +86,53 @@ export function ratesOf(scrapes: Scrape[], key: string): number[] {
 /** A small graph beside a number. */
 function Spark({ values }: { values: number[] }) {
   const max = Math.max(...values, 1e-9);
-  const points = values.map((value, n) => `${((n + POINTS - values.length) * 100) / POINTS},${24 - (22 * value) / max}`).join(" ");
-  return <svg class="spark" viewBox="0 0 100 25" preserveAspectRatio="none" aria-hidden="true"><polyline points={points} /></svg>;
+  const points = values
+    .map((value, n) => `${((n + POINTS - values.length) * 100) / POINTS},${24 - (22 * value) / max}`)
+    .join(" ");
+  return (
+    <svg class="spark" viewBox="0 0 100 25" preserveAspectRatio="none" aria-hidden="true">
+      <polyline points={points} />
+    </svg>
+  );
 }
 
-function Gauge({ name, values, text, title }: { name: string; values: number[]; text(value: number): string; title?: string }) {
+function Gauge({
+  name,
+  values,
+  text,
+  title,
+}: {
+  name: string;
+  values: number[];
+  text(value: number): string;
+  title?: string;
+}) {
   const last = values.at(-1);
-  return <div class="fact" title={title}><dt>{name}</dt><dd>{last === undefined ? "…" : text(last)}</dd><Spark values={values} /></div>;
+  return (
+    <div class="fact" title={title}>
+      <dt>{name}</dt>
+      <dd>{last === undefined ? "…" : text(last)}</dd>
+      <Spark values={values} />
+    </div>
+  );
 }
 
 /** What this process does, from its own metrics. They are missing for users who may not read those. */
 function Gauges() {
   const scrapes = useRef<Scrape[]>([]);
-  const { data, error } = useLoaded(async (signal) => {
-    const response = await send("metrics", { signal });
-    if (!response.ok) throw new ApiError("The metrics of this process are not available.", "http", response.status);
-    scrapes.current = [...scrapes.current, { time: performance.now() / 1000, values: parseMetrics(await response.text()) }].slice(-POINTS - 1);
-    return scrapes.current;
-  }, [], POLL_MS);
+  const { data, error } = useLoaded(
+    async (signal) => {
+      const response = await send("metrics", { signal });
+      if (!response.ok) throw new ApiError("The metrics of this process are not available.", "http", response.status);
+      scrapes.current = [
+        ...scrapes.current,
+        { time: performance.now() / 1000, values: parseMetrics(await response.text()) },
+      ].slice(-POINTS - 1);
+      return scrapes.current;
+    },
+    [],
+    POLL_MS,
+  );
   if (!data) return error instanceof ApiError && error.status === 403 ? null : <Problem error={error} />;
   const rate = (key: string) => ratesOf(data, key);
   const value = (key: string) => data.map((scrape) => scrape.values.get(key) ?? 0);
@@ -107,18 +142,38 @@ function Gauges() {
     <>
       <h2>This process</h2>
       <dl class="facts">
-        <Gauge name="samples stored" values={rate('tide_distributor_samples_total{outcome="stored"}')} text={perSecond} />
-        <Gauge name="samples refused" values={rate('tide_distributor_samples_total{outcome="refused"}')} text={perSecond} />
+        <Gauge
+          name="samples stored"
+          values={rate('tide_distributor_samples_total{outcome="stored"}')}
+          text={perSecond}
+        />
+        <Gauge
+          name="samples refused"
+          values={rate('tide_distributor_samples_total{outcome="refused"}')}
+          text={perSecond}
+        />
         <Gauge name="queries" values={rate('tide_querier_requests_total{outcome="success"}')} text={perSecond} />
         <Gauge name="samples read" values={rate("tide_querier_samples_read_total")} text={perSecond} />
         <Gauge name="series in memory" values={value("tide_head_series")} text={countText} />
-        <Gauge name="memory" values={value("process_resident_memory_anon_bytes")} text={bytesText} title={limit ? `Writes are refused above ${bytesText(limit)}.` : undefined} />
+        <Gauge
+          name="memory"
+          values={value("process_resident_memory_anon_bytes")}
+          text={bytesText}
+          title={limit ? `Writes are refused above ${bytesText(limit)}.` : undefined}
+        />
       </dl>
     </>
   );
 }
 
-const Expr = ({ query }: { query: string }) => (query ? <a class="expr" href={exprHref(query)} title={query}><code>{query}</code></a> : <span class="quiet">not known yet</span>);
+const Expr = ({ query }: { query: string }) =>
+  query ? (
+    <a class="expr" href={exprHref(query)} title={query}>
+      <code>{query}</code>
+    </a>
+  ) : (
+    <span class="quiet">not known yet</span>
+  );
 const callText = (call: string) => call.replace(/^.*\/api\/v1\//, "");
 
 const PAST: Column<Past>[] = [
@@ -132,17 +187,47 @@ const PAST: Column<Past>[] = [
   { title: "last", number: true, by: (one) => one.last, cell: (one) => timeText(one.last).slice(5) },
 ];
 const SENDERS: Column<Sender>[] = [
-  { title: "sender", by: (one) => one.address, cell: (one) => <>{one.address} <span class="quiet">{one.userAgent}</span>
-    {one.lastError && <div class="bad">{timeText(one.lastErrorTime!).slice(5)}: {one.lastError}</div>}</> },
+  {
+    title: "sender",
+    by: (one) => one.address,
+    cell: (one) => (
+      <>
+        {one.address} <span class="quiet">{one.userAgent}</span>
+        {one.lastError && (
+          <div class="bad">
+            {timeText(one.lastErrorTime!).slice(5)}: {one.lastError}
+          </div>
+        )}
+      </>
+    ),
+  },
   { title: "requests", number: true, by: (one) => one.requests, cell: (one) => countText(one.requests) },
-  { title: "with errors", number: true, by: (one) => one.requestsRefused + one.requestsFailed, cell: (one) => countText(one.requestsRefused + one.requestsFailed) },
-  { title: "samples stored", number: true, by: (one) => one.samplesStored, cell: (one) => numberText(one.samplesStored) },
+  {
+    title: "with errors",
+    number: true,
+    by: (one) => one.requestsRefused + one.requestsFailed,
+    cell: (one) => countText(one.requestsRefused + one.requestsFailed),
+  },
+  {
+    title: "samples stored",
+    number: true,
+    by: (one) => one.samplesStored,
+    cell: (one) => numberText(one.samplesStored),
+  },
   { title: "refused", number: true, by: (one) => one.samplesRefused, cell: (one) => numberText(one.samplesRefused) },
   { title: "size", number: true, by: (one) => one.bytes, cell: (one) => bytesText(one.bytes) },
   { title: "last", number: true, by: (one) => one.last, cell: (one) => timeText(one.last).slice(5) },
 ];
 
-const Warnings = ({ of }: { of: Answer<unknown> }) => <>{of.warnings.map((text) => <p class="note" key={text}>{text}</p>)}</>;
+const Warnings = ({ of }: { of: Answer<unknown> }) => (
+  <>
+    {of.warnings.map((text) => (
+      <p class="note" key={text}>
+        {text}
+      </p>
+    ))}
+  </>
+);
 
 export function ActivityPage() {
   const active = useLoaded(list<Active>("status/active_queries"), [], POLL_MS);
@@ -152,7 +237,8 @@ export function ActivityPage() {
   const cancel = async (id: string) => {
     setFailure(null);
     const response = await send(`api/v1/status/active_queries/${id}`, { method: "DELETE" }).catch(() => null);
-    if (!response?.ok && response?.status !== 404) setFailure("The query could not be canceled."); /* 404: it has ended. */
+    if (!response?.ok && response?.status !== 404)
+      setFailure("The query could not be canceled."); /* 404: it has ended. */
     active.reload();
   };
   const running: Column<Active>[] = [
@@ -162,20 +248,68 @@ export function ActivityPage() {
     { title: "series", number: true, by: (one) => one.series, cell: (one) => countText(one.series) },
     { title: "samples read", number: true, by: (one) => one.samples, cell: (one) => numberText(one.samples) },
     { title: "memory", number: true, by: (one) => one.memoryBytes, cell: (one) => bytesText(one.memoryBytes) },
-    { title: "cancel", cell: (one) => <button type="button" aria-label={`Cancel ${one.query}`} onClick={() => cancel(one.id)}>Cancel</button> },
+    {
+      title: "cancel",
+      cell: (one) => (
+        <button type="button" aria-label={`Cancel ${one.query}`} onClick={() => cancel(one.id)}>
+          Cancel
+        </button>
+      ),
+    },
   ];
-  const queries = together(past.data?.data ?? [], (one) => `${one.endpoint} ${one.query}`, ["count", "totalSeconds", "samples"], ["maxSeconds", "memoryPeakBytes"]);
-  const writers = together(senders.data?.data ?? [], (one) => `${one.address} ${one.userAgent}`, ["requests", "requestsRefused", "requestsFailed", "samplesStored", "samplesRefused", "bytes"]);
+  const queries = together(
+    past.data?.data ?? [],
+    (one) => `${one.endpoint} ${one.query}`,
+    ["count", "totalSeconds", "samples"],
+    ["maxSeconds", "memoryPeakBytes"],
+  );
+  const writers = together(senders.data?.data ?? [], (one) => `${one.address} ${one.userAgent}`, [
+    "requests",
+    "requestsRefused",
+    "requestsFailed",
+    "samplesStored",
+    "samplesRefused",
+    "bytes",
+  ]);
   return (
     <>
       <Gauges />
       <Problem error={failure ?? active.error} />
-      {active.data && <section class="card"><h2>Running queries</h2><Warnings of={active.data} />
-        {active.data.data.length === 0 ? <p>No query is running.</p> : <Table label="Running queries" columns={running} rows={active.data.data} sort={2} />}</section>}
-      {past.data && <section class="card"><h2>Top queries by duration</h2><Warnings of={past.data} />
-        {queries.length === 0 ? <p>No queries since the process started.</p> : <Table label="Top queries by duration" columns={PAST} rows={queries} sort={3} max={10} />}</section>}
-      {senders.data && <section class="card"><h2>Senders</h2><Warnings of={senders.data} />
-        {writers.length === 0 ? <p>No writes since the process started. <a href="#query">How to send samples</a></p> : <Table label="Senders" columns={SENDERS} rows={writers} sort={3} max={10} />}</section>}
+      {active.data && (
+        <section class="card">
+          <h2>Running queries</h2>
+          <Warnings of={active.data} />
+          {active.data.data.length === 0 ? (
+            <p>No query is running.</p>
+          ) : (
+            <Table label="Running queries" columns={running} rows={active.data.data} sort={2} />
+          )}
+        </section>
+      )}
+      {past.data && (
+        <section class="card">
+          <h2>Top queries by duration</h2>
+          <Warnings of={past.data} />
+          {queries.length === 0 ? (
+            <p>No queries since the process started.</p>
+          ) : (
+            <Table label="Top queries by duration" columns={PAST} rows={queries} sort={3} max={10} />
+          )}
+        </section>
+      )}
+      {senders.data && (
+        <section class="card">
+          <h2>Senders</h2>
+          <Warnings of={senders.data} />
+          {writers.length === 0 ? (
+            <p>
+              No writes since the process started. <a href="#query">How to send samples</a>
+            </p>
+          ) : (
+            <Table label="Senders" columns={SENDERS} rows={writers} sort={3} max={10} />
+          )}
+        </section>
+      )}
       <Limits />
       <History graphs={HISTORY} range={21600} />
     </>

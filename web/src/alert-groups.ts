@@ -20,7 +20,12 @@ export interface AlertGroup<T extends Alert> {
 
 export type Grouping = "alert" | "service";
 
-const SEVERITIES = [/^(critical|page|emergency|fatal)$/i, /^(error|high|major)$/i, /^(warn|warning|ticket)$/i, /^(?!info$|none$)/i];
+const SEVERITIES = [
+  /^(critical|page|emergency|fatal)$/i,
+  /^(error|high|major)$/i,
+  /^(warn|warning|ticket)$/i,
+  /^(?!info$|none$)/i,
+];
 
 export const severityOf = ({ labels }: Alert): string | undefined => labels.severity ?? labels.sloth_severity;
 
@@ -32,14 +37,17 @@ function rankOf(alert: Alert): number {
 
 /** Firing alerts come before pending ones, then the higher severity, then the older alert: it is more likely the cause of the others. */
 const byUrgency = (a: Alert, b: Alert) =>
-  Number(b.state === "firing") - Number(a.state === "firing") || rankOf(a) - rankOf(b) || Date.parse(a.activeAt) - Date.parse(b.activeAt)
-  || (Number(b.value) - Number(a.value) || 0);
+  Number(b.state === "firing") - Number(a.state === "firing") ||
+  rankOf(a) - rankOf(b) ||
+  Date.parse(a.activeAt) - Date.parse(b.activeAt) ||
+  Number(b.value) - Number(a.value) ||
+  0;
 
 /** The firing and the pending alerts of one name are two groups. */
 export function groupAlerts<T extends Alert>(alerts: T[], by: Grouping): AlertGroup<T>[] {
   const groups = new Map<string, AlertGroup<T>>();
   for (const alert of [...alerts].sort(byUrgency)) {
-    const name = by === "alert" ? alert.labels.alertname ?? "" : serviceOf(alert.labels) ?? "no service";
+    const name = by === "alert" ? (alert.labels.alertname ?? "") : (serviceOf(alert.labels) ?? "no service");
     const key = `${alert.state} ${name}`;
     if (!groups.has(key)) groups.set(key, { key, name, state: alert.state, alerts: [] });
     groups.get(key)!.alerts.push(alert);
@@ -50,7 +58,9 @@ export function groupAlerts<T extends Alert>(alerts: T[], by: Grouping): AlertGr
 /** Returns the address of Alertmanager's form for a silence of these labels, or null if `alertmanager` is no web address. It may be that of the API. */
 export function silenceHref(alertmanager: string | undefined, labels: Labels): string | null {
   if (!alertmanager || !/^https?:\/\//.test(alertmanager)) return null;
-  const filter = `{${Object.entries(labels).map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(",")}}`;
+  const filter = `{${Object.entries(labels)
+    .map(([name, value]) => `${name}=${JSON.stringify(value)}`)
+    .join(",")}}`;
   return `${alertmanager.replace(/\/api\/v\d\/alerts$|\/$/, "")}/#/silences/new?filter=${encodeURIComponent(filter)}`;
 }
 

@@ -1,7 +1,15 @@
 /* Alerts that are firing or pending, and the groups of rules. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { groupAlerts, isLogQL, severityOf, silenceHref, type Alert, type AlertGroup, type Grouping } from "./alert-groups";
+import {
+  groupAlerts,
+  isLogQL,
+  severityOf,
+  silenceHref,
+  type Alert,
+  type AlertGroup,
+  type Grouping,
+} from "./alert-groups";
 import { get, type Labels } from "./api";
 import { durationText, numberText, plural, seriesText, spanText } from "./format";
 import { logsHref, serviceHref, serviceOf } from "./links";
@@ -14,7 +22,8 @@ import "./alerts.css";
 
 const POLL_MS = 5000;
 /** So many groups are open at first, and each shows so many alerts. */
-const OPEN_GROUPS = 3, ROWS = 5;
+const OPEN_GROUPS = 3,
+  ROWS = 5;
 const LAST_HOUR = { range: 3600, end: null };
 
 export interface Rule {
@@ -41,27 +50,52 @@ interface Group {
 }
 type Active = Alert & { rule: Rule };
 
-const GROUPINGS = [["alert", "By alert"], ["service", "By service"]] as const;
-const FILTERS = [["all", "All rules"], ["active", "Pending or firing"], ["failing", "Failing"], ["recording", "Recording"]] as const;
+const GROUPINGS = [
+  ["alert", "By alert"],
+  ["service", "By service"],
+] as const;
+const FILTERS = [
+  ["all", "All rules"],
+  ["active", "Pending or firing"],
+  ["failing", "Failing"],
+  ["recording", "Recording"],
+] as const;
 
 const isActive = (rule: Rule) => rule.state === "pending" || rule.state === "firing";
 const isShown = (filter: string) => (rule: Rule) =>
-  (filter === "active" ? isActive(rule) : filter === "failing" ? rule.health === "err" : filter === "recording" ? rule.type === "recording" : true);
+  filter === "active"
+    ? isActive(rule)
+    : filter === "failing"
+      ? rule.health === "err"
+      : filter === "recording"
+        ? rule.type === "recording"
+        : true;
 const secondsSince = (time: string) => Math.max(1, Math.round((Date.now() - Date.parse(time)) / 1000));
 
 function evaluatedText({ lastEvaluation, evaluationTime }: Rule | Group): string {
-  return Date.parse(lastEvaluation) > 0 ? `evaluated ${spanText(secondsSince(lastEvaluation))} ago in ${spanText(evaluationTime)}` : "not evaluated yet";
+  return Date.parse(lastEvaluation) > 0
+    ? `evaluated ${spanText(secondsSince(lastEvaluation))} ago in ${spanText(evaluationTime)}`
+    : "not evaluated yet";
 }
 
-const State = ({ state, count }: { state: string; count?: number }) => <span class={`state-${state}`}>{count} {state}</span>;
+const State = ({ state, count }: { state: string; count?: number }) => (
+  <span class={`state-${state}`}>
+    {count} {state}
+  </span>
+);
 
 /** Returns the address of the first Alertmanager, unless the user may not see it. */
 async function findAlertmanager(signal: AbortSignal): Promise<string | undefined> {
-  return (await get<{ activeAlertmanagers: { url: string }[] }>("alertmanagers", {}, signal)).data.activeAlertmanagers[0]?.url;
+  return (await get<{ activeAlertmanagers: { url: string }[] }>("alertmanagers", {}, signal)).data
+    .activeAlertmanagers[0]?.url;
 }
 
 export function AlertsPage({ place }: { place: Place }) {
-  const { data: groups, error } = useLoaded(async (signal) => (await get<{ groups: Group[] }>("rules", {}, signal)).data.groups, [], POLL_MS);
+  const { data: groups, error } = useLoaded(
+    async (signal) => (await get<{ groups: Group[] }>("rules", {}, signal)).data.groups,
+    [],
+    POLL_MS,
+  );
   const discovered = useLoaded(findAlertmanager, []).data;
   const alertmanager = useSettings().alertmanager || discovered;
   const [search, setSearch] = useParam(place, "search");
@@ -69,74 +103,163 @@ export function AlertsPage({ place }: { place: Place }) {
   const filter = place.params.get("rules") ?? "all";
   if (!groups) return <Problem error={error} what="Cannot get the rules." />;
   if (groups.length === 0)
-    return <Empty title="There are no rules."><p>Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it.</p></Empty>;
+    return (
+      <Empty title="There are no rules.">
+        <p>
+          Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it.
+        </p>
+      </Empty>
+    );
 
   const rules = groups.flatMap((group) => group.rules);
   const active = rules.flatMap((rule) => rule.alerts?.map((alert) => ({ ...alert, rule })) ?? []);
   const firing = active.filter((alert) => alert.state === "firing").length;
   const failing = rules.filter((rule) => rule.health === "err").length;
   const has = (...texts: string[]) => texts.join(" ").toLowerCase().includes(search.toLowerCase());
-  const found = groupAlerts(active.filter((alert) => has(...Object.values(alert.labels), ...Object.values(alert.annotations))), by);
-  const shown = groups.map((group) => ({ group, rules: group.rules.filter(isShown(filter)).filter((rule) => has(group.name, rule.name, rule.query)) }))
+  const found = groupAlerts(
+    active.filter((alert) => has(...Object.values(alert.labels), ...Object.values(alert.annotations))),
+    by,
+  );
+  const shown = groups
+    .map((group) => ({
+      group,
+      rules: group.rules.filter(isShown(filter)).filter((rule) => has(group.name, rule.name, rule.query)),
+    }))
     .filter((one) => one.rules.length > 0);
   const areFew = shown.reduce((sum, one) => sum + one.rules.length, 0) <= 20;
   return (
     <>
       <Problem error={error} what="Cannot get the rules." />
-      <p class={firing > 0 ? "verdict bad" : active.length > 0 || failing > 0 ? "verdict warn" : "verdict good"} role="status">
-        {active.length === 0 ? "No alert is pending or firing." : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
-        {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}</p>
+      <p
+        class={firing > 0 ? "verdict bad" : active.length > 0 || failing > 0 ? "verdict warn" : "verdict good"}
+        role="status"
+      >
+        {active.length === 0
+          ? "No alert is pending or firing."
+          : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
+        {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
+      </p>
       <div class="tools">
-        <input type="search" aria-label="Search alerts and rules" placeholder="Search" value={search}
-          onInput={(event) => setSearch(event.currentTarget.value)} />
-        {active.length > 0 && <Choice<Grouping> label="Groups" value={by} options={GROUPINGS} onChange={(value) => change(place, { by: value })} />}
+        <input
+          type="search"
+          aria-label="Search alerts and rules"
+          placeholder="Search"
+          value={search}
+          onInput={(event) => setSearch(event.currentTarget.value)}
+        />
+        {active.length > 0 && (
+          <Choice<Grouping>
+            label="Groups"
+            value={by}
+            options={GROUPINGS}
+            onChange={(value) => change(place, { by: value })}
+          />
+        )}
       </div>
       {active.length > 0 && (
         <section class="card">
           <h2>Alerts</h2>
           {found.length === 0 && <p>No alert matches.</p>}
           {found.map((group, n) => (
-            <Alerts key={group.key} group={group} by={by} alertmanager={alertmanager} open={n < OPEN_GROUPS && group.state === found[0]!.state} />))}
-        </section>)}
+            <Alerts
+              key={group.key}
+              group={group}
+              by={by}
+              alertmanager={alertmanager}
+              open={n < OPEN_GROUPS && group.state === found[0]!.state}
+            />
+          ))}
+        </section>
+      )}
       <section class="card">
         <h2>Rules</h2>
-        <div class="tools"><Choice<string> label="Rules" value={filter} options={FILTERS} onChange={(value) => change(place, { rules: value })} /></div>
+        <div class="tools">
+          <Choice<string>
+            label="Rules"
+            value={filter}
+            options={FILTERS}
+            onChange={(value) => change(place, { rules: value })}
+          />
+        </div>
         {shown.length === 0 && <p>No rule matches.</p>}
-        {shown.map(({ group, rules: some }) => <Rules key={group.file + "\n" + group.name} group={group} rules={some} open={areFew} />)}
+        {shown.map(({ group, rules: some }) => (
+          <Rules key={group.file + "\n" + group.name} group={group} rules={some} open={areFew} />
+        ))}
       </section>
     </>
   );
 }
 
 /** A heading that opens and closes what follows it. `open` counts until the user clicks. */
-function Fold({ open, heading, aside, children }: { open: boolean; heading: ComponentChildren; aside?: ComponentChildren; children: ComponentChildren }) {
+function Fold({
+  open,
+  heading,
+  aside,
+  children,
+}: {
+  open: boolean;
+  heading: ComponentChildren;
+  aside?: ComponentChildren;
+  children: ComponentChildren;
+}) {
   const [chosen, choose] = useState<boolean>();
   const isOpen = chosen ?? open;
   return (
     <div class="fold">
-      <div class="fold-head"><h3><button type="button" class="plain" aria-expanded={isOpen} onClick={() => choose(!isOpen)}>{heading}</button></h3>{aside}</div>
+      <div class="fold-head">
+        <h3>
+          <button type="button" class="plain" aria-expanded={isOpen} onClick={() => choose(!isOpen)}>
+            {heading}
+          </button>
+        </h3>
+        {aside}
+      </div>
       {isOpen && <div class="fold-body">{children}</div>}
     </div>
   );
 }
 
 const Outside = ({ href, children }: { href: string | null; children: ComponentChildren }) =>
-  (href ? <a href={href} target="_blank" rel="noopener noreferrer">{children}</a> : null);
+  href ? (
+    <a href={href} target="_blank" rel="noopener noreferrer">
+      {children}
+    </a>
+  ) : null;
 
-const ServiceLink = ({ name }: { name: string }) => <a href={serviceHref(name, LAST_HOUR)} title="Open this service"><b>{name}</b></a>;
+const ServiceLink = ({ name }: { name: string }) => (
+  <a href={serviceHref(name, LAST_HOUR)} title="Open this service">
+    <b>{name}</b>
+  </a>
+);
 
 /** Says what an alert is about. `shared` are the labels that all alerts of its group have. */
 function About({ alert: { labels, annotations }, shared, by }: { alert: Alert; shared: Labels; by: Grouping }) {
   const service = serviceOf(labels);
-  const own = Object.entries(labels).filter(([name, value]) => !(name in shared) && value !== service && !/^(alertname|sloth_(id|service|window))$/.test(name));
-  const texts = Object.entries(annotations).filter(([name]) => name !== "title" || !annotations.summary)
+  const own = Object.entries(labels).filter(
+    ([name, value]) => !(name in shared) && value !== service && !/^(alertname|sloth_(id|service|window))$/.test(name),
+  );
+  const texts = Object.entries(annotations)
+    .filter(([name]) => name !== "title" || !annotations.summary)
     .sort(([a], [b]) => Number(b === "summary") - Number(a === "summary"));
   return (
     <>
       {by === "service" ? <b>{labels.alertname}</b> : service && <ServiceLink name={service} />}
-      {own.map(([name, value]) => <> <span class="alert-label">{name.replace(/^sloth_/, "")}={value}</span></>)}
+      {own.map(([name, value]) => (
+        <>
+          {" "}
+          <span class="alert-label">
+            {name.replace(/^sloth_/, "")}={value}
+          </span>
+        </>
+      ))}
       {texts.map(([name, text]) => (
-        <> <span class={name === "summary" ? "alert-text" : "alert-text quiet"}>{/^https?:\/\//.test(text) ? <Outside href={text}>{name}</Outside> : text}</span></>))}
+        <>
+          {" "}
+          <span class={name === "summary" ? "alert-text" : "alert-text quiet"}>
+            {/^https?:\/\//.test(text) ? <Outside href={text}>{name}</Outside> : text}
+          </span>
+        </>
+      ))}
     </>
   );
 }
@@ -147,40 +270,92 @@ function graphHref({ rule, activeAt }: Active): string {
   return isLogQL(rule.query) ? logsHref(rule.query, { range, end: null }) : exprHref(rule.query, {}, range);
 }
 
-function Alerts({ group: { name, state, alerts }, by, alertmanager, open }: { group: AlertGroup<Active>; by: Grouping; alertmanager?: string; open: boolean }) {
+function Alerts({
+  group: { name, state, alerts },
+  by,
+  alertmanager,
+  open,
+}: {
+  group: AlertGroup<Active>;
+  by: Grouping;
+  alertmanager?: string;
+  open: boolean;
+}) {
   const { shared } = splitLabels(alerts.map((alert) => alert.labels));
   const first = alerts[0]!;
-  const others = [...new Set(alerts.flatMap(({ labels }) => (by === "alert" ? serviceOf(labels) : labels.alertname) ?? []))];
+  const others = [
+    ...new Set(alerts.flatMap(({ labels }) => (by === "alert" ? serviceOf(labels) : labels.alertname) ?? [])),
+  ];
   const columns: Column<Active>[] = [
     { title: by === "alert" ? "about" : "alert", cell: (one) => <About alert={one} shared={shared} by={by} /> },
-    { title: "value", number: true, by: (one) => Number(one.value), cell: (one) => <span title={one.value}>{numberText(Number(one.value))}</span> },
-    { title: "active for", number: true, by: (one) => -Date.parse(one.activeAt), cell: (one) => <span title={one.activeAt}>{spanText(secondsSince(one.activeAt))}</span> },
-    { title: "open", number: true, cell: (one) => (
-      <span class="alert-links"><a href={graphHref(one)}>Graph</a><Outside href={silenceHref(alertmanager, one.labels)}>Silence</Outside></span>) },
+    {
+      title: "value",
+      number: true,
+      by: (one) => Number(one.value),
+      cell: (one) => <span title={one.value}>{numberText(Number(one.value))}</span>,
+    },
+    {
+      title: "active for",
+      number: true,
+      by: (one) => -Date.parse(one.activeAt),
+      cell: (one) => <span title={one.activeAt}>{spanText(secondsSince(one.activeAt))}</span>,
+    },
+    {
+      title: "open",
+      number: true,
+      cell: (one) => (
+        <span class="alert-links">
+          <a href={graphHref(one)}>Graph</a>
+          <Outside href={silenceHref(alertmanager, one.labels)}>Silence</Outside>
+        </span>
+      ),
+    },
   ];
   const heading = (
     <>
-      <State state={state} count={alerts.length} /> <b>{name}</b> {severityOf(first) && <span class="alert-label">{severityOf(first)}</span>}
-      <span class="quiet">{others.slice(0, 4).join(", ")}{others.length > 4 && ` and ${others.length - 4} more`}</span>
-    </>);
-  const aside = by === "service" ? serviceOf(first.labels) && <a href={serviceHref(name, LAST_HOUR)}>Open service</a>
-    : alerts.length > 1 && <Outside href={silenceHref(alertmanager, shared)}>Silence all</Outside>;
-  return <Fold open={open} heading={heading} aside={aside}><Table label={`${name}, ${state}`} columns={columns} rows={alerts} max={ROWS} /></Fold>;
-}
-
-function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: boolean }) {
-  const counts = ["firing", "pending", "failing"].map((state) => ({ state, count: rules.filter((rule) => stateOf(rule) === state).length }));
-  const heading = (
-    <><b>{group.name}</b> {counts.map((one) => one.count > 0 && <State {...one} />)}<span class="quiet">{plural(rules.length, "rule")}</span></>);
+      <State state={state} count={alerts.length} /> <b>{name}</b>{" "}
+      {severityOf(first) && <span class="alert-label">{severityOf(first)}</span>}
+      <span class="quiet">
+        {others.slice(0, 4).join(", ")}
+        {others.length > 4 && ` and ${others.length - 4} more`}
+      </span>
+    </>
+  );
+  const aside =
+    by === "service"
+      ? serviceOf(first.labels) && <a href={serviceHref(name, LAST_HOUR)}>Open service</a>
+      : alerts.length > 1 && <Outside href={silenceHref(alertmanager, shared)}>Silence all</Outside>;
   return (
-    <Fold open={open} heading={heading}>
-      <p class="quiet">{group.file}, every {durationText(group.interval)}, {evaluatedText(group)}</p>
-      {rules.map((rule, n) => <RuleRow key={n} rule={rule} />)}
+    <Fold open={open} heading={heading} aside={aside}>
+      <Table label={`${name}, ${state}`} columns={columns} rows={alerts} max={ROWS} />
     </Fold>
   );
 }
 
-const stateOf = (rule: Rule) => (rule.health === "err" ? "failing" : rule.state ?? "recording");
+function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: boolean }) {
+  const counts = ["firing", "pending", "failing"].map((state) => ({
+    state,
+    count: rules.filter((rule) => stateOf(rule) === state).length,
+  }));
+  const heading = (
+    <>
+      <b>{group.name}</b> {counts.map((one) => one.count > 0 && <State {...one} />)}
+      <span class="quiet">{plural(rules.length, "rule")}</span>
+    </>
+  );
+  return (
+    <Fold open={open} heading={heading}>
+      <p class="quiet">
+        {group.file}, every {durationText(group.interval)}, {evaluatedText(group)}
+      </p>
+      {rules.map((rule, n) => (
+        <RuleRow key={n} rule={rule} />
+      ))}
+    </Fold>
+  );
+}
+
+const stateOf = (rule: Rule) => (rule.health === "err" ? "failing" : (rule.state ?? "recording"));
 
 function RuleRow({ rule }: { rule: Rule }) {
   const [open, setOpen] = useState(false);
@@ -188,15 +363,22 @@ function RuleRow({ rule }: { rule: Rule }) {
   return (
     <details class="rule" onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
-        <span class="time" title="Time of the last evaluation">{spanText(rule.evaluationTime)}</span>
+        <span class="time" title="Time of the last evaluation">
+          {spanText(rule.evaluationTime)}
+        </span>
         <State state={stateOf(rule)} /> <b>{rule.name}</b> <code>{rule.query}</code>
         {rule.health === "err" && <Problem error={rule.lastError ?? "The rule cannot be evaluated."} />}
       </summary>
       {open && (
         <div>
-          <p class="quiet">{[rule.duration && `fires after ${spanText(rule.duration)}`, adds, evaluatedText(rule)].filter(Boolean).join(", ")}</p>
+          <p class="quiet">
+            {[rule.duration && `fires after ${spanText(rule.duration)}`, adds, evaluatedText(rule)]
+              .filter(Boolean)
+              .join(", ")}
+          </p>
           {isLogQL(rule.query) ? <a href={logsHref(rule.query)}>Open this query</a> : <QuickGraph expr={rule.query} />}
-        </div>)}
+        </div>
+      )}
     </details>
   );
 }

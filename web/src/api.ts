@@ -17,8 +17,7 @@ export interface Series {
   histograms?: [number, Histogram][];
 }
 export type Result =
-  | { resultType: "vector" | "matrix"; result: Series[] }
-  | { resultType: "scalar" | "string"; result: Sample };
+  { resultType: "vector" | "matrix"; result: Series[] } | { resultType: "scalar" | "string"; result: Sample };
 
 export interface Answer<T> {
   data: T;
@@ -28,7 +27,11 @@ export interface Answer<T> {
 
 /** An answer that is not a success. `kind` is the API's errorType, or "network" if there was no answer. */
 export class ApiError extends Error {
-  constructor(message: string, readonly kind: string, readonly status = 0) {
+  constructor(
+    message: string,
+    readonly kind: string,
+    readonly status = 0,
+  ) {
     super(message);
   }
 }
@@ -38,7 +41,8 @@ type Params = Record<string, string | number | string[] | undefined>;
 function encode(params: Params): string {
   const out = new URLSearchParams();
   for (const [name, value] of Object.entries(params))
-    for (const one of Array.isArray(value) ? value : [value]) if (one !== undefined && one !== "") out.append(name, String(one));
+    for (const one of Array.isArray(value) ? value : [value])
+      if (one !== undefined && one !== "") out.append(name, String(one));
   return out.toString();
 }
 
@@ -54,7 +58,10 @@ async function reach(request: Promise<Response>): Promise<Response> {
     return await request;
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
-    throw new ApiError("Tidemark is not responding. Check that it is running and that this machine can reach it.", "network");
+    throw new ApiError(
+      "Tidemark is not responding. Check that it is running and that this machine can reach it.",
+      "network",
+    );
   }
 }
 
@@ -62,7 +69,11 @@ async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
   const response = await reach(request);
   const body = await response.json().catch(() => null);
   if (body?.status !== "success")
-    throw new ApiError(body?.error || `The server responded with status ${response.status}.`, body?.errorType || "http", response.status);
+    throw new ApiError(
+      body?.error || `The server responded with status ${response.status}.`,
+      body?.errorType || "http",
+      response.status,
+    );
   return { data: body.data, warnings: body.warnings ?? [], infos: body.infos ?? [] };
 }
 
@@ -75,14 +86,25 @@ export function get<T>(path: string, params: Params = {}, signal?: AbortSignal, 
 
 /** Sends the parameters in a form, because queries can be longer than an address. */
 export function post<T>(path: string, params: Params, signal?: AbortSignal, tenant?: string): Promise<Answer<T>> {
-  return read<T>(send(`api/v1/${path}`, { method: "POST", body: new URLSearchParams(encode(params)), signal, headers: naming(tenant) }));
+  return read<T>(
+    send(`api/v1/${path}`, {
+      method: "POST",
+      body: new URLSearchParams(encode(params)),
+      signal,
+      headers: naming(tenant),
+    }),
+  );
 }
 
 /** Calls a path of Loki's, Tempo's or Jaeger's API, whose errors are plain text or JSON of several forms. A POST without a body has the
  * parameters in a form. */
 export async function call(path: string, params: Params, init: RequestInit): Promise<Response> {
   const query = encode(params);
-  const response = await reach(init.method === "POST" && !init.body ? send(path, { ...init, body: new URLSearchParams(query) }) : send(`${path}?${query}`, init));
+  const response = await reach(
+    init.method === "POST" && !init.body
+      ? send(path, { ...init, body: new URLSearchParams(query) })
+      : send(`${path}?${query}`, init),
+  );
   if (response.ok) return response;
   const text = (await response.clone().text()).trim();
   const body = await response.json().catch(() => null);
@@ -91,11 +113,13 @@ export async function call(path: string, params: Params, init: RequestInit): Pro
 }
 
 /** Calls a list that only some processes of a cluster have. Returns null if this one does not. */
-export const list = <T,>(path: string) => async (signal: AbortSignal): Promise<Answer<T[]> | null> => {
-  try {
-    return await get<T[]>(path, {}, signal);
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return null;
-    throw error;
-  }
-};
+export const list =
+  <T>(path: string) =>
+  async (signal: AbortSignal): Promise<Answer<T[]> | null> => {
+    try {
+      return await get<T[]>(path, {}, signal);
+    } catch (error) {
+      if (error instanceof ApiError && error.status === 404) return null;
+      throw error;
+    }
+  };

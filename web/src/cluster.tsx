@@ -73,7 +73,8 @@ export function cellOf(shard: Shard, node: number): { kind: string; text: string
   const where = `shard ${shard.shard} on node ${node}: `;
   const lag = replica.lag ? String(replica.lag) : "";
   if (!replica.live) return { kind: "down", text: "×", title: where + "unreachable" };
-  if (replica.state !== "voter") return { kind: "move", text: replica.state === "joining" ? "+" + lag : "−", title: where + replica.state };
+  if (replica.state !== "voter")
+    return { kind: "move", text: replica.state === "joining" ? "+" + lag : "−", title: where + replica.state };
   if (shard.leader === node) return { kind: "lead", text: "●", title: `${where}leader in term ${shard.term}` };
   return { kind: "follow", text: lag || "○", title: where + "follower" + (lag ? `, ${lag} entries behind` : "") };
 }
@@ -83,43 +84,98 @@ const NODE_COLUMNS: Column<Node>[] = [
   { title: "address", by: (node) => node.address, cell: (node) => node.address },
   { title: "zone", by: (node) => node.zone, cell: (node) => node.zone || "–" },
   { title: "state", cell: (node) => (node.alive ? node.state : <b class="bad">unreachable</b>) },
-  { title: "writes", cell: (node) => (node.writes === "accepted" ? "accepted" : <b class="bad">{node.writes ?? "unknown"}</b>) },
+  {
+    title: "writes",
+    cell: (node) => (node.writes === "accepted" ? "accepted" : <b class="bad">{node.writes ?? "unknown"}</b>),
+  },
   { title: "replicas", number: true, by: (node) => node.replicas, cell: (node) => node.replicas },
   { title: "leaders", number: true, by: (node) => node.leaders, cell: (node) => node.leaders },
   { title: "memory", number: true, by: (node) => node.memoryBytes ?? 0, cell: (node) => bytesText(node.memoryBytes) },
-  { title: "disk free", number: true, by: (node) => node.diskFreeBytes ?? 0, cell: (node) => (node.diskBytes ? `${bytesText(node.diskFreeBytes)} of ${bytesText(node.diskBytes)}` : "–") },
-  { title: "disk full on", cell: (node) => (node.diskFullAtMs ? <b class="bad">{timeText(node.diskFullAtMs / 1000).slice(0, 10)}</b> : "–") },
+  {
+    title: "disk free",
+    number: true,
+    by: (node) => node.diskFreeBytes ?? 0,
+    cell: (node) => (node.diskBytes ? `${bytesText(node.diskFreeBytes)} of ${bytesText(node.diskBytes)}` : "–"),
+  },
+  {
+    title: "disk full on",
+    cell: (node) => (node.diskFullAtMs ? <b class="bad">{timeText(node.diskFullAtMs / 1000).slice(0, 10)}</b> : "–"),
+  },
 ];
 const PROCESS_COLUMNS: Column<Process>[] = [
-  { title: "roles", by: (one) => String(one.roles), cell: (one) => (Array.isArray(one.roles) ? one.roles.join(", ") : one.roles) || "–" },
+  {
+    title: "roles",
+    by: (one) => String(one.roles),
+    cell: (one) => (Array.isArray(one.roles) ? one.roles.join(", ") : one.roles) || "–",
+  },
   { title: "address", by: (one) => one.address, cell: (one) => one.address },
   { title: "version", by: (one) => one.version ?? "", cell: (one) => one.version ?? "–" },
-  { title: "connection", cell: (one) => (one.lastSeenMsAgo === 0 ? "connected" : <b class="bad">last seen {spanText(one.lastSeenMsAgo / 1000)} ago</b>) },
+  {
+    title: "connection",
+    cell: (one) =>
+      one.lastSeenMsAgo === 0 ? "connected" : <b class="bad">last seen {spanText(one.lastSeenMsAgo / 1000)} ago</b>,
+  },
 ];
 
 function Shards({ shards, nodes }: { shards: Shard[]; nodes: number[] }) {
   return (
     <div class="scroll" tabIndex={0} role="region" aria-label="Shards">
       <table class="matrix">
-        <thead><tr><th scope="col">shard</th>{nodes.map((node) => <th scope="col" key={node}>node {node}</th>)}<th scope="col" class="number">series</th></tr></thead>
-        <tbody>{shards.map((shard) => (
-          <tr key={shard.shard}>
-            <th scope="row">{shard.shard}</th>
-            {nodes.map((node) => {
-              const cell = cellOf(shard, node);
-              return <td key={node}>{cell && <b class={"cell " + cell.kind} title={cell.title}><span aria-hidden="true">{cell.text}</span><span class="hidden">{cell.title}</span></b>}</td>;
-            })}
-            <td class="number">{shard.leader === 0 ? <b class="bad">no leader</b> : countText(shard.series)}</td>
-          </tr>))}</tbody>
+        <thead>
+          <tr>
+            <th scope="col">shard</th>
+            {nodes.map((node) => (
+              <th scope="col" key={node}>
+                node {node}
+              </th>
+            ))}
+            <th scope="col" class="number">
+              series
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {shards.map((shard) => (
+            <tr key={shard.shard}>
+              <th scope="row">{shard.shard}</th>
+              {nodes.map((node) => {
+                const cell = cellOf(shard, node);
+                return (
+                  <td key={node}>
+                    {cell && (
+                      <b class={"cell " + cell.kind} title={cell.title}>
+                        <span aria-hidden="true">{cell.text}</span>
+                        <span class="hidden">{cell.title}</span>
+                      </b>
+                    )}
+                  </td>
+                );
+              })}
+              <td class="number">{shard.leader === 0 ? <b class="bad">no leader</b> : countText(shard.series)}</td>
+            </tr>
+          ))}
+        </tbody>
       </table>
     </div>
   );
 }
 
 export function ClusterPage() {
-  const { data, error } = useLoaded(async (signal) => (await get<Cluster | null>("status/cluster", {}, signal)).data, [], POLL_MS);
+  const { data, error } = useLoaded(
+    async (signal) => (await get<Cluster | null>("status/cluster", {}, signal)).data,
+    [],
+    POLL_MS,
+  );
   if (data === undefined) return <Problem error={error} what="Cannot get the state of the cluster." />;
-  if (data === null) return <Empty title="This process is not part of a cluster."><p>It has all roles and all shards. <code>tidemark run --target …</code> starts a cluster, as the README describes.</p></Empty>;
+  if (data === null)
+    return (
+      <Empty title="This process is not part of a cluster.">
+        <p>
+          It has all roles and all shards. <code>tidemark run --target …</code> starts a cluster, as the README
+          describes.
+        </p>
+      </Empty>
+    );
   const nodes = data.nodes.filter((node) => node.state !== "removed");
   const alarms = data.alarms.map((alarm) => `${alarm.count} ${alarm.description}`);
   const problems = [
@@ -127,21 +183,52 @@ export function ClusterPage() {
     ...data.reason.split(", ").filter((reason) => reason && !alarms.some((alarm) => alarm.startsWith(reason))),
     ...alarms,
   ];
-  const moves = data.shards.filter((shard) => shard.moving).map((shard) => `Shard ${shard.shard}: ${shard.replicas.map(moveOf).filter(Boolean).join(", ")}`);
+  const moves = data.shards
+    .filter((shard) => shard.moving)
+    .map((shard) => `Shard ${shard.shard}: ${shard.replicas.map(moveOf).filter(Boolean).join(", ")}`);
   return (
     <>
       <Problem error={error} what="Cannot get the state of the cluster." />
       <div role="status">
         {data.stable && <p class="verdict good">All replicas are running and up to date.</p>}
-        {problems.map((problem) => <p class="verdict warn" key={problem}>{problem}.</p>)}
+        {problems.map((problem) => (
+          <p class="verdict warn" key={problem}>
+            {problem}.
+          </p>
+        ))}
       </div>
-      {data.storeMigration && <p class="note">Blocks are being copied from {data.storeMigration.from} to {data.storeMigration.to}: {plural(data.storeMigration.blocksLeft, "block")} left. {data.storeMigration.failure}</p>}
-      <section class="card"><h2>Ingesters</h2><Table label="Ingesters" columns={NODE_COLUMNS} rows={nodes} /></section>
-      {moves.length > 0 && <section class="card"><h2>Moves</h2><ul>{moves.map((move) => <li key={move}>{move}</li>)}</ul></section>}
-      <section class="card"><h2>Shards</h2>
-        <p class="quiet"><b class="cell lead">●</b> leader <b class="cell follow">○</b> follower <b class="cell move">+</b> being moved <b class="cell down">×</b> unreachable. A number is the replica's lag in Raft log entries.</p>
-        <Shards shards={data.shards} nodes={nodes.map((node) => node.id)} /></section>
-      <section class="card"><h2>Processes</h2><Table label="Processes" columns={PROCESS_COLUMNS} rows={data.processes} /></section>
+      {data.storeMigration && (
+        <p class="note">
+          Blocks are being copied from {data.storeMigration.from} to {data.storeMigration.to}:{" "}
+          {plural(data.storeMigration.blocksLeft, "block")} left. {data.storeMigration.failure}
+        </p>
+      )}
+      <section class="card">
+        <h2>Ingesters</h2>
+        <Table label="Ingesters" columns={NODE_COLUMNS} rows={nodes} />
+      </section>
+      {moves.length > 0 && (
+        <section class="card">
+          <h2>Moves</h2>
+          <ul>
+            {moves.map((move) => (
+              <li key={move}>{move}</li>
+            ))}
+          </ul>
+        </section>
+      )}
+      <section class="card">
+        <h2>Shards</h2>
+        <p class="quiet">
+          <b class="cell lead">●</b> leader <b class="cell follow">○</b> follower <b class="cell move">+</b> being moved{" "}
+          <b class="cell down">×</b> unreachable. A number is the replica's lag in Raft log entries.
+        </p>
+        <Shards shards={data.shards} nodes={nodes.map((node) => node.id)} />
+      </section>
+      <section class="card">
+        <h2>Processes</h2>
+        <Table label="Processes" columns={PROCESS_COLUMNS} rows={data.processes} />
+      </section>
       <History graphs={HISTORY} range={21600} />
     </>
   );

@@ -18,10 +18,22 @@ const look = EditorView.theme({
   ".cm-line": { padding: "0 .6rem" },
   ".cm-cursor": { borderLeftColor: "var(--text)" },
   ".cm-placeholder": { color: "var(--quiet)" },
-  "&.cm-focused > .cm-scroller > .cm-selectionLayer .cm-selectionBackground, ::selection": { background: "var(--selected)" },
+  "&.cm-focused > .cm-scroller > .cm-selectionLayer .cm-selectionBackground, ::selection": {
+    background: "var(--selected)",
+  },
   "&.cm-focused .cm-matchingBracket": { background: "var(--selected)" },
-  ".cm-tooltip": { background: "var(--ground)", color: "var(--text)", border: "1px solid var(--line)", borderRadius: "6px", boxShadow: "0 6px 20px rgb(0 0 0 / .25)" },
-  ".cm-tooltip.cm-tooltip-autocomplete > ul": { fontFamily: "var(--mono)", maxHeight: "18rem", maxWidth: "min(44rem, 92vw)" },
+  ".cm-tooltip": {
+    background: "var(--ground)",
+    color: "var(--text)",
+    border: "1px solid var(--line)",
+    borderRadius: "6px",
+    boxShadow: "0 6px 20px rgb(0 0 0 / .25)",
+  },
+  ".cm-tooltip.cm-tooltip-autocomplete > ul": {
+    fontFamily: "var(--mono)",
+    maxHeight: "18rem",
+    maxWidth: "min(44rem, 92vw)",
+  },
   ".cm-tooltip.cm-tooltip-autocomplete > ul > li": { padding: ".25rem .6rem" },
   ".cm-tooltip-autocomplete ul li[aria-selected]": { background: "var(--accent)", color: "var(--accent-text)" },
   ".cm-completionMatchedText": { textDecoration: "none", fontWeight: "700" },
@@ -34,7 +46,10 @@ const look = EditorView.theme({
   ".cm-lintPoint-error:after": { borderBottomColor: "var(--bad)" },
 });
 const colours = HighlightStyle.define([
-  { tag: [tags.keyword, tags.function(tags.variableName), tags.operatorKeyword, tags.modifier], color: "var(--syntax-call)" },
+  {
+    tag: [tags.keyword, tags.function(tags.variableName), tags.operatorKeyword, tags.modifier],
+    color: "var(--syntax-call)",
+  },
   { tag: tags.labelName, color: "var(--syntax-label)" },
   { tag: tags.string, color: "var(--syntax-text)" },
   { tag: tags.number, color: "var(--syntax-number)" },
@@ -57,57 +72,82 @@ function problemsOf({ problem }: EditorProps, length: number): Diagnostic[] {
 function extensions(props: () => EditorProps, language: Extension) {
   return [
     /* The keys of the list of completions go first: their precedence is the highest. */
-    Prec.high(keymap.of([
-      { key: "Enter", run: () => (props().onRun(), true), shift: insertNewline },
-      { key: "Mod-Enter", run: () => (props().onRun(), true) },
-      /* Tab leaves the field, as everywhere else on the page. */
-    ])),
+    Prec.high(
+      keymap.of([
+        { key: "Enter", run: () => (props().onRun(), true), shift: insertNewline },
+        { key: "Mod-Enter", run: () => (props().onRun(), true) },
+        /* Tab leaves the field, as everywhere else on the page. */
+      ]),
+    ),
     keymap.of([...closeBracketsKeymap, ...defaultKeymap, ...historyKeymap, ...lintKeymap]),
-    history(), bracketMatching(), closeBrackets(), autocompletion(), language,
+    history(),
+    bracketMatching(),
+    closeBrackets(),
+    autocompletion(),
+    language,
     linter((view) => problemsOf(props(), view.state.doc.length), {
       /* On a busy machine the text is parsed in pieces, and the end of a piece looks like a mistake until the next one is parsed. */
-      needsRefresh: (update) => syntaxTree(update.startState) !== syntaxTree(update.state) ||
-        update.transactions.some((one) => one.effects.some((effect) => effect.is(answered))) }),
-    look, syntaxHighlighting(colours), placeholder(props().hint), EditorView.lineWrapping,
+      needsRefresh: (update) =>
+        syntaxTree(update.startState) !== syntaxTree(update.state) ||
+        update.transactions.some((one) => one.effects.some((effect) => effect.is(answered))),
+    }),
+    look,
+    syntaxHighlighting(colours),
+    placeholder(props().hint),
+    EditorView.lineWrapping,
     EditorView.contentAttributes.of({ "aria-label": props().label }),
     EditorView.updateListener.of(({ docChanged, state, view }) => {
       if (!docChanged) return;
       props().onChange(state.doc.toString());
-      forceParsing(view, state.doc.length, PARSE_MS); /* Completion asks only once, and finds nothing in a text that is partly parsed. */
+      forceParsing(
+        view,
+        state.doc.length,
+        PARSE_MS,
+      ); /* Completion asks only once, and finds nothing in a text that is partly parsed. */
     }),
   ];
 }
 
 /** Returns a component that edits one expression. CodeMirror adds styles to its document, which the Content-Security-Policy forbids, so it gets a shadow root:
  * there it uses constructed style sheets. */
-export const editorFor = (language: () => Extension) => function Editor(props: EditorProps) {
-  const host = useRef<HTMLDivElement>(null);
-  const view = useRef<EditorView>();
-  const latest = useRef(props);
-  latest.current = props;
+export const editorFor = (language: () => Extension) =>
+  function Editor(props: EditorProps) {
+    const host = useRef<HTMLDivElement>(null);
+    const view = useRef<EditorView>();
+    const latest = useRef(props);
+    latest.current = props;
 
-  /* Immediately after rendering, because the plain field is gone, and what the user types until there is another one would be lost. */
-  useLayoutEffect(() => {
-    const root = host.current!.shadowRoot ?? host.current!.attachShadow({ mode: "open", delegatesFocus: true });
-    const { value, caret } = latest.current;
-    const state = EditorState.create({ doc: value, selection: caret.current ?? undefined, extensions: extensions(() => latest.current, language()) });
-    const made = new EditorView({ state, parent: root, root });
-    view.current = made;
-    forceParsing(made, state.doc.length, PARSE_MS); /* Else the end of the first piece would be marked as a mistake for a moment. */
-    if (caret.current) made.focus();
-    return () => made.destroy();
-  }, []);
+    /* Immediately after rendering, because the plain field is gone, and what the user types until there is another one would be lost. */
+    useLayoutEffect(() => {
+      const root = host.current!.shadowRoot ?? host.current!.attachShadow({ mode: "open", delegatesFocus: true });
+      const { value, caret } = latest.current;
+      const state = EditorState.create({
+        doc: value,
+        selection: caret.current ?? undefined,
+        extensions: extensions(() => latest.current, language()),
+      });
+      const made = new EditorView({ state, parent: root, root });
+      view.current = made;
+      forceParsing(
+        made,
+        state.doc.length,
+        PARSE_MS,
+      ); /* Else the end of the first piece would be marked as a mistake for a moment. */
+      if (caret.current) made.focus();
+      return () => made.destroy();
+    }, []);
 
-  /* Immediately after rendering, because by the time of an ordinary effect the user may have typed more, which would be undone. */
-  useLayoutEffect(() => {
-    const text = view.current?.state.doc.toString();
-    if (view.current && text !== props.value) view.current.dispatch({ changes: { from: 0, to: text!.length, insert: props.value } });
-  }, [props.value]);
+    /* Immediately after rendering, because by the time of an ordinary effect the user may have typed more, which would be undone. */
+    useLayoutEffect(() => {
+      const text = view.current?.state.doc.toString();
+      if (view.current && text !== props.value)
+        view.current.dispatch({ changes: { from: 0, to: text!.length, insert: props.value } });
+    }, [props.value]);
 
-  useEffect(() => {
-    view.current!.dispatch({ effects: answered.of(null) });
-    forceLinting(view.current!);
-  }, [props.problem]);
+    useEffect(() => {
+      view.current!.dispatch({ effects: answered.of(null) });
+      forceLinting(view.current!);
+    }, [props.problem]);
 
-  return <div class="editor" ref={host} />;
-};
+    return <div class="editor" ref={host} />;
+  };

@@ -13,14 +13,22 @@ export interface Suggestions {
 type Parser = Parameters<typeof LRLanguage.define>[0]["parser"];
 
 /** `suggest` gets the text before the caret. */
-export function languageOf(parser: Parser, styles: Parameters<typeof styleTags>[0], suggest: (before: string) => Suggestions | null) {
+export function languageOf(
+  parser: Parser,
+  styles: Parameters<typeof styleTags>[0],
+  suggest: (before: string) => Suggestions | null,
+) {
   const autocomplete = async ({ state, pos, explicit }: CompletionContext) => {
     const before = state.sliceDoc(0, pos);
     const found = suggest(before);
     /* After a space the list opens only on request, so that Enter runs the query. */
     if (!found || (!explicit && /(^|\s)$/.test(before))) return null;
-    const words = await Promise.resolve(found.words()).catch(() => []); /* The query itself will show what is wrong with the server. */
+    const words = await Promise.resolve(found.words()).catch(
+      () => [],
+    ); /* The query itself will show what is wrong with the server. */
     return { from: pos - found.typed.length, options: words.map((label) => ({ label })), validFor: /^[\w:/-]+$/ };
   };
-  return new LanguageSupport(LRLanguage.define({ parser: parser.configure({ props: [styleTags(styles)] }), languageData: { autocomplete } }));
+  return new LanguageSupport(
+    LRLanguage.define({ parser: parser.configure({ props: [styleTags(styles)] }), languageData: { autocomplete } }),
+  );
 }

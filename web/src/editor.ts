@@ -4,4 +4,7 @@ import { send } from "./api";
 import { editorFor } from "./codemirror";
 
 export default editorFor(() =>
-  new PromQLExtension().setComplete({ remote: { url: ".", fetchFn: send, httpMethod: "GET", cache: { maxAge: 60000 } } }).asExtension());
+  new PromQLExtension()
+    .setComplete({ remote: { url: ".", fetchFn: send, httpMethod: "GET", cache: { maxAge: 60000 } } })
+    .asExtension(),
+);

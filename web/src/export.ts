@@ -8,14 +8,16 @@ const label = (text: string): string => (/^[=+\-@\t\r]/.test(text) && Number.isN
 
 /** Returns a row for each sample, with its time, labels and value. Histograms have their count and sum. */
 export function csvOf(result: Result): string {
-  if (result.resultType === "scalar" || result.resultType === "string") return `time,value\n${result.result[0]},${cell(result.result[1])}\n`;
+  if (result.resultType === "scalar" || result.resultType === "string")
+    return `time,value\n${result.result[0]},${cell(result.result[1])}\n`;
   const series = result.result as Series[];
   const names = [...new Set(series.flatMap((one) => Object.keys(one.metric)))].sort();
   const rows = [["time", ...names, "value", "count", "sum"]];
   for (const { metric, value, values, histogram, histograms } of series) {
     const labels = names.map((name) => label(metric[name] ?? ""));
     for (const [time, text] of values ?? (value ? [value] : [])) rows.push([String(time), ...labels, text, "", ""]);
-    for (const [time, one] of histograms ?? (histogram ? [histogram] : [])) rows.push([String(time), ...labels, "", one.count, one.sum]);
+    for (const [time, one] of histograms ?? (histogram ? [histogram] : []))
+      rows.push([String(time), ...labels, "", one.count, one.sum]);
   }
   return rows.map((row) => row.map(cell).join(",")).join("\n") + "\n";
 }

@@ -34,7 +34,17 @@ function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
       caret.current = document.activeElement === made ? { anchor: made.selectionStart, head: made.selectionEnd } : null;
     };
   }, []);
-  return <textarea class="editor" ref={field} aria-label={label} placeholder={hint} rows={1} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+  return (
+    <textarea
+      class="editor"
+      ref={field}
+      aria-label={label}
+      placeholder={hint}
+      rows={1}
+      value={value}
+      onInput={(event) => onChange(event.currentTarget.value)}
+    />
+  );
 }
 
 export const laterEditor = (load: () => Promise<{ default: ComponentType<EditorProps> }>) => later(load, PlainField);
@@ -60,8 +70,21 @@ export function QueryField({ Editor, query, label, hint, error, onRun, children 
   useLayoutEffect(() => setDraft(query), [query]);
   return (
     <div class="ask">
-      <Editor value={draft} label={label} hint={hint} problem={draft === query ? problem : null} caret={caret} onChange={setDraft} onRun={run} />
-      <div class="buttons"><button type="button" class="run" onClick={run} title="Enter">Run</button>{children}</div>
+      <Editor
+        value={draft}
+        label={label}
+        hint={hint}
+        problem={draft === query ? problem : null}
+        caret={caret}
+        onChange={setDraft}
+        onRun={run}
+      />
+      <div class="buttons">
+        <button type="button" class="run" onClick={run} title="Enter">
+          Run
+        </button>
+        {children}
+      </div>
     </div>
   );
 }

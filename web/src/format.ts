@@ -2,7 +2,15 @@
 import type { Labels } from "./api";
 import { settings } from "./settings";
 
-const UNITS: [string, number][] = [["y", 31536000], ["w", 604800], ["d", 86400], ["h", 3600], ["m", 60], ["s", 1], ["ms", 0.001]];
+const UNITS: [string, number][] = [
+  ["y", 31536000],
+  ["w", 604800],
+  ["d", 86400],
+  ["h", 3600],
+  ["m", 60],
+  ["s", 1],
+  ["ms", 0.001],
+];
 
 /** Parses "1h30m" or a number of seconds. Returns null if the text is neither, or not above 0. */
 export function parseDuration(text: string): number | null {
@@ -10,7 +18,8 @@ export function parseDuration(text: string): number | null {
   if (/^\d+(\.\d+)?$/.test(clean)) return Number(clean) || null;
   if (!/^(\d+(ms|[ywdhms]))+$/.test(clean)) return null;
   let seconds = 0;
-  for (const [, digits, unit] of clean.matchAll(/(\d+)(ms|[ywdhms])/g)) seconds += Number(digits) * UNITS.find(([name]) => name === unit)![1];
+  for (const [, digits, unit] of clean.matchAll(/(\d+)(ms|[ywdhms])/g))
+    seconds += Number(digits) * UNITS.find(([name]) => name === unit)![1];
   return seconds || null;
 }
 
@@ -30,7 +39,10 @@ export function durationText(seconds: number): string {
 export function spanText(seconds: number): string {
   if (seconds < 1) return `${Number((seconds * 1000).toPrecision(3))} ms`;
   if (seconds < 60) return `${Number(seconds.toPrecision(3))} s`;
-  return durationText(Math.round(seconds)).match(/\d+[a-z]+/g)!.slice(0, 2).join(" ");
+  return durationText(Math.round(seconds))
+    .match(/\d+[a-z]+/g)!
+    .slice(0, 2)
+    .join(" ");
 }
 
 const two = (n: number) => String(n).padStart(2, "0");
@@ -73,14 +85,22 @@ export function numberText(value: number, unit: Unit = "", more = 0): string {
   if (value === 0) return "0";
   const size = Math.abs(value);
   if (unit === "bytes" && size >= 1) return scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB", " PiB"], digits);
-  if (unit === "seconds" && size < 60) return size >= 1 ? `${Number(value.toPrecision(digits))} s` : size >= 1e-3 ? `${Number((value * 1e3).toPrecision(digits))} ms` : `${Number((value * 1e6).toPrecision(digits))} µs`;
+  if (unit === "seconds" && size < 60)
+    return size >= 1
+      ? `${Number(value.toPrecision(digits))} s`
+      : size >= 1e-3
+        ? `${Number((value * 1e3).toPrecision(digits))} ms`
+        : `${Number((value * 1e6).toPrecision(digits))} µs`;
   if (unit === "seconds" && size < 1e9) return (value < 0 ? "-" : "") + spanText(size);
   if (size < 1e-4 || size >= 1e15) return value.toExponential(digits - 1).replace(/\.?0+e/, "e");
-  return size < 1e4 ? String(Number(value.toPrecision(digits + 1))) : scaled(value, 1000, ["", "k", "M", "G", "T"], digits);
+  return size < 1e4
+    ? String(Number(value.toPrecision(digits + 1)))
+    : scaled(value, 1000, ["", "k", "M", "G", "T"], digits);
 }
 
 /** Formats a share of 1. A small share does not look like none. */
-export const percentText = (share: number): string => (share > 0 && share < 0.0001 ? "< 0.01 %" : `${Number((100 * share).toPrecision(3))} %`);
+export const percentText = (share: number): string =>
+  share > 0 && share < 0.0001 ? "< 0.01 %" : `${Number((100 * share).toPrecision(3))} %`;
 
 /** Returns a regular expression that matches exactly this text, for JavaScript and for RE2. */
 export const escapeRegex = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
@@ -103,7 +123,9 @@ export const plural = (n: number, one: string, many = one + "s"): string => `${c
 export function unitOf(expr: string, buckets = false): Unit & string {
   const text = expr.replace(/"(\\.|[^"\\])*"|'(\\.|[^'\\])*'/g, "");
   if (/[/*]|\bcount\b|count_over_time|changes|resets|absent|[<>=]\s*bool/.test(text)) return "";
-  const seconds = /_seconds(_bucket)?\b/.test(text) && (buckets || !/\b(rate|irate|increase|delta|deriv)\b/.test(text.replace(/histogram_quantile.*/, "")));
+  const seconds =
+    /_seconds(_bucket)?\b/.test(text) &&
+    (buckets || !/\b(rate|irate|increase|delta|deriv)\b/.test(text.replace(/histogram_quantile.*/, "")));
   if (/_bytes(_total|_bucket)?\b/.test(text)) return "bytes";
   return seconds ? "seconds" : "";
 }
@@ -117,7 +139,9 @@ const quoted = (name: string) => (/^[a-zA-Z_][a-zA-Z0-9_]*$/.test(name) ? name :
 export function seriesText(metric: Labels): string {
   const { __name__: name, ...labels } = metric;
   const plain = name === undefined || /^[a-zA-Z_:][a-zA-Z0-9_:]*$/.test(name);
-  const pairs = Object.keys(labels).sort().map((label) => `${quoted(label)}=${JSON.stringify(labels[label])}`);
+  const pairs = Object.keys(labels)
+    .sort()
+    .map((label) => `${quoted(label)}=${JSON.stringify(labels[label])}`);
   if (!plain) pairs.unshift(JSON.stringify(name));
-  return pairs.length > 0 || !name ? `${plain ? name ?? "" : ""}{${pairs.join(", ")}}` : name;
+  return pairs.length > 0 || !name ? `${plain ? (name ?? "") : ""}{${pairs.join(", ")}}` : name;
 }

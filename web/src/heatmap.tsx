@@ -42,7 +42,13 @@ function draw(u: uPlot, { heat, marks, times }: HeatmapProps): void {
   ctx.fillStyle = isDark() ? "#ffd166" : "#b3460f";
   for (const mark of marks) {
     ctx.beginPath();
-    ctx.arc(u.valToPos(mark.time, "x", true), u.valToPos(rowOf(heat.bounds, mark.value), "y", true), 3 * devicePixelRatio, 0, 2 * Math.PI);
+    ctx.arc(
+      u.valToPos(mark.time, "x", true),
+      u.valToPos(rowOf(heat.bounds, mark.value), "y", true),
+      3 * devicePixelRatio,
+      0,
+      2 * Math.PI,
+    );
     ctx.fill();
   }
   ctx.restore();
@@ -59,26 +65,50 @@ export function Heatmap(props: HeatmapProps) {
     const base = baseOptions(host.current!, (from, to) => zoom.current(from, to));
     const step = times.length > 1 ? times[1]! - times[0]! : 60;
     const find = (u: uPlot) => markAt(u, marks, (value) => rowOf(heat.bounds, value));
-    const made = new uPlot({
-      ...base,
-      scales: { x: { time: true, range: [times[0]!, Math.max(times.at(-1)!, times[0]! + 1)] }, y: { range: [0, heat.bounds.length - 1] } },
-      axes: axes((row) => (Number.isInteger(row) && heat.bounds[row] !== undefined ? numberText(heat.bounds[row], unit) : "")),
-      series: [{}, { show: true, paths: () => null, points: { show: false } }],
-      cursor: { points: { show: false }, y: false, drag: { x: true, y: false, setScale: false }, sync: { key: "time" } },
-      hooks: {
-        ...base.hooks,
-        draw: [(u) => draw(u, props)],
-        setCursor: [(u) => {
-          const { left, top, event } = u.cursor;
-          const time = u.posToVal(left!, "x"), row = u.posToVal(top!, "y");
-          const cell = event && left! >= 0 ? heat.cells.find((one) => Math.abs(one.time - time) <= step / 2 && one.low <= row && row <= one.high) : undefined;
-          const mark = event && left! >= 0 ? find(u) : undefined;
-          setHover(cell || mark ? { cell, mark, left: left! + u.over.offsetLeft, top: top! + u.over.offsetTop } : null);
-        }],
+    const made = new uPlot(
+      {
+        ...base,
+        scales: {
+          x: { time: true, range: [times[0]!, Math.max(times.at(-1)!, times[0]! + 1)] },
+          y: { range: [0, heat.bounds.length - 1] },
+        },
+        axes: axes((row) =>
+          Number.isInteger(row) && heat.bounds[row] !== undefined ? numberText(heat.bounds[row], unit) : "",
+        ),
+        series: [{}, { show: true, paths: () => null, points: { show: false } }],
+        cursor: {
+          points: { show: false },
+          y: false,
+          drag: { x: true, y: false, setScale: false },
+          sync: { key: "time" },
+        },
+        hooks: {
+          ...base.hooks,
+          draw: [(u) => draw(u, props)],
+          setCursor: [
+            (u) => {
+              const { left, top, event } = u.cursor;
+              const time = u.posToVal(left!, "x"),
+                row = u.posToVal(top!, "y");
+              const cell =
+                event && left! >= 0
+                  ? heat.cells.find((one) => Math.abs(one.time - time) <= step / 2 && one.low <= row && row <= one.high)
+                  : undefined;
+              const mark = event && left! >= 0 ? find(u) : undefined;
+              setHover(
+                cell || mark ? { cell, mark, left: left! + u.over.offsetLeft, top: top! + u.over.offsetTop } : null,
+              );
+            },
+          ],
+        },
       },
-    }, [times, times.map(() => null)], host.current!);
+      [times, times.map(() => null)],
+      host.current!,
+    );
     openTraces(made, () => find(made));
-    const watch = new ResizeObserver(() => host.current && made.setSize({ width: host.current!.clientWidth, height: host.current!.clientHeight }));
+    const watch = new ResizeObserver(
+      () => host.current && made.setSize({ width: host.current!.clientWidth, height: host.current!.clientHeight }),
+    );
     watch.observe(host.current!);
     return () => {
       watch.disconnect();
@@ -90,12 +120,18 @@ export function Heatmap(props: HeatmapProps) {
     <div class="graph">
       <div ref={host} role="img" aria-label={props.label} />
       {hover && (
-        <Tooltip {...hover} width={host.current!.clientWidth}>{hover.mark ? <MarkText mark={hover.mark} unit={unit} /> : (
-          <>
-            <div>{timeText(hover.cell!.time)}</div>
-            <b>{numberText(hover.cell!.count)}</b> from {numberText(heat.bounds[hover.cell!.low]!, unit)} to {numberText(heat.bounds[hover.cell!.high]!, unit)}
-          </>)}
-        </Tooltip>)}
+        <Tooltip {...hover} width={host.current!.clientWidth}>
+          {hover.mark ? (
+            <MarkText mark={hover.mark} unit={unit} />
+          ) : (
+            <>
+              <div>{timeText(hover.cell!.time)}</div>
+              <b>{numberText(hover.cell!.count)}</b> from {numberText(heat.bounds[hover.cell!.low]!, unit)} to{" "}
+              {numberText(heat.bounds[hover.cell!.high]!, unit)}
+            </>
+          )}
+        </Tooltip>
+      )}
     </div>
   );
 }

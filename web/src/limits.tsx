@@ -21,10 +21,44 @@ interface Limit {
 const nearness = (one: Limit) => (one.max ? (one.used ?? 0) / one.max : 0);
 
 const COLUMNS: Column<Limit>[] = [
-  { title: "limit", by: (one) => one.limit, cell: (one) => <><code>{one.limit}</code>
-    {one.lastError && <div class="bad">{timeText(one.lastErrorTime!).slice(5)}: {one.lastError}</div>}</> },
-  { title: "used", number: true, by: nearness, cell: (one) => (one.used === undefined ? "–" : (
-    <>{!!one.max && <><meter min={0} max={one.max} high={0.8 * one.max} value={one.used} aria-label={`Use of ${one.limit}`} /> </>}{countText(Math.round(one.used))}</>)) },
+  {
+    title: "limit",
+    by: (one) => one.limit,
+    cell: (one) => (
+      <>
+        <code>{one.limit}</code>
+        {one.lastError && (
+          <div class="bad">
+            {timeText(one.lastErrorTime!).slice(5)}: {one.lastError}
+          </div>
+        )}
+      </>
+    ),
+  },
+  {
+    title: "used",
+    number: true,
+    by: nearness,
+    cell: (one) =>
+      one.used === undefined ? (
+        "–"
+      ) : (
+        <>
+          {!!one.max && (
+            <>
+              <meter
+                min={0}
+                max={one.max}
+                high={0.8 * one.max}
+                value={one.used}
+                aria-label={`Use of ${one.limit}`}
+              />{" "}
+            </>
+          )}
+          {countText(Math.round(one.used))}
+        </>
+      ),
+  },
   { title: "allowed", number: true, by: (one) => one.max ?? 0, cell: (one) => (one.max ? countText(one.max) : "–") },
   { title: "refused", number: true, by: (one) => one.refused, cell: (one) => countText(one.refused) },
 ];
@@ -42,20 +76,53 @@ export function limitsOf([limits, used, refused]: Series[][]): Limit[] {
   const valuesOf = (series: Series[]) => new Map(series.map((one) => [name(one), Number(one.value![1])]));
   const [max, now, sum] = [limits!, used!, refused!].map(valuesOf);
   return [...limits!, ...refused!.filter((one) => !max!.has(name(one)))]
-    .map((one): Limit => ({ tenant: one.metric.tenant, limit: one.metric.limit!, max: max!.get(name(one)), used: now!.get(name(one)), refused: sum!.get(name(one)) ?? 0 }))
+    .map((one): Limit => ({
+      tenant: one.metric.tenant,
+      limit: one.metric.limit!,
+      max: max!.get(name(one)),
+      used: now!.get(name(one)),
+      refused: sum!.get(name(one)) ?? 0,
+    }))
     .filter((one) => one.used !== undefined || one.refused > 0);
 }
 
 export function Limits() {
-  const own = useLoaded(list<Limit>("status/limits"), [], POLL_MS).data?.data.filter((one) => one.max || one.refused) ?? [];
+  const own =
+    useLoaded(list<Limit>("status/limits"), [], POLL_MS).data?.data.filter((one) => one.max || one.refused) ?? [];
   /* Users who may not read these metrics see only the limits of their tenant. */
-  const all = useLoaded(async (signal) => limitsOf(await Promise.all(QUERIES.map(async (query) => (await post<Result>("query", { query }, signal, OWN_TENANT)).data.result as Series[]))), [], POLL_MS).data ?? [];
+  const all =
+    useLoaded(
+      async (signal) =>
+        limitsOf(
+          await Promise.all(
+            QUERIES.map(
+              async (query) => (await post<Result>("query", { query }, signal, OWN_TENANT)).data.result as Series[],
+            ),
+          ),
+        ),
+      [],
+      POLL_MS,
+    ).data ?? [];
   return (
     <>
-      {own.length > 0 && <section class="card"><h2>Tenant limits</h2><Table label="Tenant limits" columns={COLUMNS} rows={own} /></section>}
+      {own.length > 0 && (
+        <section class="card">
+          <h2>Tenant limits</h2>
+          <Table label="Tenant limits" columns={COLUMNS} rows={own} />
+        </section>
+      )}
       {all.length > 0 && (
-        <section class="card"><h2>Limits of all tenants</h2>
-          <Table label="Limits of all tenants" columns={[{ title: "tenant", by: (one) => one.tenant!, cell: (one) => one.tenant }, ...COLUMNS]} rows={all} sort={2} max={10} /></section>)}
+        <section class="card">
+          <h2>Limits of all tenants</h2>
+          <Table
+            label="Limits of all tenants"
+            columns={[{ title: "tenant", by: (one) => one.tenant!, cell: (one) => one.tenant }, ...COLUMNS]}
+            rows={all}
+            sort={2}
+            max={10}
+          />
+        </section>
+      )}
     </>
   );
 }

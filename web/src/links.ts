@@ -8,7 +8,8 @@ export const traceHref = (id: string, span?: string): string => pageHref("traces
 export const serviceHref = (service: string, range?: TimeRange): string => pageHref("services", { service }, range);
 
 /** Returns the address of the lines of some traces, or of one span. The Logs page finds out which query has them. */
-export const traceLogsHref = (trace: string[], range?: TimeRange, span?: string): string => pageHref("logs", { trace, span }, range);
+export const traceLogsHref = (trace: string[], range?: TimeRange, span?: string): string =>
+  pageHref("logs", { trace, span }, range);
 
 /** Returns the service that an alert, an SLO or a series is about. */
 export const serviceOf = (labels: Labels): string | undefined =>
@@ -16,7 +17,7 @@ export const serviceOf = (labels: Labels): string | undefined =>
 
 /** Returns a trace id as 32 lower-case digits, or null if the text is none. */
 export const parseTraceId = (text: string): string | null =>
-  (/^[0-9a-f]{15,32}$/i.test(text) && /[^0]/.test(text) ? text.toLowerCase().padStart(32, "0") : null);
+  /^[0-9a-f]{15,32}$/i.test(text) && /[^0]/.test(text) ? text.toLowerCase().padStart(32, "0") : null;
 
 /** Returns the value of trace_id, traceID, trace.id or a label like them. */
 export const idIn = (labels: Labels, kind: "trace" | "span"): string | undefined =>

@@ -39,12 +39,24 @@ const PAGES: Record<keyof typeof titles, Page> = {
 /** On a small screen, the pages about Tidemark itself are behind a button. */
 function Navigation({ name }: { name: string }) {
   const [expanded, setExpanded] = useState(false);
-  const links = (group: Record<string, string>, kind: string) => Object.entries(group).map(([key, text]) => (
-    <a key={key} class={kind} href={`#${key}`} aria-current={key === name ? "page" : undefined} onClick={() => setExpanded(false)}>{text}</a>));
+  const links = (group: Record<string, string>, kind: string) =>
+    Object.entries(group).map(([key, text]) => (
+      <a
+        key={key}
+        class={kind}
+        href={`#${key}`}
+        aria-current={key === name ? "page" : undefined}
+        onClick={() => setExpanded(false)}
+      >
+        {text}
+      </a>
+    ));
   return (
     <nav aria-label="Pages" class={expanded ? "expanded" : ""}>
       {links(groups.main, "nav-main")}
-      <button type="button" class="plain" aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>More</button>
+      <button type="button" class="plain" aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>
+        More
+      </button>
       {links(groups.more, "nav-more")}
     </nav>
   );
@@ -54,7 +66,7 @@ function App() {
   const place = usePlace();
   const settings = useSettings();
   const [open, setOpen] = useState(false);
-  const name = Object.hasOwn(PAGES, place.page) ? place.page as keyof typeof titles : "query";
+  const name = Object.hasOwn(PAGES, place.page) ? (place.page as keyof typeof titles) : "query";
   const title = titles[name];
   const { page: Page, anywhere } = PAGES[name];
   const { data: build, error } = useLoaded((signal) => get<{ version: string }>("status/buildinfo", {}, signal), []);
@@ -66,7 +78,8 @@ function App() {
     if (settings.theme === "auto") delete dataset.theme;
     else dataset.theme = settings.theme;
   }, [settings.theme]);
-  useEffect(() => { /* Graphs have colours of their own for each theme. */
+  useEffect(() => {
+    /* Graphs have colours of their own for each theme. */
     const media = matchMedia("(prefers-color-scheme: dark)");
     const change = () => changeSettings({});
     media.addEventListener("change", change);
@@ -76,35 +89,94 @@ function App() {
   return (
     <>
       <header class="top">
-        <a class="brand" href="#query"><img src="icon.svg" alt="" width="24" height="24" />Tidemark</a>
+        <a class="brand" href="#query">
+          <img src="icon.svg" alt="" width="24" height="24" />
+          Tidemark
+        </a>
         <Navigation name={name} />
-        <button type="button" class="plain" onClick={() => setOpen(true)}>{settings.tenant ? `Settings (${settings.tenant})` : "Settings"}</button>
+        <button type="button" class="plain" onClick={() => setOpen(true)}>
+          {settings.tenant ? `Settings (${settings.tenant})` : "Settings"}
+        </button>
       </header>
-      <main><h1 class="hidden">{title}</h1>{isMissing ? <NoQueries /> : <Page key={`${name} ${settings.tenant}`} place={place} />}</main>
+      <main>
+        <h1 class="hidden">{title}</h1>
+        {isMissing ? <NoQueries /> : <Page key={`${name} ${settings.tenant}`} place={place} />}
+      </main>
       {open && <SettingsDialog settings={settings} version={build?.data.version} onClose={() => setOpen(false)} />}
     </>
   );
 }
 
 const NoQueries = () => (
-  <Empty title="This process does not answer queries."><p>Open a process with the role <code>querier</code>. <a href="#cluster">The cluster page</a> lists them.</p></Empty>);
+  <Empty title="This process does not answer queries.">
+    <p>
+      Open a process with the role <code>querier</code>. <a href="#cluster">The cluster page</a> lists them.
+    </p>
+  </Empty>
+);
 
 function SettingsDialog({ settings, version, onClose }: { settings: Settings; version?: string; onClose(): void }) {
   return (
     <Dialog title="Settings" onClose={onClose}>
       <div class="fields">
-        <label>Theme <select value={settings.theme} onChange={(event) => changeSettings({ theme: event.currentTarget.value as Settings["theme"] })}>
-          <option value="auto">System</option><option value="light">Light</option><option value="dark">Dark</option></select></label>
-        <label>Time zone <select value={String(settings.utc)} onChange={(event) => changeSettings({ utc: event.currentTarget.value === "true" })}>
-          <option value="false">Local</option><option value="true">UTC</option></select></label>
-        <label>Tenant <input value={settings.tenant} placeholder="anonymous" onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })} /></label>
-        <label>Trace URL template, if traces are in another store <input value={settings.traces} placeholder="https://traces.example/trace/{trace_id}" onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })} /></label>
-        <label>Scrape interval, for the rates of dashboards <input value={settings.scrape} placeholder="15s"
-          onChange={(event) => changeSettings({ scrape: event.currentTarget.value.trim() })} /></label>
-        <label>Alertmanager, for silences <input value={settings.alertmanager} placeholder="the one that receives the alerts"
-          onChange={(event) => changeSettings({ alertmanager: event.currentTarget.value.trim() })} /></label>
+        <label>
+          Theme{" "}
+          <select
+            value={settings.theme}
+            onChange={(event) => changeSettings({ theme: event.currentTarget.value as Settings["theme"] })}
+          >
+            <option value="auto">System</option>
+            <option value="light">Light</option>
+            <option value="dark">Dark</option>
+          </select>
+        </label>
+        <label>
+          Time zone{" "}
+          <select
+            value={String(settings.utc)}
+            onChange={(event) => changeSettings({ utc: event.currentTarget.value === "true" })}
+          >
+            <option value="false">Local</option>
+            <option value="true">UTC</option>
+          </select>
+        </label>
+        <label>
+          Tenant{" "}
+          <input
+            value={settings.tenant}
+            placeholder="anonymous"
+            onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })}
+          />
+        </label>
+        <label>
+          Trace URL template, if traces are in another store{" "}
+          <input
+            value={settings.traces}
+            placeholder="https://traces.example/trace/{trace_id}"
+            onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })}
+          />
+        </label>
+        <label>
+          Scrape interval, for the rates of dashboards{" "}
+          <input
+            value={settings.scrape}
+            placeholder="15s"
+            onChange={(event) => changeSettings({ scrape: event.currentTarget.value.trim() })}
+          />
+        </label>
+        <label>
+          Alertmanager, for silences{" "}
+          <input
+            value={settings.alertmanager}
+            placeholder="the one that receives the alerts"
+            onChange={(event) => changeSettings({ alertmanager: event.currentTarget.value.trim() })}
+          />
+        </label>
       </div>
-      <p class="quiet">These settings stay in this browser. {version && `Tidemark ${version}.`} <a href="metrics">Metrics of this process</a></p>
+      <p class="quiet">
+        These settings stay in this browser. {version && `Tidemark ${version}.`}{" "}
+        <a href="metrics">Metrics of this process</a>
+      </p>
     </Dialog>
   );
 }

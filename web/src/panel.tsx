@@ -10,8 +10,16 @@ import { GraphResult, TableResult, type Exemplar } from "./results";
 import { gridOf } from "./series";
 import { remembered, toggleFavourite, useSettings } from "./settings";
 
-const VIEWS = [["graph", "Graph"], ["table", "Table"], ["plan", "Explain"]] as const;
-const STYLES = [["lines", "Lines"], ["stacked", "Stacked"], ["heatmap", "Heatmap"]] as const;
+const VIEWS = [
+  ["graph", "Graph"],
+  ["table", "Table"],
+  ["plan", "Explain"],
+] as const;
+const STYLES = [
+  ["lines", "Lines"],
+  ["stacked", "Stacked"],
+  ["heatmap", "Heatmap"],
+] as const;
 
 export interface Moment {
   end: number;
@@ -47,20 +55,48 @@ async function load(panel: PanelState, { end, range, step }: Moment, signal: Abo
   const start = end - range;
   const asked = { query: panel.expr, start, end };
   const [answer, exemplars] = await Promise.all([
-    panel.view === "graph" ? post<Result>("query_range", { ...asked, step }, signal) : post<Result>("query", { query: panel.expr, time: end }, signal),
-    panel.exemplars && panel.view === "graph" ? post<{ exemplars: Exemplar[] }[]>("query_exemplars", asked, signal) : null,
+    panel.view === "graph"
+      ? post<Result>("query_range", { ...asked, step }, signal)
+      : post<Result>("query", { query: panel.expr, time: end }, signal),
+    panel.exemplars && panel.view === "graph"
+      ? post<{ exemplars: Exemplar[] }[]>("query_exemplars", asked, signal)
+      : null,
   ]);
   return {
-    view: panel.view, result: answer.data, exemplars: exemplars?.data.flatMap((one) => one.exemplars) ?? [], notes: [...answer.warnings, ...answer.infos],
-    seconds: (performance.now() - begun) / 1000, times: gridOf(start, end, step),
+    view: panel.view,
+    result: answer.data,
+    exemplars: exemplars?.data.flatMap((one) => one.exemplars) ?? [],
+    notes: [...answer.warnings, ...answer.infos],
+    seconds: (performance.now() - begun) / 1000,
+    times: gridOf(start, end, step),
   };
 }
 
-const isSeries = (result: Result): result is Result & { result: Series[] } => result.resultType === "vector" || result.resultType === "matrix";
+const isSeries = (result: Result): result is Result & { result: Series[] } =>
+  result.resultType === "vector" || result.resultType === "matrix";
 
-function Shown({ data, panel, series, onZoom }: { data: Reply; panel: PanelState; series: Series[]; onZoom(from: number, to: number): void }) {
+function Shown({
+  data,
+  panel,
+  series,
+  onZoom,
+}: {
+  data: Reply;
+  panel: PanelState;
+  series: Series[];
+  onZoom(from: number, to: number): void;
+}) {
   if (data.view === "table") return <TableResult result={data.result} expr={panel.expr} />;
-  return <GraphResult series={series} times={data.times} style={panel.style} expr={panel.expr} exemplars={data.exemplars} onZoom={onZoom} />;
+  return (
+    <GraphResult
+      series={series}
+      times={data.times}
+      style={panel.style}
+      expr={panel.expr}
+      exemplars={data.exemplars}
+      onZoom={onZoom}
+    />
+  );
 }
 
 const Editor = laterEditor(() => import("./editor"));
@@ -72,44 +108,128 @@ export function Panel(props: PanelProps) {
   const { panel, draft, moment } = props;
   const settings = useSettings();
   const [adding, setAdding] = useState(false);
-  const { data, error } = useLoaded((signal) => load(panel, moment, signal), [panel.expr, panel.view, panel.exemplars, moment]);
+  const { data, error } = useLoaded(
+    (signal) => load(panel, moment, signal),
+    [panel.expr, panel.view, panel.exemplars, moment],
+  );
   const problem = useMemo(() => (error ? placeOf(error, panel.expr) : null), [error]);
   const series = useMemo(() => (data && isSeries(data.result) ? data.result.result : []), [data]);
-  const caret = useRef<EditorProps["caret"]["current"]>(props.number === 1 ? { anchor: panel.expr.length, head: panel.expr.length } : null);
+  const caret = useRef<EditorProps["caret"]["current"]>(
+    props.number === 1 ? { anchor: panel.expr.length, head: panel.expr.length } : null,
+  );
   const zoom = useRef(props.onZoom);
   zoom.current = props.onZoom;
   /* Typing in the query does not render the result again. */
-  const shown = useMemo(() => data && <Shown data={data} panel={panel} series={series} onZoom={(from, to) => zoom.current(from, to)} />, [data, panel.style, settings]);
+  const shown = useMemo(
+    () => data && <Shown data={data} panel={panel} series={series} onZoom={(from, to) => zoom.current(from, to)} />,
+    [data, panel.style, settings],
+  );
   const favourite = remembered().some((query) => query.expr === draft && query.favourite);
-  const file = (kind: string) => `tidemark-${new Date(moment.end * 1000).toISOString().slice(0, 19).replaceAll(":", "")}.${kind}`;
+  const file = (kind: string) =>
+    `tidemark-${new Date(moment.end * 1000).toISOString().slice(0, 19).replaceAll(":", "")}.${kind}`;
   return (
     <section class="panel" aria-label={`Query ${props.number}`}>
       <div class="ask">
-        <Editor value={draft} label={`Query ${props.number} in PromQL`} hint="A metric or an expression, for example: sum by (job) (up)" problem={draft === panel.expr ? problem : null}
-          caret={caret} onChange={props.onDraft} onRun={props.onRun} />
+        <Editor
+          value={draft}
+          label={`Query ${props.number} in PromQL`}
+          hint="A metric or an expression, for example: sum by (job) (up)"
+          problem={draft === panel.expr ? problem : null}
+          caret={caret}
+          onChange={props.onDraft}
+          onRun={props.onRun}
+        />
         <div class="buttons">
-          <button type="button" class="run" onClick={props.onRun} title="Enter">Run</button>
-          <button type="button" onClick={props.onHistory}>History</button>
-          <button type="button" aria-pressed={favourite} disabled={!draft} aria-label="Favourite" title="Keep this query among the favourites" onClick={() => toggleFavourite(draft)}>{favourite ? "★" : "☆"}</button>
-          {props.onRemove && <button type="button" aria-label={`Remove query ${props.number}`} title="Remove this query" onClick={props.onRemove}>✕</button>}
+          <button type="button" class="run" onClick={props.onRun} title="Enter">
+            Run
+          </button>
+          <button type="button" onClick={props.onHistory}>
+            History
+          </button>
+          <button
+            type="button"
+            aria-pressed={favourite}
+            disabled={!draft}
+            aria-label="Favourite"
+            title="Keep this query among the favourites"
+            onClick={() => toggleFavourite(draft)}
+          >
+            {favourite ? "★" : "☆"}
+          </button>
+          {props.onRemove && (
+            <button
+              type="button"
+              aria-label={`Remove query ${props.number}`}
+              title="Remove this query"
+              onClick={props.onRemove}
+            >
+              ✕
+            </button>
+          )}
         </div>
       </div>
       {panel.expr && (
         <>
           <div class="tools">
-            <Choice<View> label="View" value={panel.view} options={VIEWS} onChange={(view) => props.onChange({ view })} />
-            {panel.view === "graph" && <Choice<Style> label="Graph" value={panel.style} options={STYLES} onChange={(style) => props.onChange({ style })} />}
-            {panel.view === "graph" && <label><input type="checkbox" checked={panel.exemplars} onChange={() => props.onChange({ exemplars: !panel.exemplars })} /> Exemplars</label>}
-            <span class="state" role="status">{data ? `${isSeries(data.result) ? plural(series.length, "series", "series") : data.result.resultType}, ${spanText(data.seconds)}` : !error && panel.view !== "plan" ? "Running …" : ""}</span>
-            {data && <span class="choice wide" role="group" aria-label="Export">
-              <button type="button" onClick={() => download(file("csv"), "text/csv", csvOf(data.result))}>CSV</button>
-              <button type="button" onClick={() => download(file("json"), "application/json", JSON.stringify(data.result, null, 1))}>JSON</button>
-            </span>}
-            {data && <button type="button" class="wide" onClick={() => setAdding(true)}>Add to dashboard</button>}
+            <Choice<View>
+              label="View"
+              value={panel.view}
+              options={VIEWS}
+              onChange={(view) => props.onChange({ view })}
+            />
+            {panel.view === "graph" && (
+              <Choice<Style>
+                label="Graph"
+                value={panel.style}
+                options={STYLES}
+                onChange={(style) => props.onChange({ style })}
+              />
+            )}
+            {panel.view === "graph" && (
+              <label>
+                <input
+                  type="checkbox"
+                  checked={panel.exemplars}
+                  onChange={() => props.onChange({ exemplars: !panel.exemplars })}
+                />{" "}
+                Exemplars
+              </label>
+            )}
+            <span class="state" role="status">
+              {data
+                ? `${isSeries(data.result) ? plural(series.length, "series", "series") : data.result.resultType}, ${spanText(data.seconds)}`
+                : !error && panel.view !== "plan"
+                  ? "Running …"
+                  : ""}
+            </span>
+            {data && (
+              <span class="choice wide" role="group" aria-label="Export">
+                <button type="button" onClick={() => download(file("csv"), "text/csv", csvOf(data.result))}>
+                  CSV
+                </button>
+                <button
+                  type="button"
+                  onClick={() => download(file("json"), "application/json", JSON.stringify(data.result, null, 1))}
+                >
+                  JSON
+                </button>
+              </span>
+            )}
+            {data && (
+              <button type="button" class="wide" onClick={() => setAdding(true)}>
+                Add to dashboard
+              </button>
+            )}
             {adding && <AddToDashboard panel={panel} range={moment.range} onClose={() => setAdding(false)} />}
           </div>
-          <Problem error={error instanceof ApiError ? error.message.replace(/^invalid parameter "query": /, "") : error} />
-          {data?.notes.map((note) => <p class="note" key={note}>{note}</p>)}
+          <Problem
+            error={error instanceof ApiError ? error.message.replace(/^invalid parameter "query": /, "") : error}
+          />
+          {data?.notes.map((note) => (
+            <p class="note" key={note}>
+              {note}
+            </p>
+          ))}
           {!error && shown}
           {panel.view === "plan" && <Tree expr={panel.expr} moment={moment} />}
         </>

@@ -6,28 +6,62 @@ import { ApiError } from "./api";
 export function Problem({ error, what }: { error: unknown; what?: string }) {
   if (!error) return null;
   const text = error instanceof Error ? error.message : String(error);
-  return <div class="problem" role="alert">{what && <b>{what} </b>}{text}</div>;
+  return (
+    <div class="problem" role="alert">
+      {what && <b>{what} </b>}
+      {text}
+    </div>
+  );
 }
 
 /** Explains why there is nothing to see, and what to do. */
 export function Empty({ title, children }: { title: string; children?: ComponentChildren }) {
-  return <div class="empty"><h2>{title}</h2>{children}</div>;
+  return (
+    <div class="empty">
+      <h2>{title}</h2>
+      {children}
+    </div>
+  );
 }
 
-export function Choice<T extends string>({ label, value, options, onChange }: { label: string; value: T; options: readonly (readonly [T, string])[]; onChange(value: T): void }) {
+export function Choice<T extends string>({
+  label,
+  value,
+  options,
+  onChange,
+}: {
+  label: string;
+  value: T;
+  options: readonly (readonly [T, string])[];
+  onChange(value: T): void;
+}) {
   return (
     <div class="choice" role="group" aria-label={label}>
-      {options.map(([name, text]) => <button type="button" key={name} aria-pressed={name === value} onClick={() => onChange(name)}>{text}</button>)}
+      {options.map(([name, text]) => (
+        <button type="button" key={name} aria-pressed={name === value} onClick={() => onChange(name)}>
+          {text}
+        </button>
+      ))}
     </div>
   );
 }
 
 /** The parts of a query, each with a button that removes it. */
-export function Stages({ stages, onChange }: { stages: { text: string; without: string }[]; onChange(query: string): void }) {
+export function Stages({
+  stages,
+  onChange,
+}: {
+  stages: { text: string; without: string }[];
+  onChange(query: string): void;
+}) {
   if (stages.length === 0) return null;
   return (
-    <div class="stages" role="group" aria-label="Filters">{stages.map(({ text, without }, n) => (
-      <button key={n} type="button" aria-label={`Remove ${text}`} title="Remove" onClick={() => onChange(without)}><code>{text}</code> ✕</button>))}
+    <div class="stages" role="group" aria-label="Filters">
+      {stages.map(({ text, without }, n) => (
+        <button key={n} type="button" aria-label={`Remove ${text}`} title="Remove" onClick={() => onChange(without)}>
+          <code>{text}</code> ✕
+        </button>
+      ))}
     </div>
   );
 }
@@ -41,15 +75,23 @@ export function Copyable({ text, label }: { text: string; label: string }) {
   };
   return (
     <div class="copyable">
-      <pre tabIndex={0} aria-label={label}>{text}</pre>
-      <button type="button" onClick={copy} aria-label={`Copy: ${label}`}>{copied ? "Copied" : "Copy"}</button>
+      <pre tabIndex={0} aria-label={label}>
+        {text}
+      </pre>
+      <button type="button" onClick={copy} aria-label={`Copy: ${label}`}>
+        {copied ? "Copied" : "Copy"}
+      </button>
     </div>
   );
 }
 
 /** Copies text, also on pages without HTTPS, where browsers have no clipboard interface. Returns whether it worked. */
 export async function copyText(text: string): Promise<boolean> {
-  if (navigator.clipboard) return navigator.clipboard.writeText(text).then(() => true, () => false);
+  if (navigator.clipboard)
+    return navigator.clipboard.writeText(text).then(
+      () => true,
+      () => false,
+    );
   const field = document.createElement("textarea");
   field.value = text;
   document.body.append(field);
@@ -64,9 +106,19 @@ export function Dialog({ title, onClose, children }: { title: string; onClose():
   const dialog = useRef<HTMLDialogElement>(null);
   useEffect(() => dialog.current!.showModal(), []);
   return (
-    <dialog ref={dialog} aria-label={title} onClose={onClose} onClick={(event) => event.target === dialog.current && dialog.current!.close()}>
+    <dialog
+      ref={dialog}
+      aria-label={title}
+      onClose={onClose}
+      onClick={(event) => event.target === dialog.current && dialog.current!.close()}
+    >
       <div class="dialog">
-        <header><h2>{title}</h2><button type="button" class="plain" aria-label="Close" onClick={() => dialog.current!.close()}>✕</button></header>
+        <header>
+          <h2>{title}</h2>
+          <button type="button" class="plain" aria-label="Close" onClick={() => dialog.current!.close()}>
+            ✕
+          </button>
+        </header>
         {children}
       </div>
     </dialog>
@@ -117,7 +169,10 @@ export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, keys: un
 }
 
 /** Returns a component whose code is loaded when it is first shown. Until then `Waiting` is in its place. */
-export function later<T extends object>(load: () => Promise<{ default: ComponentType<T> }>, Waiting: ComponentType<T> = () => null): ComponentType<T> {
+export function later<T extends object>(
+  load: () => Promise<{ default: ComponentType<T> }>,
+  Waiting: ComponentType<T> = () => null,
+): ComponentType<T> {
   let loaded: ComponentType<T> | null = null;
   return (props: T) => {
     const [Loaded, set] = useState(() => loaded);
@@ -133,7 +188,14 @@ export function later<T extends object>(load: () => Promise<{ default: Component
 /** Is like useLoaded, but returns nothing of the old `keys` while it loads for new ones. A change of `again` keeps what is shown. */
 export function useFresh<T>(load: (signal: AbortSignal) => Promise<T>, keys: unknown[], again?: unknown): Loaded<T> {
   const mark = useMemo(() => ({}), keys);
-  const { data, reload } = useLoaded((signal) => load(signal).then((data) => ({ mark, data }), (error) => ({ mark, error })), [mark, again]);
+  const { data, reload } = useLoaded(
+    (signal) =>
+      load(signal).then(
+        (data) => ({ mark, data }),
+        (error) => ({ mark, error }),
+      ),
+    [mark, again],
+  );
   return { ...(data?.mark === mark ? data : {}), reload };
 }
 
@@ -160,7 +222,9 @@ interface TableProps<T> {
 
 /** A table whose columns can be sorted. */
 export function Table<T>({ columns, rows, sort, ascending, label, max = 200 }: TableProps<T>) {
-  const [order, setOrder] = useState<{ column: number; down: boolean } | null>(sort === undefined ? null : { column: sort, down: !ascending });
+  const [order, setOrder] = useState<{ column: number; down: boolean } | null>(
+    sort === undefined ? null : { column: sort, down: !ascending },
+  );
   const [shown, setShown] = useState(max);
   const by = order && columns[order.column]?.by;
   const sorted = by ? [...rows].sort((a, b) => compare(by(a), by(b)) * (order.down ? -1 : 1)) : rows;
@@ -168,25 +232,60 @@ export function Table<T>({ columns, rows, sort, ascending, label, max = 200 }: T
     <>
       <div class="scroll" tabIndex={0} role="region" aria-label={label}>
         <table class={columns.length > 2 ? "rows" : ""}>
-          <thead><tr>{columns.map((column, n) => {
-            const direction = order?.column === n ? (order.down ? "descending" : "ascending") : undefined;
-            return (
-              <th key={column.title} scope="col" class={column.number ? "number" : ""} aria-sort={direction}>
-                {column.by ? <button type="button" class="plain" onClick={() => setOrder({ column: n, down: order?.column === n ? !order.down : !!column.number })}>
-                  {column.title}<span aria-hidden="true">{direction ? (order!.down ? " ↓" : " ↑") : ""}</span></button> : column.title}
-              </th>
-            );
-          })}</tr></thead>
-          <tbody>{sorted.slice(0, shown).map((row, n) => <tr key={n}>{columns.map((column) => <td key={column.title} class={column.number ? "number" : ""} data-title={column.title}>{column.cell(row)}</td>)}</tr>)}</tbody>
+          <thead>
+            <tr>
+              {columns.map((column, n) => {
+                const direction = order?.column === n ? (order.down ? "descending" : "ascending") : undefined;
+                return (
+                  <th key={column.title} scope="col" class={column.number ? "number" : ""} aria-sort={direction}>
+                    {column.by ? (
+                      <button
+                        type="button"
+                        class="plain"
+                        onClick={() =>
+                          setOrder({ column: n, down: order?.column === n ? !order.down : !!column.number })
+                        }
+                      >
+                        {column.title}
+                        <span aria-hidden="true">{direction ? (order!.down ? " ↓" : " ↑") : ""}</span>
+                      </button>
+                    ) : (
+                      column.title
+                    )}
+                  </th>
+                );
+              })}
+            </tr>
+          </thead>
+          <tbody>
+            {sorted.slice(0, shown).map((row, n) => (
+              <tr key={n}>
+                {columns.map((column) => (
+                  <td key={column.title} class={column.number ? "number" : ""} data-title={column.title}>
+                    {column.cell(row)}
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
         </table>
       </div>
-      {rows.length > shown && <p class="more">{shown} of {rows.length} rows. <button type="button" onClick={() => setShown(shown * 10)}>Show more</button></p>}
+      {rows.length > shown && (
+        <p class="more">
+          {shown} of {rows.length} rows.{" "}
+          <button type="button" onClick={() => setShown(shown * 10)}>
+            Show more
+          </button>
+        </p>
+      )}
     </>
   );
 }
 
 function compare(a: number | string, b: number | string): number {
-  if (typeof a === "string" || typeof b === "string") return String(a).localeCompare(String(b), "en", { numeric: true });
-  if (Number.isNaN(a) || Number.isNaN(b)) return Number.isNaN(b) ? (Number.isNaN(a) ? 0 : 1) : -1; /* NaN is smaller than all numbers. */
+  if (typeof a === "string" || typeof b === "string")
+    return String(a).localeCompare(String(b), "en", { numeric: true });
+  if (Number.isNaN(a) || Number.isNaN(b))
+    return Number.isNaN(b) ? (Number.isNaN(a) ? 0 : 1) : -1; /* NaN is smaller than all numbers. */
   return a - b;
 }

@@ -83,7 +83,8 @@ addEventListener("popstate", tell);
 /** Returns the present address, and renders the component again when it changes. */
 export function usePlace(): Place {
   const [place, set] = useState(read);
-  useLayoutEffect(() => { /* At once, so that no change is missed. */
+  useLayoutEffect(() => {
+    /* At once, so that no change is missed. */
     const listener = () => set(read());
     listeners.add(listener);
     return () => void listeners.delete(listener);
@@ -99,7 +100,8 @@ export function go(href: string, live = false, replace = false): void {
 }
 
 /** Changes parameters of the present page. */
-export const change = (place: Place, params: Params, replace = false): void => go(changedHref(place, params), false, replace);
+export const change = (place: Place, params: Params, replace = false): void =>
+  go(changedHref(place, params), false, replace);
 
 /** Returns a parameter that changes with every key, and its setter. The address follows after a pause: browsers limit how often it changes. */
 export function useParam(place: Place, name: string): [string, (value: string) => void] {
@@ -126,7 +128,12 @@ export function queryOf(place: Place): Query {
     panels.push({
       expr: field("expr")!,
       view: tab === "1" || tab === "table" ? "table" : tab === "plan" || tab === "explain" ? "plan" : "graph",
-      style: field("display_mode") === "heatmap" ? "heatmap" : field("display_mode") === "stacked" || field("stacked") === "1" ? "stacked" : "lines",
+      style:
+        field("display_mode") === "heatmap"
+          ? "heatmap"
+          : field("display_mode") === "stacked" || field("stacked") === "1"
+            ? "stacked"
+            : "lines",
       exemplars: field("show_exemplars") === "1",
     });
   }

@@ -22,12 +22,20 @@ export function usePlot(make: () => Plot, onZoom: (from: number, to: number) => 
     const { draw, point, ready, ...options } = make();
     const base = baseOptions(element, (from, to) => zoom.current(from, to));
     const moved = (u: uPlot) => point(u, u.cursor.left! >= 0 ? { left: u.cursor.left!, top: u.cursor.top! } : null);
-    const made = new uPlot({
-      ...base, ...options,
-      series: [{}, { paths: () => null, points: { show: false } }],
-      cursor: { points: { show: false }, y: false, drag: { x: true, y: false, setScale: false } },
-      hooks: { ...base.hooks, draw: [draw], setCursor: [moved] },
-    }, [[0, 1], [1, 1]], element); /* uPlot draws no axes without data. */
+    const made = new uPlot(
+      {
+        ...base,
+        ...options,
+        series: [{}, { paths: () => null, points: { show: false } }],
+        cursor: { points: { show: false }, y: false, drag: { x: true, y: false, setScale: false } },
+        hooks: { ...base.hooks, draw: [draw], setCursor: [moved] },
+      },
+      [
+        [0, 1],
+        [1, 1],
+      ],
+      element,
+    ); /* uPlot draws no axes without data. */
     ready?.(made);
     const watch = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: made.height }));
     watch.observe(element);

@@ -18,7 +18,10 @@ export function QueryPage({ place }: { place: Place }) {
   const [refresh, setRefresh] = useState(0);
   const [choosing, setChoosing] = useState<number | null>(null);
   const step = query.step ?? chooseStep(query.range, POINTS);
-  const moment = useMemo((): Moment => ({ end: query.end, range: query.range, step }), [query.end, query.range, step, runs]);
+  const moment = useMemo(
+    (): Moment => ({ end: query.end, range: query.range, step }),
+    [query.end, query.range, step, runs],
+  );
   const expressions = JSON.stringify(query.panels.map((panel) => panel.expr));
 
   keepRange({ range: query.range, end: query.live ? null : query.end });
@@ -45,7 +48,8 @@ export function QueryPage({ place }: { place: Place }) {
     change({ panels: query.panels.map((panel, n) => ({ ...panel, expr: exprs[n]?.trim() ?? "" })) });
   };
   const setDraft = (n: number, text: string) => drafts.map((draft, other) => (other === n ? text : draft));
-  const setPanel = (n: number, part: Partial<PanelState>) => change({ panels: query.panels.map((panel, other) => (other === n ? { ...panel, ...part } : panel)) });
+  const setPanel = (n: number, part: Partial<PanelState>) =>
+    change({ panels: query.panels.map((panel, other) => (other === n ? { ...panel, ...part } : panel)) });
   const empty = query.panels.every((panel) => !panel.expr);
 
   return (
@@ -53,13 +57,43 @@ export function QueryPage({ place }: { place: Place }) {
       {!empty && <TimeBar time={query} refresh={refresh} onRefresh={setRefresh} onChange={change} />}
       <div class="panels">
         {query.panels.map((panel, n) => (
-          <Panel key={n} panel={panel} number={n + 1} draft={drafts[n] ?? ""} moment={moment} onDraft={(text) => setDrafts(setDraft(n, text))} onRun={() => run()}
-            onChange={(part) => setPanel(n, part)} onHistory={() => setChoosing(n)} onZoom={(from, to) => change({ range: Math.max(1, Math.round(to - from)), end: Math.round(to), live: false })}
-            onRemove={query.panels.length > 1 ? () => change({ panels: query.panels.filter((_, other) => other !== n) }) : undefined} />
+          <Panel
+            key={n}
+            panel={panel}
+            number={n + 1}
+            draft={drafts[n] ?? ""}
+            moment={moment}
+            onDraft={(text) => setDrafts(setDraft(n, text))}
+            onRun={() => run()}
+            onChange={(part) => setPanel(n, part)}
+            onHistory={() => setChoosing(n)}
+            onZoom={(from, to) =>
+              change({ range: Math.max(1, Math.round(to - from)), end: Math.round(to), live: false })
+            }
+            onRemove={
+              query.panels.length > 1
+                ? () => change({ panels: query.panels.filter((_, other) => other !== n) })
+                : undefined
+            }
+          />
         ))}
       </div>
-      {empty ? <Start /> : <button type="button" class="add" onClick={() => change({ panels: [...query.panels, NEW_PANEL] })}>Add a query</button>}
-      {choosing !== null && <History onClose={() => setChoosing(null)} onChoose={(expr) => { setChoosing(null); run(setDraft(choosing, expr)); }} />}
+      {empty ? (
+        <Start />
+      ) : (
+        <button type="button" class="add" onClick={() => change({ panels: [...query.panels, NEW_PANEL] })}>
+          Add a query
+        </button>
+      )}
+      {choosing !== null && (
+        <History
+          onClose={() => setChoosing(null)}
+          onChoose={(expr) => {
+            setChoosing(null);
+            run(setDraft(choosing, expr));
+          }}
+        />
+      )}
     </>
   );
 }
@@ -67,17 +101,41 @@ export function QueryPage({ place }: { place: Place }) {
 function History({ onClose, onChoose }: { onClose(): void; onChoose(expr: string): void }) {
   useSettings();
   const [search, setSearch] = useState("");
-  const found = remembered().filter((query) => query.expr.toLowerCase().includes(search.toLowerCase())).sort((a, b) => Number(b.favourite) - Number(a.favourite) || b.at - a.at);
+  const found = remembered()
+    .filter((query) => query.expr.toLowerCase().includes(search.toLowerCase()))
+    .sort((a, b) => Number(b.favourite) - Number(a.favourite) || b.at - a.at);
   return (
     <Dialog title="Recent queries and favourites" onClose={onClose}>
-      <input type="search" aria-label="Search" placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
-      {found.length === 0 && <p>{search ? "No query has this text." : "Queries that you run are listed here. They stay in this browser."}</p>}
-      <ul class="history">{found.map(({ expr, favourite }) => (
-        <li key={expr}>
-          <button type="button" aria-pressed={favourite} aria-label={`Favourite: ${expr}`} onClick={() => toggleFavourite(expr)}>{favourite ? "★" : "☆"}</button>
-          <button type="button" class="plain" onClick={() => onChoose(expr)}><code>{expr}</code></button>
-        </li>))}</ul>
-      <button type="button" onClick={forgetRecent}>Clear the history, keep favourites</button>
+      <input
+        type="search"
+        aria-label="Search"
+        placeholder="Search"
+        value={search}
+        onInput={(event) => setSearch(event.currentTarget.value)}
+      />
+      {found.length === 0 && (
+        <p>{search ? "No query has this text." : "Queries that you run are listed here. They stay in this browser."}</p>
+      )}
+      <ul class="history">
+        {found.map(({ expr, favourite }) => (
+          <li key={expr}>
+            <button
+              type="button"
+              aria-pressed={favourite}
+              aria-label={`Favourite: ${expr}`}
+              onClick={() => toggleFavourite(expr)}
+            >
+              {favourite ? "★" : "☆"}
+            </button>
+            <button type="button" class="plain" onClick={() => onChoose(expr)}>
+              <code>{expr}</code>
+            </button>
+          </li>
+        ))}
+      </ul>
+      <button type="button" onClick={forgetRecent}>
+        Clear the history, keep favourites
+      </button>
     </Dialog>
   );
 }

@@ -13,17 +13,46 @@ const POINTS = 200;
  * the settings. */
 export function QuickGraph({ expr, range = 3600, tenant }: { expr: string; range?: number; tenant?: string }) {
   useSettings();
-  const { data, error } = useLoaded(async (signal) => {
-    const step = chooseStep(range, POINTS);
-    const end = present();
-    const { data: result } = await post<Result>("query_range", { query: expr, start: end - range, end, step }, signal, tenant);
-    return { series: result.result as Series[], times: gridOf(end - range, end, step) };
-  }, [expr, range, tenant]);
-  const zoom = (from: number, to: number) => tenant || go(queryHref({ panels: [{ ...NEW_PANEL, expr }], range: Math.max(1, Math.round(to - from)), end: Math.round(to), step: null }));
-  const graph = useMemo(() => data && <GraphResult series={data.series} times={data.times} style="lines" expr={expr} exemplars={[]} onZoom={zoom} />, [data]);
+  const { data, error } = useLoaded(
+    async (signal) => {
+      const step = chooseStep(range, POINTS);
+      const end = present();
+      const { data: result } = await post<Result>(
+        "query_range",
+        { query: expr, start: end - range, end, step },
+        signal,
+        tenant,
+      );
+      return { series: result.result as Series[], times: gridOf(end - range, end, step) };
+    },
+    [expr, range, tenant],
+  );
+  const zoom = (from: number, to: number) =>
+    tenant ||
+    go(
+      queryHref({
+        panels: [{ ...NEW_PANEL, expr }],
+        range: Math.max(1, Math.round(to - from)),
+        end: Math.round(to),
+        step: null,
+      }),
+    );
+  const graph = useMemo(
+    () =>
+      data && (
+        <GraphResult series={data.series} times={data.times} style="lines" expr={expr} exemplars={[]} onZoom={zoom} />
+      ),
+    [data],
+  );
   return (
     <div class="quick">
-      {tenant ? <code title={`A query of the tenant ${tenant}`}>{expr}</code> : <a href={exprHref(expr, {}, range)} title="Open this query"><code>{expr}</code></a>}
+      {tenant ? (
+        <code title={`A query of the tenant ${tenant}`}>{expr}</code>
+      ) : (
+        <a href={exprHref(expr, {}, range)} title="Open this query">
+          <code>{expr}</code>
+        </a>
+      )}
       <Problem error={error} />
       {graph}
     </div>

@@ -43,7 +43,10 @@ export function between(from: number, to: number): TimeRange {
   return { range: Math.max(1, end - Math.floor(from)), end };
 }
 
-export const rangeParams = ({ range, end }: TimeRange): Params => ({ range: durationText(range), end: end === null ? null : timeText(end, true) });
+export const rangeParams = ({ range, end }: TimeRange): Params => ({
+  range: durationText(range),
+  end: end === null ? null : timeText(end, true),
+});
 
 /** Returns an address in which `changes` replace the parameters of the same names. An empty value removes a parameter. */
 export function changedHref(place: { page: string; params: URLSearchParams }, changes: Params): string {

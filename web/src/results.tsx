@@ -23,7 +23,10 @@ const titleOf = (label: string): string => (label === "__name__" ? "metric" : la
 
 const Nothing = () => (
   <Empty title="No series match.">
-    <p>Check the names and labels, or choose a longer range. <kbd>Ctrl</kbd>+<kbd>Space</kbd> in the query completes the names that exist.</p>
+    <p>
+      Check the names and labels, or choose a longer range. <kbd>Ctrl</kbd>+<kbd>Space</kbd> in the query completes the
+      names that exist.
+    </p>
   </Empty>
 );
 
@@ -52,14 +55,45 @@ export function GraphResult({ series, times, style, expr, exemplars, onZoom }: G
   if (series.length === 0) return <Nothing />;
   const unit = unitOf(expr, heat !== null);
   const label = `Graph of ${plural(series.length, "series", "series")} from ${timeText(times[0]!)} to ${timeText(times.at(-1)!)}`;
-  if (heat) return <><Heatmap times={times} heat={heat} unit={unit} marks={marks} label={label} onZoom={onZoom} /><Exemplars exemplars={exemplars} unit={unit} /></>;
+  if (heat)
+    return (
+      <>
+        <Heatmap times={times} heat={heat} unit={unit} marks={marks} label={label} onZoom={onZoom} />
+        <Exemplars exemplars={exemplars} unit={unit} />
+      </>
+    );
   return (
     <>
-      {style === "heatmap" && <p class="note">A heatmap needs native histograms, or series with the label <code>le</code>: <code>sum by (le) (rate(NAME_bucket[5m]))</code>. These are lines.</p>}
-      {series.length > LINES_MAX && <p class="note">The graph shows the {LINES_MAX} highest of {plural(series.length, "series", "series")}. <code>topk()</code> or <code>sum by (…)</code> make fewer.</p>}
-      <Graph times={times} lines={shown} stack={style === "stacked"} unit={unit} marks={marks} label={label} onZoom={onZoom}
-        focus={shown.findIndex((line) => seriesText(line.metric) === focus)} />
-      <Legend label={`Legend of ${expr}`} lines={lines} unit={unit} hidden={hidden} onHide={setHidden} onFocus={setFocus} />
+      {style === "heatmap" && (
+        <p class="note">
+          A heatmap needs native histograms, or series with the label <code>le</code>:{" "}
+          <code>sum by (le) (rate(NAME_bucket[5m]))</code>. These are lines.
+        </p>
+      )}
+      {series.length > LINES_MAX && (
+        <p class="note">
+          The graph shows the {LINES_MAX} highest of {plural(series.length, "series", "series")}. <code>topk()</code> or{" "}
+          <code>sum by (…)</code> make fewer.
+        </p>
+      )}
+      <Graph
+        times={times}
+        lines={shown}
+        stack={style === "stacked"}
+        unit={unit}
+        marks={marks}
+        label={label}
+        onZoom={onZoom}
+        focus={shown.findIndex((line) => seriesText(line.metric) === focus)}
+      />
+      <Legend
+        label={`Legend of ${expr}`}
+        lines={lines}
+        unit={unit}
+        hidden={hidden}
+        onHide={setHidden}
+        onFocus={setFocus}
+      />
       <Exemplars exemplars={exemplars} unit={unit} />
     </>
   );
@@ -80,39 +114,85 @@ function Legend({ label, lines, unit, hidden, onHide, onFocus }: LegendProps) {
   const { shared, names } = splitLabels(lines.map((line) => line.metric));
   const nameOf = (line: Line) => seriesText(line.metric);
   const text = (line: Line) => names.map((name) => line.metric[name] ?? "–").join("  ") || "value";
-  const number = (title: string, of: (line: Line) => number): Column<Line> => ({ title, number: true, by: of, cell: (line) => <span title={String(of(line))}>{Number.isNaN(of(line)) ? "–" : numberText(of(line), unit)}</span> });
+  const number = (title: string, of: (line: Line) => number): Column<Line> => ({
+    title,
+    number: true,
+    by: of,
+    cell: (line) => <span title={String(of(line))}>{Number.isNaN(of(line)) ? "–" : numberText(of(line), unit)}</span>,
+  });
   const columns: Column<Line>[] = [
     {
-      title: names.map(titleOf).join("  ") || "series", by: text, cell: (line) => (
-        <button type="button" class="plain series" aria-pressed={!hidden.has(nameOf(line))} title={nameOf(line)} onClick={(event) => onHide(hiddenAfterClick(lines.map(nameOf), hidden, nameOf(line), event))}
-          onMouseEnter={() => onFocus(nameOf(line))} onMouseLeave={() => onFocus("")} onFocus={() => onFocus(nameOf(line))} onBlur={() => onFocus("")}>
-          <i class="swatch" style={{ background: line.colour }} />{text(line)}
-        </button>),
+      title: names.map(titleOf).join("  ") || "series",
+      by: text,
+      cell: (line) => (
+        <button
+          type="button"
+          class="plain series"
+          aria-pressed={!hidden.has(nameOf(line))}
+          title={nameOf(line)}
+          onClick={(event) => onHide(hiddenAfterClick(lines.map(nameOf), hidden, nameOf(line), event))}
+          onMouseEnter={() => onFocus(nameOf(line))}
+          onMouseLeave={() => onFocus("")}
+          onFocus={() => onFocus(nameOf(line))}
+          onBlur={() => onFocus("")}
+        >
+          <i class="swatch" style={{ background: line.colour }} />
+          {text(line)}
+        </button>
+      ),
     },
-    number("last", (line) => line.last), number("mean", (line) => line.mean), number("max", (line) => line.max),
+    number("last", (line) => line.last),
+    number("mean", (line) => line.mean),
+    number("max", (line) => line.max),
   ];
   return (
     <div class="legend">
-      {Object.keys(shared).length > 0 && <p class="shared">All: <code>{seriesText(shared)}</code></p>}
+      {Object.keys(shared).length > 0 && (
+        <p class="shared">
+          All: <code>{seriesText(shared)}</code>
+        </p>
+      )}
       <Table columns={columns} rows={lines} sort={1} max={LEGEND_ROWS} label={label} />
-      {hidden.size > 0 && <button type="button" onClick={() => onHide(new Set())}>Show all lines</button>}
+      {hidden.size > 0 && (
+        <button type="button" onClick={() => onHide(new Set())}>
+          Show all lines
+        </button>
+      )}
     </div>
   );
 }
 
-export const markOf = (one: Exemplar): Mark =>
-  ({ time: one.timestamp, value: Number(one.value), text: seriesText(one.labels), href: exemplarHref(settings().traces, one.labels) });
+export const markOf = (one: Exemplar): Mark => ({
+  time: one.timestamp,
+  value: Number(one.value),
+  text: seriesText(one.labels),
+  href: exemplarHref(settings().traces, one.labels),
+});
 
 export function Exemplars({ exemplars, unit }: { exemplars: Exemplar[]; unit: Unit }) {
   if (exemplars.length === 0) return null;
   const columns: Column<Exemplar>[] = [
     { title: "time", by: (one) => one.timestamp, cell: (one) => timeText(one.timestamp) },
-    { title: "value", number: true, by: (one) => Number(one.value), cell: (one) => numberText(Number(one.value), unit) },
-    { title: "labels", cell: (one) => {
-      const href = exemplarHref(settings().traces, one.labels);
-      const text = seriesText(one.labels);
-      return href ? <a href={href} target={href.startsWith("#") ? undefined : "_blank"} rel="noopener noreferrer">{text}</a> : text;
-    } },
+    {
+      title: "value",
+      number: true,
+      by: (one) => Number(one.value),
+      cell: (one) => numberText(Number(one.value), unit),
+    },
+    {
+      title: "labels",
+      cell: (one) => {
+        const href = exemplarHref(settings().traces, one.labels);
+        const text = seriesText(one.labels);
+        return href ? (
+          <a href={href} target={href.startsWith("#") ? undefined : "_blank"} rel="noopener noreferrer">
+            {text}
+          </a>
+        ) : (
+          text
+        );
+      },
+    },
   ];
   return (
     <details class="exemplars">
@@ -125,22 +205,54 @@ export function Exemplars({ exemplars, unit }: { exemplars: Exemplar[]; unit: Un
 export function TableResult({ result, expr }: { result: Result; expr: string }) {
   const unit = unitOf(expr);
   if (result.resultType === "scalar" || result.resultType === "string")
-    return <p class="single" title={result.result[1]}>{result.resultType === "scalar" ? numberText(Number(result.result[1]), unit) : result.result[1]}</p>;
+    return (
+      <p class="single" title={result.result[1]}>
+        {result.resultType === "scalar" ? numberText(Number(result.result[1]), unit) : result.result[1]}
+      </p>
+    );
   const series = result.result as Series[];
   if (series.length === 0) return <Nothing />;
-  const names = [...new Set(series.flatMap((one) => Object.keys(one.metric)))].sort((a, b) => Number(b === "__name__") - Number(a === "__name__") || a.localeCompare(b));
-  const columns: Column<Series>[] = names.map((name) => ({ title: titleOf(name), by: (one) => one.metric[name] ?? "", cell: (one) => one.metric[name] ?? "" }));
-  columns.push({ title: "value", number: true, by: (one) => Number(one.value?.[1].replace("Inf", "Infinity") ?? one.histogram?.[1].count), cell: (one) => <Value series={one} unit={unit} expr={expr} /> });
+  const names = [...new Set(series.flatMap((one) => Object.keys(one.metric)))].sort(
+    (a, b) => Number(b === "__name__") - Number(a === "__name__") || a.localeCompare(b),
+  );
+  const columns: Column<Series>[] = names.map((name) => ({
+    title: titleOf(name),
+    by: (one) => one.metric[name] ?? "",
+    cell: (one) => one.metric[name] ?? "",
+  }));
+  columns.push({
+    title: "value",
+    number: true,
+    by: (one) => Number(one.value?.[1].replace("Inf", "Infinity") ?? one.histogram?.[1].count),
+    cell: (one) => <Value series={one} unit={unit} expr={expr} />,
+  });
   /* The order of sort() and its kind is what the user asked for. Else the largest value comes first. */
   const ordered = /^\s*(sort|sort_desc|sort_by_label\w*|topk|bottomk)\b/.test(expr);
-  return <Table columns={columns} rows={series} sort={ordered || result.resultType === "matrix" ? undefined : names.length} label="Result" />;
+  return (
+    <Table
+      columns={columns}
+      rows={series}
+      sort={ordered || result.resultType === "matrix" ? undefined : names.length}
+      label="Result"
+    />
+  );
 }
 
 function Value({ series, unit, expr }: { series: Series; unit: Unit; expr: string }) {
-  if (series.value) return <span title={series.value[1]}>{numberText(Number(series.value[1].replace("Inf", "Infinity")), unit)}</span>;
+  if (series.value)
+    return <span title={series.value[1]}>{numberText(Number(series.value[1].replace("Inf", "Infinity")), unit)}</span>;
   if (series.histogram) return <Buckets histogram={series.histogram[1]} unit={unitOf(expr, true)} />;
   const values = series.values ?? [];
-  return <details><summary>{plural(values.length + (series.histograms?.length ?? 0), "sample")}</summary>{values.map(([time, text]) => <div key={time}>{timeText(time)} <b>{text}</b></div>)}</details>;
+  return (
+    <details>
+      <summary>{plural(values.length + (series.histograms?.length ?? 0), "sample")}</summary>
+      {values.map(([time, text]) => (
+        <div key={time}>
+          {timeText(time)} <b>{text}</b>
+        </div>
+      ))}
+    </details>
+  );
 }
 
 /** Shows a histogram with a bar for each bucket. */
@@ -150,10 +262,24 @@ function Buckets({ histogram, unit }: { histogram: Histogram; unit: Unit }) {
   const count = Number(histogram.count);
   return (
     <details>
-      <summary>{numberText(count)} events, mean {numberText(Number(histogram.sum) / count, unit)}</summary>
-      <table class="buckets"><tbody>{buckets.map(([, low, high, events]) => (
-        <tr key={high}><th scope="row">{numberText(Number(low), unit)} to {numberText(Number(high), unit)}</th><td>{numberText(Number(events))}</td>
-          <td><meter min={0} max={max} value={Number(events)} aria-label="share of the largest bucket" /></td></tr>))}</tbody></table>
+      <summary>
+        {numberText(count)} events, mean {numberText(Number(histogram.sum) / count, unit)}
+      </summary>
+      <table class="buckets">
+        <tbody>
+          {buckets.map(([, low, high, events]) => (
+            <tr key={high}>
+              <th scope="row">
+                {numberText(Number(low), unit)} to {numberText(Number(high), unit)}
+              </th>
+              <td>{numberText(Number(events))}</td>
+              <td>
+                <meter min={0} max={max} value={Number(events)} aria-label="share of the largest bucket" />
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
     </details>
   );
 }

@@ -35,7 +35,10 @@ export function linesOf(series: Series[], times: number[], dark: boolean): Line[
   const step = times.length > 1 ? times[1]! - start : 1;
   return series.map((one, n) => {
     const values = new Array<number | null>(times.length).fill(null);
-    let last = NaN, sum = 0, count = 0, max = -Infinity;
+    let last = NaN,
+      sum = 0,
+      count = 0,
+      max = -Infinity;
     for (const [time, text] of one.values ?? []) {
       const at = Math.round((time - start) / step);
       const value = Number(text.replace("Inf", "Infinity"));
@@ -46,7 +49,14 @@ export function linesOf(series: Series[], times: number[], dark: boolean): Line[
       count++;
       max = Math.max(max, value);
     }
-    return { metric: one.metric, values, last, mean: sum / count, max: count > 0 ? max : NaN, colour: colourOf(n, dark) };
+    return {
+      metric: one.metric,
+      values,
+      last,
+      mean: sum / count,
+      max: count > 0 ? max : NaN,
+      colour: colourOf(n, dark),
+    };
   });
 }
 
@@ -68,17 +78,20 @@ type Keys = { ctrlKey: boolean; metaKey: boolean; shiftKey: boolean };
  * or shows only this one. */
 export function hiddenAfterClick(names: string[], hidden: ReadonlySet<string>, name: string, keys: Keys): Set<string> {
   const others = names.filter((other) => other !== name);
-  if (keys.ctrlKey || keys.metaKey || keys.shiftKey) return new Set(hidden.has(name) ? others.filter((other) => hidden.has(other)) : [...hidden, name]);
+  if (keys.ctrlKey || keys.metaKey || keys.shiftKey)
+    return new Set(hidden.has(name) ? others.filter((other) => hidden.has(other)) : [...hidden, name]);
   return new Set(!hidden.has(name) && others.every((other) => hidden.has(other)) ? [] : others);
 }
 
 /** Returns for each line the sum of itself and all before it. */
 export function stacked(lines: (number | null)[][]): (number | null)[][] {
   const sums: number[] = [];
-  return lines.map((values) => values.map((value, i) => {
-    sums[i] = (sums[i] ?? 0) + (value ?? 0);
-    return sums[i]!;
-  }));
+  return lines.map((values) =>
+    values.map((value, i) => {
+      sums[i] = (sums[i] ?? 0) + (value ?? 0);
+      return sums[i]!;
+    }),
+  );
 }
 
 export interface Cell {
@@ -109,7 +122,10 @@ export function heatOf(series: Series[]): Heat | null {
   for (const one of series)
     for (const [time, histogram] of one.histograms ?? [])
       for (const [, low, high, count] of histogram.buckets ?? []) add(time, bound(low), bound(high), Number(count));
-  addClassic(series.filter((one) => "le" in one.metric), add);
+  addClassic(
+    series.filter((one) => "le" in one.metric),
+    add,
+  );
   const raw = [...found.values()].filter((cell) => cell.count > 0);
   if (raw.length === 0) return null;
   const bounds = [...new Set(raw.flatMap((cell) => [cell.low, cell.high]))].sort((a, b) => a - b);

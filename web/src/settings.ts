@@ -72,7 +72,9 @@ export function remember(expr: string): void {
   const before = queries.find((query) => query.expr === expr);
   const others = queries.filter((query) => query !== before);
   let room = RECENT_MAX;
-  queries = [{ expr, favourite: before?.favourite ?? false, at: Date.now() }, ...others].filter((query) => query.favourite || room-- > 0);
+  queries = [{ expr, favourite: before?.favourite ?? false, at: Date.now() }, ...others].filter(
+    (query) => query.favourite || room-- > 0,
+  );
   save("queries", queries);
   changed();
 }

@@ -38,29 +38,53 @@ export function verdictOf({ budgetRemaining, currentBurnRate, alerts }: Objectiv
 
 function resultsOfOne(objective: Objective, series: Series[]): SloResult[] {
   const results = new Map<string, SloResult>();
-  for (const { metric: { __name__: name, ...labels }, value } of series.filter((one) => one.metric.__name__ !== "ALERTS")) {
-    const own = Object.fromEntries(Object.entries(labels).filter(([label]) => !label.startsWith("sloth_") && !(label in objective.labels)));
+  for (const {
+    metric: { __name__: name, ...labels },
+    value,
+  } of series.filter((one) => one.metric.__name__ !== "ALERTS")) {
+    const own = Object.fromEntries(
+      Object.entries(labels).filter(([label]) => !label.startsWith("sloth_") && !(label in objective.labels)),
+    );
     const key = JSON.stringify(own);
-    const result = results.get(key)
-      ?? { ...objective, own, labels: { ...objective.labels, ...own }, budgetRemaining: null, currentBurnRate: null, periodCovered: null, alerts: [] };
+    const result = results.get(key) ?? {
+      ...objective,
+      own,
+      labels: { ...objective.labels, ...own },
+      budgetRemaining: null,
+      currentBurnRate: null,
+      periodCovered: null,
+      alerts: [],
+    };
     result[FIELDS[name as keyof typeof FIELDS]] = Number.isFinite(Number(value![1])) ? Number(value![1]) : null;
     results.set(key, result);
   }
   for (const { metric } of series.filter((one) => one.metric.__name__ === "ALERTS"))
     for (const { own, alerts } of results.values())
-      if (Object.entries(own).every(([label, text]) => metric[label] === text)) alerts.push({ name: metric.alertname!, severity: metric.sloth_severity ?? "" });
+      if (Object.entries(own).every(([label, text]) => metric[label] === text))
+        alerts.push({ name: metric.alertname!, severity: metric.sloth_severity ?? "" });
   return results.size > 0 ? [...results.values()] : [{ ...objective, own: {} }];
 }
 
 /** Returns the results of all objectives, the worst first: those with an alert, then by their error budget. */
 export function resultsOf(objectives: Objective[], series: Series[]): SloResult[] {
-  const belongs = ({ metric }: Series, { id, labels }: Objective) => metric.sloth_id === id && metric.__tenant_id__ === labels.__tenant_id__;
-  const rank = (one: SloResult) => (one.alerts.length > 0 ? 0 : ["", "firing", "pending", "inactive"].indexOf(verdictOf(one)[0]));
-  return objectives.flatMap((objective) => resultsOfOne(objective, series.filter((one) => belongs(one, objective))))
+  const belongs = ({ metric }: Series, { id, labels }: Objective) =>
+    metric.sloth_id === id && metric.__tenant_id__ === labels.__tenant_id__;
+  const rank = (one: SloResult) =>
+    one.alerts.length > 0 ? 0 : ["", "firing", "pending", "inactive"].indexOf(verdictOf(one)[0]);
+  return objectives
+    .flatMap((objective) =>
+      resultsOfOne(
+        objective,
+        series.filter((one) => belongs(one, objective)),
+      ),
+    )
     .sort((a, b) => rank(a) - rank(b) || (a.budgetRemaining ?? 1) - (b.budgetRemaining ?? 1));
 }
 
 export async function loadSlos(signal: AbortSignal): Promise<SloResult[]> {
-  const [objectives, series] = await Promise.all([get<{ slos: Objective[] }>("slos", {}, signal), post<Result>("query", { query: QUERY }, signal)]);
+  const [objectives, series] = await Promise.all([
+    get<{ slos: Objective[] }>("slos", {}, signal),
+    post<Result>("query", { query: QUERY }, signal),
+  ]);
   return resultsOf(objectives.data.slos, series.data.result as Series[]);
 }

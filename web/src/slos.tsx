@@ -10,20 +10,34 @@ const POLL_MS = 30000;
 const DAY = 86400;
 const ROWS = 25;
 
-const percent = (value: number | null, digits = 1): string => (value === null ? "–" : `${Number((100 * value).toFixed(Math.abs(value) < 10 ? digits : 0))} %`);
+const percent = (value: number | null, digits = 1): string =>
+  value === null ? "–" : `${Number((100 * value).toFixed(Math.abs(value) < 10 ? digits : 0))} %`;
 const keyOf = (one: SloResult) => one.id + seriesText(one.own);
 const titleOf = (one: SloResult) => `${one.service} ${one.name}`;
 
 function Subject({ one }: { one: SloResult }) {
   const service = serviceOf(one.labels);
-  const others = Object.entries(one.own).filter(([, value]) => value !== service).map((pair) => pair.join("="));
+  const others = Object.entries(one.own)
+    .filter(([, value]) => value !== service)
+    .map((pair) => pair.join("="));
   const name = service ?? one.service;
-  return <><a href={serviceHref(name, { range: 3600, end: null })} title="Open this service"><b>{name}</b></a> {others.join(", ")}</>;
+  return (
+    <>
+      <a href={serviceHref(name, { range: 3600, end: null })} title="Open this service">
+        <b>{name}</b>
+      </a>{" "}
+      {others.join(", ")}
+    </>
+  );
 }
 
 function Verdict({ one }: { one: SloResult }) {
   const [colour, text] = verdictOf(one);
-  return <span class={`state-${colour}`} title={one.alerts.map((alert) => `${alert.name} (${alert.severity})`).join(", ")}>{text}</span>;
+  return (
+    <span class={`state-${colour}`} title={one.alerts.map((alert) => `${alert.name} (${alert.severity})`).join(", ")}>
+      {text}
+    </span>
+  );
 }
 
 export function SlosPage({ place }: { place: Place }) {
@@ -33,35 +47,93 @@ export function SlosPage({ place }: { place: Place }) {
   if (data.length === 0) {
     return (
       <Empty title="There are no SLOs.">
-        <p>A service level objective (SLO) says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the
-          configuration; <code>docs/slos.md</code> has examples.</p>
-      </Empty>);
+        <p>
+          A service level objective (SLO) says which share of requests must succeed. Name files under{" "}
+          <code>ruler.slo_files</code> in the configuration; <code>docs/slos.md</code> has examples.
+        </p>
+      </Empty>
+    );
   }
   const columns: Column<SloResult>[] = [
     { title: "service", by: (one) => serviceOf(one.labels) ?? one.service, cell: (one) => <Subject one={one} /> },
-    { title: "SLO", by: titleOf, cell: (one) => (
-      <button type="button" class="plain link" title="Show its graphs" onClick={() => change(place, { slo: keyOf(one) })}>{titleOf(one)}</button>) },
+    {
+      title: "SLO",
+      by: titleOf,
+      cell: (one) => (
+        <button
+          type="button"
+          class="plain link"
+          title="Show its graphs"
+          onClick={() => change(place, { slo: keyOf(one) })}
+        >
+          {titleOf(one)}
+        </button>
+      ),
+    },
     { title: "state", cell: (one) => <Verdict one={one} /> },
-    { title: "objective", number: true, by: (one) => one.objective, cell: (one) => `${percent(one.objective, 4)} in ${one.days ?? "–"} days` },
-    { title: "error budget remaining", number: true, by: (one) => one.budgetRemaining ?? NaN, cell: ({ budgetRemaining: left }) => (
-      <>{percent(left)} <meter min={0} max={1} low={0.1} high={0.25} optimum={1} value={Math.max(0, left ?? 0)} aria-label="Error budget remaining" /></>) },
-    { title: "burn rate", number: true, by: (one) => one.currentBurnRate ?? NaN,
-      cell: ({ currentBurnRate: burn }) => (burn === null ? "–" : `${Number(burn.toPrecision(3))}×`) },
+    {
+      title: "objective",
+      number: true,
+      by: (one) => one.objective,
+      cell: (one) => `${percent(one.objective, 4)} in ${one.days ?? "–"} days`,
+    },
+    {
+      title: "error budget remaining",
+      number: true,
+      by: (one) => one.budgetRemaining ?? NaN,
+      cell: ({ budgetRemaining: left }) => (
+        <>
+          {percent(left)}{" "}
+          <meter
+            min={0}
+            max={1}
+            low={0.1}
+            high={0.25}
+            optimum={1}
+            value={Math.max(0, left ?? 0)}
+            aria-label="Error budget remaining"
+          />
+        </>
+      ),
+    },
+    {
+      title: "burn rate",
+      number: true,
+      by: (one) => one.currentBurnRate ?? NaN,
+      cell: ({ currentBurnRate: burn }) => (burn === null ? "–" : `${Number(burn.toPrecision(3))}×`),
+    },
   ];
   const count = (colour: string) => data.filter((one) => verdictOf(one)[0] === colour).length;
-  const found = data.filter((one) => `${titleOf(one)} ${Object.values(one.labels).join(" ")}`.toLowerCase().includes(search.toLowerCase()));
+  const found = data.filter((one) =>
+    `${titleOf(one)} ${Object.values(one.labels).join(" ")}`.toLowerCase().includes(search.toLowerCase()),
+  );
   const warnings = new Set(data.flatMap((one) => (one.warning ? [`${titleOf(one)}: ${one.warning}`] : [])));
   const shown = data.find((one) => keyOf(one) === place.params.get("slo"));
   return (
     <>
       <Problem error={error} what="Cannot get the SLOs." />
       <p class={`verdict ${count("firing") > 0 ? "bad" : count("pending") > 0 ? "warn" : "good"}`} role="status">
-        {count("inactive")} of {plural(data.length, "SLO")} on track.{count("firing") > 0 && ` ${count("firing")} missed or with an alert.`}</p>
-      {[...warnings].map((warning) => <p key={warning} class="note">{warning}</p>)}
+        {count("inactive")} of {plural(data.length, "SLO")} on track.
+        {count("firing") > 0 && ` ${count("firing")} missed or with an alert.`}
+      </p>
+      {[...warnings].map((warning) => (
+        <p key={warning} class="note">
+          {warning}
+        </p>
+      ))}
       <div class="tools">
-        <input type="search" aria-label="Search SLOs" placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+        <input
+          type="search"
+          aria-label="Search SLOs"
+          placeholder="Search"
+          value={search}
+          onInput={(event) => setSearch(event.currentTarget.value)}
+        />
       </div>
-      <section class="card"><h2>SLOs, the worst first</h2><Table label="SLOs" columns={columns} rows={found} max={ROWS} /></section>
+      <section class="card">
+        <h2>SLOs, the worst first</h2>
+        <Table label="SLOs" columns={columns} rows={found} max={ROWS} />
+      </section>
       {shown && <Details one={shown} onClose={() => change(place, { slo: null })} />}
     </>
   );
@@ -73,8 +145,16 @@ function Details({ one, onClose }: { one: SloResult; onClose(): void }) {
   const selector = (name: string) => seriesText({ __name__: name, sloth_id: one.id, ...one.own });
   return (
     <Dialog title={[titleOf(one), ...Object.values(one.own)].join(", ")} onClose={onClose}>
-      {Object.keys(one.labels).length > 0 && <p><code>{seriesText(one.labels)}</code></p>}
-      {covered < 1 && <p class="note">Events were counted for {percent(covered)} of the period so far. The figures are about this part.</p>}
+      {Object.keys(one.labels).length > 0 && (
+        <p>
+          <code>{seriesText(one.labels)}</code>
+        </p>
+      )}
+      {covered < 1 && (
+        <p class="note">
+          Events were counted for {percent(covered)} of the period so far. The figures are about this part.
+        </p>
+      )}
       <h3>Error budget remaining, in percent</h3>
       <QuickGraph expr={`100 * ${selector("slo:period_error_budget_remaining:ratio")}`} range={range} />
       <h3>Burn rate (1 uses up the error budget in exactly one period)</h3>

@@ -59,7 +59,12 @@ const TENANTS: Column<Storage["tenants"][0]>[] = [
   { title: "blocks", number: true, by: (one) => one.blocks, cell: (one) => countText(one.blocks) },
   { title: "size", number: true, by: (one) => one.bytes, cell: (one) => bytesText(one.bytes) },
   { title: "samples", number: true, by: (one) => one.samples, cell: (one) => countText(one.samples) },
-  { title: "bytes per sample", number: true, by: (one) => one.bytes / one.samples, cell: (one) => (one.samples ? (one.bytes / one.samples).toFixed(2) : "–") },
+  {
+    title: "bytes per sample",
+    number: true,
+    by: (one) => one.bytes / one.samples,
+    cell: (one) => (one.samples ? (one.bytes / one.samples).toFixed(2) : "–"),
+  },
   { title: "oldest", by: (one) => one.minTimeMs ?? 0, cell: (one) => when(one.minTimeMs) },
   { title: "newest", by: (one) => one.maxTimeMs ?? 0, cell: (one) => when(one.maxTimeMs) },
 ];
@@ -70,7 +75,10 @@ const COMPACTIONS: Column<Compaction>[] = [
   { title: "size", number: true, cell: (one) => bytesText(one.bytes) },
   { title: "from", cell: (one) => when(one.minTimeMs) },
   { title: "to", cell: (one) => when(one.maxTimeMs) },
-  { title: "progress", cell: (one) => <progress max={one.bytes} value={one.bytesRead} aria-label="Progress of the compaction" /> },
+  {
+    title: "progress",
+    cell: (one) => <progress max={one.bytes} value={one.bytesRead} aria-label="Progress of the compaction" />,
+  },
   { title: "started", cell: (one) => when(one.sinceMs) },
 ];
 const FAILURES: Column<Failure>[] = [
@@ -83,21 +91,38 @@ const FAILURES: Column<Failure>[] = [
 /** Describes the compactor's work. */
 export function compactionText(compactor: Storage["compactor"]): string {
   if (compactor === undefined) return "Only administrators can see compactions.";
-  if (compactor === null) return "This process does not compact blocks. Look at the page of a process with the role compactor.";
+  if (compactor === null)
+    return "This process does not compact blocks. Look at the page of a process with the role compactor.";
   if (compactor.pendingCompactions === 0 && compactor.running.length === 0) return "No compactions are pending.";
   return `${plural(compactor.running.length, "compaction")} running, ${plural(compactor.pendingCompactions, "compaction")} of ${bytesText(compactor.pendingBytes)} pending in total.`;
 }
 
-const Fact = ({ name, children }: { name: string; children: string }) => <div class="fact"><dt>{name}</dt><dd>{children}</dd></div>;
+const Fact = ({ name, children }: { name: string; children: string }) => (
+  <div class="fact">
+    <dt>{name}</dt>
+    <dd>{children}</dd>
+  </div>
+);
 
 export function StoragePage() {
   const { data, error } = useLoaded(load, [], POLL_MS);
   if (data === undefined) return <Problem error={error} what="Cannot get the state of the blocks." />;
-  if (data === null) return <Empty title="No object store is configured."><p>All samples stay in memory. <code>blocks.store</code> in the configuration sets one.</p></Empty>;
+  if (data === null)
+    return (
+      <Empty title="No object store is configured.">
+        <p>
+          All samples stay in memory. <code>blocks.store</code> in the configuration sets one.
+        </p>
+      </Empty>
+    );
   return (
     <>
       <Problem error={error} what="Cannot get the state of the blocks." />
-      {data.blocks === 0 ? <p class="verdict good" role="status">There are no blocks yet. All samples are in memory, and are flushed to blocks after some hours.</p> : (
+      {data.blocks === 0 ? (
+        <p class="verdict good" role="status">
+          There are no blocks yet. All samples are in memory, and are flushed to blocks after some hours.
+        </p>
+      ) : (
         <dl class="facts">
           <Fact name="size">{bytesText(data.bytes)}</Fact>
           <Fact name="blocks">{countText(data.blocks)}</Fact>
@@ -105,14 +130,43 @@ export function StoragePage() {
           <Fact name="bytes per sample">{(data.bytes / data.samples).toFixed(2)}</Fact>
           <Fact name="oldest">{when(data.minTimeMs)}</Fact>
           <Fact name="newest">{when(data.maxTimeMs)}</Fact>
-        </dl>)}
-      {data.deletions > 0 && <p class="note">{plural(data.deletions, "deletion waits", "deletions wait")} for a compaction that erases the samples. Queries do not see them any more.</p>}
-      {data.unreachableShards > 0 && <p class="verdict warn">{plural(data.unreachableShards, "shard is", "shards are")} unreachable. The totals do not include {data.unreachableShards === 1 ? "it" : "them"}.</p>}
-      <section class="card"><h2>Compactions</h2><p>{compactionText(data.compactor)}</p>
-        {!!data.compactor?.running.length && <Table label="Running compactions" columns={COMPACTIONS} rows={data.compactor.running} />}</section>
-      {!!data.compactor?.failures.length && <section class="card"><h2>Recent failures</h2><Table label="Recent failures" columns={FAILURES} rows={data.compactor.failures} /></section>}
-      {data.tenants.length > 0 && <section class="card"><h2>{data.tenantCount > data.tenants.length ? `The ${data.tenants.length} largest of ${data.tenantCount} tenants` : "Tenants"}</h2>
-        <Table label="Tenants" columns={TENANTS} rows={data.tenants} sort={2} /></section>}
+        </dl>
+      )}
+      {data.deletions > 0 && (
+        <p class="note">
+          {plural(data.deletions, "deletion waits", "deletions wait")} for a compaction that erases the samples. Queries
+          do not see them any more.
+        </p>
+      )}
+      {data.unreachableShards > 0 && (
+        <p class="verdict warn">
+          {plural(data.unreachableShards, "shard is", "shards are")} unreachable. The totals do not include{" "}
+          {data.unreachableShards === 1 ? "it" : "them"}.
+        </p>
+      )}
+      <section class="card">
+        <h2>Compactions</h2>
+        <p>{compactionText(data.compactor)}</p>
+        {!!data.compactor?.running.length && (
+          <Table label="Running compactions" columns={COMPACTIONS} rows={data.compactor.running} />
+        )}
+      </section>
+      {!!data.compactor?.failures.length && (
+        <section class="card">
+          <h2>Recent failures</h2>
+          <Table label="Recent failures" columns={FAILURES} rows={data.compactor.failures} />
+        </section>
+      )}
+      {data.tenants.length > 0 && (
+        <section class="card">
+          <h2>
+            {data.tenantCount > data.tenants.length
+              ? `The ${data.tenants.length} largest of ${data.tenantCount} tenants`
+              : "Tenants"}
+          </h2>
+          <Table label="Tenants" columns={TENANTS} rows={data.tenants} sort={2} />
+        </section>
+      )}
       <History graphs={HISTORY} range={WEEK} />
     </>
   );

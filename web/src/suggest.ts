@@ -19,7 +19,8 @@ export function suggest(selector: string, type: string, by = ""): Suggestion {
   const classic = /_bucket(\{|$)/.test(selector);
   const labels = [by, type === "histogram" && classic ? "le" : ""].filter(Boolean).join(", ");
   const sum = labels ? `sum by (${labels}) ` : "sum";
-  if (type === "histogram") return { expr: `histogram_quantile(0.9, ${sum}(rate(${selector}[5m])))`, says: "The 90th percentile." };
+  if (type === "histogram")
+    return { expr: `histogram_quantile(0.9, ${sum}(rate(${selector}[5m])))`, says: "The 90th percentile." };
   if (type === "counter") return { expr: `${sum}(rate(${selector}[5m]))`, says: "The per-second rate." };
   return { expr: by ? `avg by (${by}) (${selector})` : selector, says: by ? "The average." : "" };
 }

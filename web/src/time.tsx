@@ -3,7 +3,17 @@ import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { isLoading } from "./parts";
 import { go, type Place } from "./place";
-import { between, changedHref, keepRange, latestPeriod, latestRange, rangeIn, rangeParams, type Period, type TimeRange } from "./range";
+import {
+  between,
+  changedHref,
+  keepRange,
+  latestPeriod,
+  latestRange,
+  rangeIn,
+  rangeParams,
+  type Period,
+  type TimeRange,
+} from "./range";
 import { TimeBar } from "./timebar";
 
 export type { Period };
@@ -43,8 +53,13 @@ export function useTime(place: Place): PageTime {
     else go(hrefOf({ range: next.range, end: next.live ? null : next.end }));
   };
   const bar = (
-    <TimeBar time={shown} link={hrefOf(shown)} onChange={change} refresh={refresh}
-      onRefresh={(seconds) => go(changedHref(place, { refresh: seconds || null }), false, true)} />
+    <TimeBar
+      time={shown}
+      link={hrefOf(shown)}
+      onChange={change}
+      refresh={refresh}
+      onRefresh={(seconds) => go(changedHref(place, { refresh: seconds || null }), false, true)}
+    />
   );
   return { period, bar, reload, zoom: (from, to) => go(hrefOf(between(from, to))) };
 }

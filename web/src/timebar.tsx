@@ -5,7 +5,13 @@ import { copyText } from "./parts";
 import { canGoBack, present, type Query } from "./place";
 
 const RANGES = ["5m", "15m", "30m", "1h", "3h", "6h", "12h", "1d", "2d", "1w", "2w", "4w", "12w", "1y", "2y"];
-const REFRESH = [[0, "Off"], [5, "5 s"], [15, "15 s"], [60, "1 min"], [300, "5 min"]] as const;
+const REFRESH = [
+  [0, "Off"],
+  [5, "5 s"],
+  [15, "15 s"],
+  [60, "1 min"],
+  [300, "5 min"],
+] as const;
 
 type Time = Pick<Query, "range" | "end" | "live"> & Partial<Pick<Query, "step">>;
 
@@ -20,19 +26,53 @@ interface TimeBarProps {
 }
 
 /** A text field that reports a change when the user leaves it or presses Enter, and goes back to the old value if the new one is wrong. */
-function Field({ label, value, type = "text", hint, list, onCommit }: { label: string; value: string; type?: string; hint?: string; list?: string; onCommit(text: string): boolean }) {
+function Field({
+  label,
+  value,
+  type = "text",
+  hint,
+  list,
+  onCommit,
+}: {
+  label: string;
+  value: string;
+  type?: string;
+  hint?: string;
+  list?: string;
+  onCommit(text: string): boolean;
+}) {
   const [text, setText] = useState(value);
   useEffect(() => setText(value), [value]);
-  const commit = () => { if (text !== value && !onCommit(text)) setText(value); };
-  return <input type={type} aria-label={label} title={label} value={text} placeholder={hint} list={list} step={type === "datetime-local" ? 1 : undefined} size={6}
-    onInput={(event) => setText(event.currentTarget.value)} onBlur={commit} onKeyDown={(event) => event.key === "Enter" && commit()} />;
+  const commit = () => {
+    if (text !== value && !onCommit(text)) setText(value);
+  };
+  return (
+    <input
+      type={type}
+      aria-label={label}
+      title={label}
+      value={text}
+      placeholder={hint}
+      list={list}
+      step={type === "datetime-local" ? 1 : undefined}
+      size={6}
+      onInput={(event) => setText(event.currentTarget.value)}
+      onBlur={commit}
+      onKeyDown={(event) => event.key === "Enter" && commit()}
+    />
+  );
 }
 
 export function TimeBar({ time, link, refresh, onRefresh, onChange }: TimeBarProps) {
   const [copied, setCopied] = useState(false);
   const { end, live } = time;
   const seconds = RANGES.map((text) => parseDuration(text)!);
-  const other = (longer: boolean) => onChange({ range: longer ? seconds.find((one) => one > time.range) ?? time.range : seconds.findLast((one) => one < time.range) ?? time.range });
+  const other = (longer: boolean) =>
+    onChange({
+      range: longer
+        ? (seconds.find((one) => one > time.range) ?? time.range)
+        : (seconds.findLast((one) => one < time.range) ?? time.range),
+    });
   const move = (by: number) => onChange({ end: Math.min(Math.round(end + time.range * by), present()), live: false });
   const copy = async () => {
     setCopied(await copyText(new URL(link ?? location.href, location.href).href));
@@ -46,26 +86,83 @@ export function TimeBar({ time, link, refresh, onRefresh, onChange }: TimeBarPro
   return (
     <div class="timebar" role="group" aria-label="Time">
       <span class="choice">
-        <button type="button" aria-label="Shorter range" onClick={() => other(false)}>−</button>
-        <Field label="Range, for example 90m" value={durationText(time.range)} list="ranges" onCommit={commitDuration("range")} />
-        <button type="button" aria-label="Longer range" onClick={() => other(true)}>+</button>
+        <button type="button" aria-label="Shorter range" onClick={() => other(false)}>
+          −
+        </button>
+        <Field
+          label="Range, for example 90m"
+          value={durationText(time.range)}
+          list="ranges"
+          onCommit={commitDuration("range")}
+        />
+        <button type="button" aria-label="Longer range" onClick={() => other(true)}>
+          +
+        </button>
       </span>
-      <datalist id="ranges">{RANGES.map((text) => <option key={text} value={text} />)}</datalist>
+      <datalist id="ranges">
+        {RANGES.map((text) => (
+          <option key={text} value={text} />
+        ))}
+      </datalist>
       <span class="choice">
-        <button type="button" aria-label="Earlier" onClick={() => move(-0.5)}>‹</button>
-        <Field label="End of the range" type="datetime-local" value={timeText(end).replace(" ", "T")} onCommit={(text) => {
-          const typed = parseTime(text);
-          if (typed !== null) onChange({ end: typed, live: false });
-          return typed !== null;
-        }} />
-        <button type="button" aria-label="Later" disabled={live} onClick={() => move(0.5)}>›</button>
-        <button type="button" aria-pressed={live} title="End the range at the current time" onClick={() => onChange({ live: true })}>Now</button>
+        <button type="button" aria-label="Earlier" onClick={() => move(-0.5)}>
+          ‹
+        </button>
+        <Field
+          label="End of the range"
+          type="datetime-local"
+          value={timeText(end).replace(" ", "T")}
+          onCommit={(text) => {
+            const typed = parseTime(text);
+            if (typed !== null) onChange({ end: typed, live: false });
+            return typed !== null;
+          }}
+        />
+        <button type="button" aria-label="Later" disabled={live} onClick={() => move(0.5)}>
+          ›
+        </button>
+        <button
+          type="button"
+          aria-pressed={live}
+          title="End the range at the current time"
+          onClick={() => onChange({ live: true })}
+        >
+          Now
+        </button>
       </span>
-      {time.step !== undefined && <label class="spare">Step <Field label="Step, empty for automatic" hint="auto" value={time.step ? durationText(time.step) : ""} onCommit={commitDuration("step")} /></label>}
-      <label>Refresh <select value={refresh} onChange={(event) => onRefresh(Number(event.currentTarget.value))}>
-        {REFRESH.map(([value, text]) => <option key={value} value={value}>{text}</option>)}</select></label>
-      <button type="button" class="spare" disabled={!canGoBack()} title="Go back to the previous range and queries" onClick={() => history.back()}>Back</button>
-      <button type="button" class="wide" title="Copy a link with this exact time range" onClick={copy}>{copied ? "Copied" : "Copy link"}</button>
+      {time.step !== undefined && (
+        <label class="spare">
+          Step{" "}
+          <Field
+            label="Step, empty for automatic"
+            hint="auto"
+            value={time.step ? durationText(time.step) : ""}
+            onCommit={commitDuration("step")}
+          />
+        </label>
+      )}
+      <label>
+        Refresh{" "}
+        <select value={refresh} onChange={(event) => onRefresh(Number(event.currentTarget.value))}>
+          {REFRESH.map(([value, text]) => (
+            <option key={value} value={value}>
+              {text}
+            </option>
+          ))}
+        </select>
+      </label>
+      <button
+        type="button"
+        class="spare"
+        disabled={!canGoBack()}
+        title="Go back to the previous range and queries"
+        onClick={() => history.back()}
+      >
+        Back
+      </button>
+      <button type="button" class="wide" title="Copy a link with this exact time range" onClick={copy}>
+        {copied ? "Copied" : "Copy link"}
+      </button>
     </div>
   );
 }

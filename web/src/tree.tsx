@@ -16,13 +16,24 @@ export interface Part {
   children: Part[];
 }
 
-const VALUES = ["AggregateExpr", "BinaryExpr", "FunctionCall", "MatrixSelector", "OffsetExpr", "StepInvariantExpr", "SubqueryExpr", "UnaryExpr", "VectorSelector"];
+const VALUES = [
+  "AggregateExpr",
+  "BinaryExpr",
+  "FunctionCall",
+  "MatrixSelector",
+  "OffsetExpr",
+  "StepInvariantExpr",
+  "SubqueryExpr",
+  "UnaryExpr",
+  "VectorSelector",
+];
 const RANGES = ["MatrixSelector", "SubqueryExpr"];
 const MODIFIERS = ["OffsetExpr", "StepInvariantExpr"]; /* "offset" and "@", which belong to the part before them. */
 
 function children(node: SyntaxNode): SyntaxNode[] {
   const found: SyntaxNode[] = [];
-  for (let child = node.firstChild; child; child = child.nextSibling) found.push(...(VALUES.includes(child.name) ? [child] : children(child)));
+  for (let child = node.firstChild; child; child = child.nextSibling)
+    found.push(...(VALUES.includes(child.name) ? [child] : children(child)));
   return found;
 }
 
@@ -37,7 +48,12 @@ function partOf(node: SyntaxNode, expr: string): Part {
     at = child.to;
   }
   own += expr.slice(at, node.to);
-  return { text: expr.slice(node.from, node.to), own: own.replace(/\s+/g, " "), isRange: RANGES.includes(inner.name), children: below.map((child) => partOf(child, expr)) };
+  return {
+    text: expr.slice(node.from, node.to),
+    own: own.replace(/\s+/g, " "),
+    isRange: RANGES.includes(inner.name),
+    children: below.map((child) => partOf(child, expr)),
+  };
 }
 
 /** Divides an expression into its parts. A constant has none. */
@@ -91,15 +107,22 @@ async function seriesOf(part: Part, time: number, signal: AbortSignal): Promise<
 /** Lists the labels with the number of their values, those with the most first. */
 function labelsText(series: Series[]): string {
   const values = new Map<string, Set<string>>();
-  for (const { metric } of series) for (const [name, value] of Object.entries(metric)) if (name !== "__name__") (values.get(name) ?? values.set(name, new Set()).get(name)!).add(value);
-  return [...values].sort(([, a], [, b]) => b.size - a.size).slice(0, 8).map(([name, { size }]) => `${name}: ${countText(size)}`).join(", ");
+  for (const { metric } of series)
+    for (const [name, value] of Object.entries(metric))
+      if (name !== "__name__") (values.get(name) ?? values.set(name, new Set()).get(name)!).add(value);
+  return [...values]
+    .sort(([, a], [, b]) => b.size - a.size)
+    .slice(0, 8)
+    .map(([name, { size }]) => `${name}: ${countText(size)}`)
+    .join(", ");
 }
 
 /** Returns the costs of a part as text. A range selector has none, because the function above it reads the samples. */
 function Cost({ stats }: { stats: NonNullable<Node["stats"]> }) {
   return (
     <span class="cost">
-      <b>{plural(stats.series, "series", "series")}</b>{stats.samplesRead > 0 && ` from ${plural(stats.samplesRead, "sample")}`} in {spanText(stats.evalTime)}
+      <b>{plural(stats.series, "series", "series")}</b>
+      {stats.samplesRead > 0 && ` from ${plural(stats.samplesRead, "sample")}`} in {spanText(stats.evalTime)}
     </span>
   );
 }
@@ -115,7 +138,13 @@ function Branch({ part, time, planned, ran }: { part: Part; time: number; planne
       {data && <i>{labelsText(data)}</i>}
       {planned?.plan?.reason && <div class="quiet">In the querier: {planned.plan.reason}</div>}
       <Problem error={error} />
-      {part.children.length > 0 && <ul>{part.children.map((child, n) => <Branch key={n} part={child} time={time} planned={below.planned[n]} ran={below.ran[n]} />)}</ul>}
+      {part.children.length > 0 && (
+        <ul>
+          {part.children.map((child, n) => (
+            <Branch key={n} part={child} time={time} planned={below.planned[n]} ran={below.ran[n]} />
+          ))}
+        </ul>
+      )}
     </li>
   );
 }
@@ -126,15 +155,34 @@ export default function Tree({ expr, moment }: { expr: string; moment: Moment })
   const parts = partsOf(expr);
   const { end, range, step } = moment;
   const times = { query: expr, start: end - range, end, step };
-  const { data: plan } = useLoaded(async (signal) => (await post<Explained>("explain", times, signal)).data, [expr, moment]);
-  const { data: ran, error } = useLoaded(async (signal) => (await post<Ran>("query_range", { ...times, stats: "all", limit: 1 }, signal)).data.stats.tree, [expr, moment]);
+  const { data: plan } = useLoaded(
+    async (signal) => (await post<Explained>("explain", times, signal)).data,
+    [expr, moment],
+  );
+  const { data: ran, error } = useLoaded(
+    async (signal) => (await post<Ran>("query_range", { ...times, stats: "all", limit: 1 }, signal)).data.stats.tree,
+    [expr, moment],
+  );
   if (parts.length === 0) return <p>This expression is a constant: it reads no series.</p>;
   return (
     <>
-      {plan && <p>The graph reads at most {plural(plan.samplesMax, "sample")} ({bytesText(plan.bytesMax)}) of {plural(plan.seriesMax, "series", "series")}, for {plural(plan.steps, "step")}.</p>}
+      {plan && (
+        <p>
+          The graph reads at most {plural(plan.samplesMax, "sample")} ({bytesText(plan.bytesMax)}) of{" "}
+          {plural(plan.seriesMax, "series", "series")}, for {plural(plan.steps, "step")}.
+        </p>
+      )}
       <Problem error={error} />
-      <p class="quiet">The cost of each subexpression, for the time range of the graph. Times are those of all threads and ingesters together, excluding the subexpressions below. Labels are those at the end of the range, with their numbers of values. Identical subexpressions are evaluated only once.</p>
-      <ul class="tree">{parts.map((part, n) => <Branch key={n} part={part} time={end} planned={plan && topOf(plan.tree)} ran={ran && topOf(ran)} />)}</ul>
+      <p class="quiet">
+        The cost of each subexpression, for the time range of the graph. Times are those of all threads and ingesters
+        together, excluding the subexpressions below. Labels are those at the end of the range, with their numbers of
+        values. Identical subexpressions are evaluated only once.
+      </p>
+      <ul class="tree">
+        {parts.map((part, n) => (
+          <Branch key={n} part={part} time={end} planned={plan && topOf(plan.tree)} ran={ran && topOf(ran)} />
+        ))}
+      </ul>
     </>
   );
 }

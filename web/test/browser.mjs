@@ -13,19 +13,45 @@ export const TIMEOUT_MS = 120000;
 const AXE = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 
 /* The first four would load the pages of Chromium's own address bar for every window. The list replaces that of Playwright, which has the others. */
-const UNUSED = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIOmniboxFullPopup", "PreloadTopChromeWebUI", "AcceptCHFrame", "AutoDeElevate",
-  "AvoidUnnecessaryBeforeUnloadCheckSync", "DestroyProfileOnBrowserClose", "DialMediaRouteProvider", "GlobalMediaControls", "HttpsUpgrades",
-  "LensOverlay", "MediaRouter", "PaintHolding", "ThirdPartyStoragePartitioning", "Translate"];
+const UNUSED = [
+  "WebUIOmniboxPopup",
+  "WebUIOmniboxAimPopup",
+  "WebUIOmniboxFullPopup",
+  "PreloadTopChromeWebUI",
+  "AcceptCHFrame",
+  "AutoDeElevate",
+  "AvoidUnnecessaryBeforeUnloadCheckSync",
+  "DestroyProfileOnBrowserClose",
+  "DialMediaRouteProvider",
+  "GlobalMediaControls",
+  "HttpsUpgrades",
+  "LensOverlay",
+  "MediaRouter",
+  "PaintHolding",
+  "ThirdPartyStoragePartitioning",
+  "Translate",
+];
 
-export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, timeout: TIMEOUT_MS, args: [`--disable-features=${UNUSED}`] });
+export const browser = await chromium.launch({
+  executablePath: process.env.CHROMIUM,
+  timeout: TIMEOUT_MS,
+  args: [`--disable-features=${UNUSED}`],
+});
 after(() => browser.close());
 
 async function newContext(options) {
-  const context = await browser.newContext({ ...DESK, reducedMotion: "reduce", ...options }); /* Animations cost CPU time. */
+  const context = await browser.newContext({
+    ...DESK,
+    reducedMotion: "reduce",
+    ...options,
+  }); /* Animations cost CPU time. */
   context.setDefaultTimeout(TIMEOUT_MS);
-  await context.addInitScript(() => document.addEventListener("securitypolicyviolation", (event) => {
-    if (!event.target.matches?.(".editor")) console.error(`forbidden by the policy: ${event.violatedDirective} ${event.blockedURI}`);
-  }));
+  await context.addInitScript(() =>
+    document.addEventListener("securitypolicyviolation", (event) => {
+      if (!event.target.matches?.(".editor"))
+        console.error(`forbidden by the policy: ${event.violatedDirective} ${event.blockedURI}`);
+    }),
+  );
   return context;
 }
 
@@ -39,23 +65,32 @@ const idle = [];
 export async function open(t, address, { viewport = DESK.viewport, colorScheme = "light", ...special } = {}, expected) {
   const context = Object.keys(special).length > 0 ? await newContext(special) : usual;
   const isShared = context === usual && address !== "about:blank";
-  const page = (isShared && idle.pop()) || await context.newPage();
+  const page = (isShared && idle.pop()) || (await context.newPage());
   const errors = [];
   const listeners = Object.entries({
     pageerror: (error) => errors.push(error.message),
     /* If a test fails, this tells whether the page had got its answers. The page itself aborts requests that it no longer needs. */
-    requestfailed: (request) => request.failure().errorText !== "net::ERR_ABORTED" && t.diagnostic(`${request.url()}: ${request.failure().errorText}`),
+    requestfailed: (request) =>
+      request.failure().errorText !== "net::ERR_ABORTED" &&
+      t.diagnostic(`${request.url()}: ${request.failure().errorText}`),
     response: (response) => response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`),
     /* The policy also stops Chromium from copying the colour of a text in the editor that is typed over. That is no error of the page. */
-    console: (message) => message.type() === "error" && !/Failed to load resource|Applying inline style/.test(message.text()) && errors.push(message.text()),
+    console: (message) =>
+      message.type() === "error" &&
+      !/Failed to load resource|Applying inline style/.test(message.text()) &&
+      errors.push(message.text()),
   });
   for (const [event, listener] of listeners) page.on(event, listener);
   t.after(async () => {
     if (page.url() !== "about:blank") await page.evaluate(() => localStorage.clear());
-    for (const event of [...listeners.map(([name]) => name), "request", "dialog"]) page.removeAllListeners(event); /* Those of the test, too. */
+    for (const event of [...listeners.map(([name]) => name), "request", "dialog"])
+      page.removeAllListeners(event); /* Those of the test, too. */
     if (isShared) await page.goto("about:blank").then(() => idle.push(page));
     else await (context === usual ? page : context).close();
-    assert.deepEqual(errors.filter((error) => !expected?.test(error)), []);
+    assert.deepEqual(
+      errors.filter((error) => !expected?.test(error)),
+      [],
+    );
   });
   await Promise.all([page.setViewportSize(viewport), page.emulateMedia({ colorScheme })]);
   await page.goto(address);
@@ -80,28 +115,37 @@ export async function eventually(check) {
 export const checkAddress = (page, pattern) => eventually(() => assert.match(page.url(), pattern));
 
 /** Fails if axe-core finds a violation. */
-export const checkAccess = (page, where) => eventually(async () => {
-  await loaded(page);
-  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(AXE);
-  /* Links that begin with # lead to other pages here, and not to a place of this one. */
-  const violations = await page.evaluate(async () => {
-    const { violations } = await window.axe.run({ rules: { "skip-link": { enabled: false } }, resultTypes: ["violations"] });
-    return violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html.slice(0, 200)).join(" ")}`);
+export const checkAccess = (page, where) =>
+  eventually(async () => {
+    await loaded(page);
+    if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(AXE);
+    /* Links that begin with # lead to other pages here, and not to a place of this one. */
+    const violations = await page.evaluate(async () => {
+      const { violations } = await window.axe.run({
+        rules: { "skip-link": { enabled: false } },
+        resultTypes: ["violations"],
+      });
+      return violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html.slice(0, 200)).join(" ")}`);
+    });
+    assert.deepEqual(violations, [], `${where}: ${violations.join("\n")}`);
   });
-  assert.deepEqual(violations, [], `${where}: ${violations.join("\n")}`);
-});
 
-export const write = async (base, text) => assert.equal((await fetch(base + "/api/v1/import/prometheus", { method: "POST", body: text })).status, 204);
+export const write = async (base, text) =>
+  assert.equal((await fetch(base + "/api/v1/import/prometheus", { method: "POST", body: text })).status, 204);
 
 /** Waits until the legend or the table has a row with this text. */
 export const row = (page, text) => page.locator("tbody tr", { hasText: text }).first().waitFor();
 
 /** Fails if the page, or a table in it, has to be scrolled sideways. */
-export const checkWidth = (page, where) => eventually(async () => {
-  const wide = await page.evaluate(() => [document.scrollingElement, ...document.querySelectorAll(".scroll")]
-    .filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.ariaLabel ?? "the page"));
-  assert.deepEqual(wide, [], `${where} is wider than the screen`);
-});
+export const checkWidth = (page, where) =>
+  eventually(async () => {
+    const wide = await page.evaluate(() =>
+      [document.scrollingElement, ...document.querySelectorAll(".scroll")]
+        .filter((one) => one.scrollWidth > one.clientWidth)
+        .map((one) => one.ariaLabel ?? "the page"),
+    );
+    assert.deepEqual(wide, [], `${where} is wider than the screen`);
+  });
 
 /** Fails if the page has taken HOSTILE for HTML. */
 export async function checkHarmless(page) {
@@ -111,8 +155,11 @@ export async function checkHarmless(page) {
 
 /** Accepts with Enter what the editor suggests first, once that is this word. */
 export async function complete(page, word) {
-  await page.locator(".cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) [aria-selected]", { hasText: word }).waitFor();
-  await page.evaluate(() => { /* CodeMirror ignores keys for a moment after a list appears. This lets the moment pass. */
+  await page
+    .locator(".cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) [aria-selected]", { hasText: word })
+    .waitFor();
+  await page.evaluate(() => {
+    /* CodeMirror ignores keys for a moment after a list appears. This lets the moment pass. */
     const { now } = Date;
     Date.now = () => now() + 100;
   });

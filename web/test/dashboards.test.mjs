@@ -9,39 +9,85 @@ const TIME = "range=10m&end=2026-01-01+00:00:00";
 
 const target = (expr, more) => [{ expr, legendFormat: "{{host}}", ...more }];
 const LOAD = 'load{site="$site",host=~"$host"}';
-const UP = { defaults: { mappings: [{ type: "range", options: { from: 1, result: { text: "Up", color: "green" } } }] } };
+const UP = {
+  defaults: { mappings: [{ type: "range", options: { from: 1, result: { text: "Up", color: "green" } } }] },
+};
 const LINKS = [{ title: HOSTILE, url: "javascript:document.title='stolen'" }];
 const PANELS = [
-  { type: "timeseries", title: "Graph", targets: target(LOAD), options: { legend: { calcs: ["max"] } }, fieldConfig: { defaults: { unit: "bytes" } } },
-  { type: "stat", title: "Stat of $host", repeat: "host", targets: target(LOAD), fieldConfig: { defaults: { thresholds: { steps: [{ color: "yellow" }] } } } },
+  {
+    type: "timeseries",
+    title: "Graph",
+    targets: target(LOAD),
+    options: { legend: { calcs: ["max"] } },
+    fieldConfig: { defaults: { unit: "bytes" } },
+  },
+  {
+    type: "stat",
+    title: "Stat of $host",
+    repeat: "host",
+    targets: target(LOAD),
+    fieldConfig: { defaults: { thresholds: { steps: [{ color: "yellow" }] } } },
+  },
   { type: "gauge", title: "Gauge", targets: target(`sum(${LOAD})`) },
   { type: "bargauge", title: "Bars", targets: target(LOAD) },
-  { type: "table", title: "Table", targets: target(LOAD, { format: "table", instant: true }), fieldConfig: { defaults: { links: LINKS } } },
+  {
+    type: "table",
+    title: "Table",
+    targets: target(LOAD, { format: "table", instant: true }),
+    fieldConfig: { defaults: { links: LINKS } },
+  },
   { type: "heatmap", title: "Heat", targets: target("waits_bucket") },
   { type: "state-timeline", title: "States", targets: target(LOAD), fieldConfig: UP },
   { type: "logs", title: "Lines", targets: target('{site="$site"}') },
-  { type: "text", title: HOSTILE, options: { content: `# Notes\n[bad](javascript:alert(1)) [good](https://example.org) ${HOSTILE}<iframe></iframe><a onclick="1">a</a>` } },
+  {
+    type: "text",
+    title: HOSTILE,
+    options: {
+      content: `# Notes\n[bad](javascript:alert(1)) [good](https://example.org) ${HOSTILE}<iframe></iframe><a onclick="1">a</a>`,
+    },
+  },
   { type: "piechart", title: "Pie" },
   { type: "timeseries", title: "Malformed", targets: 7 },
 ].map((panel, n) => ({ gridPos: { x: (n % 4) * 6, y: Math.floor(n / 4), w: 6, h: 4 }, ...panel }));
 const DASHBOARD = {
-  uid: "all", title: "All " + HOSTILE, links: LINKS, time: { from: "now-6h" },
-  templating: { list: [
-    { name: "site", type: "query", query: "label_values(load, site)" },
-    { name: "host", type: "query", query: 'label_values(load{site="$site"}, host)', multi: true, includeAll: true }] },
+  uid: "all",
+  title: "All " + HOSTILE,
+  links: LINKS,
+  time: { from: "now-6h" },
+  templating: {
+    list: [
+      { name: "site", type: "query", query: "label_values(load, site)" },
+      { name: "host", type: "query", query: 'label_values(load{site="$site"}, host)', multi: true, includeAll: true },
+    ],
+  },
   panels: [
     ...PANELS,
     { type: "text", title: "Room", gridPos: { x: 0, y: 10, w: 24, h: 40 } },
-    { type: "stat", title: "Far", gridPos: { x: 0, y: 50, w: 24, h: 4 }, targets: target("vector(4711)") }],
+    { type: "stat", title: "Far", gridPos: { x: 0, y: 50, w: 24, h: 4 }, targets: target("vector(4711)") },
+  ],
 };
 
-const panel = (page, title) => page.locator(".dash-panel", { has: page.getByRole("heading", { name: title, exact: true }) });
+const panel = (page, title) =>
+  page.locator(".dash-panel", { has: page.getByRole("heading", { name: title, exact: true }) });
 
 test("an uploaded dashboard shows all types of panels, follows its variables, and runs no script", async (t) => {
-  const samples = ['load{site="east",host="a.1"} 1024', 'load{site="east",host="b"} 3072', 'load{site="west",host="c"} 5', 'waits_bucket{le="1"} 2', 'waits_bucket{le="+Inf"} 3'];
-  await write(SERVER, [240, 30].flatMap((ago) => samples.map((sample) => `${sample} ${(END - ago) * 1000}\n`)).join(""));
+  const samples = [
+    'load{site="east",host="a.1"} 1024',
+    'load{site="east",host="b"} 3072',
+    'load{site="west",host="c"} 5',
+    'waits_bucket{le="1"} 2',
+    'waits_bucket{le="+Inf"} 3',
+  ];
+  await write(
+    SERVER,
+    [240, 30].flatMap((ago) => samples.map((sample) => `${sample} ${(END - ago) * 1000}\n`)).join(""),
+  );
   const streams = [{ stream: { site: "east" }, values: [[`${END - 9}000000000`, "the disk is full"]] }];
-  const pushed = await fetch(SERVER + "/loki/api/v1/push", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ streams }) });
+  const pushed = await fetch(SERVER + "/loki/api/v1/push", {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify({ streams }),
+  });
   assert.equal(pushed.status, 204);
 
   /* Chromium reports an event handler already when the sanitizer parses it, in a document of its own that cannot run script. */
@@ -49,12 +95,22 @@ test("an uploaded dashboard shows all types of panels, follows its variables, an
   const queries = [];
   page.on("request", (request) => request.url().includes("/query") && queries.push(request.postData()));
   await page.getByRole("link", { name: "Tidemark: writes" }).waitFor();
-  await page.locator("input[type=file]").setInputFiles({ name: "all.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(DASHBOARD)) });
+  await page
+    .locator("input[type=file]")
+    .setInputFiles({ name: "all.json", mimeType: "application/json", buffer: Buffer.from(JSON.stringify(DASHBOARD)) });
   await page.waitForURL(/uid=all&range=6h/);
   await page.goto(`${SERVER}/#dashboards?uid=all&${TIME}`);
   const texts = {
-    "Graph": "3 KiB", "Stat of a.1": "1024", "Stat of b": "3072", "Gauge": "4096", "Bars": "3072", "Table": "a.1", "States": "Up", "Lines": "the disk is full",
-    "Pie": "Not supported: panels of the type piechart", "Malformed": "Cannot show this panel",
+    Graph: "3 KiB",
+    "Stat of a.1": "1024",
+    "Stat of b": "3072",
+    Gauge: "4096",
+    Bars: "3072",
+    Table: "a.1",
+    States: "Up",
+    Lines: "the disk is full",
+    Pie: "Not supported: panels of the type piechart",
+    Malformed: "Cannot show this panel",
   };
   for (const [title, text] of Object.entries(texts)) await panel(page, title).getByText(text).first().waitFor();
   await page.getByRole("img", { name: "Heat: heatmap" }).locator("canvas").waitFor();

@@ -12,23 +12,47 @@ import type { Dashboard, Json, Panel, VariableModel } from "../src/dashboards/mo
 import { tracesOf } from "../src/dashboards/plot";
 import { queriesOf } from "../src/dashboards/queries";
 import { unitText } from "../src/dashboards/units";
-import { dependents, extended, interpolate, resolveVariables, type Lookups, type Scope } from "../src/dashboards/variables";
+import {
+  dependents,
+  extended,
+  interpolate,
+  resolveVariables,
+  type Lookups,
+  type Scope,
+} from "../src/dashboards/variables";
 
 const NONE: Scope = new Map();
-const several = (name: string, values: string[]): Scope => new Map([[name, { values, text: values.join(" + "), isMulti: true }]]);
+const several = (name: string, values: string[]): Scope =>
+  new Map([[name, { values, text: values.join(" + "), isMulti: true }]]);
 
 /* ---- Variables and queries ---- */
 
 test("variables are escaped for the place where they stand", () => {
   const scope = extended(several("host", ["a.b", 'c"']), { job: "x.y\\" });
-  assert.equal(interpolate('up{h=~"$host",j="${job}",k="[[job]]"}', scope, "query"), String.raw`up{h=~"(a\\.b|c\")",j="x.y\\",k="x.y\\"}`);
-  assert.equal(interpolate("${host:pipe} ${host:csv} ${host:queryparam}", scope, "query"), 'a.b|c" a.b,c" var-host=a.b&var-host=c%22');
-  assert.equal(interpolate("$host $1 $hostname $constructor ${host:constructor}", scope, "text"), 'a.b + c" $1 $hostname $constructor a.b + c"');
+  assert.equal(
+    interpolate('up{h=~"$host",j="${job}",k="[[job]]"}', scope, "query"),
+    String.raw`up{h=~"(a\\.b|c\")",j="x.y\\",k="x.y\\"}`,
+  );
+  assert.equal(
+    interpolate("${host:pipe} ${host:csv} ${host:queryparam}", scope, "query"),
+    'a.b|c" a.b,c" var-host=a.b&var-host=c%22',
+  );
+  assert.equal(
+    interpolate("$host $1 $hostname $constructor ${host:constructor}", scope, "text"),
+    'a.b + c" $1 $hostname $constructor a.b + c"',
+  );
 });
 
 test("a variable is resolved after those that it uses", async () => {
   const models: VariableModel[] = [
-    { name: "port", type: "query", query: 'label_values(up{job=~"$job",a="1,2"}, instance)', regex: "/:(\\d+)/", sort: 3, current: { value: "gone" } },
+    {
+      name: "port",
+      type: "query",
+      query: 'label_values(up{job=~"$job",a="1,2"}, instance)',
+      regex: "/:(\\d+)/",
+      sort: 3,
+      current: { value: "gone" },
+    },
     { name: "job", type: "query", query: { query: "label_values(job)" }, multi: true, includeAll: true },
     { name: "mode", type: "custom", query: "Slow : s, a\\,b", current: { value: "a,b" } },
     { name: "cycle", type: "query", query: "label_values(x{a='$back$port'}, y)", includeAll: true, allValue: ".*" },
@@ -36,9 +60,14 @@ test("a variable is resolved after those that it uses", async () => {
     { name: "filters", type: "adhoc" },
   ];
   const asked: string[] = [];
-  const labelValues = async (label: string, selector: string) => (asked.push(`${label} of ${selector}`), { job: ["a", "b"], instance: ["h:100", "h:20", "g:20", "none"] }[label] ?? []);
+  const labelValues = async (label: string, selector: string) => (
+    asked.push(`${label} of ${selector}`),
+    { job: ["a", "b"], instance: ["h:100", "h:20", "g:20", "none"] }[label] ?? []
+  );
   const values = async (address: string) => {
-    const { scope, variables } = await resolveVariables(models, new URLSearchParams(address), NONE, { labelValues } as unknown as Lookups);
+    const { scope, variables } = await resolveVariables(models, new URLSearchParams(address), NONE, {
+      labelValues,
+    } as unknown as Lookups);
     assert.match(String(variables[5]!.error), /adhoc/);
     return interpolate("$job $port $mode $cycle", scope, "query");
   };
@@ -50,39 +79,103 @@ test("a variable is resolved after those that it uses", async () => {
 
 test("queries get their steps, and what cannot be asked is named", () => {
   const expr = "rate(x[$__rate_interval]) $__interval $__range";
-  const targets = [{ expr }, { expr, interval: "2m" }, { expr, instant: true }, { expr, hide: true }, { expr, datasource: "${logs}" }, { datasource: { type: "mysql" } }];
+  const targets = [
+    { expr },
+    { expr, interval: "2m" },
+    { expr, instant: true },
+    { expr, hide: true },
+    { expr, datasource: "${logs}" },
+    { datasource: { type: "mysql" } },
+  ];
   const unsupported: string[] = [];
-  const queries = queriesOf({ type: "timeseries", targets }, 12, { start: 6410, end: 10010 }, extended(NONE, { logs: "loki" }), unsupported);
-  assert.deepEqual(queries.map(({ target, language, start, end, step }) => [target.refId, target.expr, language, start, end, step]), [
-    ["A", "rate(x[1m]) 15s 3600s", "promql", 6420, 10005, 15],
-    ["B", "rate(x[8m]) 2m 3600s", "promql", 6480, 9960, 120],
-    ["C", "rate(x[1m]) 15s 3600s", "promql", 10010, 10010, 15],
-    ["E", "rate(x[1m]) 15s 3600s", "logql", 6420, 10005, 15]]);
+  const queries = queriesOf(
+    { type: "timeseries", targets },
+    12,
+    { start: 6410, end: 10010 },
+    extended(NONE, { logs: "loki" }),
+    unsupported,
+  );
+  assert.deepEqual(
+    queries.map(({ target, language, start, end, step }) => [target.refId, target.expr, language, start, end, step]),
+    [
+      ["A", "rate(x[1m]) 15s 3600s", "promql", 6420, 10005, 15],
+      ["B", "rate(x[8m]) 2m 3600s", "promql", 6480, 9960, 120],
+      ["C", "rate(x[1m]) 15s 3600s", "promql", 10010, 10010, 15],
+      ["E", "rate(x[1m]) 15s 3600s", "logql", 6420, 10005, 15],
+    ],
+  );
   assert.deepEqual(unsupported, ["data source mysql"]);
 });
 
 /* ---- Layout ---- */
 
-const at = (x: number, y: number, w: number, h: number, more: Json = {}): Panel => ({ type: "stat", gridPos: { x, y, w, h }, ...more });
-const positions = (dashboard: Omit<Dashboard, "title">, scope = NONE) => sectionsOf({ title: "", ...dashboard }, scope)
-  .map((section) => [section.title, ...section.panels.map(({ position }) => Object.values(position).join(" "))]);
+const at = (x: number, y: number, w: number, h: number, more: Json = {}): Panel => ({
+  type: "stat",
+  gridPos: { x, y, w, h },
+  ...more,
+});
+const positions = (dashboard: Omit<Dashboard, "title">, scope = NONE) =>
+  sectionsOf({ title: "", ...dashboard }, scope).map((section) => [
+    section.title,
+    ...section.panels.map(({ position }) => Object.values(position).join(" ")),
+  ]);
 
 test("panels move up, and those of old dashboards follow each other", () => {
-  assert.deepEqual(positions({ panels: [at(0, 30, 24, 4), at(12, 5, 12, 3), at(0, 5, 12, 6), at(0, 40, 24, 1, { type: "row", title: "R" }), at(20, 41, 99, -1)] }),
-    [[null, "0 0 12 6", "12 0 12 3", "0 6 24 4"], ["R", "0 0 24 2"]]);
-  assert.deepEqual(positions({ panels: [{ type: "graph" }, { type: "graph" }, { type: "graph" }] }), [[null, "0 0 12 9", "12 0 12 9", "0 9 12 9"]]);
-  assert.deepEqual(positions({ rows: [{ title: "Old", showTitle: true, height: "150px", panels: [{ type: "graph", span: 4 }, { type: "graph", span: 8 }] }] }),
-    [["Old", "0 0 8 4", "8 0 16 4"]]);
+  assert.deepEqual(
+    positions({
+      panels: [
+        at(0, 30, 24, 4),
+        at(12, 5, 12, 3),
+        at(0, 5, 12, 6),
+        at(0, 40, 24, 1, { type: "row", title: "R" }),
+        at(20, 41, 99, -1),
+      ],
+    }),
+    [
+      [null, "0 0 12 6", "12 0 12 3", "0 6 24 4"],
+      ["R", "0 0 24 2"],
+    ],
+  );
+  assert.deepEqual(positions({ panels: [{ type: "graph" }, { type: "graph" }, { type: "graph" }] }), [
+    [null, "0 0 12 9", "12 0 12 9", "0 9 12 9"],
+  ]);
+  assert.deepEqual(
+    positions({
+      rows: [
+        {
+          title: "Old",
+          showTitle: true,
+          height: "150px",
+          panels: [
+            { type: "graph", span: 4 },
+            { type: "graph", span: 8 },
+          ],
+        },
+      ],
+    }),
+    [["Old", "0 0 8 4", "8 0 16 4"]],
+  );
 });
 
 test("rows and panels are repeated, within a bound", () => {
   const scope = several("v", ["a", "b", "c"]);
-  assert.deepEqual(positions({ panels: [at(0, 0, 6, 4, { repeat: "v", maxPerRow: 2 }), at(0, 4, 24, 2)] }, scope),
-    [[null, "0 0 12 4", "12 0 12 4", "0 4 12 4", "0 8 24 2"]]);
-  const dashboard = { title: "", panels: [at(0, 0, 24, 1, { type: "row", repeat: "v" }), at(0, 1, 6, 4, { repeat: "w" })] };
-  assert.deepEqual(sectionsOf(dashboard, scope).map(({ panels }) => interpolate("$v", panels[0]!.scope, "query")), ["a", "b", "c"]);
+  assert.deepEqual(positions({ panels: [at(0, 0, 6, 4, { repeat: "v", maxPerRow: 2 }), at(0, 4, 24, 2)] }, scope), [
+    [null, "0 0 12 4", "12 0 12 4", "0 4 12 4", "0 8 24 2"],
+  ]);
+  const dashboard = {
+    title: "",
+    panels: [at(0, 0, 24, 1, { type: "row", repeat: "v" }), at(0, 1, 6, 4, { repeat: "w" })],
+  };
+  assert.deepEqual(
+    sectionsOf(dashboard, scope).map(({ panels }) => interpolate("$v", panels[0]!.scope, "query")),
+    ["a", "b", "c"],
+  );
   const many = Array.from({ length: 600 }, (_, n) => String(n));
-  assert.equal(sectionsOf(dashboard, new Map([...several("v", many), ...several("w", many)])).flatMap(({ panels }) => panels).length, PANELS_MAX);
+  assert.equal(
+    sectionsOf(dashboard, new Map([...several("v", many), ...several("w", many)])).flatMap(({ panels }) => panels)
+      .length,
+    PANELS_MAX,
+  );
 });
 
 test("an added panel is in sight, and can be removed", () => {
@@ -90,24 +183,48 @@ test("an added panel is in sight, and can be removed", () => {
   const three = add(add(add({ title: "" })));
   assert.deepEqual(positions(three), [[null, "0 0 12 8", "12 0 12 8", "0 8 12 8"]]);
   assert.deepEqual(positions(withoutPanel(three, three.panels![0]!)), [[null, "12 0 12 8", "0 0 12 8"]]);
-  assert.deepEqual(positions(add({ title: "", panels: [at(0, 0, 24, 1, { type: "row", title: "R", collapsed: true })] })), [["R"], ["Added", "0 0 12 8"]]);
+  assert.deepEqual(
+    positions(add({ title: "", panels: [at(0, 0, 24, 1, { type: "row", title: "R", collapsed: true })] })),
+    [["R"], ["Added", "0 0 12 8"]],
+  );
 });
 
 /* ---- Content ---- */
 
-const series = (metric: Json, ...values: (number | null)[]): Series =>
-  ({ metric, values: values.flatMap((value, n) => (value === null ? [] : [[10 * n, String(value)] as [number, string]])) });
+const series = (metric: Json, ...values: (number | null)[]): Series => ({
+  metric,
+  values: values.flatMap((value, n) => (value === null ? [] : [[10 * n, String(value)] as [number, string]])),
+});
 
 /** Returns the frames of a panel whose queries, A, B and so on, have these results. */
-function show(json: Json, results: Series[][], target: Json = { legendFormat: "{{name}}" }, unsupported: string[] = []) {
+function show(
+  json: Json,
+  results: Series[][],
+  target: Json = { legendFormat: "{{name}}" },
+  unsupported: string[] = [],
+) {
   const replies = results.map((found, n) => ({
-    series: found, exemplars: [], warnings: [],
-    query: { target: { refId: "ABC"[n], expr: "x", ...target }, language: "promql" as const, instant: false, start: 0, end: 20, step: 10 },
+    series: found,
+    exemplars: [],
+    warnings: [],
+    query: {
+      target: { refId: "ABC"[n], expr: "x", ...target },
+      language: "promql" as const,
+      instant: false,
+      start: 0,
+      end: 20,
+      step: 10,
+    },
   }));
   return contentOf(replies, upgraded(json as Panel), NONE, false, unsupported);
 }
 
-function table(transformations: Json[], results: Series[][], target: Json = { format: "table" }, unsupported: string[] = []): string[] {
+function table(
+  transformations: Json[],
+  results: Series[][],
+  target: Json = { format: "table" },
+  unsupported: string[] = [],
+): string[] {
   const [frame] = show({ type: "table", transformations }, results, target, unsupported);
   return frame!.filter((field) => field.type !== "time").map((field) => `${field.title}: ${field.values.join(",")}`);
 }
@@ -116,85 +233,208 @@ const USED = [series({ pod: "a", kind: "x" }, 1), series({ pod: "b", kind: "x" }
 const LIMITS = [series({ pod: "b", kind: "x" }, 4), series({ pod: "c", kind: "y" }, 5)];
 
 test("tables are joined and organized", () => {
-  const organize = { excludeByName: { "kind 2": true }, indexByName: { "Value #B": 0, "pod": 1 }, renameByName: { "Value #B": "Limit", "kind 1": "Kind" } };
-  assert.deepEqual(table([{ id: "joinByField", options: { byField: "pod" } }, { id: "organize", options: organize }], [USED, LIMITS, []]),
-    ["Limit: ,4,5", "pod: a,b,c", "Kind: x,x,", "Value #A: 1,3,"]);
-  assert.deepEqual(table([{ id: "joinByField", options: { byField: "pod", mode: "inner" } }], [USED, LIMITS])[0], "pod: b");
+  const organize = {
+    excludeByName: { "kind 2": true },
+    indexByName: { "Value #B": 0, pod: 1 },
+    renameByName: { "Value #B": "Limit", "kind 1": "Kind" },
+  };
+  assert.deepEqual(
+    table(
+      [
+        { id: "joinByField", options: { byField: "pod" } },
+        { id: "organize", options: organize },
+      ],
+      [USED, LIMITS, []],
+    ),
+    ["Limit: ,4,5", "pod: a,b,c", "Kind: x,x,", "Value #A: 1,3,"],
+  );
+  assert.deepEqual(
+    table([{ id: "joinByField", options: { byField: "pod", mode: "inner" } }], [USED, LIMITS])[0],
+    "pod: b",
+  );
   assert.deepEqual(table([], [USED, LIMITS]), ["kind: x,x,y", "pod: a,b,c", "Value #A: 1,3,", "Value #B: ,4,5"]);
 });
 
 test("tables are grouped, calculated, filtered and sorted", () => {
   const sum = { operation: "aggregate", aggregations: ["sum"] };
-  assert.deepEqual(table([
-    { id: "groupBy", options: { fields: { "kind": { operation: "groupby" }, "Value #A": sum, "Value #B": sum } } },
-    { id: "merge" },
-    { id: "calculateField", options: { mode: "binary", alias: "Half", binary: { left: "Value #B (sum)", operator: "/", right: "2" } } },
-    { id: "filterFieldsByName", options: { exclude: { pattern: ".*#B.*" } } },
-    { id: "renameByRegex", options: { regex: "Value #(.).*", renamePattern: "$1" } },
-    { id: "sortBy", options: { sort: [{ field: "Half", desc: true }] } },
-  ], [USED, LIMITS]), ["kind: y,x", "A: ,4", "Half: 2.5,2"]);
+  assert.deepEqual(
+    table(
+      [
+        { id: "groupBy", options: { fields: { kind: { operation: "groupby" }, "Value #A": sum, "Value #B": sum } } },
+        { id: "merge" },
+        {
+          id: "calculateField",
+          options: { mode: "binary", alias: "Half", binary: { left: "Value #B (sum)", operator: "/", right: "2" } },
+        },
+        { id: "filterFieldsByName", options: { exclude: { pattern: ".*#B.*" } } },
+        { id: "renameByRegex", options: { regex: "Value #(.).*", renamePattern: "$1" } },
+        { id: "sortBy", options: { sort: [{ field: "Half", desc: true }] } },
+      ],
+      [USED, LIMITS],
+    ),
+    ["kind: y,x", "A: ,4", "Half: 2.5,2"],
+  );
   const filters = [{ fieldName: "Value", config: { id: "greater", options: { value: 2 } } }];
-  assert.deepEqual(table([{ id: "filterByValue", options: { filters, type: "exclude" } }], [USED]), ["kind: x", "pod: a", "Value: 1"]);
+  assert.deepEqual(table([{ id: "filterByValue", options: { filters, type: "exclude" } }], [USED]), [
+    "kind: x",
+    "pod: a",
+    "Value: 1",
+  ]);
 });
 
 test("series become tables", () => {
   const results = [[series({ name: "a" }, 1, 5, null), series({ name: "b" }, 2)]];
   const legend = { legendFormat: "{{name}}" };
-  assert.deepEqual(table([{ id: "reduce", options: { reducers: ["mean", "lastNotNull"] } }], results, legend), ["Field: a,b", "Mean: 3,2", "Last *: 5,2"]);
-  assert.deepEqual(table([{ id: "seriesToRows" }, { id: "limit", options: { limitField: 2 } }], results, legend), ["Metric: a,a", "Value: 5,1"]);
-  assert.deepEqual(table([{ id: "labelsToFields" }, { id: "limit", options: { limitField: 1 } }], results, legend), ["Value: 1,2", "name: a,b"]);
+  assert.deepEqual(table([{ id: "reduce", options: { reducers: ["mean", "lastNotNull"] } }], results, legend), [
+    "Field: a,b",
+    "Mean: 3,2",
+    "Last *: 5,2",
+  ]);
+  assert.deepEqual(table([{ id: "seriesToRows" }, { id: "limit", options: { limitField: 2 } }], results, legend), [
+    "Metric: a,a",
+    "Value: 5,1",
+  ]);
+  assert.deepEqual(table([{ id: "labelsToFields" }, { id: "limit", options: { limitField: 1 } }], results, legend), [
+    "Value: 1,2",
+    "name: a,b",
+  ]);
 });
 
 test("what is not supported is named and skipped", () => {
   const unsupported: string[] = [];
-  assert.equal(table([{ id: "constructor" }, { id: "calculateField", options: { mode: "index" } }], [USED], undefined, unsupported).length, 3);
+  assert.equal(
+    table([{ id: "constructor" }, { id: "calculateField", options: { mode: "index" } }], [USED], undefined, unsupported)
+      .length,
+    3,
+  );
   assert.deepEqual(unsupported, ["transformation constructor", "transformation calculateField with index"]);
   const overrides = [{ matcher: { id: "byValue" }, properties: [{ id: "unit" }, { id: "custom.fillBelowTo" }] }];
-  assert.deepEqual(unsupportedIn({ type: "stat", fieldConfig: { overrides }, options: { reduceOptions: { calcs: ["variance"] } } }),
-    ["override byValue", "override of custom.fillBelowTo", "calculation variance"]);
+  assert.deepEqual(
+    unsupportedIn({ type: "stat", fieldConfig: { overrides }, options: { reduceOptions: { calcs: ["variance"] } } }),
+    ["override byValue", "override of custom.fillBelowTo", "calculation variance"],
+  );
 });
 
 function readings(json: Json, ...values: number[]) {
   const frames = show(json, [values.map((value, n) => series({ name: `s${n}` }, 7, value))]);
-  return readingsOf(frames, upgraded(json as Panel)).map(({ field, name, value }) => [name, textOf(field, value), colourOfValue(field, value)]);
+  return readingsOf(frames, upgraded(json as Panel)).map(({ field, name, value }) => [
+    name,
+    textOf(field, value),
+    colourOfValue(field, value),
+  ]);
 }
 
 test("values have units, thresholds, mappings and overrides", () => {
   const defaults = {
-    unit: "bytes", max: 4096, thresholds: { mode: "percentage", steps: [{ color: "green" }, { color: "red", value: 50 }] },
-    mappings: [{ type: "value", options: { 0: { text: "Off", color: "#00f" } } }, { type: "range", options: { from: 1e6, result: { text: "Huge" } } }],
+    unit: "bytes",
+    max: 4096,
+    thresholds: { mode: "percentage", steps: [{ color: "green" }, { color: "red", value: 50 }] },
+    mappings: [
+      { type: "value", options: { 0: { text: "Off", color: "#00f" } } },
+      { type: "range", options: { from: 1e6, result: { text: "Huge" } } },
+    ],
   };
-  const overrides = [{ matcher: { id: "byRegexp", options: "/4$/" }, properties: [{ id: "unit", value: "s" }, { id: "displayName", value: "<${__field.labels.name}>" }] }];
+  const overrides = [
+    {
+      matcher: { id: "byRegexp", options: "/4$/" },
+      properties: [
+        { id: "unit", value: "s" },
+        { id: "displayName", value: "<${__field.labels.name}>" },
+      ],
+    },
+  ];
   const [green, red] = [cssColour("green"), cssColour("red")];
-  assert.deepEqual(readings({ type: "stat", fieldConfig: { defaults, overrides } }, 2047, 2048, 0, 2e6, 90),
-    [["s0", "2 KiB", green], ["s1", "2 KiB", red], ["s2", "Off", "rgb(0 0 255)"], ["s3", "Huge", red], ["<s4>", "1.5 min", green]]);
-  const old = { type: "singlestat", format: "percent", valueName: "avg", postfix: " used", thresholds: "50,80", colors: ["green", "orange", "red"] };
+  assert.deepEqual(readings({ type: "stat", fieldConfig: { defaults, overrides } }, 2047, 2048, 0, 2e6, 90), [
+    ["s0", "2 KiB", green],
+    ["s1", "2 KiB", red],
+    ["s2", "Off", "rgb(0 0 255)"],
+    ["s3", "Huge", red],
+    ["<s4>", "1.5 min", green],
+  ]);
+  const old = {
+    type: "singlestat",
+    format: "percent",
+    valueName: "avg",
+    postfix: " used",
+    thresholds: "50,80",
+    colors: ["green", "orange", "red"],
+  };
   assert.deepEqual(readings(old, 113), [["s0", "60% used", cssColour("orange")]]);
   assert.equal(cssColour("url(x)"), undefined);
 });
 
 test("units", () => {
   const cases: [number, string, string][] = [
-    [1536, "bytes", "1.5 KiB"], [2, "gbytes", "2 GiB"], [1e6, "bps", "1 Mb/s"], [1000, "short", "1k"], [123456.7, "none", "123457"], [0.1234, "percentunit", "12.3%"],
-    [0.00025, "s", "250 µs"], [7200000, "ms", "2 hours"], [0, "ms", "0 ms"], [-2500, "reqps", "-2.5k req/s"], [0.5, "bytes", "0.5 B"], [0.002, "watt", "2 mW"],
-    [1, "bool_yes_no", "Yes"], [3, "pods", "3 pods"], [3, "suffix: x", "3 x"], [1500, "currencyUSD", "$1.5k"], [NaN, "s", "NaN"], [1, "toString", "1 toString"]];
+    [1536, "bytes", "1.5 KiB"],
+    [2, "gbytes", "2 GiB"],
+    [1e6, "bps", "1 Mb/s"],
+    [1000, "short", "1k"],
+    [123456.7, "none", "123457"],
+    [0.1234, "percentunit", "12.3%"],
+    [0.00025, "s", "250 µs"],
+    [7200000, "ms", "2 hours"],
+    [0, "ms", "0 ms"],
+    [-2500, "reqps", "-2.5k req/s"],
+    [0.5, "bytes", "0.5 B"],
+    [0.002, "watt", "2 mW"],
+    [1, "bool_yes_no", "Yes"],
+    [3, "pods", "3 pods"],
+    [3, "suffix: x", "3 x"],
+    [1500, "currencyUSD", "$1.5k"],
+    [NaN, "s", "NaN"],
+    [1, "toString", "1 toString"],
+  ];
   for (const [value, unit, text] of cases) assert.equal(unitText(value, unit), text);
   assert.equal(unitText(1024, "bytes", 2), "1.00 KiB");
 });
 
 test("series are stacked by group and side of the axis", () => {
-  const results = [[series({ name: "a" }, 1, null, null), series({ name: "out" }, 2, 2), series({ name: "b" }, 3, 3), series({ name: "limit" }, 9, 9)]];
-  const seriesOverrides = [{ alias: "/^out/", transform: "negative-Y" }, { alias: "limit", stack: false, yaxis: 2 }];
-  const drawn = (more: Json) => tracesOf(timeSeriesOf(show({ type: "graph", stack: true, seriesOverrides, yaxes: [{}, { format: "s" }], ...more }, results))).traces;
-  assert.deepEqual(drawn({}).map((trace) => [trace.drawn, trace.below, trace.scale]),
-    [[[1, 0, null], -1, "left short"], [[-2, -2, null], -1, "left short"], [[4, 3, null], 0, "left short"], [[9, 9, null], -1, "right s"]]);
+  const results = [
+    [
+      series({ name: "a" }, 1, null, null),
+      series({ name: "out" }, 2, 2),
+      series({ name: "b" }, 3, 3),
+      series({ name: "limit" }, 9, 9),
+    ],
+  ];
+  const seriesOverrides = [
+    { alias: "/^out/", transform: "negative-Y" },
+    { alias: "limit", stack: false, yaxis: 2 },
+  ];
+  const drawn = (more: Json) =>
+    tracesOf(
+      timeSeriesOf(
+        show({ type: "graph", stack: true, seriesOverrides, yaxes: [{}, { format: "s" }], ...more }, results),
+      ),
+    ).traces;
+  assert.deepEqual(
+    drawn({}).map((trace) => [trace.drawn, trace.below, trace.scale]),
+    [
+      [[1, 0, null], -1, "left short"],
+      [[-2, -2, null], -1, "left short"],
+      [[4, 3, null], 0, "left short"],
+      [[9, 9, null], -1, "right s"],
+    ],
+  );
   assert.deepEqual(drawn({ percentage: true })[0]!.drawn, [0.25, 0, null]);
 });
 
 test("links lead to the web or to dashboards, and nowhere else", () => {
   const scope = extended(NONE, { pod: "a&b", site: "https://example.org/x", script: "javascript:alert(1)" });
-  assert.equal(linkHref("/d/abc/slug?orgId=1&var-pod=$pod&from=0&${__url_time_range}", scope), "#dashboards?uid=abc&var-pod=a%26b&range=1h");
+  assert.equal(
+    linkHref("/d/abc/slug?orgId=1&var-pod=$pod&from=0&${__url_time_range}", scope),
+    "#dashboards?uid=abc&var-pod=a%26b&range=1h",
+  );
   assert.equal(linkHref("${site}?q=$pod", scope), "https://example.org/x?q=a%26b");
-  for (const url of ["javascript:alert(1)", " JavaScript:1", "data:text/html,x", "$script", "${script:raw}", "//other.example", "/api/v1/admin/compact", undefined])
+  for (const url of [
+    "javascript:alert(1)",
+    " JavaScript:1",
+    "data:text/html,x",
+    "$script",
+    "${script:raw}",
+    "//other.example",
+    "/api/v1/admin/compact",
+    undefined,
+  ])
     assert.equal(linkHref(url, scope), null);
 });

@@ -8,7 +8,11 @@ const CAUSE = "release 2.14.0 lowered DB_POOL_SIZE";
 
 test("three clicks lead from the alert of the front end to the log line that names the cause", async (t) => {
   const page = await open(t, `${DEMO}/#alerts`);
-  await page.getByLabel(/, firing$/).getByRole("link", { name: "frontend", exact: true }).first().click();
+  await page
+    .getByLabel(/, firing$/)
+    .getByRole("link", { name: "frontend", exact: true })
+    .first()
+    .click();
   await page.locator(".verdict", { hasText: "The errors begin in" }).getByRole("link", { name: "payment" }).click();
   await page.getByRole("region", { name: "Logs of the service" }).getByText(CAUSE).first().waitFor();
 

@@ -11,10 +11,17 @@ async function logIn(username) {
   page.setDefaultTimeout(TIMEOUT_MS);
   const session = await page.context().newCDPSession(page);
   const asked = [];
-  session.on("Fetch.requestPaused", ({ requestId }) => session.send("Fetch.continueRequest", { requestId }).catch(() => {})); /* The page may have dropped it. */
+  session.on("Fetch.requestPaused", ({ requestId }) =>
+    session.send("Fetch.continueRequest", { requestId }).catch(() => {}),
+  ); /* The page may have dropped it. */
   session.on("Fetch.authRequired", ({ requestId, request }) => {
     asked.push(new URL(request.url).pathname);
-    session.send("Fetch.continueWithAuth", { requestId, authChallengeResponse: { response: "ProvideCredentials", username, password: "secret" } }).catch(() => {});
+    session
+      .send("Fetch.continueWithAuth", {
+        requestId,
+        authChallengeResponse: { response: "ProvideCredentials", username, password: "secret" },
+      })
+      .catch(() => {});
   });
   await session.send("Fetch.enable", { handleAuthRequests: true });
   await page.goto(ADDRESS);

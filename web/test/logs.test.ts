@@ -11,24 +11,42 @@ const entry = (line: string, structuredMetadata = {}) =>
   entriesOf([{ stream: { app: "a" }, values: [["1700000000000000001", line, { structuredMetadata }]] }], "forward")[0];
 
 test("fields have the names that LogQL's parsers give them", () => {
-  const fields = (line: string) => [...fieldsOf(entry(line)).values()].map(({ name, kind, value }) => `${kind} ${name} ${value}`).slice(1);
+  const fields = (line: string) =>
+    [...fieldsOf(entry(line)).values()].map(({ name, kind, value }) => `${kind} ${name} ${value}`).slice(1);
   assert.deepEqual(fields('{"a.b":{"c":1},"2":true,"list":[1],"no":null,"app":"b"}'), ["json _2 true", "json a_b_c 1"]);
-  assert.deepEqual(fields('a=1 msg="say \\"b=2\\"" empty= c.d=x'), ["logfmt a 1", 'logfmt msg say "b=2"', "logfmt c_d x"]);
+  assert.deepEqual(fields('a=1 msg="say \\"b=2\\"" empty= c.d=x'), [
+    "logfmt a 1",
+    'logfmt msg say "b=2"',
+    "logfmt c_d x",
+  ]);
   assert.deepEqual(fields("{no JSON a=1"), []);
-  assert.deepEqual(countFields([entry("n=1"), entry("n=1"), entry("n=2")])[1].values, new Map([["1", 2], ["2", 1]]));
+  assert.deepEqual(
+    countFields([entry("n=1"), entry("n=1"), entry("n=2")])[1].values,
+    new Map([
+      ["1", 2],
+      ["2", 1],
+    ]),
+  );
   assert.equal(textOf([entry("x\n")]), "2023-11-14T22:13:20.000000001Z x\n");
 });
 
 test("lines and exemplars name their trace in many ways", () => {
-  assert.deepEqual(traceOf(entry("x", { trace_id: ID, span_id: "00f067aa0ba902b7" })), { trace: ID, span: "00f067aa0ba902b7" });
-  for (const line of [`TraceID: ${ID} x`, `{"trace_id": "${ID}"}`, `{"log":"{\\"traceId\\":\\"${ID}\\"}"}`]) assert.equal(traceOf(entry(line))?.trace, ID);
-  for (const line of [`request_id=${ID}`, `trace_id=${"0".repeat(32)}`, `trace_id=${ID}ab`]) assert.equal(traceOf(entry(line)), null);
+  assert.deepEqual(traceOf(entry("x", { trace_id: ID, span_id: "00f067aa0ba902b7" })), {
+    trace: ID,
+    span: "00f067aa0ba902b7",
+  });
+  for (const line of [`TraceID: ${ID} x`, `{"trace_id": "${ID}"}`, `{"log":"{\\"traceId\\":\\"${ID}\\"}"}`])
+    assert.equal(traceOf(entry(line))?.trace, ID);
+  for (const line of [`request_id=${ID}`, `trace_id=${"0".repeat(32)}`, `trace_id=${ID}ab`])
+    assert.equal(traceOf(entry(line)), null);
   assert.match(exemplarHref("", { traceID: ID.slice(16) })!, new RegExp(`^#traces\\?id=0{16}${ID.slice(16)}&range=`));
   assert.equal(exemplarHref("", { trace_id: "javascript:alert(1)" }), null);
   assert.equal(exemplarHref("https://t/{trace_id}", { traceId: "a/b" }), "https://t/a%2Fb");
   assert.equal(exemplarHref("javascript:{trace_id}", { trace_id: ID }), null);
-  assert.deepEqual(traceQueries([ID, "0".repeat(16) + ID.slice(16)]).map((query) => query.split("} ")[1]),
-    [`| trace_id=~"${ID}|${"0".repeat(16)}${ID.slice(16)}"`, `|= "${ID}" or "${ID.slice(16)}"`]);
+  assert.deepEqual(
+    traceQueries([ID, "0".repeat(16) + ID.slice(16)]).map((query) => query.split("} ")[1]),
+    [`| trace_id=~"${ID}|${"0".repeat(16)}${ID.slice(16)}"`, `|= "${ID}" or "${ID.slice(16)}"`],
+  );
 });
 
 test("pages have each line once, also if more lines than a page have one time", async (t) => {
@@ -48,7 +66,10 @@ test("pages have each line once, also if more lines than a page have one time", 
         all.push(...page.entries);
         done = page.done;
       }
-      assert.deepEqual((direction === "forward" ? all : all.reverse()).map((one) => one.line), stored.map(([, line]) => line));
+      assert.deepEqual(
+        (direction === "forward" ? all : all.reverse()).map((one) => one.line),
+        stored.map(([, line]) => line),
+      );
     }
   }
 });
@@ -63,9 +84,16 @@ test("a filter goes where it is cheapest, with the parser that it needs", () => 
     ['{a="b"} # why', "label", "=", '{a="b"} # why\n| f="v\\""'],
     ['{a="b"} | f="v\\""', "label", "=", '{a="b"} | f="v\\""'],
   ];
-  for (const [query, kind, op, expected] of cases) assert.equal(withFilter(query, { name: "f", kind }, op, 'v"'), expected);
-  assert.deepEqual(stagesOf('{a="b"} | json | c="|"').map((stage) => stage.without), ['{a="b"} | c="|"', '{a="b"} | json']);
-  assert.equal(countQuery('{a="b"}', { name: "f", kind: "json" }, 5), 'sum by (f) (count_over_time({a="b"} | json | drop __error__ [5s]))');
+  for (const [query, kind, op, expected] of cases)
+    assert.equal(withFilter(query, { name: "f", kind }, op, 'v"'), expected);
+  assert.deepEqual(
+    stagesOf('{a="b"} | json | c="|"').map((stage) => stage.without),
+    ['{a="b"} | c="|"', '{a="b"} | json'],
+  );
+  assert.equal(
+    countQuery('{a="b"}', { name: "f", kind: "json" }, 5),
+    'sum by (f) (count_over_time({a="b"} | json | drop __error__ [5s]))',
+  );
 });
 
 test("plain text is searched for, and what is searched for is marked", () => {
@@ -78,9 +106,17 @@ test("plain text is searched for, and what is searched for is marked", () => {
 
 test("completion knows what may follow", () => {
   const cases = {
-    "{ap": "label ap ", '{a="{,", ': 'label  {a="{,"}', '{a="1", b=~"x': 'value x {a="1"}', '{a="1"} | js': 'stage js {a="1"}',
-    '{a="1"} | json | b="': 'value  {a="1"}', "sum(cou": "function cou ", "sum by (a, b": "label b ",
-    '{a="1"} |= "te': null, '{a="1"} | json != "te': null, '{a="1"}': null, rate: null,
+    "{ap": "label ap ",
+    '{a="{,", ': 'label  {a="{,"}',
+    '{a="1", b=~"x': 'value x {a="1"}',
+    '{a="1"} | js': 'stage js {a="1"}',
+    '{a="1"} | json | b="': 'value  {a="1"}',
+    "sum(cou": "function cou ",
+    "sum by (a, b": "label b ",
+    '{a="1"} |= "te': null,
+    '{a="1"} | json != "te': null,
+    '{a="1"}': null,
+    rate: null,
   };
   for (const [text, expected] of Object.entries(cases)) {
     const found = contextOf(text);

@@ -4,7 +4,18 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { checkAccess, checkAddress, checkHarmless, checkWidth, complete, HOSTILE, open, PHONE, row, write } from "./browser.mjs";
+import {
+  checkAccess,
+  checkAddress,
+  checkHarmless,
+  checkWidth,
+  complete,
+  HOSTILE,
+  open,
+  PHONE,
+  row,
+  write,
+} from "./browser.mjs";
 
 const { ALONE, CLUSTER, DISTRIBUTOR, RULER } = process.env;
 
@@ -20,7 +31,9 @@ async function firstMinutes(t, base) {
   if (base === ALONE) await checkAccess(page, "empty store");
 
   /* The user copies the command into a terminal, and the page finds the new metric. */
-  execFileSync("sh", ["-c", await page.getByLabel("Command for a terminal", { exact: true }).innerText()], { stdio: "ignore" });
+  execFileSync("sh", ["-c", await page.getByLabel("Command for a terminal", { exact: true }).innerText()], {
+    stdio: "ignore",
+  });
   await page.getByRole("link", { name: "my_first_metric" }).click();
   await row(page, "42");
   await checkAddress(page, /g0\.end_input=\d{4}-\d\d-\d\d\+/);
@@ -61,11 +74,14 @@ test("a slow browser marks no mistake in a good query, and completes it", async 
     let late = 0;
     Date.now = () => now() + (late += 5);
   });
-  await page.goto(`${ALONE}/#query?g0.expr=${encodeURIComponent("sum by (le) (rate(http_request_duration_seconds_bucket[5m]))")}`);
+  await page.goto(
+    `${ALONE}/#query?g0.expr=${encodeURIComponent("sum by (le) (rate(http_request_duration_seconds_bucket[5m]))")}`,
+  );
   await page.locator(".cm-line span", { hasText: /^5m$/ }).waitFor(); /* The last piece has its colours. */
   await page.locator(".cm-lintRange-error").first().waitFor({ state: "detached" });
 
-  await page.evaluate(() => { /* Now a key leaves no time to parse even one piece. */
+  await page.evaluate(() => {
+    /* Now a key leaves no time to parse even one piece. */
     const { now } = Date;
     let late = 0;
     Date.now = () => now() + (late += 20);
@@ -84,7 +100,9 @@ test("a tenant sees only its own samples", async (t) => {
   await page.getByLabel("Tenant").fill("team-a");
   await page.getByRole("button", { name: "Close" }).click();
   await page.getByText("The store is empty").waitFor();
-  execFileSync("sh", ["-c", await page.getByLabel("Command for a terminal", { exact: true }).innerText()], { stdio: "ignore" });
+  execFileSync("sh", ["-c", await page.getByLabel("Command for a terminal", { exact: true }).innerText()], {
+    stdio: "ignore",
+  });
   await page.getByRole("link", { name: "my_first_metric" }).waitFor();
 });
 
@@ -93,7 +111,10 @@ test("the link of an alert shows its graph, and stays at its moment", async (t) 
   const page = await open(t, ALONE + "/graph?g0.expr=alerting+%3E+5&g0.tab=1");
   await row(page, "7");
   await page.getByRole("img", { name: /^Graph of 1 series/ }).waitFor();
-  for (const [kind, text] of [["CSV", /^time,__name__,job,value.*\n\d[\d.]*,alerting,a,7,,$/m], ["JSON", /"job": "a"/]]) {
+  for (const [kind, text] of [
+    ["CSV", /^time,__name__,job,value.*\n\d[\d.]*,alerting,a,7,,$/m],
+    ["JSON", /"job": "a"/],
+  ]) {
     const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("button", { name: kind }).click()]);
     assert.match(await readFile(await file.path(), "utf8"), text);
   }
@@ -146,23 +167,38 @@ test("the editor takes over what was typed before it was loaded, and where", asy
 
 test("the parts of a query are listed with what they took", async (t) => {
   let page;
-  for (const [base, writer, places] of [[ALONE, ALONE, 0], [CLUSTER, DISTRIBUTOR, 4]]) {
+  for (const [base, writer, places] of [
+    [ALONE, ALONE, 0],
+    [CLUSTER, DISTRIBUTOR, 4],
+  ]) {
     await write(writer, 'parts{part="a"} 1\nparts{part="b"} 2\n');
     const address = base + "/#query?g0.expr=sum(parts)+%2F+count(parts)&g0.tab=explain";
     if (page) await page.goto(address);
     else page = await open(t, address);
     await page.getByText(/^The graph reads at most 4 samples \(64 B\) of 4 series, for [\d,]+ steps?\.$/).waitFor();
     await page.locator(".tree .cost").nth(4).waitFor();
-    assert.deepEqual(await page.locator(".tree code").allInnerTexts(), ["… / …", "sum(…)", "parts", "count(…)", "parts"]);
+    assert.deepEqual(await page.locator(".tree code").allInnerTexts(), [
+      "… / …",
+      "sum(…)",
+      "parts",
+      "count(…)",
+      "parts",
+    ]);
     const costs = await page.locator(".tree .cost").allInnerTexts();
-    assert.deepEqual(costs.map((text) => text.replace(/ in [\d.e-]+ ms$/, "")), ["1 series", "1 series", "2 series from 2 samples", "1 series", "2 series from 2 samples"]);
+    assert.deepEqual(
+      costs.map((text) => text.replace(/ in [\d.e-]+ ms$/, "")),
+      ["1 series", "1 series", "2 series from 2 samples", "1 series", "2 series from 2 samples"],
+    );
     await page.getByText("part: 2").first().waitFor();
     assert.equal(await page.getByText("on the ingesters").count(), places);
   }
 });
 
 test("from a metric to its graph, by its labels", async (t) => {
-  await write(ALONE, '# HELP explored_total Things that were explored.\n# TYPE explored_total counter\nexplored_total{host="a",disk="x"} 1\nexplored_total{host="b",disk="x"} 2\n');
+  await write(
+    ALONE,
+    '# HELP explored_total Things that were explored.\n# TYPE explored_total counter\nexplored_total{host="a",disk="x"} 1\nexplored_total{host="b",disk="x"} 2\n',
+  );
   const page = await open(t, ALONE + "/#explore");
   await page.getByLabel("Search metrics").fill("things explored");
   await page.getByRole("link", { name: "explored_total" }).click();
@@ -179,7 +215,9 @@ test("the store's largest metrics can be dropped and deleted", async (t) => {
   const page = await open(t, ALONE + "/#cardinality");
   await page.getByRole("button", { name: "Remove too_many" }).first().click();
   assert.match(await page.getByLabel("Rule that drops the metric", { exact: true }).innerText(), /regex: "too_many"/);
-  execFileSync("sh", ["-c", await page.getByLabel("Command that deletes the samples", { exact: true }).innerText()], { stdio: "ignore" });
+  execFileSync("sh", ["-c", await page.getByLabel("Command that deletes the samples", { exact: true }).innerText()], {
+    stdio: "ignore",
+  });
   const { data } = await (await fetch(ALONE + "/api/v1/query?query=too_many")).json();
   assert.deepEqual(data.result, []);
 });
@@ -220,14 +258,27 @@ test("alerts lead to the graph of their rule", async (t) => {
 
 test("objectives show how much of their budget is left", async (t) => {
   const labels = '{sloth_id="shop-a",sloth_service="shop",sloth_slo="a"}';
-  const values = { "slo:objective:ratio": 0.999, "slo:time_period:days": 30, "slo:period_error_budget_remaining:ratio": 0.5, "slo:current_burn_rate:ratio": 2 };
-  await write(ALONE, Object.entries(values).map(([name, value]) => `${name}${labels} ${value}\n`).join(""));
+  const values = {
+    "slo:objective:ratio": 0.999,
+    "slo:time_period:days": 30,
+    "slo:period_error_budget_remaining:ratio": 0.5,
+    "slo:current_burn_rate:ratio": 2,
+  };
+  await write(
+    ALONE,
+    Object.entries(values)
+      .map(([name, value]) => `${name}${labels} ${value}\n`)
+      .join(""),
+  );
   const page = await open(t, ALONE + "/#slos");
   await row(page, "99.9 % in 30 days");
   await row(page, "50 %");
   await row(page, "burning too fast");
   await page.getByRole("button", { name: "shop a" }).click();
-  await page.getByRole("img", { name: /^Graph of 1 series/ }).nth(1).waitFor();
+  await page
+    .getByRole("img", { name: /^Graph of 1 series/ })
+    .nth(1)
+    .waitFor();
 });
 
 test("queries and senders are listed while they are there", async (t) => {
@@ -238,19 +289,26 @@ test("queries and senders are listed while they are there", async (t) => {
   await page.getByRole("region", { name: "Top queries by duration" }).getByRole("button", { name: "last" }).click();
   await row(page, "vector(12345)");
   await row(page, "400 ");
-  await page.getByRole("region", { name: "Tenant limits" }).locator("tr", { hasText: "max_global_series_per_user" }).waitFor();
+  await page
+    .getByRole("region", { name: "Tenant limits" })
+    .locator("tr", { hasText: "max_global_series_per_user" })
+    .waitFor();
   await checkAccess(page, "activity");
 });
 
 test("a cluster shows who writes to another process", async (t) => {
   await write(DISTRIBUTOR, "through_another_process 1\n");
   const page = await open(t, CLUSTER + "/#activity");
-  await page.getByRole("region", { name: "Senders" }).locator("tr", { hasText: /node|undici/ }).waitFor(); /* All others wrote with curl. */
+  await page
+    .getByRole("region", { name: "Senders" })
+    .locator("tr", { hasText: /node|undici/ })
+    .waitFor(); /* All others wrote with curl. */
 });
 
 test("the largest tenants are listed, and lead to their data", async (t) => {
   const query = RULER + "/api/v1/query?query=" + encodeURIComponent('tide_ingester_tenant_series{tenant="_tidemark"}');
-  const isThere = async () => (await (await fetch(query, { headers: { "X-Scope-OrgID": "_tidemark" } })).json()).data.result.length > 0;
+  const isThere = async () =>
+    (await (await fetch(query, { headers: { "X-Scope-OrgID": "_tidemark" } })).json()).data.result.length > 0;
   while (!(await isThere())) await new Promise((done) => setTimeout(done, 100));
   const page = await open(t, RULER + "/#cardinality");
   await page.getByRole("region", { name: "Tenants" }).getByRole("button", { name: "_tidemark" }).click();
@@ -259,7 +317,10 @@ test("the largest tenants are listed, and lead to their data", async (t) => {
 
 test("own metrics have a history", async (t) => {
   const page = await open(t, RULER + "/#storage");
-  await page.getByRole("img", { name: /^Graph of 1 series/ }).nth(1).waitFor();
+  await page
+    .getByRole("img", { name: /^Graph of 1 series/ })
+    .nth(1)
+    .waitFor();
   await checkAccess(page, "storage");
 });
 
@@ -282,7 +343,7 @@ test("each page fits a small screen, and is accessible in the dark", async (t) =
   const more = page.getByRole("button", { name: "More", exact: true });
   await more.click();
   for (const name of await page.getByRole("navigation").getByRole("link").allInnerTexts()) {
-    if (await more.getAttribute("aria-expanded") === "false") await more.click();
+    if ((await more.getAttribute("aria-expanded")) === "false") await more.click();
     await page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
     await page.locator("main > h1", { hasText: name }).waitFor({ state: "attached" });
     await checkAccess(page, name);

@@ -6,7 +6,10 @@ import { between, changedHref, keepRange, pageHref, rangeIn } from "../src/range
 const paramsOf = (href: string) => new URLSearchParams(href.split("?")[1]);
 
 test("a link has the range of the last page", () => {
-  for (const range of [{ range: 90, end: 1700000000 }, { range: 7200, end: null }]) {
+  for (const range of [
+    { range: 90, end: 1700000000 },
+    { range: 7200, end: null },
+  ]) {
     keepRange(range);
     assert.deepEqual(rangeIn(paramsOf(pageHref("logs", { query: "{a=`&?#`}" }))), range);
   }

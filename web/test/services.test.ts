@@ -6,33 +6,69 @@ import { fleetOf, historyOf, originsBehind } from "../src/services/fleet";
 import { layOut, type Edge } from "../src/services/layout";
 
 const ERROR = "STATUS_CODE_ERROR";
-const rate = (service: string, good: number, bad: number): Series[] =>
-  [{ metric: { service }, value: [0, `${good}`] }, { metric: { service, status_code: ERROR }, value: [0, `${bad}`] }];
-const call = (client: string, server: string, value: number): Series => ({ metric: { client, server }, value: [0, `${value}`] });
+const rate = (service: string, good: number, bad: number): Series[] => [
+  { metric: { service }, value: [0, `${good}`] },
+  { metric: { service, status_code: ERROR }, value: [0, `${bad}`] },
+];
+const call = (client: string, server: string, value: number): Series => ({
+  metric: { client, server },
+  value: [0, `${value}`],
+});
 
 test("the worst service is first, and that is where errors begin", () => {
   const fleet = fleetOf({
-    rates: [...rate("edge", 50, 50), ...rate("middle", 60, 40), ...rate("cause", 160, 40), ...rate("db", 9, 0), ...rate("spent", 9, 0)],
+    rates: [
+      ...rate("edge", 50, 50),
+      ...rate("middle", 60, 40),
+      ...rate("cause", 160, 40),
+      ...rate("db", 9, 0),
+      ...rate("spent", 9, 0),
+    ],
     latencies: [{ metric: { service: "db" }, value: [0, "NaN"] }],
-    calls: [call("edge", "middle", 100), call("middle", "cause", 100), call("cause", "db", 200), call("cause", "edge", 1)],
+    calls: [
+      call("edge", "middle", 100),
+      call("middle", "cause", 100),
+      call("cause", "db", 200),
+      call("cause", "edge", 1),
+    ],
     failedCalls: [call("edge", "middle", 40), call("middle", "cause", 40), call("cause", "db", 40)],
-    alerts: [{ labels: { service: "middle" }, annotations: {}, state: "firing" }, { labels: { service: "db" }, annotations: {}, state: "pending" }],
+    alerts: [
+      { labels: { service: "middle" }, annotations: {}, state: "firing" },
+      { labels: { service: "db" }, annotations: {}, state: "pending" },
+    ],
     slos: [{ service: "shop", name: "up", labels: { service: "spent" }, budgetRemaining: -1 }],
     names: ["logs-only", "db"],
   });
-  assert.deepEqual(fleet.services.map(({ name, health, isOrigin }) => `${name} ${health}${isOrigin ? " origin" : ""}`),
-    ["cause failing origin", "middle failing", "edge failing", "spent degraded", "db healthy", "logs-only unknown"]);
+  assert.deepEqual(
+    fleet.services.map(({ name, health, isOrigin }) => `${name} ${health}${isOrigin ? " origin" : ""}`),
+    ["cause failing origin", "middle failing", "edge failing", "spent degraded", "db healthy", "logs-only unknown"],
+  );
   assert.deepEqual([fleet.services[0].traffic, fleet.services[4].latency], [{ rate: 200, errors: 40 }, undefined]);
-  assert.deepEqual(["edge", "cause", "db"].map((name) => originsBehind(fleet, name).map((one) => one.name)), [["cause"], [], []]);
+  assert.deepEqual(
+    ["edge", "cause", "db"].map((name) => originsBehind(fleet, name).map((one) => one.name)),
+    [["cause"], [], []],
+  );
 });
 
 test("the history of a service adds up its statuses, and keeps its gaps", () => {
-  const rates: Series[] = [{ metric: { service: "a", status_code: ERROR }, values: [[1, "2"]] }, { metric: { service: "a" }, values: [[0, "3"], [1, "4"]] }];
+  const rates: Series[] = [
+    { metric: { service: "a", status_code: ERROR }, values: [[1, "2"]] },
+    {
+      metric: { service: "a" },
+      values: [
+        [0, "3"],
+        [1, "4"],
+      ],
+    },
+  ];
   assert.deepEqual(historyOf(rates, [0, 1, 2]).get("a"), [{ rate: 3, errors: 0 }, { rate: 6, errors: 2 }, null]);
 });
 
 test("the map has callers on the left, and columns of limited height", () => {
-  const edges = Array.from({ length: 300 }, (_, n): Edge => ({ client: `s${(n * 7) % (1 + (n % 149) >> 2 || 1)}`, server: `s${1 + (n % 149)}` }));
+  const edges = Array.from({ length: 300 }, (_, n): Edge => ({
+    client: `s${(n * 7) % ((1 + (n % 149)) >> 2 || 1)}`,
+    server: `s${1 + (n % 149)}`,
+  }));
   const columns = layOut(edges, 20);
   const columnOf = (name: string) => columns.findIndex((column) => column.includes(name));
   assert.deepEqual([columns.flat().length, new Set(columns.flat()).size], [150, 150]);

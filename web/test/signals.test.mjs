@@ -2,7 +2,19 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { checkAccess, checkHarmless, checkWidth, complete, eventually, HOSTILE, loaded, open, PHONE, row, write } from "./browser.mjs";
+import {
+  checkAccess,
+  checkHarmless,
+  checkWidth,
+  complete,
+  eventually,
+  HOSTILE,
+  loaded,
+  open,
+  PHONE,
+  row,
+  write,
+} from "./browser.mjs";
 
 const { SIGNALS } = process.env;
 
@@ -16,14 +28,27 @@ const LINES = 230; /* More than a page. */
 const nanoseconds = (ms) => `${(END - 300) * 1000 + ms}000000`;
 const spanId = (n) => n.toString(16).padStart(16, "0");
 const span = (traceId, n, parent, name, more) => ({
-  traceId, spanId: spanId(n), parentSpanId: parent ? spanId(parent) : "", name, kind: 2,
-  startTimeUnixNano: nanoseconds(n), endTimeUnixNano: nanoseconds(30000 - n), ...more,
+  traceId,
+  spanId: spanId(n),
+  parentSpanId: parent ? spanId(parent) : "",
+  name,
+  kind: 2,
+  startTimeUnixNano: nanoseconds(n),
+  endTimeUnixNano: nanoseconds(30000 - n),
+  ...more,
 });
 const attributes = (pairs) => Object.entries(pairs).map(([key, stringValue]) => ({ key, value: { stringValue } }));
-const resource = (service, spans) => ({ resource: { attributes: attributes({ "service.name": service }) }, scopeSpans: [{ spans }] });
+const resource = (service, spans) => ({
+  resource: { attributes: attributes({ "service.name": service }) },
+  scopeSpans: [{ spans }],
+});
 
 async function post(path, body) {
-  const response = await fetch(SIGNALS + path, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
+  const response = await fetch(SIGNALS + path, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+  });
   assert.ok(response.ok, await response.text());
 }
 
@@ -31,18 +56,46 @@ const push = (service_name, values) => post("/loki/api/v1/push", { streams: [{ s
 
 /** The service `shop` calls `bank`, where a quarter of the requests fail. */
 async function fill() {
-  const failed = { status: { code: 2, message: HOSTILE }, attributes: attributes({ [HOSTILE]: HOSTILE }), events: [{ timeUnixNano: nanoseconds(3), name: HOSTILE }] };
+  const failed = {
+    status: { code: 2, message: HOSTILE },
+    attributes: attributes({ [HOSTILE]: HOSTILE }),
+    events: [{ timeUnixNano: nanoseconds(3), name: HOSTILE }],
+  };
   const steps = Array.from({ length: 10000 }, (_, n) => span(LARGE, n + 1, n && Math.ceil(n / 100), `step ${n + 1}`));
-  await post("/v1/traces", { resourceSpans: [
-    resource("shop", [span(FAILED, 1, 0, "buy", { status: { code: 2 } })]), resource("bank", [span(FAILED, 2, 1, "pay", failed)]), resource("batch", steps)] });
+  await post("/v1/traces", {
+    resourceSpans: [
+      resource("shop", [span(FAILED, 1, 0, "buy", { status: { code: 2 } })]),
+      resource("bank", [span(FAILED, 2, 1, "pay", failed)]),
+      resource("batch", steps),
+    ],
+  });
   await push("shop", [[nanoseconds(9), "ERROR cannot pay", { trace_id: FAILED, span_id: spanId(1) }]]);
   await push("bank", [[nanoseconds(8), `ERROR ${CAUSE} ${HOSTILE}`, { trace_id: FAILED, span_id: spanId(2) }]]);
-  await push("batch", Array.from({ length: LINES }, (_, n) => [nanoseconds(n), `level=${n % 23 ? "info" : "warn"} n=${n} trace_id=${LARGE}`]));
-  const calls = (service, code) => `traces_spanmetrics_calls_total{service="${service}",span_kind="SPAN_KIND_SERVER",status_code="STATUS_CODE_${code}"}`;
+  await push(
+    "batch",
+    Array.from({ length: LINES }, (_, n) => [
+      nanoseconds(n),
+      `level=${n % 23 ? "info" : "warn"} n=${n} trace_id=${LARGE}`,
+    ]),
+  );
+  const calls = (service, code) =>
+    `traces_spanmetrics_calls_total{service="${service}",span_kind="SPAN_KIND_SERVER",status_code="STATUS_CODE_${code}"}`;
   const rates = [
-    ...["shop", "bank"].flatMap((service) => [[calls(service, "UNSET"), 3], [calls(service, "ERROR"), 1]]),
-    ['traces_service_graph_request_total{client="shop",server="bank"}', 4], ['traces_service_graph_request_failed_total{client="shop",server="bank"}', 1]];
-  await write(SIGNALS, Array.from({ length: 31 }, (_, n) => rates.map(([series, rate]) => `${series} ${rate * 30 * n} ${(END - 900 + 30 * n) * 1000}\n`)).flat().join(""));
+    ...["shop", "bank"].flatMap((service) => [
+      [calls(service, "UNSET"), 3],
+      [calls(service, "ERROR"), 1],
+    ]),
+    ['traces_service_graph_request_total{client="shop",server="bank"}', 4],
+    ['traces_service_graph_request_failed_total{client="shop",server="bank"}', 1],
+  ];
+  await write(
+    SIGNALS,
+    Array.from({ length: 31 }, (_, n) =>
+      rates.map(([series, rate]) => `${series} ${rate * 30 * n} ${(END - 900 + 30 * n) * 1000}\n`),
+    )
+      .flat()
+      .join(""),
+  );
 }
 
 let filled;
@@ -108,7 +161,9 @@ test("lines are completed, counted, scrolled, filtered, saved, and shown in thei
 
   await page.locator("li", { hasText: "n=115 " }).locator(".log-time").press("Enter");
   await link(page, "Show context").click();
-  await page.locator('dialog li:has-text("n=114 ") + [aria-current]:has-text("n=115 ") + li:has-text("n=116 ")').waitFor();
+  await page
+    .locator('dialog li:has-text("n=114 ") + [aria-current]:has-text("n=115 ") + li:has-text("n=116 ")')
+    .waitFor();
   await page.keyboard.press("Escape");
   await page.waitForURL((url) => !url.hash.includes("context="));
 
@@ -136,7 +191,7 @@ test("a search leads to the lines of its traces, and a trace of 10,000 spans has
   await selected("step 10000");
   await page.waitForURL((url) => url.hash.includes(`span=${spanId(10000)}`));
   await loaded(page);
-  assert.ok(await tree.locator(".span-row").count() < 100);
+  assert.ok((await tree.locator(".span-row").count()) < 100);
 });
 
 test("an exemplar opens its trace", async (t) => {
@@ -146,7 +201,9 @@ test("an exemplar opens its trace", async (t) => {
   const dataPoints = [{ timeUnixNano: nanoseconds(0), asDouble: 1, exemplars }];
   const metric = { name: "paid_total", sum: { isMonotonic: true, aggregationTemporality: 2, dataPoints } };
   await post("/v1/metrics", { resourceMetrics: [{ scopeMetrics: [{ metrics: [metric] }] }] });
-  await page.goto(`${SIGNALS}/#query?g0.expr=paid_total&g0.show_exemplars=1&g0.range_input=10m&g0.end_input=${parameter(page, "end")}`);
+  await page.goto(
+    `${SIGNALS}/#query?g0.expr=paid_total&g0.show_exemplars=1&g0.range_input=10m&g0.end_input=${parameter(page, "end")}`,
+  );
   await page.getByText("1 exemplar").click();
   await page.locator(".exemplars a").click();
   await page.getByRole("treeitem", { selected: true, name: /shop buy/ }).waitFor();

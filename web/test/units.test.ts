@@ -8,7 +8,16 @@ import { suggest, typeOf } from "../src/suggest";
 import { together } from "../src/together";
 
 test("durations are those of PromQL", () => {
-  for (const [text, seconds] of [["5m", 300], ["1h30m", 5400], ["90", 90], ["250ms", 0.25], ["", null], ["0", null], ["5x", null], ["m5", null]] as const)
+  for (const [text, seconds] of [
+    ["5m", 300],
+    ["1h30m", 5400],
+    ["90", 90],
+    ["250ms", 0.25],
+    ["", null],
+    ["0", null],
+    ["5x", null],
+    ["m5", null],
+  ] as const)
     assert.equal(parseDuration(text), seconds, text);
   for (const text of ["5m", "1h30m", "2d", "250ms", "1y1w"]) assert.equal(durationText(parseDuration(text)!), text);
   assert.equal(spanText(0.0123), "12.3 ms");
@@ -38,42 +47,115 @@ test("a series is written as a selector, whatever its names are", () => {
 test("lines keep to the grid, and have gaps where samples are missing", () => {
   const times = gridOf(100, 130, 10);
   assert.deepEqual(times, [100, 110, 120, 130]);
-  const [line] = linesOf([{ metric: {}, values: [[100, "1"], [120, "NaN"], [130, "3"]] }], times, false);
+  const [line] = linesOf(
+    [
+      {
+        metric: {},
+        values: [
+          [100, "1"],
+          [120, "NaN"],
+          [130, "3"],
+        ],
+      },
+    ],
+    times,
+    false,
+  );
   assert.deepEqual(line!.values, [1, null, null, 3]);
   assert.deepEqual([line!.last, line!.mean, line!.max], [3, 2, 3]);
-  assert.deepEqual(stacked([[1, null], [2, 5]]), [[1, 0], [3, 5]]);
+  assert.deepEqual(
+    stacked([
+      [1, null],
+      [2, 5],
+    ]),
+    [
+      [1, 0],
+      [3, 5],
+    ],
+  );
   assert.equal(chooseStep(3600, 400), 10);
 });
 
 test("labels that all series share are told apart from the others", () => {
-  assert.deepEqual(splitLabels([{ job: "a", code: "1" }, { job: "a", code: "2" }]), { shared: { job: "a" }, names: ["code"] });
+  assert.deepEqual(
+    splitLabels([
+      { job: "a", code: "1" },
+      { job: "a", code: "2" },
+    ]),
+    { shared: { job: "a" }, names: ["code"] },
+  );
   assert.deepEqual(splitLabels([{ job: "a" }]), { shared: {}, names: ["job"] });
 });
 
 test("classic and native histograms become the same cells", () => {
   const classic = heatOf([
-    { metric: { le: "1" }, values: [[60, "2"]] }, { metric: { le: "2" }, values: [[60, "5"]] }, { metric: { le: "+Inf" }, values: [[60, "5"]] }]);
-  const native = heatOf([{ metric: {}, histograms: [[60, { count: "5", sum: "7", buckets: [[0, "0", "1", "2"], [0, "1", "2", "3"]] }]] }]);
+    { metric: { le: "1" }, values: [[60, "2"]] },
+    { metric: { le: "2" }, values: [[60, "5"]] },
+    { metric: { le: "+Inf" }, values: [[60, "5"]] },
+  ]);
+  const native = heatOf([
+    {
+      metric: {},
+      histograms: [
+        [
+          60,
+          {
+            count: "5",
+            sum: "7",
+            buckets: [
+              [0, "0", "1", "2"],
+              [0, "1", "2", "3"],
+            ],
+          },
+        ],
+      ],
+    },
+  ]);
   assert.deepEqual(classic, native);
-  assert.deepEqual(native!.cells, [{ time: 60, low: 0, high: 1, count: 2 }, { time: 60, low: 1, high: 2, count: 3 }]);
+  assert.deepEqual(native!.cells, [
+    { time: 60, low: 0, high: 1, count: 2 },
+    { time: 60, low: 1, high: 2, count: 3 },
+  ]);
   assert.equal(heatOf([{ metric: {}, values: [[60, "2"]] }]), null);
 });
 
 test("an export quotes what a spreadsheet would misread", () => {
-  assert.equal(csvOf({ resultType: "vector", result: [{ metric: { a: 'x,"y"' }, value: [1, "2"] }] }), 'time,a,value,count,sum\n1,"x,""y""",2,,\n');
+  assert.equal(
+    csvOf({ resultType: "vector", result: [{ metric: { a: 'x,"y"' }, value: [1, "2"] }] }),
+    'time,a,value,count,sum\n1,"x,""y""",2,,\n',
+  );
   /* A spreadsheet would take the label for a formula. */
-  assert.equal(csvOf({ resultType: "vector", result: [{ metric: { a: "=1+1", b: "-5" }, value: [1, "-2"] }] }), "time,a,b,value,count,sum\n1,'=1+1,-5,-2,,\n");
+  assert.equal(
+    csvOf({ resultType: "vector", result: [{ metric: { a: "=1+1", b: "-5" }, value: [1, "-2"] }] }),
+    "time,a,b,value,count,sum\n1,'=1+1,-5,-2,,\n",
+  );
 });
 
 test("the first graph of a metric suits its type", () => {
   assert.equal(suggest("x_total", typeOf("x_total", undefined)).expr, "sum(rate(x_total[5m]))");
-  assert.equal(suggest("x_bucket", "histogram", "job").expr, "histogram_quantile(0.9, sum by (job, le) (rate(x_bucket[5m])))");
+  assert.equal(
+    suggest("x_bucket", "histogram", "job").expr,
+    "histogram_quantile(0.9, sum by (job, le) (rate(x_bucket[5m])))",
+  );
   assert.equal(suggest("x", "histogram").expr, "histogram_quantile(0.9, sum(rate(x[5m])))");
-  assert.equal(suggest('x_bucket{job="a"}', typeOf("x_bucket", "histogram")).expr, 'histogram_quantile(0.9, sum by (le) (rate(x_bucket{job="a"}[5m])))');
+  assert.equal(
+    suggest('x_bucket{job="a"}', typeOf("x_bucket", "histogram")).expr,
+    'histogram_quantile(0.9, sum by (le) (rate(x_bucket{job="a"}[5m])))',
+  );
   assert.equal(typeOf("x_count", "histogram"), "counter");
 });
 
 test("what several processes know of the same thing is added up", () => {
-  const items = [{ name: "a", last: 2, count: 1, slowest: 5 }, { name: "b", last: 1, count: 1, slowest: 1 }, { name: "a", last: 1, count: 2, slowest: 9, error: "x" }];
-  assert.deepEqual(together(items, (one) => one.name, ["count"], ["slowest"]), [{ name: "a", last: 2, count: 3, slowest: 9, error: "x" }, { name: "b", last: 1, count: 1, slowest: 1 }]);
+  const items = [
+    { name: "a", last: 2, count: 1, slowest: 5 },
+    { name: "b", last: 1, count: 1, slowest: 1 },
+    { name: "a", last: 1, count: 2, slowest: 9, error: "x" },
+  ];
+  assert.deepEqual(
+    together(items, (one) => one.name, ["count"], ["slowest"]),
+    [
+      { name: "a", last: 2, count: 3, slowest: 9, error: "x" },
+      { name: "b", last: 1, count: 1, slowest: 1 },
+    ],
+  );
 });

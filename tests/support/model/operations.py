@@ -1,7 +1,7 @@
 """What a step can do. Each operation acts on the system and makes the same change in the model.
 
-The arguments of a step do not depend on earlier steps, and a step that makes no sense at its place does nothing. So any part of a sequence
-is a sequence, too, which is what shortening needs."""
+The arguments of a step do not depend on earlier steps, and a step that makes no sense at its place does nothing. So any
+part of a sequence is a sequence, too, which is what shortening needs."""
 import collections
 import copy
 import time
@@ -11,9 +11,37 @@ import traces
 
 from . import protocols
 from .compare import compare, compare_span_metrics, results_of
-from .state import (ALERT_INPUT, DAY, DEFAULT_SETTINGS, GAUGE, HISTOGRAM, HOUR, LIVE, MINUTE, OLD, OLD_DAYS, RECENT_DAYS, RETENTION, RULE_INTERVAL, SECOND,
-                    SELECTED_ID, SELECTED_OLD, SERIES_LIMIT, SPAN_TENANT, START, TODAY, TRACES, Data, Expression, Line, Mismatch, Senders, Series,
-                    text_of, value_at)
+from .state import (
+    ALERT_INPUT,
+    DAY,
+    DEFAULT_SETTINGS,
+    GAUGE,
+    HISTOGRAM,
+    HOUR,
+    LIVE,
+    MINUTE,
+    OLD,
+    OLD_DAYS,
+    RECENT_DAYS,
+    RETENTION,
+    RULE_INTERVAL,
+    SECOND,
+    SELECTED_ID,
+    SELECTED_OLD,
+    SERIES_LIMIT,
+    SPAN_TENANT,
+    START,
+    TODAY,
+    TRACES,
+    Data,
+    Expression,
+    Line,
+    Mismatch,
+    Senders,
+    Series,
+    text_of,
+    value_at,
+)
 from .system import patiently
 
 Operation = collections.namedtuple("Operation", "run weight choices")
@@ -25,10 +53,13 @@ DAYS_AGO = [(TODAY - day) // DAY for day in RECENT_DAYS + 2 * OLD_DAYS]
 
 
 def operation(weight, **choices):
-    """Registers an operation. A step draws each argument from its choices. An operation with the weight 0 ends each sequence."""
+    """Registers an operation. A step draws each argument from its choices. An operation with the weight 0 ends each
+    sequence."""
+
     def register(run):
         OPERATIONS[run.__name__] = Operation(run, weight, choices)
         return run
+
     return register
 
 
@@ -39,8 +70,13 @@ def stored(refusal):
 
 # ---- Gauges and native histograms ----
 
+
 def write_samples(system, model, protocol, series, times, **labels):
-    samples = [(ms, value_at(series, ms)) for ms in times if not model.data.hides(series, ms) and not model.may_delete(series, ms)]
+    samples = [
+        (ms, value_at(series, ms))
+        for ms in times
+        if not model.data.hides(series, ms) and not model.may_delete(series, ms)
+    ]
     if not samples:
         return
 
@@ -66,12 +102,25 @@ def write(system, model, protocol, tenant, id, count):
     write_samples(system, model, protocol, Series(tenant, GAUGE, id), [model.next_live_time() for _ in range(count)])
 
 
-@operation(10, protocol=PROTOCOLS, tenant=TENANTS, id=IDS, days_ago=DAYS_AGO, hour=[0, 1, 20], count=[1, 9, 30], reverse=BOTH)
+@operation(
+    10, protocol=PROTOCOLS, tenant=TENANTS, id=IDS, days_ago=DAYS_AGO, hour=[0, 1, 20], count=[1, 9, 30], reverse=BOTH
+)
 def write_late(system, model, protocol, tenant, id, days_ago, hour, count, reverse):
-    write_samples(system, model, protocol, Series(tenant, GAUGE, id), sorted(times_of(days_ago, hour, count), reverse=reverse))
+    write_samples(
+        system, model, protocol, Series(tenant, GAUGE, id), sorted(times_of(days_ago, hour, count), reverse=reverse)
+    )
 
 
-@operation(4, protocol=["histograms_1", "histograms_2"], tenant=TENANTS, id="ab", days_ago=DAYS_AGO + 3 * [None], hour=[0, 20], count=[1, 9, 30], reverse=BOTH)
+@operation(
+    4,
+    protocol=["histograms_1", "histograms_2"],
+    tenant=TENANTS,
+    id="ab",
+    days_ago=DAYS_AGO + 3 * [None],
+    hour=[0, 20],
+    count=[1, 9, 30],
+    reverse=BOTH,
+)
 def write_histograms(system, model, protocol, tenant, id, days_ago, hour, count, reverse):
     times = [model.next_live_time() for _ in range(count)] if days_ago is None else times_of(days_ago, hour, count)
     write_samples(system, model, protocol, Series(tenant, HISTOGRAM, id), sorted(times, reverse=reverse))
@@ -97,7 +146,11 @@ def import_blocks(system, model, tenant, id, days_ago, hour):
 @operation(2)
 def write_exemplar(system, model):
     series, ms = Series("one", "traced", "a"), model.next_live_time()
-    stored(protocols.remote_write_2(system, series, [(ms, 1.0)], {}, [({"trace_id": "%x" % ms}, 1.0, ms)], (2, "Has exemplars.", "")))
+    stored(
+        protocols.remote_write_2(
+            system, series, [(ms, 1.0)], {}, [({"trace_id": "%x" % ms}, 1.0, ms)], (2, "Has exemplars.", "")
+        )
+    )
     model.data.add(series, [(ms, 1.0)])
     model.data.exemplars.add((ms, "%x" % ms))
     model.data.metadata[series.name] = "Has exemplars."
@@ -108,10 +161,15 @@ def write_limited(system, model, protocol, numbers):
     """Writes to a tenant that may have SERIES_LIMIT series."""
     active = model.senders.active
     for number in numbers:
-        series, samples = Series("limited", GAUGE, "%s-%d" % (model.senders.id, number)), [(model.next_live_time(), 1.0)]
+        series, samples = Series("limited", GAUGE, "%s-%d" % (model.senders.id, number)), [
+            (model.next_live_time(), 1.0)
+        ]
         refusal = protocols.SENDERS[protocol](system, series, samples, {})
         if (refusal is None) != (series in active or len(active) < SERIES_LIMIT):
-            raise Mismatch("the limit admits the first series, and only them", "%s after %s: %s" % (series.id, sorted(s.id for s in active), refusal or "stored"))
+            raise Mismatch(
+                "the limit admits the first series, and only them",
+                "%s after %s: %s" % (series.id, sorted(s.id for s in active), refusal or "stored"),
+            )
         if refusal is None:
             active.add(series)
             model.data.add(series, samples)
@@ -120,7 +178,8 @@ def write_limited(system, model, protocol, numbers):
 # ---- An HA pair ----
 
 SCRAPE_INTERVAL = 15 * SECOND
-# The replicas scrape almost at the same time. So each scrape that one of them delivers must give exactly one sample: the first that arrives.
+# The replicas scrape almost at the same time. So each scrape that one of them delivers must give exactly one sample:
+# the first that arrives.
 OFFSETS = {"a": 0, "b": 300}
 
 
@@ -134,7 +193,8 @@ def deliver(system, model, protocol, replica, scrapes):
 
 @operation(5, protocol=PROTOCOLS[:2], missed=[0, 0, 2, 5], replicas=["ab", "ba", "a", "b"])
 def pair_scrape(system, model, protocol, missed, replicas):
-    """Both replicas miss some scrapes. Then those in `replicas` deliver four, which is enough to show the scrape interval."""
+    """Both replicas miss some scrapes. Then those in `replicas` deliver four, which is enough to show the scrape
+    interval."""
     first = model.streams.pair_scrapes + missed
     if LIVE + first * SCRAPE_INTERVAL < START:
         for scrape in range(first, first + 4):
@@ -190,19 +250,27 @@ def delta_repeated(system, model):
 
 @operation(1)
 def delta_late(system, model):
-    """A point was overtaken by the last request. The sums after it are stored already, so the sender must hear that it does not count."""
-    if model.streams.delta_request and send_deltas(system, [(min(model.streams.delta_request)[0] - SECOND, 100.0)]) is None:
+    """A point was overtaken by the last request. The sums after it are stored already, so the sender must hear that it
+    does not count."""
+    if (
+        model.streams.delta_request
+        and send_deltas(system, [(min(model.streams.delta_request)[0] - SECOND, 100.0)]) is None
+    ):
         raise Mismatch("a point that does not count is reported", "the response has no rejected points")
 
 
 # ---- Logs ----
 
+
 @operation(6, tenant=TENANTS, id="ab", days_ago=DAYS_AGO + [0, 0], count=[1, 4, 12], repeated=BOTH)
 def write_lines(system, model, tenant, id, days_ago, count, repeated):
     """Sends lines of two days, newest first. Many have the same timestamp as others, also of earlier steps."""
-    lines = [Line(tenant, id, TODAY - (days_ago + n // 8) * DAY + (30 - n % 8 // 2) * SECOND, model.sent_lines + n) for n in range(count)]
+    lines = [
+        Line(tenant, id, TODAY - (days_ago + n // 8) * DAY + (30 - n % 8 // 2) * SECOND, model.sent_lines + n)
+        for n in range(count)
+    ]
     model.sent_lines += count
-    body = logs.json_body([({"id": id}, [(line.ms * 10 ** 6, text_of(line)) for line in lines])])
+    body = logs.json_body([({"id": id}, [(line.ms * 10**6, text_of(line)) for line in lines])])
     for _ in range(1 + repeated):
         system.call("POST", logs.PUSH, tenant, body=body, headers={"Content-Type": "application/json"})
     model.data.lines.update(lines)
@@ -210,26 +278,65 @@ def write_lines(system, model, tenant, id, days_ago, count, repeated):
 
 @operation(2, tenant=TENANTS, ids=["a", "a|b", "[a-b]?"], days_ago=DAYS_AGO + 4 * [None], word=["", "odd", "even"])
 def delete_lines(system, model, tenant, ids, days_ago, word):
-    start, end = (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY, TODAY - days_ago * DAY + 29 * SECOND)
-    system.call("POST", "/loki/api/v1/delete", tenant, start=start // 1000, end=end // 1000, query='{id=~"%s"} |= "%s"' % (ids, word))
-    model.data.lines -= {line for line in model.data.lines
-                         if line.tenant == tenant and line.id in ids and start <= line.ms <= end and word in text_of(line)}
+    start, end = (
+        (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY, TODAY - days_ago * DAY + 29 * SECOND)
+    )
+    system.call(
+        "POST",
+        "/loki/api/v1/delete",
+        tenant,
+        start=start // 1000,
+        end=end // 1000,
+        query='{id=~"%s"} |= "%s"' % (ids, word),
+    )
+    model.data.lines -= {
+        line
+        for line in model.data.lines
+        if line.tenant == tenant and line.id in ids and start <= line.ms <= end and word in text_of(line)
+    }
 
 
 # ---- Traces ----
+
 
 @operation(6, days_ago=DAYS_AGO + [0, 0], calls=[1, 2, 7], repeated=BOTH, protobuf=BOTH)
 def write_spans(system, model, days_ago, calls, repeated, protobuf):
     """Sends calls between two services. The spans of the servers come first, in a request of their own."""
     numbers = range(model.sent_spans + 1, model.sent_spans + 2 * calls, 2)
     model.sent_spans += 2 * calls
-    clients = [traces.Span(1 + n // 2 % TRACES, n, (TODAY - days_ago * DAY + n * SECOND) * traces.MS, 20 * traces.MS, "client-" + model.senders.id,
-                           kind=traces.CLIENT, attributes={"number": n}) for n in numbers]
-    servers = [traces.Span(client.trace_id, n + 1, client.start + 1, n % 16 * traces.MS, "server-" + model.senders.id, parent_id=n, kind=traces.SERVER,
-                           status=traces.UNSET if n % 3 else traces.ERROR) for n, client in zip(numbers, clients)]
+    clients = [
+        traces.Span(
+            1 + n // 2 % TRACES,
+            n,
+            (TODAY - days_ago * DAY + n * SECOND) * traces.MS,
+            20 * traces.MS,
+            "client-" + model.senders.id,
+            kind=traces.CLIENT,
+            attributes={"number": n},
+        )
+        for n in numbers
+    ]
+    servers = [
+        traces.Span(
+            client.trace_id,
+            n + 1,
+            client.start + 1,
+            n % 16 * traces.MS,
+            "server-" + model.senders.id,
+            parent_id=n,
+            kind=traces.SERVER,
+            status=traces.UNSET if n % 3 else traces.ERROR,
+        )
+        for n, client in zip(numbers, clients)
+    ]
     for spans in [servers, clients] * (1 + repeated):
-        system.call("POST", traces.PATH, SPAN_TENANT, body=traces.protobuf_body(spans) if protobuf else traces.json_body(spans),
-                    headers={"Content-Type": traces.PROTOBUF if protobuf else traces.JSON})
+        system.call(
+            "POST",
+            traces.PATH,
+            SPAN_TENANT,
+            body=traces.protobuf_body(spans) if protobuf else traces.json_body(spans),
+            headers={"Content-Type": traces.PROTOBUF if protobuf else traces.JSON},
+        )
     model.data.spans.update({(span.trace_id, span.span_id): span for span in clients + servers})
     model.senders.spans += clients + servers
 
@@ -245,6 +352,7 @@ def await_span_metrics(system, model):
 
 # ---- Blocks and retention ----
 
+
 @operation(3)
 def flush(system, model):
     system.call("POST", "/api/v1/admin/backup")  # Only this call flushes without a compaction.
@@ -257,16 +365,37 @@ def compact(system, model):
 
 
 # Matchers, with the values that they select.
-NAME_MATCHERS = {'__name__=~"%s|%s"' % (GAUGE, HISTOGRAM): [GAUGE, HISTOGRAM], '__name__="%s"' % GAUGE: [GAUGE], '__name__="%s"' % HISTOGRAM: [HISTOGRAM]}
-ID_MATCHERS = {'id="a"': "a", 'id=~"b"': "b", 'id=~"c|d"': "cd", 'id=~".+"': IDS, 'id!="a"': "bcd", 'id!~"[b-c]"': "ad", 'absent=""': IDS, 'id=""': ""}
+NAME_MATCHERS = {
+    '__name__=~"%s|%s"' % (GAUGE, HISTOGRAM): [GAUGE, HISTOGRAM],
+    '__name__="%s"' % GAUGE: [GAUGE],
+    '__name__="%s"' % HISTOGRAM: [HISTOGRAM],
+}
+ID_MATCHERS = {
+    'id="a"': "a",
+    'id=~"b"': "b",
+    'id=~"c|d"': "cd",
+    'id=~".+"': IDS,
+    'id!="a"': "bcd",
+    'id!~"[b-c]"': "ad",
+    'absent=""': IDS,
+    'id=""': "",
+}
 
 
-@operation(3, tenant=TENANTS, names=list(NAME_MATCHERS), ids=list(ID_MATCHERS), days_ago=DAYS_AGO + [0, None], erase=BOTH)
+@operation(
+    3, tenant=TENANTS, names=list(NAME_MATCHERS), ids=list(ID_MATCHERS), days_ago=DAYS_AGO + [0, None], erase=BOTH
+)
 def delete(system, model, tenant, names, ids, days_ago, erase):
     """Deletes the first hour of a day, or all samples. Downsampled data is deleted in whole hours."""
     start, end = (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY + 1, TODAY - days_ago * DAY + HOUR)
-    system.call("POST", "/api/v1/admin/tsdb/delete_series", tenant, start=start / 1000, end=end / 1000,
-                **{"match[]": "{%s, %s}" % (names, ids)})
+    system.call(
+        "POST",
+        "/api/v1/admin/tsdb/delete_series",
+        tenant,
+        start=start / 1000,
+        end=end / 1000,
+        **{"match[]": "{%s, %s}" % (names, ids)},
+    )
     for id in ID_MATCHERS[ids]:
         for name in NAME_MATCHERS[names]:
             model.data.delete(Series(tenant, name, id), start, end)
@@ -314,19 +443,22 @@ def retention_size(system, model, enabled, restart):
 
 @operation(0)
 def pass_grace_period(system, model):
-    """Lets the time pass that a shorter retention waits. This is always the last step, because series would expire at times that the model
-    does not know. A cluster cannot do it: it would take the jump of its monotonic clocks for a failure of the network."""
+    """Lets the time pass that a shorter retention waits. This is always the last step, because series would expire at
+    times that the model does not know. A cluster cannot do it: it would take the jump of its monotonic clocks for a
+    failure of the network."""
     if system.clustered:
         return
     system.set_rule(None, None)
     model.data.delete(ALERT_INPUT, 0, START + DAY)
     system.call("POST", "/api/v1/admin/tsdb/delete_series", "rules", **{"match[]": ALERT_INPUT.name})
-    configure(system, model, False, size_limit=False)  # The model does not know which samples are in the blocks that this would delete.
+    # The model does not know which samples are in the blocks that this would delete.
+    configure(system, model, False, size_limit=False)
     for series in list(model.data.samples):
         if model.settings["selector"] and series.id == SELECTED_ID:
             model.data.delete(series, 0, SELECTED_OLD)
     if model.settings["keep_downsampled"]:
-        downsample(system, model, True, False)  # Otherwise the model would have to know which samples were downsampled in time.
+        # Otherwise the model would have to know which samples were downsampled in time.
+        downsample(system, model, True, False)
     elif model.settings["retention"] != "0s":
         for series in list(model.data.samples):
             model.data.delete(series, 0, OLD)
@@ -343,6 +475,7 @@ def pass_grace_period(system, model):
 
 
 # ---- Backups ----
+
 
 @operation(3)
 def backup(system, model):
@@ -406,7 +539,10 @@ def load_rule(system, model):
 
     def attempt():
         results = results_of(system)
-        return any(ms > loaded and value == factor for ms, value in results.items()), "the last results are %s" % sorted(results.items())[-3:]
+        return (
+            any(ms > loaded and value == factor for ms, value in results.items()),
+            "the last results are %s" % sorted(results.items())[-3:],
+        )
 
     patiently("a rule has results", attempt)
     model.gap_since = float("inf")
@@ -416,7 +552,8 @@ def load_rule(system, model):
 
 @operation(2)
 def rule_edit(system, model):
-    """Creates the rule, or changes its expression. The new one also makes up the evaluations that are still due, as after a restart."""
+    """Creates the rule, or changes its expression. The new one also makes up the evaluations that are still due, as
+    after a restart."""
     since = last_evaluation(model, model.data) + RULE_INTERVAL if model.expressions else system.now()
     model.expressions.append(Expression(len(model.expressions) + 1, min(since, model.gap_since, system.now())))
     load_rule(system, model)
@@ -427,22 +564,26 @@ def rule_rename(system, model):
     """Renames the file and the group."""
     if model.expressions:
         model.renames += 1
-        if model.gap_since < float("inf"):  # The new name may make up the evaluations since a backup, also where the old one has results.
+        # The new name may make up the evaluations since a backup, also where the old one has results.
+        if model.gap_since < float("inf"):
             model.overlaps += model.before_restores
         load_rule(system, model)
-        # The group continues from its stored state, which is one evaluation behind its results if the ruler was killed between the two.
-        # The rulers of a cluster also read their files one after the other.
+        # The group continues from its stored state, which is one evaluation behind its results if the ruler was killed
+        # between the two. The rulers of a cluster also read their files one after the other.
         last = max(model.data.results, default=0)
         model.overlaps.append((last - RULE_INTERVAL, system.now() if system.clustered else last))
 
 
 @operation(1)
 def rule_backfill(system, model):
-    """Fills the five seconds before the first result. The time range of the command has results, too, which must stay as they are."""
+    """Fills the five seconds before the first result. The time range of the command has results, too, which must stay
+    as they are."""
     if model.data.results and model.data.samples.get(RULE_INPUT):
         first, factor = min(model.data.results), model.expressions[-1].factor
         start = (first // SECOND - 5) * SECOND
-        system.command("backfill-rules", "--tenant", "rules", "--from", str(start // SECOND), "--to", str(first // SECOND + 2))
+        system.command(
+            "backfill-rules", "--tenant", "rules", "--from", str(start // SECOND), "--to", str(first // SECOND + 2)
+        )
         new = results_of(system).items() - model.data.results.items()
         model.backfilled |= {(ms, value) for ms, value in new if start <= ms < first + 2 * SECOND and value == factor}
         if sum(ms < first for ms, _ in new) < 8:
@@ -473,6 +614,7 @@ def alert_input(system, model, value):
 
 # ---- Shards ----
 
+
 @operation(4, shard=range(6), wait=[False, False, True])
 def split(system, model, shard, wait):
     """Splits a shard of a cluster. Unless it waits, the next steps run during the split."""
@@ -487,6 +629,7 @@ def compare_replicas(system, model):
 
 
 # ---- Processes ----
+
 
 @operation(2)
 def reload(system, model):

@@ -1,5 +1,5 @@
-"""Sends the samples of one series in each protocol. A sender takes (system, series, samples, more labels), where samples are (time, value),
-and returns None if all are stored, or else the reason that the store has given."""
+"""Sends the samples of one series in each protocol. A sender takes (system, series, samples, more labels), where
+samples are (time, value), and returns None if all are stored, or else the reason that the store has given."""
 import json
 import struct
 import subprocess
@@ -23,7 +23,11 @@ def refusal(reply):
 
 
 def remote_write(system, series, body, content_type):
-    return refusal(post(system, series, "/api/v1/write", snappy(body), {"Content-Type": content_type, "Content-Encoding": "snappy"}))
+    return refusal(
+        post(
+            system, series, "/api/v1/write", snappy(body), {"Content-Type": content_type, "Content-Encoding": "snappy"}
+        )
+    )
 
 
 def remote_write_1(system, series, samples, labels):
@@ -31,7 +35,12 @@ def remote_write_1(system, series, samples, labels):
 
 
 def remote_write_2(system, series, samples, labels, exemplars=(), metadata=None):
-    return remote_write(system, series, v2_request([(dict(labels, __name__=series.name, id=series.id), samples, exemplars, metadata)]), V2)
+    return remote_write(
+        system,
+        series,
+        v2_request([(dict(labels, __name__=series.name, id=series.id), samples, exemplars, metadata)]),
+        V2,
+    )
 
 
 def histograms_of(samples):
@@ -39,11 +48,18 @@ def histograms_of(samples):
 
 
 def histograms_1(system, series, samples, labels):
-    return remote_write(system, series, v1_series(dict(labels, __name__=series.name, id=series.id), [], (), histograms_of(samples)), V1)
+    return remote_write(
+        system, series, v1_series(dict(labels, __name__=series.name, id=series.id), [], (), histograms_of(samples)), V1
+    )
 
 
 def histograms_2(system, series, samples, labels):
-    return remote_write(system, series, v2_request([(dict(labels, __name__=series.name, id=series.id), [], (), None, *histograms_of(samples))]), V2)
+    return remote_write(
+        system,
+        series,
+        v2_request([(dict(labels, __name__=series.name, id=series.id), [], (), None, *histograms_of(samples))]),
+        V2,
+    )
 
 
 def exposition(series, samples, labels):
@@ -58,15 +74,34 @@ def text_format(system, series, samples, labels):
 def influx(system, series, samples, labels):
     measurement, field = series.name.split("_")
     tags = ",".join("%s=%s" % pair for pair in dict(labels, id=series.id).items())
-    return refusal(post(system, series, "/write", "".join("%s,%s %s=%r %d\n" % (measurement, tags, field, value, ms) for ms, value in samples), precision="ms"))
+    return refusal(
+        post(
+            system,
+            series,
+            "/write",
+            "".join("%s,%s %s=%r %d\n" % (measurement, tags, field, value, ms) for ms, value in samples),
+            precision="ms",
+        )
+    )
 
 
 def otlp_protobuf(system, series, samples, labels, delta=False):
     """Sends a gauge, or with `delta` an up-down counter with delta temporality."""
     attributes = [message({1: name, 2: message({1: text})}) for name, text in dict(labels, id=series.id).items()]
-    points = [message({3: Fixed64(ms * 10 ** 6), 4: Fixed64(struct.unpack("<Q", struct.pack("<d", value))[0]), 7: attributes}) for ms, value in samples]
-    metric = message({1: series.name, 7: message({1: points, 2: 1})} if delta else {1: series.name, 5: message({1: points})})
-    reply = post(system, series, "/v1/metrics", message({1: message({2: message({2: metric})})}), {"Content-Type": "application/x-protobuf"})
+    points = [
+        message({3: Fixed64(ms * 10**6), 4: Fixed64(struct.unpack("<Q", struct.pack("<d", value))[0]), 7: attributes})
+        for ms, value in samples
+    ]
+    metric = message(
+        {1: series.name, 7: message({1: points, 2: 1})} if delta else {1: series.name, 5: message({1: points})}
+    )
+    reply = post(
+        system,
+        series,
+        "/v1/metrics",
+        message({1: message({2: message({2: metric})})}),
+        {"Content-Type": "application/x-protobuf"},
+    )
     if reply.status != 200:
         return repr(reply)
     partial = fields(fields(reply.body).get(1, [b""])[0])
@@ -75,10 +110,16 @@ def otlp_protobuf(system, series, samples, labels, delta=False):
 
 def otlp_json(system, series, samples, labels):
     attributes = [{"key": name, "value": {"stringValue": text}} for name, text in dict(labels, id=series.id).items()]
-    points = [{"timeUnixNano": str(ms * 10 ** 6), "asDouble": value, "attributes": attributes} for ms, value in samples]
-    body = {"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": series.name, "gauge": {"dataPoints": points}}]}]}]}
+    points = [{"timeUnixNano": str(ms * 10**6), "asDouble": value, "attributes": attributes} for ms, value in samples]
+    body = {
+        "resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": series.name, "gauge": {"dataPoints": points}}]}]}]
+    }
     reply = post(system, series, "/v1/metrics", json.dumps(body), {"Content-Type": "application/json"})
-    return repr(reply) if reply.status != 200 or int(reply.json().get("partialSuccess", {}).get("rejectedDataPoints", 0)) > 0 else None
+    return (
+        repr(reply)
+        if reply.status != 200 or int(reply.json().get("partialSuccess", {}).get("rejectedDataPoints", 0)) > 0
+        else None
+    )
 
 
 def import_blocks(system, series, samples, labels):
@@ -86,7 +127,11 @@ def import_blocks(system, series, samples, labels):
     with tempfile.TemporaryDirectory(dir=system.folder.name) as folder:
         with open(folder + "/samples", "w") as file:
             file.write(exposition(series, sorted(samples), {}) + "# EOF\n")
-        subprocess.run(["promtool", "tsdb", "create-blocks-from", "openmetrics", folder + "/samples", folder + "/blocks"], check=True, capture_output=True)
+        subprocess.run(
+            ["promtool", "tsdb", "create-blocks-from", "openmetrics", folder + "/samples", folder + "/blocks"],
+            check=True,
+            capture_output=True,
+        )
         options = [word for pair in labels.items() for word in ("--label", "%s=%s" % pair)]
         code = system.command("import", "--tenant", series.tenant, *options, folder + "/blocks", codes=(0, 3))
     return None if code == 0 else "tidemark import has exit code 3"

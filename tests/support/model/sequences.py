@@ -16,13 +16,17 @@ Failure = collections.namedtuple("Failure", "steps mismatch logs")
 
 
 def draw(seed, count, names):
-    """Returns steps that have each of these operations. A seed prefers some of them, so that rare combinations get long runs, too."""
+    """Returns steps that have each of these operations. A seed prefers some of them, so that rare combinations get long
+    runs, too."""
     rng = random.Random(seed)
     weights = [OPERATIONS[name].weight * rng.choice((1, 1, 3)) for name in names]
     last = [name for name in names if OPERATIONS[name].weight == 0]
     chosen = [name for name in names if name not in last] + rng.choices(names, weights, k=max(0, count - len(names)))
     rng.shuffle(chosen)
-    return [(name, rng.randrange(3), {key: rng.choice(choices) for key, choices in OPERATIONS[name].choices.items()}) for name in chosen + last]
+    return [
+        (name, rng.randrange(3), {key: rng.choice(choices) for key, choices in OPERATIONS[name].choices.items()})
+        for name in chosen + last
+    ]
 
 
 def run(steps, clustered):
@@ -47,8 +51,8 @@ def run(steps, clustered):
 
 
 def shorten(failure, rerun, seconds):
-    """Leaves out steps as long as rerun(steps) breaks the same promise: first each operation as a whole, then ever shorter runs of steps
-    (delta debugging). Returns the shortest failure that it has found in time."""
+    """Leaves out steps as long as rerun(steps) breaks the same promise: first each operation as a whole, then ever
+    shorter runs of steps (delta debugging). Returns the shortest failure that it has found in time."""
     deadline = time.monotonic() + seconds
 
     def fails_with(steps):
@@ -65,7 +69,7 @@ def shorten(failure, rerun, seconds):
     while length > 1:
         length, at = (length + 1) // 2, 0
         while at + length < len(failure.steps):
-            if not fails_with(failure.steps[:at] + failure.steps[at + length:]):
+            if not fails_with(failure.steps[:at] + failure.steps[at + length :]):
                 at += length
     return failure
 

@@ -1,4 +1,5 @@
-"""The model: what the store must have. It knows nothing of shards, heads, blocks or processes. All times are in milliseconds since 1970."""
+"""The model: what the store must have. It knows nothing of shards, heads, blocks or processes. All times are in
+milliseconds since 1970."""
 import collections
 import copy
 import dataclasses
@@ -6,8 +7,8 @@ import dataclasses
 SECOND, MINUTE, HOUR, DAY = 1000, 60000, 3600000, 86400000
 BLOCK_RANGE = 14 * DAY
 
-# The clocks of all processes show this time when a sequence begins. So a sample is in the same block range on any day. It is in January 2026: with
-# a clock that is ahead of the file system's, new blocks would look like old orphans.
+# The clocks of all processes show this time when a sequence begins. So a sample is in the same block range on any day.
+# It is in January 2026: with a clock that is ahead of the file system's, new blocks would look like old orphans.
 TODAY = 1462 * BLOCK_RANGE + 7 * DAY
 START = TODAY + 90 * MINUTE
 # Senders that write in order begin here.
@@ -29,7 +30,8 @@ RULE_INTERVAL = 500
 
 # A series has one label besides its name, `id`.
 Series = collections.namedtuple("Series", "tenant name id")
-# The metrics that get late samples. The model has the count of a native histogram as its value, and buckets_of() gives the rest.
+# The metrics that get late samples. The model has the count of a native histogram as its value, and buckets_of() gives
+# the rest.
 GAUGE, HISTOGRAM = "load_value", "latency"
 # The alerting rule is active while the last sample of this series is 1.
 ALERT_INPUT = Series("rules", "alarm", "a")
@@ -59,11 +61,14 @@ class Mismatch(AssertionError):
 @dataclasses.dataclass
 class Data:
     """What a backup holds."""
+
     samples: dict = dataclasses.field(default_factory=dict)  # {series: {time: value}}
-    downsampled: set = dataclasses.field(default_factory=set)  # The (series, hour) of which only downsampled data may be left.
+    # The (series, hour) of which only downsampled data may be left.
+    downsampled: set = dataclasses.field(default_factory=set)
     exemplars: set = dataclasses.field(default_factory=set)  # (time, trace id)
     metadata: dict = dataclasses.field(default_factory=dict)  # {metric: help}
-    results: dict = dataclasses.field(default_factory=dict)  # {time: value} of the recording rule, as far as queries have shown them
+    # {time: value} of the recording rule, as far as queries have shown them
+    results: dict = dataclasses.field(default_factory=dict)
     lines: set = dataclasses.field(default_factory=set)  # The retention of samples does not apply to them.
     spans: dict = dataclasses.field(default_factory=dict)  # {(trace id, span id): traces.Span}
     alert: Alert = None  # As the API has shown it last.
@@ -72,14 +77,21 @@ class Data:
         self.samples.setdefault(series, {}).update(samples)
 
     def delete(self, series, start, end):
-        self.samples[series] = {ms: value for ms, value in self.samples.get(series, {}).items() if not start <= ms <= end}
-        self.downsampled = {(other, hour) for other, hour in self.downsampled if other != series or not start // HOUR <= hour < end // HOUR}
+        self.samples[series] = {
+            ms: value for ms, value in self.samples.get(series, {}).items() if not start <= ms <= end
+        }
+        self.downsampled = {
+            (other, hour)
+            for other, hour in self.downsampled
+            if other != series or not start // HOUR <= hour < end // HOUR
+        }
 
     def is_downsampled(self, series, ms):
         return (series, ms // HOUR) in self.downsampled
 
     def hides(self, series, ms):
-        """Returns true if a new sample might not be visible: downsampled data stands in for all samples of its series and hour."""
+        """Returns true if a new sample might not be visible: downsampled data stands in for all samples of its series
+        and hour."""
         return self.is_downsampled(series, ms) and ms not in self.samples[series]
 
     def hides_some(self, other):
@@ -102,6 +114,7 @@ class Data:
 @dataclasses.dataclass
 class Streams:
     """How far the HA pair and the sender of deltas have got. A backup holds what the store remembers of them."""
+
     pair_scrapes: int = 0  # The number of the next scrape of the HA pair.
     delta_points: int = 0  # The number of the next data point with delta temporality.
     delta_request: list = dataclasses.field(default_factory=list)  # The points of the last request.
@@ -109,7 +122,9 @@ class Streams:
 
 @dataclasses.dataclass
 class Senders:
-    """What the store remembers of other senders. A backup does not hold it, so a new store gets new series, with another `id`."""
+    """What the store remembers of other senders. A backup does not hold it, so a new store gets new series, with
+    another `id`."""
+
     id: str
     active: set = dataclasses.field(default_factory=set)  # The series that count for the limit.
     spans: list = dataclasses.field(default_factory=list)  # Those that the span metrics count.
@@ -118,12 +133,19 @@ class Senders:
 @dataclasses.dataclass
 class Expression:
     """A version of the recording rule. All its results have the value `factor`."""
+
     factor: int
     since: int
     until: float = float("inf")
 
 
-DEFAULT_SETTINGS = {"retention": "0s", "downsample": False, "keep_downsampled": False, "selector": False, "size_limit": False}
+DEFAULT_SETTINGS = {
+    "retention": "0s",
+    "downsample": False,
+    "keep_downsampled": False,
+    "selector": False,
+    "size_limit": False,
+}
 
 
 class Model:
@@ -141,11 +163,13 @@ class Model:
         self.sent_spans = 0
         self.expressions = []
         self.renames = 0
-        self.gap_since = float("inf")  # After a restore, evaluations from this time on may be due although later ones have results.
+        # After a restore, evaluations from this time on may be due although later ones have results.
+        self.gap_since = float("inf")
         self.backup_renames = 0
         self.backup_gap_since = float("inf")  # A backup that follows a restore may have such a gap.
         self.overlaps = []  # The (start, end) of times in which a renamed group may have run under both names.
-        self.before_restores = []  # The (start, end) of times in which a new store evaluated the group without its restored state.
+        # The (start, end) of times in which a new store evaluated the group without its restored state.
+        self.before_restores = []
         self.backfilled = set()  # The (time, value) of results that were filled in on request.
 
     def next_live_time(self):
@@ -156,27 +180,34 @@ class Model:
         return self.settings["retention"] != "0s" and ms < OLD
 
     def may_delete(self, series, ms):
-        """Returns true if a new sample might be accepted and then deleted, because a shard without older data applies a setting at once."""
-        return ((self.had_selector and series.id == SELECTED_ID and ms < SELECTED_OLD)
-                or (self.settings["size_limit"] and series.tenant == SIZED_TENANT))
+        """Returns true if a new sample might be accepted and then deleted, because a shard without older data applies a
+        setting at once."""
+        return (self.had_selector and series.id == SELECTED_ID and ms < SELECTED_OLD) or (
+            self.settings["size_limit"] and series.tenant == SIZED_TENANT
+        )
 
     def is_alerting(self):
         samples = self.data.samples.get(ALERT_INPUT)
         return bool(self.expressions and samples and samples[max(samples)] == 1)
 
     def expire(self):
-        """A shorter retention deletes nothing during its grace period. Only samples that are downsampled may go at once."""
+        """A shorter retention deletes nothing during its grace period. Only samples that are downsampled may go at
+        once."""
         by_age = self.settings["retention"] != "0s" and self.settings["keep_downsampled"]
         for series, samples in self.data.samples.items():
             by_size = self.settings["size_limit"] and series.tenant == SIZED_TENANT
-            self.data.downsampled |= {(series, ms // HOUR) for ms in samples if (by_age and ms < OLD) or (by_size and ms < SELECTED_OLD)}
+            self.data.downsampled |= {
+                (series, ms // HOUR) for ms in samples if (by_age and ms < OLD) or (by_size and ms < SELECTED_OLD)
+            }
 
 
 def value_at(series, ms):
-    """Returns the value of a gauge. It depends only on series and time, so that no two writes conflict. Sums of such values are exact."""
+    """Returns the value of a gauge. It depends only on series and time, so that no two writes conflict. Sums of such
+    values are exact."""
     return float((ms // SECOND * 7 + ord(series.id[0])) % 101)
 
 
 def buckets_of(count):
-    """Returns the counts of a native histogram's buckets in schema 0, from (1, 2] on. The bucket layout changes from sample to sample."""
+    """Returns the counts of a native histogram's buckets in schema 0, from (1, 2] on. The bucket layout changes from
+    sample to sample."""
     return [0] * (int(count) % 3) + [int(count) // 2, int(count) - int(count) // 2]

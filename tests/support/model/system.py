@@ -1,4 +1,5 @@
-"""One process or a cluster of three, with the commands of an operator. Requests are repeated after temporary errors, as clients do."""
+"""One process or a cluster of three, with the commands of an operator. Requests are repeated after temporary errors, as
+clients do."""
 import http.client
 import os
 import subprocess
@@ -22,7 +23,10 @@ span_metrics: {interval: 1s}
 write_relabel_configs: [{regex: padding, action: labeldrop}]
 ruler: {rule_files: ["%s/*.yml"], tenant: rules, max_ingestion_wait: 0s}
 """
-LIMITS = "limits: {tenants: [{name: limited, max_global_series_per_user: %d}, {name: %s, retention_size: %%d}]}\n" % (SERIES_LIMIT, SIZED_TENANT)
+LIMITS = "limits: {tenants: [{name: limited, max_global_series_per_user: %d}, {name: %s, retention_size: %%d}]}\n" % (
+    SERIES_LIMIT,
+    SIZED_TENANT,
+)
 SELECTORS = """[{match: '{id="%s"}', retention: %s}]""" % (SELECTED_ID, SELECTED_RETENTION)
 RULES = """groups:
   - name: group-%d
@@ -83,8 +87,15 @@ class System:
         self.destroy()
         self.shards = shards
         if self.clustered:
-            self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=shards, checkpoint_threshold="64KiB",
-                                   more=ONLY_LOAD_OF_TEST + self.config + LIMITS % 0)
+            self.cluster = Cluster(
+                ingesters=0,
+                distributors=0,
+                queriers=0,
+                all_roles=3,
+                shards=shards,
+                checkpoint_threshold="64KiB",
+                more=ONLY_LOAD_OF_TEST + self.config + LIMITS % 0,
+            )
             self.nodes = list(self.cluster.nodes.values())
         else:
             self.nodes = [Tidemark(config=self.config + LIMITS % 0 + "shards: %d\n" % shards)]
@@ -155,10 +166,17 @@ class System:
 
     def command(self, *words, codes=(0,)):
         """Runs a command of the program against the store, and returns its exit code."""
-        done = subprocess.run([PROGRAM, *words, "--url", "http://%s:%d" % (self.node.host, self.node.port)], capture_output=True, text=True,
-                              env=dict(os.environ, no_proxy="*", **self.clock.env), timeout=5 * PATIENCE_S)
+        done = subprocess.run(
+            [PROGRAM, *words, "--url", "http://%s:%d" % (self.node.host, self.node.port)],
+            capture_output=True,
+            text=True,
+            env=dict(os.environ, no_proxy="*", **self.clock.env),
+            timeout=5 * PATIENCE_S,
+        )
         if done.returncode not in codes:
-            raise Mismatch("tidemark %s succeeds" % words[0], "exit code %d: %s%s" % (done.returncode, done.stdout, done.stderr))
+            raise Mismatch(
+                "tidemark %s succeeds" % words[0], "exit code %d: %s%s" % (done.returncode, done.stdout, done.stderr)
+            )
         return done.returncode
 
     # ---- Shards ----
@@ -203,11 +221,18 @@ class System:
     def configure(self, settings, restart):
         """Changes the shared settings of a cluster. A single process reads its file again, or is restarted."""
         keep = "0s" if settings["keep_downsampled"] else settings["retention"]
-        blocks = {"downsample": str(settings["downsample"]).lower(), "retention_5m": settings["retention"], "retention_1h": keep}
+        blocks = {
+            "downsample": str(settings["downsample"]).lower(),
+            "retention_5m": settings["retention"],
+            "retention_1h": keep,
+        }
         selectors = SELECTORS if settings["selector"] else ""
         if self.clustered:
-            words = ["retention=" + settings["retention"], "retention_selectors=" + selectors,
-                     "limits.tenants.%s.retention_size=%d" % (SIZED_TENANT, settings["size_limit"])] + ["blocks.%s=%s" % pair for pair in blocks.items()]
+            words = [
+                "retention=" + settings["retention"],
+                "retention_selectors=" + selectors,
+                "limits.tenants.%s.retention_size=%d" % (SIZED_TENANT, settings["size_limit"]),
+            ] + ["blocks.%s=%s" % pair for pair in blocks.items()]
 
             def attempt():
                 code, text = self.cluster.cli("set", *words, check=False)
@@ -217,7 +242,11 @@ class System:
             return
         with open(self.node.config_path, "w") as file:
             file.write("retention_selectors: %s\n" % selectors if selectors else "")
-            file.write(self.config + LIMITS % settings["size_limit"] + "shards: %d\nretention: %s\nblocks:\n" % (self.shards, settings["retention"]))
+            file.write(
+                self.config
+                + LIMITS % settings["size_limit"]
+                + "shards: %d\nretention: %s\nblocks:\n" % (self.shards, settings["retention"])
+            )
             file.writelines("  %s: %s\n" % pair for pair in blocks.items())
         if restart:
             self.restart()
@@ -225,7 +254,8 @@ class System:
             self.reload()
 
     def set_rule(self, name, factor):
-        """Replaces the rule file. `name` is a number in the names of the file and its group. With None, there is no rule."""
+        """Replaces the rule file. `name` is a number in the names of the file and its group. With None, there is no
+        rule."""
         for old in os.listdir(self.rules):
             os.remove(os.path.join(self.rules, old))
         if name is not None:

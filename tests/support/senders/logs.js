@@ -23,15 +23,25 @@ async function opentelemetry(app, exporterPackage) {
   const resource = require("@opentelemetry/resources").resourceFromAttributes({ "service.name": app });
   const provider = new LoggerProvider({ resource, processors: [new BatchLogRecordProcessor({ exporter })] });
   const logger = provider.getLogger("test");
-  lines.forEach((body, i) => logger.emit(i % 2 ? { body, severityNumber: 13, attributes: fields } : { body, severityText: "INFO" }));
+  lines.forEach((body, i) =>
+    logger.emit(i % 2 ? { body, severityNumber: 13, attributes: fields } : { body, severityText: "INFO" }),
+  );
   await provider.shutdown();
 }
 
 async function elasticsearch(index) {
   const client = new (require("@elastic/elasticsearch").Client)({ node: url + "/elasticsearch" });
-  const documents = lines.map((message, i) => ({ "@timestamp": new Date(), message, ...(i % 2 ? { level: "warn", ...fields } : { level: "info" }) }));
+  const documents = lines.map((message, i) => ({
+    "@timestamp": new Date(),
+    message,
+    ...(i % 2 ? { level: "warn", ...fields } : { level: "info" }),
+  }));
   await client.info();
-  const result = await client.helpers.bulk({ datasource: documents, onDocument: () => ({ create: { _index: index } }), refreshOnCompletion: true });
+  const result = await client.helpers.bulk({
+    datasource: documents,
+    onDocument: () => ({ create: { _index: index } }),
+    refreshOnCompletion: true,
+  });
   if (result.successful !== lines.length) throw new Error(JSON.stringify(result));
 }
 

@@ -14,41 +14,82 @@ function panelOf({ expr, view, style, exemplars }: QueryPanel, title: string): P
   const unit = guessed === "seconds" ? "s" : guessed || "short";
   const format = type === "timeseries" ? "time_series" : type;
   return {
-    type, title,
+    type,
+    title,
     targets: [{ refId: "A", expr, format, legendFormat: "__auto", instant: type === "table", exemplar: exemplars }],
-    fieldConfig: { defaults: { unit, custom: style === "stacked" ? { stacking: { mode: "normal" }, fillOpacity: 45 } : {} }, overrides: [] },
+    fieldConfig: {
+      defaults: { unit, custom: style === "stacked" ? { stacking: { mode: "normal" }, fillOpacity: 45 } : {} },
+      overrides: [],
+    },
     options: type === "heatmap" ? { yAxis: { unit } } : {},
   };
 }
 
 /** `range` is in seconds. A new dashboard opens with it. */
-export default function AddToDashboard({ panel, range, onClose }: { panel: QueryPanel; range: number; onClose(): void }) {
+export default function AddToDashboard({
+  panel,
+  range,
+  onClose,
+}: {
+  panel: QueryPanel;
+  range: number;
+  onClose(): void;
+}) {
   const { data, error } = useLoaded(listDashboards, []);
   const [uid, setUid] = useState("");
   const [failure, setFailure] = useState<unknown>(null);
   const [saving, setSaving] = useState(false);
 
   const add = async (form: FormData) => {
-    const created = { title: String(form.get("dashboard")), schemaVersion: 39, time: { from: `now-${Math.ceil(range / 60)}m`, to: "now" } };
+    const created = {
+      title: String(form.get("dashboard")),
+      schemaVersion: 39,
+      time: { from: `now-${Math.ceil(range / 60)}m`, to: "now" },
+    };
     const { dashboard, version } = uid ? await getDashboard(uid) : { dashboard: created, version: 0 };
-    go(dashboardHref(await saveDashboard(JSON.stringify(withPanel(dashboard, panelOf(panel, String(form.get("title"))))), version)));
+    go(
+      dashboardHref(
+        await saveDashboard(JSON.stringify(withPanel(dashboard, panelOf(panel, String(form.get("title"))))), version),
+      ),
+    );
   };
   const submit = (event: Event) => {
     event.preventDefault();
     setSaving(true);
-    add(new FormData(event.currentTarget as HTMLFormElement)).catch(setFailure).finally(() => setSaving(false));
+    add(new FormData(event.currentTarget as HTMLFormElement))
+      .catch(setFailure)
+      .finally(() => setSaving(false));
   };
   return (
     <Dialog title="Add to a dashboard" onClose={onClose}>
       <form class="fields" onSubmit={submit}>
-        <label>Title of the panel <input name="title" defaultValue={panel.expr.slice(0, 80)} required /></label>
-        <label>Dashboard <select value={uid} onChange={(event) => setUid(event.currentTarget.value)}>
-          <option value="">A new dashboard</option>
-          {data?.summaries.filter((one) => one.source === "api").map((one) => <option key={one.uid} value={one.uid}>{one.title}</option>)}
-        </select></label>
-        {!uid && <label>Title of the dashboard <input name="dashboard" required maxLength={80} /></label>}
+        <label>
+          Title of the panel <input name="title" defaultValue={panel.expr.slice(0, 80)} required />
+        </label>
+        <label>
+          Dashboard{" "}
+          <select value={uid} onChange={(event) => setUid(event.currentTarget.value)}>
+            <option value="">A new dashboard</option>
+            {data?.summaries
+              .filter((one) => one.source === "api")
+              .map((one) => (
+                <option key={one.uid} value={one.uid}>
+                  {one.title}
+                </option>
+              ))}
+          </select>
+        </label>
+        {!uid && (
+          <label>
+            Title of the dashboard <input name="dashboard" required maxLength={80} />
+          </label>
+        )}
         <Problem error={failure ?? error} />
-        <div><button class="run" disabled={saving}>Add</button></div>
+        <div>
+          <button class="run" disabled={saving}>
+            Add
+          </button>
+        </div>
       </form>
     </Dialog>
   );

@@ -24,9 +24,13 @@ const pathOf = (uid: string) => `dashboards/${encodeURIComponent(uid)}`;
 
 export async function listDashboards(signal: AbortSignal): Promise<{ summaries: Summary[]; warnings: string[] }> {
   const [{ data, warnings }, own] = await Promise.all([get<Summary[]>("dashboards", {}, signal), builtIn()]);
-  const others = own.filter(({ uid }) => !data.some((one) => one.uid === uid))
+  const others = own
+    .filter(({ uid }) => !data.some((one) => one.uid === uid))
     .map(({ uid, title, tags }): Summary => ({ uid: uid!, title, tags: tags!, source: "built-in" }));
-  return { summaries: [...data, ...others].sort((a, b) => a.title.localeCompare(b.title, "en", { numeric: true })), warnings };
+  return {
+    summaries: [...data, ...others].sort((a, b) => a.title.localeCompare(b.title, "en", { numeric: true })),
+    warnings,
+  };
 }
 
 /** A dashboard of the server comes before a built-in one with the same uid. */
@@ -42,7 +46,11 @@ export async function getDashboard(uid: string, signal?: AbortSignal): Promise<S
 
 /** Stores a dashboard and returns its uid. With `version`, it fails with status 409 unless the stored one has it; 0 means that there is none. */
 export async function saveDashboard(json: string, version?: number): Promise<string> {
-  const response = await call("api/v1/dashboards", { version }, { method: "POST", body: json, headers: { "Content-Type": "application/json" } });
+  const response = await call(
+    "api/v1/dashboards",
+    { version },
+    { method: "POST", body: json, headers: { "Content-Type": "application/json" } },
+  );
   return (await response.json()).data.uid;
 }
 

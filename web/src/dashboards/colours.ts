@@ -3,13 +3,22 @@ import { clamp, lookUp } from "./model";
 
 type Rgb = number[];
 
-const WHITE = [255, 255, 255], BLACK = [0, 0, 0];
+const WHITE = [255, 255, 255],
+  BLACK = [0, 0, 0];
 const NAMED: Record<string, Rgb> = {
-  green: [66, 168, 95], yellow: [236, 195, 38], orange: [243, 138, 36], red: [226, 62, 72], blue: [62, 132, 230], purple: [160, 94, 208],
-  gray: [128, 138, 144], grey: [128, 138, 144], white: WHITE, black: BLACK,
+  green: [66, 168, 95],
+  yellow: [236, 195, 38],
+  orange: [243, 138, 36],
+  red: [226, 62, 72],
+  blue: [62, 132, 230],
+  purple: [160, 94, 208],
+  gray: [128, 138, 144],
+  grey: [128, 138, 144],
+  white: WHITE,
+  black: BLACK,
 };
 /** How much lighter a shade is than its colour. */
-const SHADES: Record<string, number> = { "super-light": 0.55, "light": 0.28, "semi-dark": -0.12, "dark": -0.25 };
+const SHADES: Record<string, number> = { "super-light": 0.55, light: 0.28, "semi-dark": -0.12, dark: -0.25 };
 /** The parts of the names of continuous schemes, such as "continuous-GrYlRd". */
 const STOPS: Record<string, string> = { Gr: "green", Yl: "yellow", Rd: "red", Bl: "blue", Pu: "purple" };
 
@@ -18,7 +27,8 @@ const css = (rgb: Rgb) => `rgb(${rgb.map(Math.round).join(" ")})`;
 
 function parse(text: string): Rgb | undefined {
   const [, shade = "", name = ""] = /^(?:(.+)-)?([a-z]+)$/.exec(text) ?? [];
-  const named = lookUp(NAMED, name), lighter = lookUp(SHADES, shade) ?? 0;
+  const named = lookUp(NAMED, name),
+    lighter = lookUp(SHADES, shade) ?? 0;
   if (named) return mix(named, lighter > 0 ? WHITE : BLACK, Math.abs(lighter));
   if (/^#[\da-f]{3}$/i.test(text)) return [...text.slice(1)].map((digit) => parseInt(digit + digit, 16));
   if (/^#[\da-f]{6}([\da-f]{2})?$/i.test(text)) return [1, 3, 5].map((at) => parseInt(text.slice(at, at + 2), 16));
@@ -34,7 +44,9 @@ export function cssColour(text: string | undefined): string | undefined {
 /** Returns the colour at a place from 0 to 1 of a continuous scheme. */
 export function schemeColour(scheme: string, share: number): string {
   const hue = /-(blue|red|green|purple)s$/.exec(scheme)?.[1];
-  const names = hue ? [`super-light-${hue}`, `dark-${hue}`] : (scheme.match(/Gr|Yl|Rd|Bl|Pu/g) ?? ["Bl", "Gr", "Yl"]).map((stop) => STOPS[stop]!);
+  const names = hue
+    ? [`super-light-${hue}`, `dark-${hue}`]
+    : (scheme.match(/Gr|Yl|Rd|Bl|Pu/g) ?? ["Bl", "Gr", "Yl"]).map((stop) => STOPS[stop]!);
   const at = clamp(share || 0, 0, 1) * (names.length - 1);
   return css(mix(parse(names[Math.floor(at)]!)!, parse(names[Math.ceil(at)]!)!, at % 1));
 }
@@ -54,4 +66,5 @@ export function readable(colour: string, dark: boolean, contrast = 5.2): string 
   return css(rgb);
 }
 
-export const translucent = (colour: string, opacity: number): string => colour.replace(")", ` / ${clamp(opacity || 0, 0, 1)})`);
+export const translucent = (colour: string, opacity: number): string =>
+  colour.replace(")", ` / ${clamp(opacity || 0, 0, 1)})`);

@@ -10,12 +10,49 @@ import type { Scope } from "./variables";
 export const SERIES_MAX = 500;
 
 const PROPERTIES = new Set([
-  "unit", "decimals", "min", "max", "noValue", "displayName", "color", "thresholds", "mappings", "links",
-  ...["align", "axisCenteredZero", "axisLabel", "axisPlacement", "axisSoftMax", "axisSoftMin", "cellOptions", "displayMode", "drawStyle", "fillOpacity",
-    "hidden", "hideFrom", "hideFrom.viz", "lineInterpolation", "lineStyle", "lineWidth", "scaleDistribution", "showPoints", "spanNulls", "stacking",
-    "thresholdsStyle", "transform",
+  "unit",
+  "decimals",
+  "min",
+  "max",
+  "noValue",
+  "displayName",
+  "color",
+  "thresholds",
+  "mappings",
+  "links",
+  ...[
+    "align",
+    "axisCenteredZero",
+    "axisLabel",
+    "axisPlacement",
+    "axisSoftMax",
+    "axisSoftMin",
+    "cellOptions",
+    "displayMode",
+    "drawStyle",
+    "fillOpacity",
+    "hidden",
+    "hideFrom",
+    "hideFrom.viz",
+    "lineInterpolation",
+    "lineStyle",
+    "lineWidth",
+    "scaleDistribution",
+    "showPoints",
+    "spanNulls",
+    "stacking",
+    "thresholdsStyle",
+    "transform",
     /* These only change the look, and are ignored. */
-    "axisColorMode", "axisWidth", "barAlignment", "filterable", "gradientMode", "inspect", "minWidth", "pointSize", "width",
+    "axisColorMode",
+    "axisWidth",
+    "barAlignment",
+    "filterable",
+    "gradientMode",
+    "inspect",
+    "minWidth",
+    "pointSize",
+    "width",
   ].map((name) => "custom." + name),
 ]);
 
@@ -23,26 +60,38 @@ const PROPERTIES = new Set([
 export function unsupportedIn({ type, fieldConfig, options }: Panel): string[] {
   const overrides = fieldConfig?.overrides ?? [];
   const properties = overrides.flatMap((one) => one.properties ?? []).map(({ id }) => id);
-  const calculations: string[] = [...options?.reduceOptions?.calcs ?? [], ...options?.legend?.calcs ?? []];
+  const calculations: string[] = [...(options?.reduceOptions?.calcs ?? []), ...(options?.legend?.calcs ?? [])];
   return [
     ...overrides.filter(({ matcher }) => !isMatcher(matcher.id)).map(({ matcher }) => `override ${matcher.id}`),
     ...properties.filter((id) => !PROPERTIES.has(id)).map((id) => `override of ${id}`),
     ...calculations.filter((name) => !isCalculation(name)).map((name) => `calculation ${name}`),
-    ...type !== "table" && (fieldConfig?.defaults?.links?.length || properties.includes("links")) ? ["data links"] : [],
-    ...type === "table" && options?.footer?.show ? ["table footer"] : [],
+    ...(type !== "table" && (fieldConfig?.defaults?.links?.length || properties.includes("links"))
+      ? ["data links"]
+      : []),
+    ...(type === "table" && options?.footer?.show ? ["table footer"] : []),
   ];
 }
 
 function framesOf(replies: Reply[], panel: Panel): Frame[] {
   const isTable = ({ query }: Reply) => query.target.format === "table" && panel.type !== "timeseries";
   const several = replies.filter(isTable).length > 1;
-  return replies.flatMap((reply) => (isTable(reply)
-    ? [tableFrame(reply.series, reply.query.target, several)]
-    : seriesFrames(reply.series.slice(0, SERIES_MAX), reply.query.target, reply.query))).filter(lengthOf);
+  return replies
+    .flatMap((reply) =>
+      isTable(reply)
+        ? [tableFrame(reply.series, reply.query.target, several)]
+        : seriesFrames(reply.series.slice(0, SERIES_MAX), reply.query.target, reply.query),
+    )
+    .filter(lengthOf);
 }
 
 /** Returns the frames of a panel after its transformations and overrides. A table has at most one. */
-export function contentOf(replies: Reply[], panel: Panel, scope: Scope, dark: boolean, unsupported: string[]): StyledField[][] {
+export function contentOf(
+  replies: Reply[],
+  panel: Panel,
+  scope: Scope,
+  dark: boolean,
+  unsupported: string[],
+): StyledField[][] {
   const frames = transform(framesOf(replies, panel), panel.transformations ?? [], unsupported).filter(lengthOf);
   return styled(panel.type === "table" ? merge(frames) : frames, panel, scope, dark);
 }
@@ -57,12 +106,17 @@ export interface Reading {
 /** Reduces each field to one value, or with the option `values` lists those of its rows. */
 export function readingsOf(frames: StyledField[][], { options }: Panel): Reading[] {
   const { calcs, fields: wanted, values, limit } = options?.reduceOptions ?? {};
-  const isWanted = (field: StyledField) => (wanted ? [field.title, field.name].some((name) => patternOf(wanted).test(name)) : field.type === "number");
-  const readings = frames.flatMap((frame) => frame.filter(isWanted).flatMap((field): Reading[] => {
-    if (!values) return [{ field, name: field.title, value: calculate(calcs?.[0] ?? "lastNotNull", field.values) }];
-    const texts = frame.filter((other) => other.type === "string" && other !== field);
-    return field.values.flatMap((value, row) => (value === null ? [] : [{ field, value, name: texts.map((one) => one.values[row]).join(" ") || field.title }]));
-  }));
+  const isWanted = (field: StyledField) =>
+    wanted ? [field.title, field.name].some((name) => patternOf(wanted).test(name)) : field.type === "number";
+  const readings = frames.flatMap((frame) =>
+    frame.filter(isWanted).flatMap((field): Reading[] => {
+      if (!values) return [{ field, name: field.title, value: calculate(calcs?.[0] ?? "lastNotNull", field.values) }];
+      const texts = frame.filter((other) => other.type === "string" && other !== field);
+      return field.values.flatMap((value, row) =>
+        value === null ? [] : [{ field, value, name: texts.map((one) => one.values[row]).join(" ") || field.title }],
+      );
+    }),
+  );
   return values ? readings.slice(0, limit || 25) : readings;
 }
 

@@ -28,7 +28,9 @@ function Menu({ label, children }: { label: ComponentChildren; children(close: (
   }, [open]);
   return (
     <div class="dash-menu" ref={element} onKeyDown={(event) => event.key === "Escape" && close()}>
-      <button type="button" aria-expanded={open} onClick={() => setOpen(!open)}>{label}</button>
+      <button type="button" aria-expanded={open} onClick={() => setOpen(!open)}>
+        {label}
+      </button>
       {open && <div class="dash-options">{children(close)}</div>}
     </div>
   );
@@ -44,7 +46,8 @@ interface ChoicesProps {
 
 function Choices({ label, options, selected, multi, onChange }: ChoicesProps) {
   const [search, setSearch] = useState("");
-  const [chosen, setChosen] = useState(selected); /* `selected` follows only after the variables that depend on this one. */
+  const [chosen, setChosen] =
+    useState(selected); /* `selected` follows only after the variables that depend on this one. */
   const found = options.filter((option) => option.text.toLowerCase().includes(search.toLowerCase()));
   const choose = (value: string) => {
     const others = chosen.filter((one) => one !== value && one !== ALL);
@@ -54,32 +57,81 @@ function Choices({ label, options, selected, multi, onChange }: ChoicesProps) {
   };
   return (
     <>
-      <input type="search" aria-label={`Search ${label}`} placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)}
+      <input
+        type="search"
+        aria-label={`Search ${label}`}
+        placeholder="Search"
+        value={search}
+        onInput={(event) => setSearch(event.currentTarget.value)}
         onKeyDown={(event) => {
           if (event.key !== "Enter" || !found[0]) return;
           event.preventDefault(); /* The focus may move to the button of the menu, which the key would then press. */
           choose(found[0].value);
-        }} />
-      {found.slice(0, OPTIONS_SHOWN).map(({ text, value }) => (multi
-        ? <label key={value}><input type="checkbox" checked={chosen.includes(value)} onChange={() => choose(value)} /> {text}</label>
-        : <button key={value} type="button" class="plain" aria-pressed={chosen.includes(value)} onClick={() => choose(value)}>{text || "(empty)"}</button>))}
+        }}
+      />
+      {found.slice(0, OPTIONS_SHOWN).map(({ text, value }) =>
+        multi ? (
+          <label key={value}>
+            <input type="checkbox" checked={chosen.includes(value)} onChange={() => choose(value)} /> {text}
+          </label>
+        ) : (
+          <button
+            key={value}
+            type="button"
+            class="plain"
+            aria-pressed={chosen.includes(value)}
+            onClick={() => choose(value)}
+          >
+            {text || "(empty)"}
+          </button>
+        ),
+      )}
       {found.length > OPTIONS_SHOWN && <p class="quiet">Search to find the other {found.length - OPTIONS_SHOWN}.</p>}
       {found.length === 0 && <p class="quiet">No values</p>}
     </>
   );
 }
 
-export function VariableControl({ variable: { model, options, selected, error }, onChange }: { variable: Variable; onChange(values: string[]): void }) {
+export function VariableControl({
+  variable: { model, options, selected, error },
+  onChange,
+}: {
+  variable: Variable;
+  onChange(values: string[]): void;
+}) {
   const label = String(model.label || model.name);
   if (error) return <Problem what={`${label}:`} error={error} />;
   if (model.hide === 2 || ["constant", "datasource"].includes(model.type)) return null;
   if (model.type === "textbox")
-    return <label class="quiet">{label} <input key={selected[0]} defaultValue={selected[0]} onChange={(event) => onChange([event.currentTarget.value])} /></label>;
+    return (
+      <label class="quiet">
+        {label}{" "}
+        <input
+          key={selected[0]}
+          defaultValue={selected[0]}
+          onChange={(event) => onChange([event.currentTarget.value])}
+        />
+      </label>
+    );
   const all = model.includeAll ? [{ text: "All", value: ALL }, ...options] : options;
   const text = selected.map((value) => all.find((option) => option.value === value)?.text ?? value).join(", ");
   return (
-    <Menu label={<><span class={model.hide === 1 ? "hidden" : "quiet"}>{label}</span> <b>{text || "–"}</b></>}>{(close) => (
-      <Choices label={label} options={all} selected={selected} multi={model.multi} onChange={(values) => (onChange(values), model.multi || close())} />)}
+    <Menu
+      label={
+        <>
+          <span class={model.hide === 1 ? "hidden" : "quiet"}>{label}</span> <b>{text || "–"}</b>
+        </>
+      }
+    >
+      {(close) => (
+        <Choices
+          label={label}
+          options={all}
+          selected={selected}
+          multi={model.multi}
+          onChange={(values) => (onChange(values), model.multi || close())}
+        />
+      )}
     </Menu>
   );
 }
@@ -88,12 +140,22 @@ function Related({ link, params }: { link: Link; params: URLSearchParams }) {
   const { data, error } = useLoaded(listDashboards, []);
   const related = data?.summaries.filter(({ tags }) => (link.tags ?? []).every((tag) => tags.includes(tag)));
   const variables = link.includeVars ? variableParams(params) : {};
-  return <><Problem error={error} />{related?.map(({ uid, title }) => <a key={uid} href={pageHref("dashboards", { uid, ...variables })}>{title}</a>)}</>;
+  return (
+    <>
+      <Problem error={error} />
+      {related?.map(({ uid, title }) => (
+        <a key={uid} href={pageHref("dashboards", { uid, ...variables })}>
+          {title}
+        </a>
+      ))}
+    </>
+  );
 }
 
 export function DashboardLink({ link, scope, params }: { link: Link; scope: Scope; params: URLSearchParams }) {
   const title = interpolate(link.title ?? "", scope, "text");
-  if (link.type === "dashboards") return <Menu label={title || "Dashboards"}>{() => <Related link={link} params={params} />}</Menu>;
+  if (link.type === "dashboards")
+    return <Menu label={title || "Dashboards"}>{() => <Related link={link} params={params} />}</Menu>;
   const href = linkHref(link.url, scope);
   return href ? <a {...linkAttributes(href)}>{title || href}</a> : null;
 }

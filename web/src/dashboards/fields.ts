@@ -28,7 +28,10 @@ const MATCHERS: Record<string, (field: Field, options: any) => boolean> = {
 export const isMatcher = (id: string): boolean => Object.hasOwn(MATCHERS, id);
 
 function configOf(field: Field, { fieldConfig }: Panel, scope: Scope): StyledField["config"] {
-  const config: Json & StyledField["config"] = { ...fieldConfig?.defaults, custom: { ...fieldConfig?.defaults?.custom } };
+  const config: Json & StyledField["config"] = {
+    ...fieldConfig?.defaults,
+    custom: { ...fieldConfig?.defaults?.custom },
+  };
   for (const { matcher, properties = [] } of fieldConfig?.overrides ?? []) {
     const options = typeof matcher.options === "string" ? interpolate(matcher.options, scope, "raw") : matcher.options;
     if (!lookUp(MATCHERS, matcher.id)?.(field, options ?? "")) continue;
@@ -43,60 +46,83 @@ function configOf(field: Field, { fieldConfig }: Panel, scope: Scope): StyledFie
 /** Returns a scope with the names that describe a field. */
 export function fieldScope(field: Field, scope: Scope): Scope {
   const labels = Object.entries(field.labels ?? {}).map(([name, value]) => [`__field.labels.${name}`, value]);
-  return extended(scope, { "__field.name": field.name, "__field.displayName": nameOf(field), "__series.name": nameOf(field), ...Object.fromEntries(labels) });
+  return extended(scope, {
+    "__field.name": field.name,
+    "__field.displayName": nameOf(field),
+    "__series.name": nameOf(field),
+    ...Object.fromEntries(labels),
+  });
 }
 
 /** Gives each field its configuration. */
 export function styled(frames: Frame[], panel: Panel, scope: Scope, dark: boolean): StyledField[][] {
-  const numbers = frames.flat().filter((field) => field.type === "number").flatMap((field) => field.values.filter(isNumber).filter(Number.isFinite));
+  const numbers = frames
+    .flat()
+    .filter((field) => field.type === "number")
+    .flatMap((field) => field.values.filter(isNumber).filter(Number.isFinite));
   const [low, high] = [Math.min(0, least(numbers)), Math.max(0, most(numbers))];
   let count = 0;
-  return frames.map((frame) => frame.map((field) => {
-    const config = configOf(field, panel, scope);
-    const full = config.unit === "percent" ? 100 : config.unit === "percentunit" ? 1 : 0;
-    return {
-      ...field, config,
-      title: config.displayName ? interpolate(config.displayName, fieldScope(field, scope), "text") : nameOf(field),
-      min: numberOf(config.min) ?? low,
-      max: numberOf(config.max) ?? (full || high),
-      colour: colourOf(field.type === "number" ? count++ : 0, dark),
-    };
-  }));
+  return frames.map((frame) =>
+    frame.map((field) => {
+      const config = configOf(field, panel, scope);
+      const full = config.unit === "percent" ? 100 : config.unit === "percentunit" ? 1 : 0;
+      return {
+        ...field,
+        config,
+        title: config.displayName ? interpolate(config.displayName, fieldScope(field, scope), "text") : nameOf(field),
+        min: numberOf(config.min) ?? low,
+        max: numberOf(config.max) ?? (full || high),
+        colour: colourOf(field.type === "number" ? count++ : 0, dark),
+      };
+    }),
+  );
 }
 
 /** Returns the place of a value between the ends of its field, from 0 to 1. */
 export const shareOf = ({ min, max }: StyledField, value: Value): number =>
-  (isNumber(value) && max > min ? Math.min(1, Math.max(0, (value - min) / (max - min))) : 0);
+  isNumber(value) && max > min ? Math.min(1, Math.max(0, (value - min) / (max - min))) : 0;
 
 /** Returns the thresholds as absolute values, in ascending order. The first one is -Infinity. */
 export function stepsOf({ config: { thresholds }, min, max }: StyledField): { value: number; colour?: string }[] {
-  const absolute = (value: number) => (thresholds?.mode === "percentage" ? min + (max - min) * value / 100 : value);
+  const absolute = (value: number) => (thresholds?.mode === "percentage" ? min + ((max - min) * value) / 100 : value);
   return (thresholds?.steps ?? [])
-    .map(({ value, color }, n) => ({ value: n === 0 ? -Infinity : absolute(numberOf(value) ?? -Infinity), colour: cssColour(color) }))
+    .map(({ value, color }, n) => ({
+      value: n === 0 ? -Infinity : absolute(numberOf(value) ?? -Infinity),
+      colour: cssColour(color),
+    }))
     .sort((a, b) => a.value - b.value || 0);
 }
 
 const SPECIAL: Record<string, (value: Value) => boolean> = {
-  "null": (value) => value === null,
-  "nan": Number.isNaN,
+  null: (value) => value === null,
+  nan: Number.isNaN,
   "null+nan": (value) => value === null || Number.isNaN(value),
-  "empty": (value) => value === "",
+  empty: (value) => value === "",
 };
 
 /** Returns what a value mapping makes of a value, or undefined if it does not apply. The numbered types are those of Grafana 7. */
 function mapped({ type, options = {}, ...old }: Json, value: Value): { text?: string; color?: string } | undefined {
-  const within = (from: unknown, to: unknown) => isNumber(value) && value >= (numberOf(from) ?? -Infinity) && value <= (numberOf(to) ?? Infinity);
+  const within = (from: unknown, to: unknown) =>
+    isNumber(value) && value >= (numberOf(from) ?? -Infinity) && value <= (numberOf(to) ?? Infinity);
   switch (type) {
-    case "value": return lookUp(options, String(value));
-    case "range": return within(options.from, options.to) ? options.result : undefined;
-    case "special": return lookUp(SPECIAL, options.match)?.(value) ? options.result : undefined;
+    case "value":
+      return lookUp(options, String(value));
+    case "range":
+      return within(options.from, options.to) ? options.result : undefined;
+    case "special":
+      return lookUp(SPECIAL, options.match)?.(value) ? options.result : undefined;
     case "regex": {
       const pattern = patternOf(options.pattern);
-      return typeof value === "string" && pattern.test(value) ? { ...options.result, text: value.replace(pattern, options.result.text ?? "$&") } : undefined;
+      return typeof value === "string" && pattern.test(value)
+        ? { ...options.result, text: value.replace(pattern, options.result.text ?? "$&") }
+        : undefined;
     }
-    case 1: return String(value) === old.value ? old : undefined;
-    case 2: return within(old.from, old.to) ? old : undefined;
-    default: return undefined;
+    case 1:
+      return String(value) === old.value ? old : undefined;
+    case 2:
+      return within(old.from, old.to) ? old : undefined;
+    default:
+      return undefined;
   }
 }
 
@@ -114,7 +140,9 @@ export function textOf(field: StyledField, value: Value): string {
   if (text) return String(text);
   if (value === null) return String(noValue ?? "–");
   if (typeof value === "string") return value;
-  return field.type === "time" ? timeText(value) : `${custom.prefix ?? ""}${unitText(value, unit, decimals)}${custom.suffix ?? ""}`;
+  return field.type === "time"
+    ? timeText(value)
+    : `${custom.prefix ?? ""}${unitText(value, unit, decimals)}${custom.suffix ?? ""}`;
 }
 
 /** Returns the colour of a value, or undefined for that of text. `usual` is the mode of a field that names none. */

@@ -29,20 +29,31 @@ const parse = (text: string) => Number(text.replace("Inf", "Infinity"));
 /** Returns the samples of a series. A native histogram stands for its count. */
 function samplesOf({ value, values, histogram, histograms }: Series): [number, number][] {
   return [
-    ...(value ? [value] : values ?? []).map(([time, text]): [number, number] => [time, parse(text)]),
-    ...(histogram ? [histogram] : histograms ?? []).map(([time, { count }]): [number, number] => [time, parse(count)]),
+    ...(value ? [value] : (values ?? [])).map(([time, text]): [number, number] => [time, parse(text)]),
+    ...(histogram ? [histogram] : (histograms ?? [])).map(([time, { count }]): [number, number] => [
+      time,
+      parse(count),
+    ]),
   ];
 }
 
 function legendOf({ legendFormat, expr }: Target, labels: Labels): string {
   const names = Object.keys(labels);
-  const formatted = legendFormat === "__auto" ? (names.length === 1 ? labels[names[0]!] : "")
-    : legendFormat?.replace(/\{\{\s*(.+?)\s*\}\}/g, (_, name: string) => lookUp(labels, name) ?? "");
-  return formatted?.trim() || (names.length > 0 ? seriesText(labels) : expr ?? "Value");
+  const formatted =
+    legendFormat === "__auto"
+      ? names.length === 1
+        ? labels[names[0]!]
+        : ""
+      : legendFormat?.replace(/\{\{\s*(.+?)\s*\}\}/g, (_, name: string) => lookUp(labels, name) ?? "");
+  return formatted?.trim() || (names.length > 0 ? seriesText(labels) : (expr ?? "Value"));
 }
 
 /** Returns a frame for each series. They share one array of times, which `grid` describes for a range query. */
-export function seriesFrames(series: Series[], target: Target, grid: { start: number; end: number; step: number }): Frame[] {
+export function seriesFrames(
+  series: Series[],
+  target: Target,
+  grid: { start: number; end: number; step: number },
+): Frame[] {
   const { refId } = target;
   const times = gridOf(grid.start, grid.end, grid.step);
   return series.map((one) => {
@@ -64,14 +75,20 @@ export function tableFrame(series: Series[], { refId }: Target, several: boolean
   const names = [...new Set(series.flatMap((one) => Object.keys(one.metric)))].sort();
   return [
     { name: "Time", type: "time", values: rows.map((row) => row.time), refId },
-    ...names.map((name): Field => ({ name, type: "string", values: rows.map((row) => lookUp(row.labels, name) ?? ""), refId })),
+    ...names.map((name): Field => ({
+      name,
+      type: "string",
+      values: rows.map((row) => lookUp(row.labels, name) ?? ""),
+      refId,
+    })),
     { name: several ? `Value #${refId}` : "Value", type: "number", values: rows.map((row) => row.value), refId },
   ];
 }
 
 /* ---- Calculations ---- */
 
-export const isNumber = (value: Value | undefined): value is number => typeof value === "number" && !Number.isNaN(value);
+export const isNumber = (value: Value | undefined): value is number =>
+  typeof value === "number" && !Number.isNaN(value);
 const isPresent = (value: Value) => value !== null && !Number.isNaN(value);
 const sum = (numbers: number[]) => numbers.reduce((total, number) => total + number, 0);
 export const least = (numbers: number[]): number => numbers.reduce((a, b) => Math.min(a, b), Infinity);
@@ -80,10 +97,11 @@ const ofNumbers = (calculate: (numbers: number[]) => number) => (values: Value[]
   const numbers = values.filter(isNumber);
   return numbers.length > 0 ? calculate(numbers) : null;
 };
-const percentile = (share: number) => ofNumbers((numbers) => {
-  const at = (numbers.sort((a, b) => a - b).length - 1) * share;
-  return numbers[Math.floor(at)]! + (numbers[Math.ceil(at)]! - numbers[Math.floor(at)]!) * (at % 1);
-});
+const percentile = (share: number) =>
+  ofNumbers((numbers) => {
+    const at = (numbers.sort((a, b) => a - b).length - 1) * share;
+    return numbers[Math.floor(at)]! + (numbers[Math.ceil(at)]! - numbers[Math.floor(at)]!) * (at % 1);
+  });
 
 /** Null is a gap in the grid of times and no sample, so `last` skips it, too. */
 const CALCULATIONS: Record<string, [title: string, calculate: (values: Value[]) => Value]> = {
@@ -104,7 +122,12 @@ const CALCULATIONS: Record<string, [title: string, calculate: (values: Value[]) 
   range: ["Range", ofNumbers((numbers) => most(numbers) - least(numbers))],
   diff: ["Difference", ofNumbers((numbers) => numbers.at(-1)! - numbers[0]!)],
   /* The increase of a counter, which may have been reset. */
-  delta: ["Delta", ofNumbers((numbers) => sum(numbers.slice(1).map((number, n) => (number < numbers[n]! ? number : number - numbers[n]!))))],
+  delta: [
+    "Delta",
+    ofNumbers((numbers) =>
+      sum(numbers.slice(1).map((number, n) => (number < numbers[n]! ? number : number - numbers[n]!))),
+    ),
+  ],
 };
 
 export const isCalculation = (name: string): boolean => Object.hasOwn(CALCULATIONS, name);

@@ -35,17 +35,27 @@ interface Row {
   panels: Panel[];
 }
 
-const byPosition = (a: Panel, b: Panel) => (a.gridPos && b.gridPos ? a.gridPos.y - b.gridPos.y || a.gridPos.x - b.gridPos.x : 0);
+const byPosition = (a: Panel, b: Panel) =>
+  a.gridPos && b.gridPos ? a.gridPos.y - b.gridPos.y || a.gridPos.x - b.gridPos.x : 0;
 
 function rowsOf(dashboard: Dashboard): Row[] {
   const old = (dashboard.rows ?? []).map((row): Row => ({
-    title: row.showTitle || row.collapse ? row.title ?? "" : null, collapsed: row.collapse, repeat: row.repeat,
-    height: Math.ceil((numberOf(row.height) ?? 250) / UNIT_PIXELS), panels: row.panels ?? [],
+    title: row.showTitle || row.collapse ? (row.title ?? "") : null,
+    collapsed: row.collapse,
+    repeat: row.repeat,
+    height: Math.ceil((numberOf(row.height) ?? 250) / UNIT_PIXELS),
+    panels: row.panels ?? [],
   }));
   const rows: Row[] = [{ title: null, panels: [] }];
-  for (const panel of [...dashboard.panels ?? []].sort(byPosition)) {
+  for (const panel of [...(dashboard.panels ?? [])].sort(byPosition)) {
     if (panel.type !== "row") rows.at(-1)!.panels.push(panel);
-    else rows.push({ title: panel.title ?? "", collapsed: panel.collapsed, repeat: panel.repeat, panels: [...panel.panels ?? []].sort(byPosition) });
+    else
+      rows.push({
+        title: panel.title ?? "",
+        collapsed: panel.collapsed,
+        repeat: panel.repeat,
+        panels: [...(panel.panels ?? [])].sort(byPosition),
+      });
   }
   return [...old, ...rows].filter((row) => row.title !== null || row.panels.length > 0);
 }
@@ -56,11 +66,16 @@ function repeated(name: string | undefined, scope: Scope, max: number): { suffix
   if (!binding || binding.values.length === 0) return [{ suffix: "", scope }];
   return binding.values.slice(0, max).map((value) => ({
     suffix: `-${value}`,
-    scope: new Map(scope).set(name!, { values: [value], text: binding.values.length > 1 || binding.isAll ? value : binding.text, isMulti: binding.isMulti }),
+    scope: new Map(scope).set(name!, {
+      values: [value],
+      text: binding.values.length > 1 || binding.isAll ? value : binding.text,
+      isMulti: binding.isMulti,
+    }),
   }));
 }
 
-const whole = (value: unknown, otherwise: number, low: number, high: number) => clamp(Math.round(numberOf(value) ?? otherwise), low, high);
+const whole = (value: unknown, otherwise: number, low: number, high: number) =>
+  clamp(Math.round(numberOf(value) ?? otherwise), low, high);
 
 /** Moves each panel up until it meets another one. Panels without a position follow each other from left to right. */
 function place(row: Row, rowKey: string, rowScope: Scope, room: number): Placed[] {
@@ -70,7 +85,10 @@ function place(row: Row, rowKey: string, rowScope: Scope, room: number): Placed[
   for (const [n, panel] of row.panels.entries()) {
     if ("repeatPanelId" in panel) continue; /* A copy that an old Grafana has saved. */
     const copies = repeated(panel.repeat, rowScope, PANELS_MAX);
-    const across = copies.length > 1 && panel.repeatDirection !== "v" ? Math.min(copies.length, whole(panel.maxPerRow, 4, 1, 12)) : 0;
+    const across =
+      copies.length > 1 && panel.repeatDirection !== "v"
+        ? Math.min(copies.length, whole(panel.maxPerRow, 4, 1, 12))
+        : 0;
     const w = across ? Math.floor(COLUMNS / across) : whole(panel.gridPos?.w, 2 * (panel.span ?? 6), 1, COLUMNS);
     const h = whole(panel.gridPos?.h, row.height ?? 9, 2, 100);
     for (const [copy, { suffix, scope }] of copies.entries()) {
@@ -104,16 +122,29 @@ export function sectionsOf(dashboard: Dashboard, outer: Scope): Section[] {
 /** Returns a dashboard with one more panel: beside the last one if there is room, and else below all others. */
 export function withPanel(dashboard: Dashboard, panel: Panel): Dashboard {
   if (dashboard.rows?.length) return { ...dashboard, rows: [...dashboard.rows, { panels: [{ ...panel, span: 6 }] }] };
-  const panels = [...dashboard.panels ?? []];
+  const panels = [...(dashboard.panels ?? [])];
   const last = [...panels].sort(byPosition).at(-1);
   if (last && !last.gridPos) return { ...dashboard, panels: [...panels, panel] };
   let y = panels.reduce((bottom, { gridPos }) => Math.max(bottom, gridPos ? gridPos.y + gridPos.h : 0), 0);
   /* Otherwise the panel would be hidden in the last row. */
-  if (last?.collapsed) panels.push({ type: "row", title: "Added", collapsed: false, panels: [], gridPos: { x: 0, y: y++, w: COLUMNS, h: 1 } });
-  const beside = last?.type !== "row" && last?.gridPos && last.gridPos.x + last.gridPos.w <= 12 ? last.gridPos : undefined;
-  return { ...dashboard, panels: [...panels, { ...panel, gridPos: { x: beside ? 12 : 0, y: beside?.y ?? y, w: 12, h: 8 } }] };
+  if (last?.collapsed)
+    panels.push({
+      type: "row",
+      title: "Added",
+      collapsed: false,
+      panels: [],
+      gridPos: { x: 0, y: y++, w: COLUMNS, h: 1 },
+    });
+  const beside =
+    last?.type !== "row" && last?.gridPos && last.gridPos.x + last.gridPos.w <= 12 ? last.gridPos : undefined;
+  return {
+    ...dashboard,
+    panels: [...panels, { ...panel, gridPos: { x: beside ? 12 : 0, y: beside?.y ?? y, w: 12, h: 8 } }],
+  };
 }
 
 export function withoutPanel(dashboard: Dashboard, panel: Panel): Dashboard {
-  return JSON.parse(JSON.stringify(dashboard, (_, value) => (Array.isArray(value) ? value.filter((one) => one !== panel) : value)));
+  return JSON.parse(
+    JSON.stringify(dashboard, (_, value) => (Array.isArray(value) ? value.filter((one) => one !== panel) : value)),
+  );
 }

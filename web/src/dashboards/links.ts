@@ -8,7 +8,9 @@ export const dashboardHref = (uid: string): string => `#dashboards?uid=${encodeU
 
 /** Returns the parameters that have the values of variables. */
 export const variableParams = (params: URLSearchParams): Params =>
-  Object.fromEntries([...params.keys()].filter((name) => name.startsWith("var-")).map((name) => [name, params.getAll(name)]));
+  Object.fromEntries(
+    [...params.keys()].filter((name) => name.startsWith("var-")).map((name) => [name, params.getAll(name)]),
+  );
 
 /** Returns the seconds of a range such as "now-6h", or null. A month counts as 30 days. */
 export function relativeRange(from: unknown): number | null {
@@ -24,14 +26,21 @@ export function safeHref(url: string): string | null {
   if (!uid) return null;
   const params = new URLSearchParams(query);
   const [from, to] = [Number(params.get("from")), Number(params.get("to"))];
-  return pageHref("dashboards", { uid, ...variableParams(params) }, from > 0 && to > from ? between(from / 1000, to / 1000) : latestRange());
+  return pageHref(
+    "dashboards",
+    { uid, ...variableParams(params) },
+    from > 0 && to > from ? between(from / 1000, to / 1000) : latestRange(),
+  );
 }
 
 export function linkHref(url: string | undefined, scope: Scope): string | null {
   /* The time range follows anyway. A variable that stands alone at the start is the address itself. */
-  const [, start = "", rest = ""] = /^(\$\{[^}]*\}|\$\w+)?(.*)$/s.exec(String(url).replace(/\$\{?__(url_time_range|all_variables)\}?/g, ""))!;
+  const [, start = "", rest = ""] = /^(\$\{[^}]*\}|\$\w+)?(.*)$/s.exec(
+    String(url).replace(/\$\{?__(url_time_range|all_variables)\}?/g, ""),
+  )!;
   return safeHref(interpolate(start, scope, "raw") + interpolate(rest, scope, "percentencode"));
 }
 
 /** Returns the attributes of a link. Other sites open in a new tab. */
-export const linkAttributes = (href: string) => (href.startsWith("#") ? { href } : { href, target: "_blank", rel: "noopener noreferrer" });
+export const linkAttributes = (href: string) =>
+  href.startsWith("#") ? { href } : { href, target: "_blank", rel: "noopener noreferrer" };

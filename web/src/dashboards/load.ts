@@ -18,16 +18,31 @@ export interface Reply {
 }
 
 const seriesOf = (data: Result): Series[] =>
-  (data.resultType === "scalar" || data.resultType === "string" ? [{ metric: {}, value: data.result }] : data.result as Series[]);
+  data.resultType === "scalar" || data.resultType === "string"
+    ? [{ metric: {}, value: data.result }]
+    : (data.result as Series[]);
 
 export async function run(query: Query, signal: AbortSignal, tenant?: string): Promise<Reply> {
-  const { target: { expr, exemplar }, start, end, step, instant } = query;
-  const [path, params] = instant ? ["query", { query: expr, time: end }] as const : ["query_range", { query: expr, start, end, step }] as const;
+  const {
+    target: { expr, exemplar },
+    start,
+    end,
+    step,
+    instant,
+  } = query;
+  const [path, params] = instant
+    ? (["query", { query: expr, time: end }] as const)
+    : (["query_range", { query: expr, start, end, step }] as const);
   try {
-    if (query.language === "logql") return { query, series: await querySeries(path, params, signal), exemplars: [], warnings: [] };
+    if (query.language === "logql")
+      return { query, series: await querySeries(path, params, signal), exemplars: [], warnings: [] };
     const [{ data, warnings }, found] = await Promise.all([
       post<Result>(path, params, signal, tenant),
-      exemplar && !instant ? post<{ exemplars: Exemplar[] }[]>("query_exemplars", { query: expr, start, end }, signal, tenant).catch(() => null) : null,
+      exemplar && !instant
+        ? post<{ exemplars: Exemplar[] }[]>("query_exemplars", { query: expr, start, end }, signal, tenant).catch(
+            () => null,
+          )
+        : null,
     ]);
     return { query, series: seriesOf(data), exemplars: found?.data.flatMap((one) => one.exemplars) ?? [], warnings };
   } catch (error) {
@@ -38,13 +53,19 @@ export async function run(query: Query, signal: AbortSignal, tenant?: string): P
 /** `sources` has the variables that name data sources. */
 export function lookupsIn({ start, end }: Period, sources: Scope, signal: AbortSignal, tenant?: string): Lookups {
   const isLoki = (model: VariableModel) => sourceType(model.datasource, sources) === "loki";
-  const list = async <T>(path: string, selector: string) => (await get<T[]>(path, { "match[]": selector, start, end }, signal, tenant)).data;
+  const list = async <T>(path: string, selector: string) =>
+    (await get<T[]>(path, { "match[]": selector, start, end }, signal, tenant)).data;
   return {
     labelValues: (label, query, model) =>
-      (isLoki(model) ? labelValues(label, { query, start, end }, signal) : list(`label/${encodeURIComponent(label)}/values`, query)),
-    labelNames: (query, model) => (isLoki(model) ? loki("labels", { query, start, end }, signal) : list("labels", query)),
+      isLoki(model)
+        ? labelValues(label, { query, start, end }, signal)
+        : list(`label/${encodeURIComponent(label)}/values`, query),
+    labelNames: (query, model) =>
+      isLoki(model) ? loki("labels", { query, start, end }, signal) : list("labels", query),
     series: async (selector) => (await list<Labels>("series", selector)).map(seriesText),
-    results: async (query) => seriesOf((await post<Result>("query", { query, time: end }, signal, tenant)).data)
-      .map(({ metric, value }) => `${seriesText(metric)} ${value?.[1]} ${end * 1000}`),
+    results: async (query) =>
+      seriesOf((await post<Result>("query", { query, time: end }, signal, tenant)).data).map(
+        ({ metric, value }) => `${seriesText(metric)} ${value?.[1]} ${end * 1000}`,
+      ),
   };
 }

@@ -5,8 +5,14 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { linkAttributes, safeHref } from "./links";
 
 /* Nothing here loads a resource, takes input, or can be styled to pose as a part of the application. */
-const TAGS = "a b blockquote br code dd del div dl dt em h1 h2 h3 h4 h5 h6 hr i li ol p pre s small span strong sub sup table tbody td th thead tr u ul";
-const RULES = { ALLOWED_TAGS: TAGS.split(" "), ALLOWED_ATTR: ["href", "title", "colspan", "rowspan"], ALLOW_DATA_ATTR: false, ALLOW_ARIA_ATTR: false };
+const TAGS =
+  "a b blockquote br code dd del div dl dt em h1 h2 h3 h4 h5 h6 hr i li ol p pre s small span strong sub sup table tbody td th thead tr u ul";
+const RULES = {
+  ALLOWED_TAGS: TAGS.split(" "),
+  ALLOWED_ATTR: ["href", "title", "colspan", "rowspan"],
+  ALLOW_DATA_ATTR: false,
+  ALLOW_ARIA_ATTR: false,
+};
 
 function elementsOf(html: string): DocumentFragment {
   const fragment = DOMPurify.sanitize(html, { ...RULES, RETURN_DOM_FRAGMENT: true })!;
@@ -22,6 +28,9 @@ function elementsOf(html: string): DocumentFragment {
 
 export default function Markup({ text, mode }: { text: string; mode?: string }) {
   const host = useRef<HTMLDivElement>(null);
-  useLayoutEffect(() => host.current!.replaceChildren(elementsOf(mode === "html" ? text : marked.parse(text, { async: false }))), [text, mode]);
+  useLayoutEffect(
+    () => host.current!.replaceChildren(elementsOf(mode === "html" ? text : marked.parse(text, { async: false }))),
+    [text, mode],
+  );
   return <div class="dash-markup" ref={host} />;
 }

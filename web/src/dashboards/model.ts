@@ -121,12 +121,19 @@ export interface Dashboard {
   templating?: { list?: VariableModel[] };
   panels?: Panel[];
   /** Before schema version 16, panels were in rows. */
-  rows?: { title?: string; showTitle?: boolean; collapse?: boolean; repeat?: string; height?: string | number; panels?: Panel[] }[];
+  rows?: {
+    title?: string;
+    showTitle?: boolean;
+    collapse?: boolean;
+    repeat?: string;
+    height?: string | number;
+    panels?: Panel[];
+  }[];
 }
 
 /** Returns a member that a table has itself. A name from a dashboard may be "constructor". */
 export const lookUp = <T>(table: Record<string, T> | undefined, name: string): T | undefined =>
-  (table && Object.hasOwn(table, name) ? table[name] : undefined);
+  table && Object.hasOwn(table, name) ? table[name] : undefined;
 
 /** Reads "/pattern/flags". Any other text must match as a whole. */
 export function patternOf(text: string): RegExp {

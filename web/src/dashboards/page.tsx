@@ -25,12 +25,17 @@ async function upload(file: File): Promise<string | null> {
 }
 
 const Cards = ({ summaries }: { summaries: Summary[] }) => (
-  <ul class="dash-list">{summaries.map(({ uid, title, tags, source }) => (
-    <li key={uid}>
-      <a href={dashboardHref(uid)}>{title}</a>
-      {source !== "built-in" && <span class="quiet">{[...tags, source === "file" ? "from a file" : "uploaded"].join(" · ")}</span>}
-    </li>))}
-  </ul>);
+  <ul class="dash-list">
+    {summaries.map(({ uid, title, tags, source }) => (
+      <li key={uid}>
+        <a href={dashboardHref(uid)}>{title}</a>
+        {source !== "built-in" && (
+          <span class="quiet">{[...tags, source === "file" ? "from a file" : "uploaded"].join(" · ")}</span>
+        )}
+      </li>
+    ))}
+  </ul>
+);
 
 function List({ place }: { place: Place }) {
   const { data, error, reload } = useLoaded(listDashboards, []);
@@ -49,24 +54,61 @@ function List({ place }: { place: Place }) {
     if (files.length === 1 && uid) go(dashboardHref(uid));
     else reload();
   };
-  const found = data?.summaries.filter(({ title, tags }) => `${title} ${tags.join(" ")}`.toLowerCase().includes(search.toLowerCase())) ?? [];
-  const [own, builtIn] = [found.filter((one) => one.source !== "built-in"), found.filter((one) => one.source === "built-in")];
+  const found =
+    data?.summaries.filter(({ title, tags }) =>
+      `${title} ${tags.join(" ")}`.toLowerCase().includes(search.toLowerCase()),
+    ) ?? [];
+  const [own, builtIn] = [
+    found.filter((one) => one.source !== "built-in"),
+    found.filter((one) => one.source === "built-in"),
+  ];
   return (
     <div class="dash-index">
       <div class="tools">
-        <input type="search" aria-label="Search dashboards" placeholder="Search titles and tags" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
-        <button type="button" class="run" onClick={() => chooser.current!.click()}>Upload Grafana JSON</button>
+        <input
+          type="search"
+          aria-label="Search dashboards"
+          placeholder="Search titles and tags"
+          value={search}
+          onInput={(event) => setSearch(event.currentTarget.value)}
+        />
+        <button type="button" class="run" onClick={() => chooser.current!.click()}>
+          Upload Grafana JSON
+        </button>
         <input ref={chooser} type="file" accept=".json,application/json" multiple hidden onChange={uploadChosen} />
       </div>
       <Problem what="Cannot get the dashboards." error={error} />
-      {failures.map(([name, reason]) => <Problem key={name} what={`Cannot upload ${name}.`} error={reason} />)}
-      {data?.warnings.map((warning) => <p class="note" key={warning}>{warning}</p>)}
+      {failures.map(([name, reason]) => (
+        <Problem key={name} what={`Cannot upload ${name}.`} error={reason} />
+      ))}
+      {data?.warnings.map((warning) => (
+        <p class="note" key={warning}>
+          {warning}
+        </p>
+      ))}
       {data && <h2>Your dashboards</h2>}
-      {own.length > 0 ? <Cards summaries={own} /> : data && (
-        <p class="quiet">{search ? "No dashboard matches." : (
-          <>There are none yet. Upload the JSON of a Grafana dashboard, put it into <code>dashboards.directory</code>, or add a query
-            from <a href="#query">the Query page</a>.</>)}</p>)}
-      {builtIn.length > 0 && <><h2>About Tidemark itself</h2><Cards summaries={builtIn} /></>}
+      {own.length > 0 ? (
+        <Cards summaries={own} />
+      ) : (
+        data && (
+          <p class="quiet">
+            {search ? (
+              "No dashboard matches."
+            ) : (
+              <>
+                There are none yet. Upload the JSON of a Grafana dashboard, put it into{" "}
+                <code>dashboards.directory</code>, or add a query from <a href="#query">the Query page</a>.
+              </>
+            )}
+          </p>
+        )
+      )}
+      {builtIn.length > 0 && (
+        <>
+          <h2>About Tidemark itself</h2>
+          <Cards summaries={builtIn} />
+        </>
+      )}
     </div>
   );
 }

@@ -27,15 +27,28 @@ const Markup = later(() => import("./markup"));
 
 function TextPanel({ panel: { options }, scope }: PanelProps) {
   const text = interpolate(options?.content ?? "", scope, "text");
-  return <div class="dash-text" tabIndex={0}>{["code", "text"].includes(options?.mode) ? <pre>{text}</pre> : <Markup text={text} mode={options?.mode} />}</div>;
+  return (
+    <div class="dash-text" tabIndex={0}>
+      {["code", "text"].includes(options?.mode) ? <pre>{text}</pre> : <Markup text={text} mode={options?.mode} />}
+    </div>
+  );
 }
 
 /** The panels that show series. */
 const OF_SERIES: Record<string, ComponentType<PanelProps>> = {
-  "timeseries": TimeSeriesPanel, "stat": StatPanel, "gauge": GaugePanel, "bargauge": BarGaugePanel, "table": TablePanel, "heatmap": HeatmapPanel,
-  "state-timeline": TimelinePanel, "status-history": TimelinePanel,
+  timeseries: TimeSeriesPanel,
+  stat: StatPanel,
+  gauge: GaugePanel,
+  bargauge: BarGaugePanel,
+  table: TablePanel,
+  heatmap: HeatmapPanel,
+  "state-timeline": TimelinePanel,
+  "status-history": TimelinePanel,
 };
-const OTHERS: Record<string, ComponentType<PanelProps>> = { text: TextPanel, logs: later(() => import("./panels/logs")) };
+const OTHERS: Record<string, ComponentType<PanelProps>> = {
+  text: TextPanel,
+  logs: later(() => import("./panels/logs")),
+};
 
 export interface FrameProps {
   placed: Placed;
@@ -65,7 +78,11 @@ export function Guarded({ what, children }: { what: string; children: ComponentC
 }
 
 export function PanelFrame(props: FrameProps) {
-  const { panel, position: { x, y, w, h }, scope } = props.placed;
+  const {
+    panel,
+    position: { x, y, w, h },
+    scope,
+  } = props.placed;
   const element = useRef<HTMLElement>(null);
   const [open, setOpen] = useState(false);
   const title = interpolate(panel.title ?? panel.libraryPanel?.name ?? "", scope, "text").trim();
@@ -74,14 +91,38 @@ export function PanelFrame(props: FrameProps) {
   if (useInView(element) || open) seen.current = props;
   const isSmall = w <= 6 && /^(stat|singlestat|gauge)$/.test(panel.type);
   return (
-    <article ref={element} class={isSmall ? "dash-panel small" : "dash-panel"} style={{ "--x": x + 1, "--y": y + 1, "--w": w, "--h": h }}>
+    <article
+      ref={element}
+      class={isSmall ? "dash-panel small" : "dash-panel"}
+      style={{ "--x": x + 1, "--y": y + 1, "--w": w, "--h": h }}
+    >
       <header class={title ? "" : "untitled"}>
-        {title && <h3><a href={props.href} title={title}>{title}</a></h3>}
-        {(panel.timeFrom || panel.timeShift) && <span class="quiet">{panel.timeFrom && `last ${panel.timeFrom}`} {panel.timeShift && `${panel.timeShift} ago`}</span>}
-        <button type="button" class="plain" aria-label={`About ${title || "this panel"}`} title="Description and queries" onClick={() => setOpen(true)}>⋯</button>
+        {title && (
+          <h3>
+            <a href={props.href} title={title}>
+              {title}
+            </a>
+          </h3>
+        )}
+        {(panel.timeFrom || panel.timeShift) && (
+          <span class="quiet">
+            {panel.timeFrom && `last ${panel.timeFrom}`} {panel.timeShift && `${panel.timeShift} ago`}
+          </span>
+        )}
+        <button
+          type="button"
+          class="plain"
+          aria-label={`About ${title || "this panel"}`}
+          title="Description and queries"
+          onClick={() => setOpen(true)}
+        >
+          ⋯
+        </button>
       </header>
       <Guarded what="Cannot show this panel.">
-        {seen.current && <Body {...seen.current} title={title || "Panel"} onClose={open ? () => setOpen(false) : undefined} />}
+        {seen.current && (
+          <Body {...seen.current} title={title || "Panel"} onClose={open ? () => setOpen(false) : undefined} />
+        )}
       </Guarded>
     </article>
   );
@@ -92,7 +133,15 @@ const warningsOf = (replies: Reply[]) => [...new Set(replies.flatMap((reply) => 
 const isAboutQuery = (warning: string) => warning.startsWith("PromQL warning");
 
 /** `onClose` is there while the dialog about the panel is open. */
-function Body({ placed, period: outer, tenant, title, onZoom, onRemove, onClose }: FrameProps & { title: string; onClose?: () => void }) {
+function Body({
+  placed,
+  period: outer,
+  tenant,
+  title,
+  onZoom,
+  onRemove,
+  onClose,
+}: FrameProps & { title: string; onClose?: () => void }) {
   const { scope, position } = placed;
   const dark = isDark();
   const asked = useMemo(() => {
@@ -104,29 +153,55 @@ function Body({ placed, period: outer, tenant, title, onZoom, onRemove, onClose 
   const { type } = asked.panel;
   const View = lookUp(OF_SERIES, type) ?? lookUp(OTHERS, type);
   const hasSeries = Object.hasOwn(OF_SERIES, type);
-  const { data } = useLoaded(async (signal) =>
-    ({ ...asked, replies: await Promise.all((hasSeries ? asked.queries : []).map((query) => run(query, signal, tenant))) }), [asked]);
+  const { data } = useLoaded(
+    async (signal) => ({
+      ...asked,
+      replies: await Promise.all((hasSeries ? asked.queries : []).map((query) => run(query, signal, tenant))),
+    }),
+    [asked],
+  );
 
   const shown = useMemo(() => {
     if (!data) return null;
     const { panel, replies } = data;
-    const unsupported = View ? [...data.unsupported] : [placed.panel.libraryPanel ? "library panels" : `panels of the type ${type}`];
+    const unsupported = View
+      ? [...data.unsupported]
+      : [placed.panel.libraryPanel ? "library panels" : `panels of the type ${type}`];
     const frames = contentOf(replies, panel, scope, dark, unsupported);
     const errors = replies.filter((reply) => reply.error);
     const notes = [
-      ...unsupported.length > 0 ? [`Not supported: ${[...new Set(unsupported)].join(", ")}.`] : [],
-      ...type !== "heatmap" && replies.some(({ series, query }) => series.length > SERIES_MAX && query.target.format !== "table")
-        ? [`Only the first ${SERIES_MAX} series of a query are shown.`] : [],
+      ...(unsupported.length > 0 ? [`Not supported: ${[...new Set(unsupported)].join(", ")}.`] : []),
+      ...(type !== "heatmap" &&
+      replies.some(({ series, query }) => series.length > SERIES_MAX && query.target.format !== "table")
+        ? [`Only the first ${SERIES_MAX} series of a query are shown.`]
+        : []),
       ...warningsOf(replies).filter((warning) => !isAboutQuery(warning)),
     ];
     const missing = textOf(styled([[{ name: "Value", type: "number", values: [] }]], panel, scope, dark)[0]![0]!, null);
     return (
       <div class="dash-body">
-        {notes.map((note) => <p class="note" key={note}>{note}</p>)}
-        {errors.slice(0, 1).map(({ query, error }) => <Problem what={`Query ${query.target.refId}:`} error={error} />)}
-        {View && (frames.length > 0 || !hasSeries
-          ? <View {...data} title={title} scope={scope} frames={frames} dark={dark} aspect={1.5 * position.w / (position.h - 1)} onZoom={onZoom} />
-          : errors.length === 0 && <p class="dash-nothing">{missing === "–" ? "No data" : missing}</p>)}
+        {notes.map((note) => (
+          <p class="note" key={note}>
+            {note}
+          </p>
+        ))}
+        {errors.slice(0, 1).map(({ query, error }) => (
+          <Problem what={`Query ${query.target.refId}:`} error={error} />
+        ))}
+        {View &&
+          (frames.length > 0 || !hasSeries ? (
+            <View
+              {...data}
+              title={title}
+              scope={scope}
+              frames={frames}
+              dark={dark}
+              aspect={(1.5 * position.w) / (position.h - 1)}
+              onZoom={onZoom}
+            />
+          ) : (
+            errors.length === 0 && <p class="dash-nothing">{missing === "–" ? "No data" : missing}</p>
+          ))}
       </div>
     );
   }, [data, dark, onZoom]);
@@ -139,26 +214,63 @@ function Body({ placed, period: outer, tenant, title, onZoom, onRemove, onClose 
           {asked.panel.description && <Markup text={interpolate(asked.panel.description, scope, "text")} />}
           {asked.panel.links?.map((link) => {
             const href = linkHref(link.url, scope);
-            return href && <p><a {...linkAttributes(href)}>{interpolate(link.title || href, scope, "text")}</a></p>;
+            return (
+              href && (
+                <p>
+                  <a {...linkAttributes(href)}>{interpolate(link.title || href, scope, "text")}</a>
+                </p>
+              )
+            );
           })}
-          {asked.queries.map((query) => <QueryText query={query} period={asked.period} tenant={tenant} />)}
-          {warningsOf(data?.replies ?? []).filter(isAboutQuery).map((warning) => <p class="note" key={warning}>{warning}</p>)}
+          {asked.queries.map((query) => (
+            <QueryText query={query} period={asked.period} tenant={tenant} />
+          ))}
+          {warningsOf(data?.replies ?? [])
+            .filter(isAboutQuery)
+            .map((warning) => (
+              <p class="note" key={warning}>
+                {warning}
+              </p>
+            ))}
           <Exemplars exemplars={data?.replies.flatMap((reply) => reply.exemplars) ?? []} unit="" />
-          {onRemove && <p><button type="button" onClick={() => (onClose(), onRemove())}>Remove this panel</button></p>}
-        </Dialog>)}
+          {onRemove && (
+            <p>
+              <button type="button" onClick={() => (onClose(), onRemove())}>
+                Remove this panel
+              </button>
+            </p>
+          )}
+        </Dialog>
+      )}
     </>
   );
 }
 
-function QueryText({ query: { target, language, instant, step }, period, tenant }: { query: Query; period: Period; tenant?: string }) {
+function QueryText({
+  query: { target, language, instant, step },
+  period,
+  tenant,
+}: {
+  query: Query;
+  period: Period;
+  tenant?: string;
+}) {
   const range = { range: period.end - period.start, end: period.end };
-  const href = language === "logql" ? logsHref(target.expr, range)
-    : queryHref({ ...range, step, panels: [{ ...NEW_PANEL, expr: target.expr, view: instant ? "table" : "graph" }] });
+  const href =
+    language === "logql"
+      ? logsHref(target.expr, range)
+      : queryHref({ ...range, step, panels: [{ ...NEW_PANEL, expr: target.expr, view: instant ? "table" : "graph" }] });
   return (
     <div class="dash-query">
       <b>{target.refId}</b>
       <code>{target.expr}</code>
-      {tenant ? <span class="quiet">tenant {tenant}</span> : <a href={href} aria-label={`Open query ${target.refId}`}>Open</a>}
+      {tenant ? (
+        <span class="quiet">tenant {tenant}</span>
+      ) : (
+        <a href={href} aria-label={`Open query ${target.refId}`}>
+          Open
+        </a>
+      )}
     </div>
   );
 }

@@ -27,15 +27,29 @@ function traceOf({ field, times: own }: TimeSeries, times: number[]): Trace {
   const values = byTime ? times.map((time) => byTime.get(time)) : finite;
   const sign = custom.transform === "negative-Y" ? -1 : 1;
   const first = values.find((value) => typeof value === "number");
-  const drawn = values.map((value) => (custom.transform === "constant" ? first : typeof value === "number" ? sign * value : value));
+  const drawn = values.map((value) =>
+    custom.transform === "constant" ? first : typeof value === "number" ? sign * value : value,
+  );
   const isPercent = custom.stacking?.mode === "percent";
-  return { field, values, drawn, below: -1, sign, isPercent, scale: `${custom.axisPlacement === "right" ? "right" : "left"} ${isPercent ? "%" : unit}` };
+  return {
+    field,
+    values,
+    drawn,
+    below: -1,
+    sign,
+    isPercent,
+    scale: `${custom.axisPlacement === "right" ? "right" : "left"} ${isPercent ? "%" : unit}`,
+  };
 }
 
 /** Adds to each trace those before it. A time at which none has a value stays a gap. */
 function stack(members: Trace[], all: Trace[]): void {
-  const totals = members[0]!.drawn.map((_, at) => members.reduce<number | null>((total, { drawn }) =>
-    (typeof drawn[at] === "number" ? (total ?? 0) + Math.abs(drawn[at]) : total), null));
+  const totals = members[0]!.drawn.map((_, at) =>
+    members.reduce<number | null>(
+      (total, { drawn }) => (typeof drawn[at] === "number" ? (total ?? 0) + Math.abs(drawn[at]) : total),
+      null,
+    ),
+  );
   const sums = totals.map(() => 0);
   members.forEach((trace, n) => {
     trace.below = n > 0 ? all.indexOf(members[n - 1]!) : -1;
@@ -57,7 +71,7 @@ export function tracesOf(series: TimeSeries[]): { times: number[]; traces: Trace
   for (const trace of traces) {
     const { mode = "none", group = "A" } = trace.field.config.custom.stacking ?? {};
     const key = `${group} ${trace.scale} ${trace.sign}`;
-    if (mode !== "none") stacks.set(key, [...stacks.get(key) ?? [], trace]);
+    if (mode !== "none") stacks.set(key, [...(stacks.get(key) ?? []), trace]);
   }
   stacks.forEach((members) => stack(members, traces));
   return { times, traces };

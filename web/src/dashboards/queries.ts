@@ -44,7 +44,10 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
   const isGraph = ["timeseries", "heatmap"].includes(panel.type);
   if (targets.length > QUERIES_MAX) unsupported.push(`more than ${QUERIES_MAX} queries`);
   return targets.slice(0, QUERIES_MAX).flatMap((target, n): Query[] => {
-    const type = sourceType(target.datasource, scope) ?? sourceType(panel.datasource, scope) ?? (panel.type === "logs" ? "loki" : "prometheus");
+    const type =
+      sourceType(target.datasource, scope) ??
+      sourceType(panel.datasource, scope) ??
+      (panel.type === "logs" ? "loki" : "prometheus");
     if (target.hide) return [];
     if (!/prometheus|victoriametrics-(metrics-)?datasource|^loki$/.test(type)) {
       unsupported.push(type === "__expr__" ? "expressions" : `data source ${type}`);
@@ -52,18 +55,28 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
     }
     if (!target.expr?.trim()) return [];
     const own = seconds(target.interval);
-    const step = Math.max(chooseStep(period.end - period.start, points), Math.ceil(own ?? seconds(panel.interval) ?? scrapeInterval()));
+    const step = Math.max(
+      chooseStep(period.end - period.start, points),
+      Math.ceil(own ?? seconds(panel.interval) ?? scrapeInterval()),
+    );
     const instant = target.queryType === "instant" || Boolean(target.instant && !target.range);
     /* Graphs keep to multiples of the step: they do not flicker, and the server uses earlier results. Single values are as recent as possible. */
     const end = isGraph && !instant ? Math.floor(period.end / step) * step : period.end;
     const names = extended(scope, timeValues(period.start, period.end, step, own ?? scrapeInterval()));
-    return [{
-      target: {
-        ...target, refId: target.refId ?? String.fromCharCode(65 + n), expr: interpolate(target.expr, names, "query"),
-        legendFormat: interpolate(target.legendFormat ?? "", names, "text"),
+    return [
+      {
+        target: {
+          ...target,
+          refId: target.refId ?? String.fromCharCode(65 + n),
+          expr: interpolate(target.expr, names, "query"),
+          legendFormat: interpolate(target.legendFormat ?? "", names, "text"),
+        },
+        language: type === "loki" ? "logql" : "promql",
+        instant,
+        step,
+        end,
+        start: instant ? end : end - Math.max(1, Math.floor((end - period.start) / step)) * step,
       },
-      language: type === "loki" ? "logql" : "promql", instant, step, end,
-      start: instant ? end : end - Math.max(1, Math.floor((end - period.start) / step)) * step,
-    }];
+    ];
   });
 }

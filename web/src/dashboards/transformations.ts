@@ -1,14 +1,27 @@
 /* Transformations of data frames. Source: Grafana documentation, "Transform data". */
-import { calculate, calculationTitle, fieldNamed, isCalculation, isNumber, lengthOf, nameOf, type Field, type Frame, type Value } from "./frames";
+import {
+  calculate,
+  calculationTitle,
+  fieldNamed,
+  isCalculation,
+  isNumber,
+  lengthOf,
+  nameOf,
+  type Field,
+  type Frame,
+  type Value,
+} from "./frames";
 import { lookUp, numberOf, patternOf, type Json, type Transformation } from "./model";
 
 /** An option that the viewer does not have. The transformation is skipped. */
 class Unsupported extends Error {}
 
 const rowsOf = (frame: Frame) => Array.from({ length: lengthOf(frame) }, (_, row) => row);
-const picked = (frame: Frame, rows: number[]): Frame => frame.map((field) => ({ ...field, values: rows.map((row) => field.values[row] ?? null) }));
+const picked = (frame: Frame, rows: number[]): Frame =>
+  frame.map((field) => ({ ...field, values: rows.map((row) => field.values[row] ?? null) }));
 const keyOf = (fields: Field[], row: number) => JSON.stringify(fields.map((field) => field.values[row]));
-const compare = (a: Value, b: Value) => (isNumber(a) && isNumber(b) ? a - b : String(a ?? "").localeCompare(String(b ?? ""), "en", { numeric: true }));
+const compare = (a: Value, b: Value) =>
+  isNumber(a) && isNumber(b) ? a - b : String(a ?? "").localeCompare(String(b ?? ""), "en", { numeric: true });
 
 function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
   if (map.has(key)) map.get(key)!.push(value);
@@ -31,12 +44,20 @@ function numbered(frame: Frame): Frame {
 }
 
 function joinByField(frames: Frame[], { byField, mode }: Json): Frame[] {
-  const keyField = (frame: Frame) => (byField ? fieldNamed(frame, byField) : frame.find((field) => field.type === "time"));
+  const keyField = (frame: Frame) =>
+    byField ? fieldNamed(frame, byField) : frame.find((field) => field.type === "time");
   const joined = frames.filter(keyField);
   if (joined.length === 0) return frames;
   const rows = joined.map((frame) => new Map(keyField(frame)!.values.map((key, row) => [key, row])));
-  const keys = [...new Set(rows.flatMap((one) => [...one.keys()]))].filter((key) => mode !== "inner" || rows.every((one) => one.has(key))).sort(compare);
-  const others = joined.flatMap((frame, n) => picked(frame.filter((field) => field !== keyField(frame)), keys.map((key) => rows[n]!.get(key) ?? -1)));
+  const keys = [...new Set(rows.flatMap((one) => [...one.keys()]))]
+    .filter((key) => mode !== "inner" || rows.every((one) => one.has(key)))
+    .sort(compare);
+  const others = joined.flatMap((frame, n) =>
+    picked(
+      frame.filter((field) => field !== keyField(frame)),
+      keys.map((key) => rows[n]!.get(key) ?? -1),
+    ),
+  );
   return [numbered([{ ...keyField(joined[0]!)!, values: keys }, ...others])];
 }
 
@@ -45,14 +66,18 @@ export function merge(all: Frame[]): Frame[] {
   const frames = all.filter(lengthOf);
   if (frames.length < 2) return frames;
   const columns = new Map(frames.flat().map((field) => [nameOf(field), field]));
-  const shared = frames[0]!.map(nameOf).filter((name) => frames.every((frame) => frame.some((field) => nameOf(field) === name)));
+  const shared = frames[0]!
+    .map(nameOf)
+    .filter((name) => frames.every((frame) => frame.some((field) => nameOf(field) === name)));
   const byKey = new Map<string, Map<string, Value>[]>();
   for (const frame of frames) {
     const keyFields = shared.map((name) => fieldNamed(frame, name)!);
     for (const row of rowsOf(frame)) {
       const cells = frame.map((field) => [nameOf(field), field.values[row] ?? null] as const);
       const key = keyOf(keyFields, row);
-      const fitting = byKey.get(key)?.find((other) => cells.every(([name, value]) => !other.has(name) || other.get(name) === value));
+      const fitting = byKey
+        .get(key)
+        ?.find((other) => cells.every(([name, value]) => !other.has(name) || other.get(name) === value));
       if (fitting) cells.forEach(([name, value]) => fitting.set(name, value));
       else append(byKey, key, new Map(cells));
     }
@@ -64,33 +89,56 @@ export function merge(all: Frame[]): Frame[] {
 function organize(frame: Frame, { excludeByName, includeByName, indexByName, renameByName }: Json): Frame {
   const option = (table: Json | undefined, field: Field) => lookUp(table, nameOf(field)) ?? lookUp(table, field.name);
   const includes = Object.values(includeByName ?? {}).includes(true);
-  return frame.filter((field) => !option(excludeByName, field) && (!includes || option(includeByName, field)))
+  return frame
+    .filter((field) => !option(excludeByName, field) && (!includes || option(includeByName, field)))
     .sort((a, b) => (option(indexByName, a) ?? 1e9) - (option(indexByName, b) ?? 1e9))
     .map((field) => ({ ...field, title: option(renameByName, field) || field.title }));
 }
 
 function groupBy(frame: Frame, { fields }: Json): Frame {
-  const having = (operation: string) => frame.filter((field) => lookUp<Json>(fields, nameOf(field))?.operation === operation);
+  const having = (operation: string) =>
+    frame.filter((field) => lookUp<Json>(fields, nameOf(field))?.operation === operation);
   const keyFields = having("groupby");
   if (keyFields.length === 0) return frame;
   const byKey = new Map<string, number[]>();
   for (const row of rowsOf(frame)) append(byKey, keyOf(keyFields, row), row);
   const groups = [...byKey.values()];
-  const aggregated = having("aggregate").flatMap((field) => (fields[nameOf(field)].aggregations as string[]).map((name): Field => {
-    const values = groups.map((rows) => calculation(name)(rows.map((row) => field.values[row]!)));
-    return { name: `${nameOf(field)} (${name})`, type: /count/i.test(name) ? "number" : field.type, values, refId: field.refId };
-  }));
-  return [...picked(keyFields, groups.map((rows) => rows[0]!)), ...aggregated];
+  const aggregated = having("aggregate").flatMap((field) =>
+    (fields[nameOf(field)].aggregations as string[]).map((name): Field => {
+      const values = groups.map((rows) => calculation(name)(rows.map((row) => field.values[row]!)));
+      return {
+        name: `${nameOf(field)} (${name})`,
+        type: /count/i.test(name) ? "number" : field.type,
+        values,
+        refId: field.refId,
+      };
+    }),
+  );
+  return [
+    ...picked(
+      keyFields,
+      groups.map((rows) => rows[0]!),
+    ),
+    ...aggregated,
+  ];
 }
 
-const OPERATORS: Record<string, (a: number, b: number) => number> = { "+": (a, b) => a + b, "-": (a, b) => a - b, "*": (a, b) => a * b, "/": (a, b) => a / b };
+const OPERATORS: Record<string, (a: number, b: number) => number> = {
+  "+": (a, b) => a + b,
+  "-": (a, b) => a - b,
+  "*": (a, b) => a * b,
+  "/": (a, b) => a / b,
+};
 
 function binaryField(frame: Frame, { left, right, operator = "+" }: Json): Field {
   const apply = lookUp(OPERATORS, operator);
   if (!apply) throw new Unsupported(operator);
   /* An operand is the name of a field or a number. Newer versions wrap it in an object. */
-  const [a, b] = [left, right].map((operand): string => (typeof operand === "string" ? operand : operand?.matcher?.options ?? operand?.fixed));
-  const valueOf = (operand: string, row: number) => fieldNamed(frame, operand)?.values[row] ?? numberOf(Number(operand));
+  const [a, b] = [left, right].map((operand): string =>
+    typeof operand === "string" ? operand : (operand?.matcher?.options ?? operand?.fixed),
+  );
+  const valueOf = (operand: string, row: number) =>
+    fieldNamed(frame, operand)?.values[row] ?? numberOf(Number(operand));
   const values = rowsOf(frame).map((row) => {
     const [x, y] = [valueOf(a!, row), valueOf(b!, row)];
     return isNumber(x) && isNumber(y) ? apply(x, y) : null;
@@ -104,7 +152,10 @@ function reducedField(frame: Frame, { reducer = "sum", include }: Json): Field {
   return { name: calculationTitle(reducer), type: "number", values };
 }
 
-function calculateField(frames: Frame[], { mode = "reduceRow", binary = {}, reduce = {}, alias, replaceFields }: Json): Frame[] {
+function calculateField(
+  frames: Frame[],
+  { mode = "reduceRow", binary = {}, reduce = {}, alias, replaceFields }: Json,
+): Frame[] {
   if (mode !== "binary" && mode !== "reduceRow") throw new Unsupported(mode);
   const areSeries = frames.every((frame) => frame.some((field) => field.labels));
   return (areSeries ? joinByField(frames, {}) : frames).map((frame) => {
@@ -115,17 +166,29 @@ function calculateField(frames: Frame[], { mode = "reduceRow", binary = {}, redu
 
 function sortBy(frame: Frame, { sort }: Json): Frame {
   const field = sort?.[0] && fieldNamed(frame, sort[0].field);
-  return field ? picked(frame, rowsOf(frame).sort((a, b) => compare(field.values[a], field.values[b]) * (sort[0].desc ? -1 : 1))) : frame;
+  return field
+    ? picked(
+        frame,
+        rowsOf(frame).sort((a, b) => compare(field.values[a], field.values[b]) * (sort[0].desc ? -1 : 1)),
+      )
+    : frame;
 }
 
 function labelsToFields(frame: Frame, { mode, keepLabels, valueLabel }: Json): Frame {
   if (mode === "rows") throw new Unsupported(mode);
   return frame.flatMap((field) => {
     if (!field.labels) return [field];
-    const labels = Object.entries(field.labels).filter(([name]) => name !== valueLabel && (!keepLabels?.length || keepLabels.includes(name)));
+    const labels = Object.entries(field.labels).filter(
+      ([name]) => name !== valueLabel && (!keepLabels?.length || keepLabels.includes(name)),
+    );
     return [
       { ...field, name: lookUp(field.labels, valueLabel) ?? field.name, title: undefined, labels: undefined },
-      ...labels.map(([name, text]): Field => ({ name, type: "string", values: field.values.map(() => text), refId: field.refId })),
+      ...labels.map(([name, text]): Field => ({
+        name,
+        type: "string",
+        values: field.values.map(() => text),
+        refId: field.refId,
+      })),
     ];
   });
 }
@@ -134,7 +197,9 @@ function filterFieldsByName(frame: Frame, { include, exclude }: Json): Frame {
   const isSet = (filter?: Json) => Boolean(filter?.names?.length || filter?.pattern);
   const matches = ({ names, pattern }: Json, field: Field) =>
     [nameOf(field), field.name].some((name) => names?.includes(name) || (pattern && patternOf(pattern).test(name)));
-  return frame.filter((field) => (!isSet(include) || matches(include, field)) && !(isSet(exclude) && matches(exclude, field)));
+  return frame.filter(
+    (field) => (!isSet(include) || matches(include, field)) && !(isSet(exclude) && matches(exclude, field)),
+  );
 }
 
 function renameByRegex(frame: Frame, { regex = "(.*)", renamePattern = "$1" }: Json): Frame {
@@ -162,7 +227,12 @@ function filterByValue(frame: Frame, { filters = [], type, match }: Json): Frame
     return field ? [(row: number) => holds(field.values[row]!, config.options)] : [];
   });
   const matches = (row: number) => tests[match === "all" ? "every" : "some"]((test) => test(row));
-  return tests.length > 0 ? picked(frame, rowsOf(frame).filter((row) => matches(row) !== (type === "exclude"))) : frame;
+  return tests.length > 0
+    ? picked(
+        frame,
+        rowsOf(frame).filter((row) => matches(row) !== (type === "exclude")),
+      )
+    : frame;
 }
 
 function reduce(frames: Frame[], { reducers = [], mode, labelsToFields: withLabels }: Json): Frame[] {
@@ -172,18 +242,38 @@ function reduce(frames: Frame[], { reducers = [], mode, labelsToFields: withLabe
   }
   const fields = frames.flat().filter((field) => field.type === "number");
   const labels = withLabels ? [...new Set(fields.flatMap((field) => Object.keys(field.labels ?? {})))] : [];
-  return [[
-    { name: "Field", type: "string", values: fields.map(nameOf) },
-    ...labels.map((name): Field => ({ name, type: "string", values: fields.map((field) => lookUp(field.labels, name) ?? null) })),
-    ...reducers.map((name: string) => ({ name: calculationTitle(name), type: "number", values: fields.map((field) => calculation(name)(field.values)) })),
-  ]];
+  return [
+    [
+      { name: "Field", type: "string", values: fields.map(nameOf) },
+      ...labels.map((name): Field => ({
+        name,
+        type: "string",
+        values: fields.map((field) => lookUp(field.labels, name) ?? null),
+      })),
+      ...reducers.map((name: string) => ({
+        name: calculationTitle(name),
+        type: "number",
+        values: fields.map((field) => calculation(name)(field.values)),
+      })),
+    ],
+  ];
 }
 
 function seriesToRows(frames: Frame[]): Frame[] {
-  const rows = frames.flatMap(([time, ...fields]) => fields.filter((field) => field.type === "number")
-    .flatMap((field) => field.values.flatMap((value, row) => (value === null ? [] : [[time!.values[row]!, nameOf(field), value]]))))
+  const rows = frames
+    .flatMap(([time, ...fields]) =>
+      fields
+        .filter((field) => field.type === "number")
+        .flatMap((field) =>
+          field.values.flatMap((value, row) => (value === null ? [] : [[time!.values[row]!, nameOf(field), value]])),
+        ),
+    )
     .sort((a, b) => compare(b[0]!, a[0]!));
-  const columns = [["Time", "time"], ["Metric", "string"], ["Value", "number"]] as const;
+  const columns = [
+    ["Time", "time"],
+    ["Metric", "string"],
+    ["Value", "number"],
+  ] as const;
   return [columns.map(([name, type], n) => ({ name, type, values: rows.map((row) => row[n]!) }))];
 }
 
@@ -191,19 +281,26 @@ function convertFieldType(frame: Frame, { conversions = [] }: Json): Frame {
   return frame.map((field): Field => {
     const type = (conversions as Json[]).find(({ targetField }) => targetField === nameOf(field))?.destinationType;
     if (type === "number") return { ...field, type, values: field.values.map((value) => numberOf(value) ?? null) };
-    if (type === "string") return { ...field, type, values: field.values.map((value) => (value === null ? null : String(value))) };
+    if (type === "string")
+      return { ...field, type, values: field.values.map((value) => (value === null ? null : String(value))) };
     if (type !== undefined) throw new Unsupported(type);
     return field;
   });
 }
 
-const each = (change: (frame: Frame, options: Json) => Frame) => (frames: Frame[], options: Json) => frames.map((frame) => change(frame, options));
+const each = (change: (frame: Frame, options: Json) => Frame) => (frames: Frame[], options: Json) =>
+  frames.map((frame) => change(frame, options));
 
 const TRANSFORMATIONS: Record<string, (frames: Frame[], options: Json) => Frame[]> = {
-  calculateField, joinByField, merge, reduce, seriesToRows,
+  calculateField,
+  joinByField,
+  merge,
+  reduce,
+  seriesToRows,
   seriesToColumns: joinByField,
   convertFieldType: each(convertFieldType),
-  filterByRefId: (frames, { include }) => frames.filter((frame) => !include || patternOf(include).test(frame[0]?.refId ?? "")),
+  filterByRefId: (frames, { include }) =>
+    frames.filter((frame) => !include || patternOf(include).test(frame[0]?.refId ?? "")),
   filterByValue: each(filterByValue),
   filterFieldsByName: each(filterFieldsByName),
   groupBy: each(groupBy),

@@ -7,30 +7,77 @@ type Digits = (value: number) => string;
 type Format = (value: number, digits: Digits) => string;
 
 /** Divides by `base` for each of the names after the first. The values are in the unit with the index `first`. */
-const scaled = (base: number, names: string[], first = 0): Format => (value, digits) => {
-  const size = value === 0 ? first : clamp(first + Math.floor(Math.log(Math.abs(value)) / Math.log(base) + 1e-12), 0, names.length - 1);
-  return digits(value / base ** (size - first)) + names[size];
-};
-const suffixed = (suffix: string, factor = 1): Format => (value, digits) => digits(value * factor) + suffix;
-const decimal = (unit: string, first = 0) => scaled(1000, ["", "k", "M", "G", "T", "P", "E"].map((prefix) => ` ${prefix}${unit}`), first);
-const binary = (unit: string, first = 0) => scaled(1024, ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].map((prefix) => ` ${prefix}${unit}`), first);
-const physical = (unit: string, first = 0) => scaled(1000, ["n", "µ", "m", "", "k", "M", "G", "T"].map((prefix) => ` ${prefix}${unit}`), first + 3);
-const counted = (unit: string) => scaled(1000, ["", "k", "M", "G", "T", "P"].map((prefix) => prefix + (unit && " " + unit)));
-const either = (no: string, yes: string): Format => (value) => (value ? yes : no);
+const scaled =
+  (base: number, names: string[], first = 0): Format =>
+  (value, digits) => {
+    const size =
+      value === 0
+        ? first
+        : clamp(first + Math.floor(Math.log(Math.abs(value)) / Math.log(base) + 1e-12), 0, names.length - 1);
+    return digits(value / base ** (size - first)) + names[size];
+  };
+const suffixed =
+  (suffix: string, factor = 1): Format =>
+  (value, digits) =>
+    digits(value * factor) + suffix;
+const decimal = (unit: string, first = 0) =>
+  scaled(
+    1000,
+    ["", "k", "M", "G", "T", "P", "E"].map((prefix) => ` ${prefix}${unit}`),
+    first,
+  );
+const binary = (unit: string, first = 0) =>
+  scaled(
+    1024,
+    ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].map((prefix) => ` ${prefix}${unit}`),
+    first,
+  );
+const physical = (unit: string, first = 0) =>
+  scaled(
+    1000,
+    ["n", "µ", "m", "", "k", "M", "G", "T"].map((prefix) => ` ${prefix}${unit}`),
+    first + 3,
+  );
+const counted = (unit: string) =>
+  scaled(
+    1000,
+    ["", "k", "M", "G", "T", "P"].map((prefix) => prefix + (unit && " " + unit)),
+  );
+const either =
+  (no: string, yes: string): Format =>
+  (value) =>
+    value ? yes : no;
 
 const TIMES: [seconds: number, name: string][] = [
-  [31536000, "years"], [604800, "weeks"], [86400, "days"], [3600, "hours"], [60, "min"], [1, "s"], [1e-3, "ms"], [1e-6, "µs"], [1e-9, "ns"]];
+  [31536000, "years"],
+  [604800, "weeks"],
+  [86400, "days"],
+  [3600, "hours"],
+  [60, "min"],
+  [1, "s"],
+  [1e-3, "ms"],
+  [1e-6, "µs"],
+  [1e-9, "ns"],
+];
 
 /** `seconds` is the length of the unit that the values are in. */
-const time = (seconds: number): Format => (value, digits) => {
-  const [size, name] = TIMES.find(([least]) => Math.abs((value || 1) * seconds) >= least * (1 - 1e-12)) ?? TIMES.at(-1)!;
-  return `${digits(value * seconds / size)} ${name}`;
-};
-const span = (seconds: number): Format => (value) => (value < 0 ? "-" : "") + spanText(Math.abs(value) * seconds);
+const time =
+  (seconds: number): Format =>
+  (value, digits) => {
+    const [size, name] =
+      TIMES.find(([least]) => Math.abs((value || 1) * seconds) >= least * (1 - 1e-12)) ?? TIMES.at(-1)!;
+    return `${digits((value * seconds) / size)} ${name}`;
+  };
+const span =
+  (seconds: number): Format =>
+  (value) =>
+    (value < 0 ? "-" : "") + spanText(Math.abs(value) * seconds);
 const date: Format = (value) => timeText(value / 1000);
 
-const table = (make: (text: string) => Format, texts: Record<string, string>) => Object.fromEntries(Object.entries(texts).map(([id, text]) => [id, make(text)]));
-const ladder = (make: (unit: string, first: number) => Format, unit: string, ids: string) => Object.fromEntries(ids.split(" ").map((id, n) => [id, make(unit, n)]));
+const table = (make: (text: string) => Format, texts: Record<string, string>) =>
+  Object.fromEntries(Object.entries(texts).map(([id, text]) => [id, make(text)]));
+const ladder = (make: (unit: string, first: number) => Format, unit: string, ids: string) =>
+  Object.fromEntries(ids.split(" ").map((id, n) => [id, make(unit, n)]));
 
 const BINARY_UNITS: Record<string, Format> = {
   ...ladder(binary, "B", "bytes kbytes mbytes gbytes tbytes pbytes"),
@@ -45,21 +92,81 @@ const UNITS: Record<string, Format> = {
   ...ladder(decimal, "B/s", "Bps KBs MBs GBs TBs"),
   ...ladder(decimal, "b/s", "bps Kbits Mbits Gbits Tbits"),
   ...table(counted, {
-    short: "", sishort: "", pps: "p/s", ops: "ops/s", reqps: "req/s", rps: "rd/s", wps: "wr/s", iops: "io/s", cps: "c/s", eps: "evt/s", mps: "msg/s",
-    recps: "rec/s", rowsps: "rows/s", opm: "ops/min", reqpm: "req/min", rpm: "rd/min", wpm: "wr/min", cpm: "c/min",
+    short: "",
+    sishort: "",
+    pps: "p/s",
+    ops: "ops/s",
+    reqps: "req/s",
+    rps: "rd/s",
+    wps: "wr/s",
+    iops: "io/s",
+    cps: "c/s",
+    eps: "evt/s",
+    mps: "msg/s",
+    recps: "rec/s",
+    rowsps: "rows/s",
+    opm: "ops/min",
+    reqpm: "req/min",
+    rpm: "rd/min",
+    wpm: "wr/min",
+    cpm: "c/min",
   }),
-  ...table(physical, { hertz: "Hz", watt: "W", watth: "Wh", volt: "V", amp: "A", joule: "J", ohm: "Ω", voltamp: "VA", lengthm: "m" }),
+  ...table(physical, {
+    hertz: "Hz",
+    watt: "W",
+    watth: "Wh",
+    volt: "V",
+    amp: "A",
+    joule: "J",
+    ohm: "Ω",
+    voltamp: "VA",
+    lengthm: "m",
+  }),
   ...table(suffixed, {
-    none: "", string: "", percent: "%", celsius: " °C", fahrenheit: " °F", kelvin: " K", humidity: " %H", rotrpm: " rpm", dB: " dB", dBm: " dBm", ppm: " ppm",
+    none: "",
+    string: "",
+    percent: "%",
+    celsius: " °C",
+    fahrenheit: " °F",
+    kelvin: " K",
+    humidity: " %H",
+    rotrpm: " rpm",
+    dB: " dB",
+    dBm: " dBm",
+    ppm: " ppm",
   }),
-  decbits: decimal("b"), kwatt: physical("W", 1), kwatth: physical("Wh", 1), mwatt: physical("W", -1), mvolt: physical("V", -1), mamp: physical("A", -1),
+  decbits: decimal("b"),
+  kwatt: physical("W", 1),
+  kwatth: physical("Wh", 1),
+  mwatt: physical("W", -1),
+  mvolt: physical("V", -1),
+  mamp: physical("A", -1),
   percentunit: suffixed("%", 100),
-  ns: time(1e-9), µs: time(1e-6), ms: time(1e-3), s: time(1), m: time(60), h: time(3600), d: time(86400),
-  dtdurations: span(1), dtdhms: span(1), dthms: span(1), clocks: span(1), dtdurationms: span(1e-3), clockms: span(1e-3),
-  dateTimeAsIso: date, dateTimeAsUS: date, dateTimeAsLocal: date, dateTimeAsSystem: date, dateTimeAsIsoNoDateIfToday: date,
-  dateTimeAsUSNoDateIfToday: date, dateTimeAsLocalNoDateIfToday: date,
-  dateTimeFromNow: (value) => `${spanText(Math.abs(Date.now() - value) / 1000)} ${value > Date.now() ? "ahead" : "ago"}`,
-  bool: either("False", "True"), bool_yes_no: either("No", "Yes"), bool_on_off: either("Off", "On"),
+  ns: time(1e-9),
+  µs: time(1e-6),
+  ms: time(1e-3),
+  s: time(1),
+  m: time(60),
+  h: time(3600),
+  d: time(86400),
+  dtdurations: span(1),
+  dtdhms: span(1),
+  dthms: span(1),
+  clocks: span(1),
+  dtdurationms: span(1e-3),
+  clockms: span(1e-3),
+  dateTimeAsIso: date,
+  dateTimeAsUS: date,
+  dateTimeAsLocal: date,
+  dateTimeAsSystem: date,
+  dateTimeAsIsoNoDateIfToday: date,
+  dateTimeAsUSNoDateIfToday: date,
+  dateTimeAsLocalNoDateIfToday: date,
+  dateTimeFromNow: (value) =>
+    `${spanText(Math.abs(Date.now() - value) / 1000)} ${value > Date.now() ? "ahead" : "ago"}`,
+  bool: either("False", "True"),
+  bool_yes_no: either("No", "Yes"),
+  bool_on_off: either("Off", "On"),
   locale: (value) => value.toLocaleString("en"),
   sci: (value) => value.toExponential(2),
   hex: (value) => Math.round(value).toString(16).toUpperCase(),
@@ -74,7 +181,13 @@ function customFormat(unit: string): Format {
   const currency = kind === "currency" ? text : lookUp(CURRENCIES, unit);
   if (currency) return (value, digits) => currency + counted("")(value, digits);
   if (kind === "prefix") return (value, digits) => text + digits(value);
-  return kind === "time" ? date : kind === "si" ? physical(text) : kind === "count" ? counted(text) : suffixed(" " + text.trim());
+  return kind === "time"
+    ? date
+    : kind === "si"
+      ? physical(text)
+      : kind === "count"
+        ? counted(text)
+        : suffixed(" " + text.trim());
 }
 
 export const isBinaryUnit = (unit = ""): boolean => Object.hasOwn(BINARY_UNITS, unit);

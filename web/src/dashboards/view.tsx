@@ -24,21 +24,39 @@ const REFRESH_CHOICES = [5, 15, 60, 300];
 /** Returns the parameters of the range and the refresh that a dashboard is saved with. */
 function defaultTime({ time, refresh }: Dashboard) {
   const every = parseDuration(String(refresh));
-  return { range: durationText(relativeRange(time?.from) ?? 3600), refresh: every && REFRESH_CHOICES.find((seconds) => seconds >= every) };
+  return {
+    range: durationText(relativeRange(time?.from) ?? 3600),
+    refresh: every && REFRESH_CHOICES.find((seconds) => seconds >= every),
+  };
 }
 
 export function DashboardView({ place, uid }: { place: Place; uid: string }) {
   const { data: stored, error, reload } = useLoaded((signal) => getDashboard(uid, signal), []);
   const hasRange = rangeIn(place.params) !== null;
-  useLayoutEffect(() => void (stored && !hasRange && change(place, defaultTime(stored.dashboard), true)), [stored, place]);
+  useLayoutEffect(
+    () => void (stored && !hasRange && change(place, defaultTime(stored.dashboard), true)),
+    [stored, place],
+  );
   useEffect(() => void (stored && (document.title = `${stored.dashboard.title} – Tidemark`)), [stored]);
-  if (error) return <><Problem what="Cannot get the dashboard." error={error} /><a href="#dashboards">All dashboards</a></>;
-  return stored && hasRange ? <Guarded what="Cannot show this dashboard."><Loaded place={place} stored={stored} onChanged={reload} /></Guarded> : null;
+  if (error)
+    return (
+      <>
+        <Problem what="Cannot get the dashboard." error={error} />
+        <a href="#dashboards">All dashboards</a>
+      </>
+    );
+  return stored && hasRange ? (
+    <Guarded what="Cannot show this dashboard.">
+      <Loaded place={place} stored={stored} onChanged={reload} />
+    </Guarded>
+  ) : null;
 }
 
 async function resolve({ dashboard, tenant }: Stored, params: URLSearchParams, period: Period, signal: AbortSignal) {
   const models = (dashboard.templating?.list ?? []).slice(0, VARIABLES_MAX);
-  const sources = Object.fromEntries(models.filter(({ type }) => type === "datasource").map(({ name, query }) => [name, String(query)]));
+  const sources = Object.fromEntries(
+    models.filter(({ type }) => type === "datasource").map(({ name, query }) => [name, String(query)]),
+  );
   const times = timeValues(period.start, period.end, scrapeInterval(), scrapeInterval());
   const given = extended(new Map(), { ...times, ...sources, __dashboard: dashboard.title });
   const { variables, scope } = await resolveVariables(models, params, given, lookupsIn(period, given, signal, tenant));
@@ -50,7 +68,10 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
   const { params } = place;
   const { period, bar, zoom } = useTime(place);
   const [failure, setFailure] = useState<unknown>(null);
-  const { data, error } = useLoaded((signal) => resolve(stored, params, period, signal), [stored, period, JSON.stringify(variableParams(params))]);
+  const { data, error } = useLoaded(
+    (signal) => resolve(stored, params, period, signal),
+    [stored, period, JSON.stringify(variableParams(params))],
+  );
   const latestZoom = useRef(zoom);
   latestZoom.current = zoom;
   const onZoom = useCallback((from: number, to: number) => latestZoom.current(from, to), []);
@@ -67,49 +88,107 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
       saveDashboard(JSON.stringify(withoutPanel(dashboard, placed.panel)), stored.version).then(onChanged, setFailure);
   };
   const grid = (panels: Placed[]) => (
-    <div class="dash-grid">{panels.map((placed) => (
-      <PanelFrame key={`${stored.version} ${placed.key}`} placed={placed} period={data!.period} tenant={stored.tenant} onZoom={onZoom}
-        href={changedHref(place, { panel: enlarged ? null : placed.key })} onRemove={source === "api" ? () => remove(placed) : undefined} />))}
-    </div>);
+    <div class="dash-grid">
+      {panels.map((placed) => (
+        <PanelFrame
+          key={`${stored.version} ${placed.key}`}
+          placed={placed}
+          period={data!.period}
+          tenant={stored.tenant}
+          onZoom={onZoom}
+          href={changedHref(place, { panel: enlarged ? null : placed.key })}
+          onRemove={source === "api" ? () => remove(placed) : undefined}
+        />
+      ))}
+    </div>
+  );
   /* The values of the variables that depend on this one may no longer exist. */
   const setVariable = (name: string, values: string[]) =>
-    change(place, { ...Object.fromEntries(dependents(data!.models, name).map((other) => ["var-" + other, null])), ["var-" + name]: values });
+    change(place, {
+      ...Object.fromEntries(dependents(data!.models, name).map((other) => ["var-" + other, null])),
+      ["var-" + name]: values,
+    });
   const count = data?.sections.reduce((sum, section) => sum + section.panels.length, 0);
 
   return (
     <>
       <div class="dash-head">
-        <h2><a href="#dashboards">Dashboards</a> <span aria-hidden="true">/</span> {dashboard.title}</h2>
+        <h2>
+          <a href="#dashboards">Dashboards</a> <span aria-hidden="true">/</span> {dashboard.title}
+        </h2>
         {data && dashboard.links?.map((link) => <DashboardLink link={link} scope={data.scope} params={params} />)}
-        <button type="button" onClick={() => download(`${uid}.json`, "application/json", JSON.stringify(dashboard, null, 2))}>Download</button>
+        <button
+          type="button"
+          onClick={() => download(`${uid}.json`, "application/json", JSON.stringify(dashboard, null, 2))}
+        >
+          Download
+        </button>
         {source === "api" && (
-          <button type="button" onClick={() => confirm(`Delete “${dashboard.title}” for everybody?`) && deleteDashboard(uid).then(() => go("#dashboards"), setFailure)}>
-            Delete</button>)}
+          <button
+            type="button"
+            onClick={() =>
+              confirm(`Delete “${dashboard.title}” for everybody?`) &&
+              deleteDashboard(uid).then(() => go("#dashboards"), setFailure)
+            }
+          >
+            Delete
+          </button>
+        )}
       </div>
       <div class="dash-controls">
-        <div class="dash-variables">{data?.variables.map((variable) => (
-          <VariableControl key={variable.model.name} variable={variable} onChange={(values) => setVariable(variable.model.name, values)} />))}
+        <div class="dash-variables">
+          {data?.variables.map((variable) => (
+            <VariableControl
+              key={variable.model.name}
+              variable={variable}
+              onChange={(values) => setVariable(variable.model.name, values)}
+            />
+          ))}
         </div>
         {bar}
       </div>
       <Problem what="Cannot show this dashboard." error={error} />
       <Problem what="Cannot change this dashboard." error={failure} />
-      {count === 0 && <Empty title="This dashboard has no panels."><p>Add a query from <a href="#query">the Query page</a>.</p></Empty>}
+      {count === 0 && (
+        <Empty title="This dashboard has no panels.">
+          <p>
+            Add a query from <a href="#query">the Query page</a>.
+          </p>
+        </Empty>
+      )}
       {count === PANELS_MAX && <p class="note">Only the first {PANELS_MAX} panels are shown.</p>}
-      {enlarged ? <><p class="dash-back"><a href={changedHref(place, { panel: null })}>Show all panels</a></p>{grid([enlarged])}</> : data?.sections.map((section) => {
-        const isToggled = toggled.includes(section.key);
-        const isOpen = section.collapsed === isToggled;
-        const toggle = () => change(place, { row: isToggled ? toggled.filter((one) => one !== section.key) : [...toggled, section.key] }, true);
-        return (
-          <section key={section.key}>
-            {section.title !== null && (
-              <h2 class="dash-row"><button type="button" class="plain" aria-expanded={isOpen} onClick={toggle}>
-                {interpolate(section.title, section.scope, "text") || "Row"} {!isOpen && <span class="quiet">{plural(section.panels.length, "panel")}</span>}
-              </button></h2>)}
-            {isOpen && grid(section.panels)}
-          </section>
-        );
-      })}
+      {enlarged ? (
+        <>
+          <p class="dash-back">
+            <a href={changedHref(place, { panel: null })}>Show all panels</a>
+          </p>
+          {grid([enlarged])}
+        </>
+      ) : (
+        data?.sections.map((section) => {
+          const isToggled = toggled.includes(section.key);
+          const isOpen = section.collapsed === isToggled;
+          const toggle = () =>
+            change(
+              place,
+              { row: isToggled ? toggled.filter((one) => one !== section.key) : [...toggled, section.key] },
+              true,
+            );
+          return (
+            <section key={section.key}>
+              {section.title !== null && (
+                <h2 class="dash-row">
+                  <button type="button" class="plain" aria-expanded={isOpen} onClick={toggle}>
+                    {interpolate(section.title, section.scope, "text") || "Row"}{" "}
+                    {!isOpen && <span class="quiet">{plural(section.panels.length, "panel")}</span>}
+                  </button>
+                </h2>
+              )}
+              {isOpen && grid(section.panels)}
+            </section>
+          );
+        })
+      )}
     </>
   );
 }

@@ -19,8 +19,11 @@ export async function loki<T>(path: string, params: Params, signal?: AbortSignal
 export const labelValues = async (name: string, params: Params, signal?: AbortSignal): Promise<string[]> =>
   [await loki<string[]>(`label/${encodeURIComponent(name)}/values`, params, signal)].filter(Array.isArray).flat();
 
-export const querySeries = async (path: "query" | "query_range", params: Params, signal: AbortSignal): Promise<Series[]> =>
-  (await loki<{ result: Series[] }>(path, params, signal)).result;
+export const querySeries = async (
+  path: "query" | "query_range",
+  params: Params,
+  signal: AbortSignal,
+): Promise<Series[]> => (await loki<{ result: Series[] }>(path, params, signal)).result;
 
 export interface LineOptions {
   limit: number;
@@ -30,7 +33,12 @@ export interface LineOptions {
 /** Unix times in seconds, or in nanoseconds if they are bigints. */
 export type Bounds = Record<keyof Period, number | bigint>;
 
-export async function queryLines(query: string, period: Bounds, options: LineOptions, signal?: AbortSignal): Promise<Entry[]> {
+export async function queryLines(
+  query: string,
+  period: Bounds,
+  options: LineOptions,
+  signal?: AbortSignal,
+): Promise<Entry[]> {
   const { limit, direction = "backward" } = options;
   const params = { query, start: String(period.start), end: String(period.end), limit, direction };
   const { resultType, result } = await loki<{ resultType: string; result: Stream[] }>("query_range", params, signal);
@@ -40,18 +48,31 @@ export async function queryLines(query: string, period: Bounds, options: LineOpt
 
 /** Returns up to about `limit` entries that follow those in `before`. Many entries can have the time at which a page ends, so the next page
  * begins at this time, and is longer by the entries that are known. */
-export async function nextLines(query: string, period: Bounds, before: Entry[], { limit, direction }: Required<LineOptions>,
-  signal?: AbortSignal): Promise<{ entries: Entry[]; done: boolean }> {
+export async function nextLines(
+  query: string,
+  period: Bounds,
+  before: Entry[],
+  { limit, direction }: Required<LineOptions>,
+  signal?: AbortSignal,
+): Promise<{ entries: Entry[]; done: boolean }> {
   const time = before.at(-1)?.time;
-  const seen = new Set(before.slice(before.findLastIndex((entry) => entry.time !== time) + 1).map((entry) => entry.key));
-  const rest = time === undefined ? period : direction === "forward" ? { ...period, start: time } : { ...period, end: time + 1n };
+  const seen = new Set(
+    before.slice(before.findLastIndex((entry) => entry.time !== time) + 1).map((entry) => entry.key),
+  );
+  const rest =
+    time === undefined ? period : direction === "forward" ? { ...period, start: time } : { ...period, end: time + 1n };
   const found = await queryLines(query, rest, { limit: limit + seen.size, direction }, signal);
   const entries = found.filter((entry) => !seen.has(entry.key));
   return { entries, done: found.length < limit + seen.size || entries.length === 0 };
 }
 
 /** Hands new entries to `take` until `signal` aborts. It always ends with an error. */
-export async function tail(query: string, start: number, take: (entries: Entry[]) => void, signal: AbortSignal): Promise<never> {
+export async function tail(
+  query: string,
+  start: number,
+  take: (entries: Entry[]) => void,
+  signal: AbortSignal,
+): Promise<never> {
   const response = await call(BASE + "tail", { query, start }, { headers: HEADERS, signal });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";

@@ -33,7 +33,10 @@ export interface Field {
 export const LEVELS = ["critical", "error", "warn", "info", "debug", "trace", "unknown"] as const;
 export type Level = (typeof LEVELS)[number];
 
-const ALIASES = new Map([["fatal", "critical"], ["warning", "warn"]]);
+const ALIASES = new Map([
+  ["fatal", "critical"],
+  ["warning", "warn"],
+]);
 const DEPTH_MAX = 8; /* Of the objects in a JSON line whose fields are listed. */
 
 export function levelOf(detected = ""): Level {
@@ -48,10 +51,15 @@ export function sorted(entries: Entry[], direction: Direction): Entry[] {
 }
 
 export function entriesOf(streams: Stream[], direction: Direction): Entry[] {
-  return sorted(streams.flatMap(({ stream, values }) => values.map(([time, line, more]): Entry => {
-    const labels = { ...more?.structuredMetadata, ...more?.parsed };
-    return { key: JSON.stringify([time, stream, labels, line]), time: BigInt(time), line, stream, labels };
-  })), direction);
+  return sorted(
+    streams.flatMap(({ stream, values }) =>
+      values.map(([time, line, more]): Entry => {
+        const labels = { ...more?.structuredMetadata, ...more?.parsed };
+        return { key: JSON.stringify([time, stream, labels, line]), time: BigInt(time), line, stream, labels };
+      }),
+    ),
+    direction,
+  );
 }
 
 const labelName = (key: string) => key.replace(/\W/g, "_").replace(/^\d/, "_$&");
@@ -59,7 +67,9 @@ const labelName = (key: string) => key.replace(/\W/g, "_").replace(/^\d/, "_$&")
 function flatten(object: object, prefix: string, depth: number): [string, string][] {
   return Object.entries(object).flatMap(([key, value]): [string, string][] => {
     if (typeof value !== "object") return [[labelName(prefix + key), String(value)]];
-    return value === null || Array.isArray(value) || depth === DEPTH_MAX ? [] : flatten(value, `${prefix}${key}_`, depth + 1);
+    return value === null || Array.isArray(value) || depth === DEPTH_MAX
+      ? []
+      : flatten(value, `${prefix}${key}_`, depth + 1);
   });
 }
 
@@ -76,7 +86,10 @@ function parseLine(line: string): { kind: Kind; pairs: [string, string][] } {
   const object = line.startsWith("{") && parsed(line);
   if (object) return { kind: "json", pairs: flatten(object, "", 1) };
   const found = /^[\w.-]+=/.test(line) ? [...line.matchAll(/(?:^|\s)([\w.-]+)=("(?:\\.|[^"\\])*"|[^\s"]+)/g)] : [];
-  return { kind: "logfmt", pairs: found.map(([, key, value]) => [labelName(key), value[0] === '"' ? String(parsed(value) ?? value) : value]) };
+  return {
+    kind: "logfmt",
+    pairs: found.map(([, key, value]) => [labelName(key), value[0] === '"' ? String(parsed(value) ?? value) : value]),
+  };
 }
 
 const known = new WeakMap<Entry, Map<string, Field & { value: string }>>();
@@ -85,10 +98,14 @@ const known = new WeakMap<Entry, Map<string, Field & { value: string }>>();
 export function fieldsOf(entry: Entry): Map<string, Field & { value: string }> {
   let fields = known.get(entry);
   if (fields) return fields;
-  known.set(entry, fields = new Map());
+  known.set(entry, (fields = new Map()));
   const parts: { kind: Kind; pairs: [string, string][] }[] = [
-    { kind: "stream", pairs: Object.entries(entry.stream) }, { kind: "label", pairs: Object.entries(entry.labels) }, parseLine(entry.line)];
-  for (const { kind, pairs } of parts) for (const [name, value] of pairs) if (!fields.has(name)) fields.set(name, { name, kind, value });
+    { kind: "stream", pairs: Object.entries(entry.stream) },
+    { kind: "label", pairs: Object.entries(entry.labels) },
+    parseLine(entry.line),
+  ];
+  for (const { kind, pairs } of parts)
+    for (const [name, value] of pairs) if (!fields.has(name)) fields.set(name, { name, kind, value });
   return fields;
 }
 
@@ -115,9 +132,16 @@ export function traceOf({ labels, line }: Entry): { trace: string; span?: string
   return trace ? { trace, span: span?.toLowerCase() } : null;
 }
 
-const isoOf = (time: bigint) => new Date(Number(time / 1000000n)).toISOString().slice(0, 20) + String(time % 1000000000n).padStart(9, "0") + "Z";
+const isoOf = (time: bigint) =>
+  new Date(Number(time / 1000000n)).toISOString().slice(0, 20) + String(time % 1000000000n).padStart(9, "0") + "Z";
 
-export const textOf = (entries: Entry[]): string => entries.map(({ time, line }) => `${isoOf(time)} ${line.trimEnd()}\n`).join("");
+export const textOf = (entries: Entry[]): string =>
+  entries.map(({ time, line }) => `${isoOf(time)} ${line.trimEnd()}\n`).join("");
 
 export const jsonLinesOf = (entries: Entry[]): string =>
-  entries.map(({ time, line, stream, labels }) => JSON.stringify({ time: isoOf(time), labels: { ...labels, ...stream }, line }) + "\n").join("");
+  entries
+    .map(
+      ({ time, line, stream, labels }) =>
+        JSON.stringify({ time: isoOf(time), labels: { ...labels, ...stream }, line }) + "\n",
+    )
+    .join("");

@@ -17,7 +17,11 @@ export interface Feed {
 }
 
 /** Runs `start` again when `keys` or `again` change. What it has reported stays until it reports anew, unless `keys` have changed. */
-function useFeed(start: (report: (feed: Feed) => void, signal: AbortSignal) => void, keys: unknown[], again: unknown): Feed {
+function useFeed(
+  start: (report: (feed: Feed) => void, signal: AbortSignal) => void,
+  keys: unknown[],
+  again: unknown,
+): Feed {
   const mark = useMemo(() => ({}), keys);
   const [state, set] = useState<{ mark: object; feed: Feed }>();
   useLayoutEffect(() => {
@@ -30,33 +34,44 @@ function useFeed(start: (report: (feed: Feed) => void, signal: AbortSignal) => v
 
 /** Loads nothing for an empty query. */
 export function usePages(query: string, period: Bounds, direction: Direction, limit: number): Feed {
-  return useFeed((report, signal) => {
-    const load = async (before: Entry[]) => {
-      const more = (entries: Entry[]) => () => {
-        report({ entries });
-        void load(entries);
+  return useFeed(
+    (report, signal) => {
+      const load = async (before: Entry[]) => {
+        const more = (entries: Entry[]) => () => {
+          report({ entries });
+          void load(entries);
+        };
+        try {
+          const page = await nextLines(query, period, before, { limit, direction }, signal);
+          const entries = [...before, ...page.entries];
+          report({ entries, done: page.done, more: page.done ? undefined : more(entries) });
+        } catch (error) {
+          report(before.length > 0 ? { entries: before, error, more: more(before) } : { error });
+        }
       };
-      try {
-        const page = await nextLines(query, period, before, { limit, direction }, signal);
-        const entries = [...before, ...page.entries];
-        report({ entries, done: page.done, more: page.done ? undefined : more(entries) });
-      } catch (error) {
-        report(before.length > 0 ? { entries: before, error, more: more(before) } : { error });
-      }
-    };
-    if (query) showLoading(load([]));
-  }, [query, direction], period);
+      if (query) showLoading(load([]));
+    },
+    [query, direction],
+    period,
+  );
 }
 
 /** Keeps the newest lines, the newest first. It connects anew when `again` changes, and not at all for an empty query. */
 export function useTail(query: string, again: unknown): Feed {
-  return useFeed((report, signal) => {
-    let entries: Entry[] = [];
-    const take = (fresh: Entry[]) => {
-      const keys = new Set(entries.map((entry) => entry.key));
-      entries = sorted([...fresh.filter((entry) => !keys.has(entry.key)), ...entries], "backward").slice(0, TAIL_MAX);
-      report({ entries });
-    };
-    if (query) tail(query, Math.floor(Date.now() / 1000) - TAIL_BACK_SECONDS, take, signal).catch((error) => report({ entries, error }));
-  }, [query], again);
+  return useFeed(
+    (report, signal) => {
+      let entries: Entry[] = [];
+      const take = (fresh: Entry[]) => {
+        const keys = new Set(entries.map((entry) => entry.key));
+        entries = sorted([...fresh.filter((entry) => !keys.has(entry.key)), ...entries], "backward").slice(0, TAIL_MAX);
+        report({ entries });
+      };
+      if (query)
+        tail(query, Math.floor(Date.now() / 1000) - TAIL_BACK_SECONDS, take, signal).catch((error) =>
+          report({ entries, error }),
+        );
+    },
+    [query],
+    again,
+  );
 }

@@ -11,7 +11,11 @@ import { countQuery } from "./logql";
 const VALUES = 8;
 const SAMPLE = 500; /* Fields are listed if one of this many lines has them. */
 const FIELDS_MAX = 100; /* Of each group. */
-const GROUPS: [string, Kind[]][] = [["Stream labels", ["stream"]], ["Metadata and parsed labels", ["label"]], ["In the lines", ["json", "logfmt"]]];
+const GROUPS: [string, Kind[]][] = [
+  ["Stream labels", ["stream"]],
+  ["Metadata and parsed labels", ["label"]],
+  ["In the lines", ["json", "logfmt"]],
+];
 
 interface FieldsProps {
   entries: Entry[];
@@ -24,27 +28,46 @@ interface FieldsProps {
 
 function Values({ field, entries, query, period, columns, onColumns, onFilter }: FieldsProps & { field: FieldCounts }) {
   const { name } = field;
-  const { data, error } = useFresh(async (signal) => {
-    const top = `topk(${VALUES + 1}, ${countQuery(query, field, period.end - period.start)})`; /* One may be for the lines without the field. */
-    const series = await querySeries("query", { query: top, time: period.end }, signal);
-    return series.filter(({ metric }) => metric[name]).map(({ metric, value }): [string, number] => [metric[name], Number(value![1])]);
-  }, [query], period);
-  if (!data && !error) return <p class="quiet" aria-busy="true">Counting …</p>;
+  const { data, error } = useFresh(
+    async (signal) => {
+      const top = `topk(${VALUES + 1}, ${countQuery(query, field, period.end - period.start)})`; /* One may be for the lines without the field. */
+      const series = await querySeries("query", { query: top, time: period.end }, signal);
+      return series
+        .filter(({ metric }) => metric[name])
+        .map(({ metric, value }): [string, number] => [metric[name], Number(value![1])]);
+    },
+    [query],
+    period,
+  );
+  if (!data && !error)
+    return (
+      <p class="quiet" aria-busy="true">
+        Counting …
+      </p>
+    );
   /* A field with very many values exceeds the limit of series. */
-  const values = [...data ?? field.values].sort((a, b) => b[1] - a[1]).slice(0, VALUES);
+  const values = [...(data ?? field.values)].sort((a, b) => b[1] - a[1]).slice(0, VALUES);
   const isColumn = columns.includes(name);
   return (
     <>
-      <ul aria-label={`Top values of ${name}`}>{values.map(([value, count]) => (
-        <li key={value}>
-          <FilterButtons field={field} value={value} onFilter={onFilter} />
-          <span class="log-value" title={value} style={{ "--share": `${(100 * count) / values[0][1]}%` }}>{value}</span>
-          <span class="quiet">{countText(count)}</span>
-        </li>))}
+      <ul aria-label={`Top values of ${name}`}>
+        {values.map(([value, count]) => (
+          <li key={value}>
+            <FilterButtons field={field} value={value} onFilter={onFilter} />
+            <span class="log-value" title={value} style={{ "--share": `${(100 * count) / values[0][1]}%` }}>
+              {value}
+            </span>
+            <span class="quiet">{countText(count)}</span>
+          </li>
+        ))}
       </ul>
       <p class="quiet">
         {data ? "In the whole range. " : `In ${plural(Math.min(SAMPLE, entries.length), "line")}. `}
-        <button type="button" class="plain link" onClick={() => onColumns(isColumn ? columns.filter((one) => one !== name) : [...columns, name])}>
+        <button
+          type="button"
+          class="plain link"
+          onClick={() => onColumns(isColumn ? columns.filter((one) => one !== name) : [...columns, name])}
+        >
           {isColumn ? "Hide in lines" : "Show in lines"}
         </button>
       </p>
@@ -57,7 +80,12 @@ function Item(props: FieldsProps & { field: FieldCounts }) {
   const { name, values } = props.field;
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary><span>{name}</span> <span class="quiet" title="Different values in the first lines">{values.size}</span></summary>
+      <summary>
+        <span>{name}</span>{" "}
+        <span class="quiet" title="Different values in the first lines">
+          {values.size}
+        </span>
+      </summary>
       {open && <Values {...props} />}
     </details>
   );
@@ -69,16 +97,31 @@ export function Fields(props: FieldsProps) {
   const fields = useMemo(() => countFields(props.entries.slice(0, SAMPLE)), [props.entries]);
   return (
     <details class="card log-fields" open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary><h2>Fields</h2></summary>
-      <input type="search" aria-label="Search fields" placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+      <summary>
+        <h2>Fields</h2>
+      </summary>
+      <input
+        type="search"
+        aria-label="Search fields"
+        placeholder="Search"
+        value={search}
+        onInput={(event) => setSearch(event.currentTarget.value)}
+      />
       {GROUPS.map(([title, kinds]) => {
-        const found = fields.filter(({ name, kind }) => kinds.includes(kind) && name.toLowerCase().includes(search.toLowerCase()));
-        return found.length > 0 && (
-          <div key={title}>
-            <h3>{title}</h3>
-            {found.slice(0, FIELDS_MAX).map((field) => <Item key={field.name} {...props} field={field} />)}
-            {found.length > FIELDS_MAX && <p class="quiet">Search for {found.length - FIELDS_MAX} more.</p>}
-          </div>);
+        const found = fields.filter(
+          ({ name, kind }) => kinds.includes(kind) && name.toLowerCase().includes(search.toLowerCase()),
+        );
+        return (
+          found.length > 0 && (
+            <div key={title}>
+              <h3>{title}</h3>
+              {found.slice(0, FIELDS_MAX).map((field) => (
+                <Item key={field.name} {...props} field={field} />
+              ))}
+              {found.length > FIELDS_MAX && <p class="quiet">Search for {found.length - FIELDS_MAX} more.</p>}
+            </div>
+          )
+        );
       })}
     </details>
   );

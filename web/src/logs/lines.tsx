@@ -35,15 +35,28 @@ export const contextParams = (entry: Entry) => ({ context: String(entry.time), s
 
 function contextInLogs(entry: Entry): string {
   const time = secondsOf(entry.time);
-  return pageHref("logs", { query: seriesText(entry.stream), ...contextParams(entry) }, between(time - AROUND_SECONDS, time + AROUND_SECONDS));
+  return pageHref(
+    "logs",
+    { query: seriesText(entry.stream), ...contextParams(entry) },
+    between(time - AROUND_SECONDS, time + AROUND_SECONDS),
+  );
 }
 
 export function FilterButtons({ field, value, onFilter }: { field: Field; value: string; onFilter: OnFilter }) {
   const button = (op: "=" | "!=", sign: string, verb: string) => {
     const label = `${verb} ${field.name}=${value.slice(0, 80)}`;
-    return <button type="button" aria-label={label} title={label} onClick={() => onFilter(field, op, value)}>{sign}</button>;
+    return (
+      <button type="button" aria-label={label} title={label} onClick={() => onFilter(field, op, value)}>
+        {sign}
+      </button>
+    );
   };
-  return <span class="log-filters">{button("=", "+", "Filter for")}{button("!=", "−", "Exclude")}</span>;
+  return (
+    <span class="log-filters">
+      {button("=", "+", "Filter for")}
+      {button("!=", "−", "Exclude")}
+    </span>
+  );
 }
 
 function Details({ entry, onFilter, contextHref = contextInLogs }: Omit<LinesProps, "entries"> & { entry: Entry }) {
@@ -54,13 +67,20 @@ function Details({ entry, onFilter, contextHref = contextInLogs }: Omit<LinesPro
       <p>
         <a href={contextHref(entry)}>Show context</a>
         {service && <a href={serviceHref(service)}>Service {service}</a>}
-        <button type="button" class="plain link" onClick={async () => setCopied(await copyText(entry.line))}>{copied ? "Copied" : "Copy line"}</button>
+        <button type="button" class="plain link" onClick={async () => setCopied(await copyText(entry.line))}>
+          {copied ? "Copied" : "Copy line"}
+        </button>
       </p>
-      <dl class="pairs">{[...fieldsOf(entry).values()].map((field) => (
-        <div key={field.name}>
-          <dt>{onFilter && <FilterButtons field={field} value={field.value} onFilter={onFilter} />}{field.name}</dt>
-          <dd>{field.value}</dd>
-        </div>))}
+      <dl class="pairs">
+        {[...fieldsOf(entry).values()].map((field) => (
+          <div key={field.name}>
+            <dt>
+              {onFilter && <FilterButtons field={field} value={field.value} onFilter={onFilter} />}
+              {field.name}
+            </dt>
+            <dd>{field.value}</dd>
+          </div>
+        ))}
       </dl>
     </div>
   );
@@ -83,14 +103,23 @@ function Line(props: Omit<LinesProps, "entries"> & { entry: Entry }) {
     <li class={`level-${level}${open ? " open" : ""}`} aria-current={entry.time === props.marked || undefined}>
       <div class="log-row" onClick={click}>
         <button type="button" class="log-time" aria-expanded={open} title={time}>
-          <span>{time.slice(5, 11)}</span>{time.slice(11)}.{String(entry.time).slice(-9, -6)}
+          <span>{time.slice(5, 11)}</span>
+          {time.slice(11)}.{String(entry.time).slice(-9, -6)}
         </button>
         <span class="log-level">{level === "unknown" ? "" : level === "critical" ? "crit" : level}</span>
         <span class="log-text">
-          {columns.map((name) => <span key={name} class="log-column" title={name}>{fieldsOf(entry).get(name)?.value ?? "–"}</span>)}
+          {columns.map((name) => (
+            <span key={name} class="log-column" title={name}>
+              {fieldsOf(entry).get(name)?.value ?? "–"}
+            </span>
+          ))}
           {searched ? text.split(searched).map((part, n) => (n % 2 ? <mark key={n}>{part}</mark> : part)) : text}
         </span>
-        {found && <a class="log-trace" href={traceHref(found.trace, found.span)} title={`Open the trace ${found.trace}`}>trace</a>}
+        {found && (
+          <a class="log-trace" href={traceHref(found.trace, found.span)} title={`Open the trace ${found.trace}`}>
+            trace
+          </a>
+        )}
       </div>
       {open && <Details {...props} />}
     </li>
@@ -101,7 +130,15 @@ export function Lines({ entries, ...rest }: LinesProps) {
   const { utc } = useSettings();
   const { searched, columns, onFilter, contextHref, marked } = rest;
   /* Preact skips an element that it has seen, so more entries cost only their own rows. */
-  const rows = useMemo(() => new WeakMap<Entry, VNode>(), [searched, columns?.join(), onFilter, contextHref, marked, utc]);
-  const rowOf = (entry: Entry) => rows.get(entry) ?? rows.set(entry, <Line key={entry.key} entry={entry} {...rest} />).get(entry);
-  return <ol class={rest.cut ? "log-lines cut" : "log-lines"} aria-label="Log lines">{entries.map(rowOf)}</ol>;
+  const rows = useMemo(
+    () => new WeakMap<Entry, VNode>(),
+    [searched, columns?.join(), onFilter, contextHref, marked, utc],
+  );
+  const rowOf = (entry: Entry) =>
+    rows.get(entry) ?? rows.set(entry, <Line key={entry.key} entry={entry} {...rest} />).get(entry);
+  return (
+    <ol class={rest.cut ? "log-lines cut" : "log-lines"} aria-label="Log lines">
+      {entries.map(rowOf)}
+    </ol>
+  );
 }

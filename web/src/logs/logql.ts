@@ -12,7 +12,9 @@ interface Part {
 
 function partsOf(query: string, ...names: string[]): Part[] {
   const parts: Part[] = [];
-  parser.parse(query).iterate({ enter: ({ name, from, to }) => void (names.includes(name) && parts.push({ from, to, text: query.slice(from, to) })) });
+  parser.parse(query).iterate({
+    enter: ({ name, from, to }) => void (names.includes(name) && parts.push({ from, to, text: query.slice(from, to) })),
+  });
   return parts;
 }
 
@@ -26,11 +28,14 @@ export function queryOf(typed: string): string {
 }
 
 /** Appends to a query, which may end with a comment. */
-const append = (query: string, text: string) => query + (partsOf(query, "LineComment").at(-1)?.to === query.length ? "\n" : " ") + text;
+const append = (query: string, text: string) =>
+  query + (partsOf(query, "LineComment").at(-1)?.to === query.length ? "\n" : " ") + text;
 
 /** Adds the parser that a field needs, if the query lacks it. */
 function withParser(query: string, { kind }: Field): string {
-  const isNeeded = (kind === "json" || kind === "logfmt") && !partsOf(query, "LabelParser", "LogfmtParser").some(({ text }) => text === kind);
+  const isNeeded =
+    (kind === "json" || kind === "logfmt") &&
+    !partsOf(query, "LabelParser", "LogfmtParser").some(({ text }) => text === kind);
   return isNeeded ? append(query, `| ${kind}`) : query;
 }
 
@@ -40,13 +45,20 @@ export function withFilter(query: string, field: Field, op: "=" | "!=", value: s
   if (partsOf(query, "Matcher").some(({ text }) => text === filter)) return query;
   const last = partsOf(query, "Matchers")[0];
   if (field.kind !== "stream" || !last) return append(withParser(query, field), `| ${filter}`);
-  const any = partsOf(query, "Matcher").find(({ text, to }) => op === "=" && to <= last.to && text === `${field.name}=~".+"`);
-  return any ? query.slice(0, any.from) + filter + query.slice(any.to) : `${query.slice(0, last.to)}, ${filter}${query.slice(last.to)}`;
+  const any = partsOf(query, "Matcher").find(
+    ({ text, to }) => op === "=" && to <= last.to && text === `${field.name}=~".+"`,
+  );
+  return any
+    ? query.slice(0, any.from) + filter + query.slice(any.to)
+    : `${query.slice(0, last.to)}, ${filter}${query.slice(last.to)}`;
 }
 
 /** Returns the stages of the pipeline, each with the query that lacks it. */
 export const stagesOf = (query: string): { text: string; without: string }[] =>
-  partsOf(query, "PipelineStage").map(({ from, to, text }) => ({ text, without: (query.slice(0, from).replace(/ +$/, "") + query.slice(to)).trim() }));
+  partsOf(query, "PipelineStage").map(({ from, to, text }) => ({
+    text,
+    without: (query.slice(0, from).replace(/ +$/, "") + query.slice(to)).trim(),
+  }));
 
 /** Returns a metric query that counts the lines of each value of a field in `seconds`. Lines that a parser fails on count, too. */
 export const countQuery = (query: string, field: Field, seconds: number): string =>
@@ -64,13 +76,17 @@ function unquote(text: string): string {
  * plain texts: JavaScript, unlike RE2, can take for ever for others. */
 export function searchedBy(query: string): RegExp | null {
   let flags = "";
-  const texts = partsOf(query, "LineFilter").flatMap(({ text }) => {
-    const strings = (text.match(/"(\\.|[^"\\])*"|`[^`]*`/g) ?? []).map(unquote);
-    if (text.startsWith("|=")) return strings.map(escapeRegex);
-    if (!text.startsWith("|~")) return [];
-    if (strings.some((one) => one.startsWith("(?i)"))) flags = "i";
-    return strings.map((one) => one.replace(/^\(\?i\)/, "")).filter((one) => /^(\\\W|[^\\^$.*+?()[\]{}])+$/.test(one) && !/^\||\|\||\|$/.test(one));
-  }).filter(Boolean);
+  const texts = partsOf(query, "LineFilter")
+    .flatMap(({ text }) => {
+      const strings = (text.match(/"(\\.|[^"\\])*"|`[^`]*`/g) ?? []).map(unquote);
+      if (text.startsWith("|=")) return strings.map(escapeRegex);
+      if (!text.startsWith("|~")) return [];
+      if (strings.some((one) => one.startsWith("(?i)"))) flags = "i";
+      return strings
+        .map((one) => one.replace(/^\(\?i\)/, ""))
+        .filter((one) => /^(\\\W|[^\\^$.*+?()[\]{}])+$/.test(one) && !/^\||\|\||\|$/.test(one));
+    })
+    .filter(Boolean);
   return texts.length > 0 ? new RegExp(`(${texts.join("|")})`, flags) : null;
 }
 
@@ -82,18 +98,23 @@ export type Context =
 export function contextOf(before: string): Context | null {
   /* Strings are blanked, so that what they contain is not taken for syntax. */
   const bare = before.replace(/"(\\.|[^"\\])*"|`[^`]*`/g, (text) => "'".repeat(text.length));
-  const open = bare.lastIndexOf("{"), close = bare.lastIndexOf("}");
+  const open = bare.lastIndexOf("{"),
+    close = bare.lastIndexOf("}");
   const inSelector = open > close;
   const end = inSelector ? bare.lastIndexOf(",") : close;
   const selector = open >= 0 && end > open ? before.slice(open, end) + "}" : "";
   const value = /(\w+)\s*(?:=~?|![=~])\s*"([^"]*)$/.exec(bare);
   /* Behind a parser, != is a line filter. */
-  if (value && (inSelector || (/(\||,|and|or)\s*$/.test(bare.slice(0, value.index)) && !/^(json|logfmt|unpack)$/.test(value[1]))))
+  if (
+    value &&
+    (inSelector || (/(\||,|and|or)\s*$/.test(bare.slice(0, value.index)) && !/^(json|logfmt|unpack)$/.test(value[1])))
+  )
     return { kind: "value", typed: value[2], selector, name: value[1], inSelector };
   if (/["`#]/.test(bare)) return null;
   const typed = /\w*$/.exec(bare)![0];
   const rest = bare.slice(0, bare.length - typed.length).trimEnd();
-  if (inSelector ? /[{,]$/.test(rest) : /\b(by|without)\s*\([\w\s,]*$/.test(rest)) return { kind: "label", typed, selector };
+  if (inSelector ? /[{,]$/.test(rest) : /\b(by|without)\s*\([\w\s,]*$/.test(rest))
+    return { kind: "label", typed, selector };
   if (!inSelector && rest.endsWith("|")) return { kind: "stage", typed, selector };
   /* A first word can be a text to search for, which Enter should not complete. */
   return !inSelector && rest.endsWith("(") ? { kind: "function", typed, selector } : null;

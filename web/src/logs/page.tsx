@@ -25,16 +25,30 @@ const Editor = laterEditor(() => import("./editor"));
 
 /** Without a query: the services that have logs. */
 function Start({ period }: { period: Period }) {
-  const { data, error } = useFresh(async (signal) => {
-    const { result } = await loki<{ result: Series[] }>("index/volume", { query: ALL_STREAMS, ...period, limit: SERVICES_MAX }, signal);
-    return result.map(({ metric, value }) => ({ name: metric.service_name, bytes: Number(value![1]) })).sort((a, b) => b.bytes - a.bytes);
-  }, [], period);
+  const { data, error } = useFresh(
+    async (signal) => {
+      const { result } = await loki<{ result: Series[] }>(
+        "index/volume",
+        { query: ALL_STREAMS, ...period, limit: SERVICES_MAX },
+        signal,
+      );
+      return result
+        .map(({ metric, value }) => ({ name: metric.service_name, bytes: Number(value![1]) }))
+        .sort((a, b) => b.bytes - a.bytes);
+    },
+    [],
+    period,
+  );
   if (!data) return error ? <Problem error={error} what="Cannot list the services." /> : <p aria-busy="true" />;
   if (data.length === 0) {
     return (
       <Empty title="There are no logs in this range.">
-        <p>Send them to <code>/loki/api/v1/push</code> or <code>/otlp/v1/logs</code>; <code>docs/logs/sending.md</code> has examples.</p>
-      </Empty>);
+        <p>
+          Send them to <code>/loki/api/v1/push</code> or <code>/otlp/v1/logs</code>; <code>docs/logs/sending.md</code>{" "}
+          has examples.
+        </p>
+      </Empty>
+    );
   }
   return (
     <section class="card">
@@ -43,11 +57,19 @@ function Start({ period }: { period: Period }) {
         <a href={logsHref(ALL_STREAMS)}>All lines</a>
         <a href={logsHref(`${ALL_STREAMS} | detected_level=~"error|critical|fatal"`)}>All errors</a>
       </p>
-      <ul class="log-services">{data.map(({ name, bytes }) => (
-        <li key={name}>
-          <a class="log-value" href={logsHref(seriesText({ service_name: name }))} style={{ "--share": `${(100 * bytes) / data[0].bytes}%` }}>{name}</a>
-          <span class="quiet">{bytesText(bytes)}</span>
-        </li>))}
+      <ul class="log-services">
+        {data.map(({ name, bytes }) => (
+          <li key={name}>
+            <a
+              class="log-value"
+              href={logsHref(seriesText({ service_name: name }))}
+              style={{ "--share": `${(100 * bytes) / data[0].bytes}%` }}
+            >
+              {name}
+            </a>
+            <span class="quiet">{bytesText(bytes)}</span>
+          </li>
+        ))}
       </ul>
     </section>
   );
@@ -58,8 +80,17 @@ function TraceLink({ place, period }: { place: Place; period: Period }) {
   const traces = place.params.getAll("trace").flatMap((id) => parseTraceId(id) ?? []);
   const queries = traceQueries(traces, place.params.get("span") ?? undefined);
   const { data, error } = useFresh((signal) => firstWithLines(queries, period, 1, signal), [queries[0]]);
-  useEffect(() => data && change(place, { query: data.query, trace: null, span: null, direction: "forward" }, true), [data]);
-  return error ? <Problem error={error} /> : <p class="quiet" aria-busy="true">Searching …</p>;
+  useEffect(
+    () => data && change(place, { query: data.query, trace: null, span: null, direction: "forward" }, true),
+    [data],
+  );
+  return error ? (
+    <Problem error={error} />
+  ) : (
+    <p class="quiet" aria-busy="true">
+      Searching …
+    </p>
+  );
 }
 
 export function LogsPage({ place }: { place: Place }) {
@@ -72,11 +103,18 @@ export function LogsPage({ place }: { place: Place }) {
   const direction = params.get("direction") === "forward" ? "forward" : "backward";
   const pages = usePages(hasLines && !live ? query : "", period, direction, PAGE);
   const tail = useTail(live ? query : "", period);
-  const graph = useFresh(async (signal) => {
-    if (!query || hasLines) return null;
-    const step = chooseStep(period.end - period.start, POINTS);
-    return { series: await querySeries("query_range", { query, ...period, step }, signal), times: gridOf(period.start, period.end, step) };
-  }, [query], period);
+  const graph = useFresh(
+    async (signal) => {
+      if (!query || hasLines) return null;
+      const step = chooseStep(period.end - period.start, POINTS);
+      return {
+        series: await querySeries("query_range", { query, ...period, step }, signal),
+        times: gridOf(period.start, period.end, step),
+      };
+    },
+    [query],
+    period,
+  );
   const feed = live ? tail : pages;
   const error = graph.error ?? (live || !feed.entries ? feed.error : undefined);
   const context = params.get("context") ?? "";
@@ -93,18 +131,40 @@ export function LogsPage({ place }: { place: Place }) {
     <>
       {time.bar}
       <section class="card" aria-label="Query">
-        <QueryField Editor={Editor} query={query} label="Query in LogQL" error={error} onRun={run}
-          hint='Text to search for, or LogQL: {service_name="shop"} |= "timeout"'>
-          <button type="button" aria-pressed={live} disabled={!hasLines} title="Show lines as they arrive" onClick={toggleLive}>Live</button>
+        <QueryField
+          Editor={Editor}
+          query={query}
+          label="Query in LogQL"
+          error={error}
+          onRun={run}
+          hint='Text to search for, or LogQL: {service_name="shop"} |= "timeout"'
+        >
+          <button
+            type="button"
+            aria-pressed={live}
+            disabled={!hasLines}
+            title="Show lines as they arrive"
+            onClick={toggleLive}
+          >
+            Live
+          </button>
         </QueryField>
-        {hasLines && !error && <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without })} />}
+        {hasLines && !error && (
+          <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without })} />
+        )}
         <Problem error={error} what={live ? "The live tail has ended. Run starts it again." : undefined} />
         {graph.data && <GraphResult {...graph.data} style="lines" expr={query} exemplars={[]} onZoom={time.zoom} />}
       </section>
       {hasLines && <Results place={place} query={query} time={time} direction={direction} live={live} feed={feed} />}
       {!query && (params.has("trace") ? <TraceLink place={place} period={period} /> : <Start period={period} />)}
       {/^\d{11,19}$/.test(context) && (
-        <Context key={context} stream={params.get("stream") ?? ""} time={BigInt(context)} onClose={() => change(place, { context: null, stream: null }, true)} />)}
+        <Context
+          key={context}
+          stream={params.get("stream") ?? ""}
+          time={BigInt(context)}
+          onClose={() => change(place, { context: null, stream: null }, true)}
+        />
+      )}
     </>
   );
 }

@@ -17,7 +17,10 @@ import { Volume } from "./volume";
 const SHOWN_MAX = 5000; /* With more rows the page gets slow. A link leads to the rest of the range. */
 const DOWNLOAD_MAX = 50000;
 const DOWNLOAD_PAGE = 2000;
-const ORDERS = [["backward", "Newest first"], ["forward", "Oldest first"]] as const;
+const ORDERS = [
+  ["backward", "Newest first"],
+  ["forward", "Oldest first"],
+] as const;
 const NONE: Entry[] = [];
 
 interface ResultsProps {
@@ -42,17 +45,25 @@ function Download({ query, period, direction }: { query: string; period: Period;
         done = page.done;
       }
       download(`tidemark-logs.${extension}`, "text/plain", format(all));
-      setState({ text: done ? `Saved ${plural(all.length, "line")}.` : `Saved only the first ${countText(all.length)} lines.` });
+      setState({
+        text: done ? `Saved ${plural(all.length, "line")}.` : `Saved only the first ${countText(all.length)} lines.`,
+      });
     } catch (error) {
       setState({ text: `Cannot download the lines: ${(error as Error).message}` });
     }
   };
   return (
     <>
-      <span class="state" role="status">{state?.text}</span>
+      <span class="state" role="status">
+        {state?.text}
+      </span>
       <span class="choice" role="group" aria-label="Download">
-        <button type="button" disabled={state?.busy} onClick={() => save("txt", textOf)}>Download text</button>
-        <button type="button" disabled={state?.busy} onClick={() => save("jsonl", jsonLinesOf)}>JSON</button>
+        <button type="button" disabled={state?.busy} onClick={() => save("txt", textOf)}>
+          Download text
+        </button>
+        <button type="button" disabled={state?.busy} onClick={() => save("jsonl", jsonLinesOf)}>
+          JSON
+        </button>
       </span>
     </>
   );
@@ -65,11 +76,14 @@ function End({ place, feed, time: { period }, direction }: ResultsProps) {
   const isFull = entries.length >= SHOWN_MAX;
   useEffect(() => {
     if (!more || isFull || error) return;
-    const watch = new IntersectionObserver((seen) => {
-      if (!seen.some((one) => one.isIntersecting)) return;
-      watch.disconnect();
-      more();
-    }, { rootMargin: "800px" });
+    const watch = new IntersectionObserver(
+      (seen) => {
+        if (!seen.some((one) => one.isIntersecting)) return;
+        watch.disconnect();
+        more();
+      },
+      { rootMargin: "800px" },
+    );
     watch.observe(host.current!);
     return () => watch.disconnect();
   }, [more]);
@@ -78,8 +92,16 @@ function End({ place, feed, time: { period }, direction }: ResultsProps) {
   return (
     <p class="more" ref={host}>
       {done ? `All ${plural(entries.length, "line")} of the range.` : `${plural(entries.length, "line")} so far. `}
-      {!done && (isFull ? <a href={changedHref(place, rangeParams(rest))} onClick={() => scrollTo(0, 0)}>Go on with the rest of the range</a>
-        : <button type="button" onClick={more}>{more ? "Load more" : "Loading …"}</button>)}
+      {!done &&
+        (isFull ? (
+          <a href={changedHref(place, rangeParams(rest))} onClick={() => scrollTo(0, 0)}>
+            Go on with the rest of the range
+          </a>
+        ) : (
+          <button type="button" onClick={more}>
+            {more ? "Load more" : "Loading …"}
+          </button>
+        ))}
     </p>
   );
 }
@@ -90,31 +112,82 @@ export function Results(props: ResultsProps) {
   useEffect(() => setPaused(null), [live, query]);
   const entries = paused ?? feed.entries ?? NONE;
   const searched = useMemo(() => searchedBy(query), [query]);
-  const onFilter = useCallback<OnFilter>((field, op, value) => change(place, { query: withFilter(query, field, op, value) }), [place]);
+  const onFilter = useCallback<OnFilter>(
+    (field, op, value) => change(place, { query: withFilter(query, field, op, value) }),
+    [place],
+  );
   const contextHref = useCallback((entry: Entry) => changedHref(place, contextParams(entry)), [place]);
   const cut = place.params.get("wrap") === "0";
   /* Lines of several services begin with their service, until the user chooses. */
   const several = entries.some((entry) => entry.stream.service_name !== entries[0].stream.service_name);
-  const columns = place.params.has("column") ? place.params.getAll("column").filter(Boolean) : several ? ["service_name"] : [];
+  const columns = place.params.has("column")
+    ? place.params.getAll("column").filter(Boolean)
+    : several
+      ? ["service_name"]
+      : [];
 
   if (feed.error && entries.length === 0) return null;
   return (
     <div class="log-results">
-      <Fields entries={entries} query={query} period={time.period} columns={columns} onFilter={onFilter}
-        onColumns={(names) => change(place, { column: names.length > 0 ? names : [""] }, true)} />
+      <Fields
+        entries={entries}
+        query={query}
+        period={time.period}
+        columns={columns}
+        onFilter={onFilter}
+        onColumns={(names) => change(place, { column: names.length > 0 ? names : [""] }, true)}
+      />
       <section class="card" aria-label="Lines">
         {!live && <Volume query={query} period={time.period} onZoom={time.zoom} onFilter={onFilter} />}
         <div class="tools">
-          {live ? <button type="button" aria-pressed={!!paused} onClick={() => setPaused(paused ? null : entries)}>Pause</button>
-            : <Choice<Direction> label="Order" value={direction} options={ORDERS} onChange={(order) => change(place, { direction: order })} />}
-          <label><input type="checkbox" checked={!cut} onChange={() => change(place, { wrap: cut ? null : 0 }, true)} /> Wrap lines</label>
+          {live ? (
+            <button type="button" aria-pressed={!!paused} onClick={() => setPaused(paused ? null : entries)}>
+              Pause
+            </button>
+          ) : (
+            <Choice<Direction>
+              label="Order"
+              value={direction}
+              options={ORDERS}
+              onChange={(order) => change(place, { direction: order })}
+            />
+          )}
+          <label>
+            <input type="checkbox" checked={!cut} onChange={() => change(place, { wrap: cut ? null : 0 }, true)} /> Wrap
+            lines
+          </label>
           {!live && <Download key={query} query={query} period={time.period} direction={direction} />}
-          {live && feed.entries && !feed.error && <span class="state"><i class="pulse" />Following new lines</span>}
+          {live && feed.entries && !feed.error && (
+            <span class="state">
+              <i class="pulse" />
+              Following new lines
+            </span>
+          )}
         </div>
-        {!feed.entries && <p class="quiet" aria-busy="true">Searching …</p>}
-        <Lines entries={entries} searched={searched} columns={columns} cut={cut} onFilter={onFilter} contextHref={contextHref} />
-        {!live && entries.length > 0 && <><Problem error={feed.error} what="Cannot load more lines." /><End {...props} /></>}
-        {feed.done && entries.length === 0 && <Empty title="No lines match."><p>Remove a filter, or choose a longer range.</p></Empty>}
+        {!feed.entries && (
+          <p class="quiet" aria-busy="true">
+            Searching …
+          </p>
+        )}
+        <Lines
+          entries={entries}
+          searched={searched}
+          columns={columns}
+          cut={cut}
+          onFilter={onFilter}
+          contextHref={contextHref}
+        />
+        {!live && entries.length > 0 && (
+          <>
+            <Problem error={feed.error} what="Cannot load more lines." />
+            <End {...props} />
+          </>
+        )}
+        {feed.done && entries.length === 0 && (
+          <Empty title="No lines match.">
+            <p>Remove a filter, or choose a longer range.</p>
+          </Empty>
+        )}
       </section>
     </div>
   );

@@ -16,7 +16,13 @@ const BARS = 120;
 const LEVEL: Field = { name: "detected_level", kind: "label" };
 /* These are distinct on both themes. */
 const COLOURS: Record<Level, string> = {
-  critical: "#b5389c", error: "#e0432f", warn: "#e9a820", info: "#5aa78a", debug: "#5b93d3", trace: "#9a8fd0", unknown: "#8b999f",
+  critical: "#b5389c",
+  error: "#e0432f",
+  warn: "#e9a820",
+  info: "#5aa78a",
+  debug: "#5b93d3",
+  trace: "#9a8fd0",
+  unknown: "#8b999f",
 };
 
 interface Counts {
@@ -31,12 +37,20 @@ async function load(query: string, { start, end }: Period, signal: AbortSignal):
   const step = chooseStep(end - start, BARS);
   const first = end - (Math.ceil((end - start) / step) - 1) * step;
   const times = gridOf(first, end, step);
-  const series = await querySeries("query_range", { query: countQuery(query, LEVEL, step), start: first, end, step }, signal);
+  const series = await querySeries(
+    "query_range",
+    { query: countQuery(query, LEVEL, step), start: first, end, step },
+    signal,
+  );
   const levels = linesOf(series, times, false).map(({ metric: { detected_level: name = "" }, values }) => {
     const counts = values.map((value) => value ?? 0);
     return { name, colour: COLOURS[levelOf(name)], counts, sum: counts.reduce((sum, count) => sum + count, 0) };
   });
-  return { times, step, levels: levels.sort((a, b) => LEVELS.indexOf(levelOf(a.name)) - LEVELS.indexOf(levelOf(b.name))) };
+  return {
+    times,
+    step,
+    levels: levels.sort((a, b) => LEVELS.indexOf(levelOf(a.name)) - LEVELS.indexOf(levelOf(b.name))),
+  };
 }
 
 function draw(u: uPlot, { times, step, levels }: Counts): void {
@@ -59,26 +73,43 @@ function draw(u: uPlot, { times, step, levels }: Counts): void {
 function Bars({ counts, onZoom }: { counts: Counts; onZoom(from: number, to: number): void }) {
   const { times, step, levels } = counts;
   const [hover, setHover] = useState<{ n: number; left: number } | null>(null);
-  const host = usePlot(() => {
-    const highest = Math.max(1, ...times.map((_, n) => levels.reduce((sum, level) => sum + level.counts[n], 0)));
-    const [x, y] = axes((value) => (Number.isInteger(value) ? numberText(value) : ""));
-    return {
-      height: 150,
-      axes: [x, y],
-      scales: { x: { time: true, range: [times[0] - step, times.at(-1)!] }, y: { range: [0, highest * 1.05] } },
-      draw: (u) => draw(u, counts),
-      point: (u, at) => setHover(at && { n: Math.ceil((u.posToVal(at.left, "x") - times[0]) / step), left: at.left + u.over.offsetLeft }),
-    };
-  }, onZoom, [counts]);
+  const host = usePlot(
+    () => {
+      const highest = Math.max(1, ...times.map((_, n) => levels.reduce((sum, level) => sum + level.counts[n], 0)));
+      const [x, y] = axes((value) => (Number.isInteger(value) ? numberText(value) : ""));
+      return {
+        height: 150,
+        axes: [x, y],
+        scales: { x: { time: true, range: [times[0] - step, times.at(-1)!] }, y: { range: [0, highest * 1.05] } },
+        draw: (u) => draw(u, counts),
+        point: (u, at) =>
+          setHover(
+            at && { n: Math.ceil((u.posToVal(at.left, "x") - times[0]) / step), left: at.left + u.over.offsetLeft },
+          ),
+      };
+    },
+    onZoom,
+    [counts],
+  );
   return (
     <div class="graph">
       <div ref={host} role="img" aria-label={`Histogram of the lines in every ${spanText(step)}`} />
       {hover && hover.n in times && (
         <Tooltip left={hover.left} top={20} width={host.current!.clientWidth}>
-          <div>{timeText(times[hover.n] - step)} <span>+ {spanText(step)}</span></div>
-          {levels.map(({ name, colour, counts }) => counts[hover.n] > 0 && (
-            <div key={name}><i class="swatch" style={{ background: colour }} /><b>{countText(counts[hover.n])}</b> {name}</div>))}
-        </Tooltip>)}
+          <div>
+            {timeText(times[hover.n] - step)} <span>+ {spanText(step)}</span>
+          </div>
+          {levels.map(
+            ({ name, colour, counts }) =>
+              counts[hover.n] > 0 && (
+                <div key={name}>
+                  <i class="swatch" style={{ background: colour }} />
+                  <b>{countText(counts[hover.n])}</b> {name}
+                </div>
+              ),
+          )}
+        </Tooltip>
+      )}
     </div>
   );
 }
@@ -93,18 +124,34 @@ interface VolumeProps {
 export function Volume({ query, period, onZoom, onFilter }: VolumeProps) {
   const { data, error } = useFresh((signal) => load(query, period, signal), [query], period);
   if (error) return <Problem error={error} what="Cannot count the lines." />;
-  if (!data) return <div class="log-volume" aria-busy="true"><p class="quiet">Counting lines …</p></div>;
+  if (!data)
+    return (
+      <div class="log-volume" aria-busy="true">
+        <p class="quiet">Counting lines …</p>
+      </div>
+    );
   const total = data.levels.reduce((sum, level) => sum + level.sum, 0);
   if (total === 0) return null;
   return (
     <div class="log-volume">
       <p>
         {/* The first bar begins before the range unless the step divides it. */}
-        <b>{data.times[0] - data.step < period.start && "About "}{plural(total, "line")}</b>
+        <b>
+          {data.times[0] - data.step < period.start && "About "}
+          {plural(total, "line")}
+        </b>
         {data.levels.map(({ name, colour, sum }) => (
-          <button key={name} type="button" class="plain" title="Show only this level" onClick={() => onFilter(LEVEL, "=", name)}>
-            <i class="swatch" style={{ background: colour }} />{name || "no level"} <span class="quiet">{countText(sum)}</span>
-          </button>))}
+          <button
+            key={name}
+            type="button"
+            class="plain"
+            title="Show only this level"
+            onClick={() => onFilter(LEVEL, "=", name)}
+          >
+            <i class="swatch" style={{ background: colour }} />
+            {name || "no level"} <span class="quiet">{countText(sum)}</span>
+          </button>
+        ))}
       </p>
       <Bars counts={data} onZoom={onZoom} />
     </div>

@@ -22,24 +22,43 @@ export function stepsOf({ start, end }: Period, points: number) {
 export const instant = async (query: string, { end }: Period, signal: AbortSignal): Promise<Series[]> =>
   (await post<{ result: Series[] }>("query", { query, time: end }, signal)).data.result;
 
-export const ranged = async (query: string, { params }: ReturnType<typeof stepsOf>, signal: AbortSignal): Promise<Series[]> =>
-  (await post<{ result: Series[] }>("query_range", { query, ...params }, signal)).data.result;
+export const ranged = async (
+  query: string,
+  { params }: ReturnType<typeof stepsOf>,
+  signal: AbortSignal,
+): Promise<Series[]> => (await post<{ result: Series[] }>("query_range", { query, ...params }, signal)).data.result;
 
 /** A source that fails is named in `problems`, and the others are shown. One that this process does not have is no problem. */
 export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fleet & { problems: string[] }> {
   const problems = new Set<string>();
-  const optional = <T>(what: string, list: Promise<T[]>) => list.catch((error): T[] => {
-    if (!(error instanceof ApiError && error.status === 404)) problems.add(`Cannot get the ${what}: ${error.message}`);
-    return [];
-  });
+  const optional = <T>(what: string, list: Promise<T[]>) =>
+    list.catch((error): T[] => {
+      if (!(error instanceof ApiError && error.status === 404))
+        problems.add(`Cannot get the ${what}: ${error.message}`);
+      return [];
+    });
   const window = windowOf(period);
   const metrics = (query: string) => optional("span metrics", instant(query, period, signal));
   const [rates, latencies, calls, failedCalls, alerts, slos, logged, traced] = await Promise.all([
-    metrics(rateQuery(window)), metrics(latencyQuery(0.95, window)), metrics(callsQuery(false, window)), metrics(callsQuery(true, window)),
-    optional("alerts", get<{ alerts: Alert[] }>("alerts", {}, signal).then(({ data }) => data.alerts)),
+    metrics(rateQuery(window)),
+    metrics(latencyQuery(0.95, window)),
+    metrics(callsQuery(false, window)),
+    metrics(callsQuery(true, window)),
+    optional(
+      "alerts",
+      get<{ alerts: Alert[] }>("alerts", {}, signal).then(({ data }) => data.alerts),
+    ),
     optional("SLOs", loadSlos(signal)),
     optional("services with logs", labelValues("service_name", { ...period }, signal)),
-    optional("services with spans", call("jaeger/api/services", {}, { signal }).then(async (response): Promise<string[]> => (await response.json()).data ?? [])),
+    optional(
+      "services with spans",
+      call("jaeger/api/services", {}, { signal }).then(
+        async (response): Promise<string[]> => (await response.json()).data ?? [],
+      ),
+    ),
   ]);
-  return { ...fleetOf({ rates, latencies, calls, failedCalls, alerts, slos, names: [...logged, ...traced] }), problems: [...problems] };
+  return {
+    ...fleetOf({ rates, latencies, calls, failedCalls, alerts, slos, names: [...logged, ...traced] }),
+    problems: [...problems],
+  };
 }

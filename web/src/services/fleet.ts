@@ -75,22 +75,38 @@ export function trafficBy(label: string, rates: Series[]): Map<string, Traffic> 
   const found = new Map<string, Traffic>();
   for (const series of rates.filter(({ metric }) => metric[label])) {
     const { rate, errors } = found.get(series.metric[label]) ?? { rate: 0, errors: 0 };
-    found.set(series.metric[label], { rate: rate + numberOf(series), errors: errors + (isError(series) ? numberOf(series) : 0) });
+    found.set(series.metric[label], {
+      rate: rate + numberOf(series),
+      errors: errors + (isError(series) ? numberOf(series) : 0),
+    });
   }
   return found;
 }
 
 /** Returns the numbers of an instant query for each value of a label. */
 export const valuesBy = (label: string, result: Series[]): Map<string, number> =>
-  new Map(result.filter((series) => Number.isFinite(numberOf(series))).map((series) => [series.metric[label], numberOf(series)]));
+  new Map(
+    result
+      .filter((series) => Number.isFinite(numberOf(series)))
+      .map((series) => [series.metric[label], numberOf(series)]),
+  );
 
 /** Returns for each service of a range query by status_code its traffic at each time, or null where it has none. */
 export function historyOf(rates: Series[], times: number[]): Map<string, (Traffic | null)[]> {
   const found = new Map<string, (Traffic | null)[]>();
   linesOf(rates, times, false).forEach(({ metric, values }, n) => {
     const before = found.get(metric.service);
-    found.set(metric.service, values.map((value, at) => (value === null ? before?.[at] ?? null
-      : { rate: (before?.[at]?.rate ?? 0) + value, errors: (before?.[at]?.errors ?? 0) + (isError(rates[n]) ? value : 0) })));
+    found.set(
+      metric.service,
+      values.map((value, at) =>
+        value === null
+          ? (before?.[at] ?? null)
+          : {
+              rate: (before?.[at]?.rate ?? 0) + value,
+              errors: (before?.[at]?.errors ?? 0) + (isError(rates[n]) ? value : 0),
+            },
+      ),
+    );
   });
   return found;
 }
@@ -98,8 +114,14 @@ export function historyOf(rates: Series[], times: number[]): Map<string, (Traffi
 function callsOf({ calls, failedCalls }: Sources): Call[] {
   const keyOf = ({ metric }: Series) => JSON.stringify([metric.client, metric.server]);
   const failed = new Map(failedCalls.map((series) => [keyOf(series), numberOf(series)]));
-  return calls.filter((series) => series.metric.client && series.metric.server && numberOf(series) > 0)
-    .map((series) => ({ client: series.metric.client, server: series.metric.server, rate: numberOf(series), errors: failed.get(keyOf(series)) ?? 0 }));
+  return calls
+    .filter((series) => series.metric.client && series.metric.server && numberOf(series) > 0)
+    .map((series) => ({
+      client: series.metric.client,
+      server: series.metric.server,
+      rate: numberOf(series),
+      errors: failed.get(keyOf(series)) ?? 0,
+    }));
 }
 
 export function fleetOf(sources: Sources): Fleet {
@@ -107,18 +129,32 @@ export function fleetOf(sources: Sources): Fleet {
   const traffics = trafficBy("service", sources.rates);
   const latencies = valuesBy("service", sources.latencies);
   const firing = sources.alerts.filter((alert) => alert.state === "firing");
-  const budgets = sources.slos.map((slo) => ({ service: serviceOf(slo.labels) ?? slo.service, name: slo.name, remaining: slo.budgetRemaining }));
-  const names = new Set([...traffics.keys(), ...sources.names, ...budgets.map((one) => one.service), ...firing.flatMap((one) => serviceOf(one.labels) ?? [])]);
+  const budgets = sources.slos.map((slo) => ({
+    service: serviceOf(slo.labels) ?? slo.service,
+    name: slo.name,
+    remaining: slo.budgetRemaining,
+  }));
+  const names = new Set([
+    ...traffics.keys(),
+    ...sources.names,
+    ...budgets.map((one) => one.service),
+    ...firing.flatMap((one) => serviceOf(one.labels) ?? []),
+  ]);
 
   const services = [...names].map((name): Service => {
     const traffic = traffics.get(name);
     const alerts = firing.filter((alert) => serviceOf(alert.labels) === name);
-    const own = budgets.flatMap(({ service, name: slo, remaining }) => (service === name && remaining !== null ? [{ name: slo, remaining }] : []))
+    const own = budgets
+      .flatMap(({ service, name: slo, remaining }) =>
+        service === name && remaining !== null ? [{ name: slo, remaining }] : [],
+      )
       .sort((a, b) => a.remaining - b.remaining);
     const measured = healthOf(traffic);
-    const health = alerts.length > 0 || measured === "failing" ? "failing" : own[0]?.remaining < 0 ? "degraded" : measured;
+    const health =
+      alerts.length > 0 || measured === "failing" ? "failing" : own[0]?.remaining < 0 ? "degraded" : measured;
     /* A failed call to a service that has no errors of its own, such as a timeout, began here. */
-    const passedOn = calls.filter((call) => call.client === name && call.server !== name && traffics.get(call.server)?.errors)
+    const passedOn = calls
+      .filter((call) => call.client === name && call.server !== name && traffics.get(call.server)?.errors)
       .reduce((sum, call) => sum + call.errors, 0);
     const isOrigin = calls.length > 0 && errorShare(traffic) >= ERRORS_WARN && passedOn < traffic!.errors / 2;
     return { name, health, traffic, latency: latencies.get(name), alerts, budgets: own, isOrigin };
@@ -126,14 +162,21 @@ export function fleetOf(sources: Sources): Fleet {
   const isWell = (one: Service) => one.health === "healthy" || one.health === "unknown";
   return {
     calls,
-    services: services.sort((a, b) => HEALTHS.indexOf(a.health) - HEALTHS.indexOf(b.health) || Number(b.isOrigin) - Number(a.isOrigin) ||
-      (isWell(a) ? 0 : Math.sign(b.alerts.length) - Math.sign(a.alerts.length)) || errorShare(b.traffic) - errorShare(a.traffic) || a.name.localeCompare(b.name)),
+    services: services.sort(
+      (a, b) =>
+        HEALTHS.indexOf(a.health) - HEALTHS.indexOf(b.health) ||
+        Number(b.isOrigin) - Number(a.isOrigin) ||
+        (isWell(a) ? 0 : Math.sign(b.alerts.length) - Math.sign(a.alerts.length)) ||
+        errorShare(b.traffic) - errorShare(a.traffic) ||
+        a.name.localeCompare(b.name),
+    ),
   };
 }
 
 /** Returns the origins of failures that a service reaches through calls with errors. */
 export function originsBehind({ services, calls }: Fleet, name: string): Service[] {
   const reached = new Set([name]);
-  for (const client of reached) for (const call of calls) if (call.client === client && errorShare(call) >= ERRORS_WARN) reached.add(call.server);
+  for (const client of reached)
+    for (const call of calls) if (call.client === client && errorShare(call) >= ERRORS_WARN) reached.add(call.server);
   return services.filter((service) => service.isOrigin && service.name !== name && reached.has(service.name));
 }

@@ -17,16 +17,31 @@ const POINTS = 120;
 const EXEMPLARS = 30;
 const HEIGHT = 170;
 const [GREEN, BLUE, PURPLE, RED] = ["rgb(90 167 138)", "rgb(43 143 168)", "rgb(154 111 208)", "rgb(224 67 47)"];
-const QUANTILES = [[0.5, GREEN], [0.95, BLUE], [0.99, PURPLE]] as const;
+const QUANTILES = [
+  [0.5, GREEN],
+  [0.95, BLUE],
+  [0.99, PURPLE],
+] as const;
 const NO_MARKS: never[] = [];
 
 /** Returns the slowest exemplar of each part of the period. All of them would hide the graph. */
 function slowest(exemplars: Exemplar[], { start, end }: Period): Exemplar[] {
   const ascending = exemplars.sort((a, b) => Number(a.value) - Number(b.value));
-  return [...new Map(ascending.map((one) => [Math.floor((EXEMPLARS * (one.timestamp - start)) / (end - start)), one])).values()];
+  return [
+    ...new Map(
+      ascending.map((one) => [Math.floor((EXEMPLARS * (one.timestamp - start)) / (end - start)), one]),
+    ).values(),
+  ];
 }
 
-const lineOf = (name: string, colour: string, values: Line["values"]): Line => ({ metric: { "": name }, colour, values, last: NaN, mean: NaN, max: NaN });
+const lineOf = (name: string, colour: string, values: Line["values"]): Line => ({
+  metric: { "": name },
+  colour,
+  values,
+  last: NaN,
+  mean: NaN,
+  max: NaN,
+});
 
 async function load(service: string, period: Period, signal: AbortSignal) {
   const steps = stepsOf(period, POINTS);
@@ -37,13 +52,33 @@ async function load(service: string, period: Period, signal: AbortSignal) {
     ...QUANTILES.map(([quantile]) => ranged(latencyQuery(quantile, window, service), steps, signal)),
   ]);
   const history = historyOf(rates, times).get(service);
-  return history && {
-    times, window,
-    exemplars: slowest(exemplars.data.flatMap((one) => one.exemplars), period),
-    rate: [lineOf("requests/s", BLUE, history.map((one) => one && one.rate))],
-    errors: [lineOf("% of requests", RED, history.map((one) => one && 100 * errorShare(one)))],
-    latency: QUANTILES.map(([quantile, colour], n) => lineOf(`p${100 * quantile}`, colour, linesOf(latencies[n], times, false)[0]?.values ?? times.map(() => null))),
-  };
+  return (
+    history && {
+      times,
+      window,
+      exemplars: slowest(
+        exemplars.data.flatMap((one) => one.exemplars),
+        period,
+      ),
+      rate: [
+        lineOf(
+          "requests/s",
+          BLUE,
+          history.map((one) => one && one.rate),
+        ),
+      ],
+      errors: [
+        lineOf(
+          "% of requests",
+          RED,
+          history.map((one) => one && 100 * errorShare(one)),
+        ),
+      ],
+      latency: QUANTILES.map(([quantile, colour], n) =>
+        lineOf(`p${100 * quantile}`, colour, linesOf(latencies[n], times, false)[0]?.values ?? times.map(() => null)),
+      ),
+    }
+  );
 }
 
 export function Graphs({ service, time: { period, zoom } }: { service: string; time: PageTime }) {
@@ -52,25 +87,46 @@ export function Graphs({ service, time: { period, zoom } }: { service: string; t
   const marks = useMemo(() => data?.exemplars.map(markOf) ?? [], [data, traces]);
   if (!data) return <Problem error={error} what="Cannot get the span metrics." />;
   const href = (expr: string, exemplars = false) =>
-    queryHref({ panels: [{ ...NEW_PANEL, expr, exemplars }], range: period.end - period.start, end: latestRange().end ?? undefined, step: null });
+    queryHref({
+      panels: [{ ...NEW_PANEL, expr, exemplars }],
+      range: period.end - period.start,
+      end: latestRange().end ?? undefined,
+      step: null,
+    });
   const common = { times: data.times, focus: -1, height: HEIGHT, onZoom: zoom };
   return (
     <div class="service-graphs">
       <section class="card">
-        <h3><a href={href(rateQuery(data.window, service))}>Requests per second</a></h3>
+        <h3>
+          <a href={href(rateQuery(data.window, service))}>Requests per second</a>
+        </h3>
         <Graph {...common} stack lines={data.rate} unit="" marks={NO_MARKS} label="Graph of the rate" />
       </section>
       <section class="card">
-        <h3><a href={href(rateQuery(data.window, service, "span_name"))}>Errors in %</a></h3>
+        <h3>
+          <a href={href(rateQuery(data.window, service, "span_name"))}>Errors in %</a>
+        </h3>
         <Graph {...common} stack lines={data.errors} unit="" marks={NO_MARKS} label="Graph of the errors" />
       </section>
       <section class="card">
         <h3>
           <a href={href(latencyQuery(0.95, data.window, service), true)}>Latency</a>
-          {data.latency.map(({ metric, colour }) => <span key={colour}><i class="swatch" style={{ background: colour }} />{metric[""]}</span>)}
+          {data.latency.map(({ metric, colour }) => (
+            <span key={colour}>
+              <i class="swatch" style={{ background: colour }} />
+              {metric[""]}
+            </span>
+          ))}
           {marks.length > 0 && <span>◆ trace</span>}
         </h3>
-        <Graph {...common} stack={false} lines={data.latency} unit="seconds" marks={marks} label="Graph of the latency" />
+        <Graph
+          {...common}
+          stack={false}
+          lines={data.latency}
+          unit="seconds"
+          marks={marks}
+          label="Graph of the latency"
+        />
       </section>
     </div>
   );

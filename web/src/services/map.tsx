@@ -31,7 +31,9 @@ function boxesOf(calls: Call[]): { boxes: Map<string, Box>; width: number; heigh
   for (const column of columns) {
     const width = 30 + LETTER * Math.min(LETTERS_MAX, Math.max(...column.map((name) => name.length)));
     const row = Math.min(2 * ROW, height / column.length);
-    column.forEach((name, n) => boxes.set(name, { name, x, y: height / 2 + row * (n - (column.length - 1) / 2), width }));
+    column.forEach((name, n) =>
+      boxes.set(name, { name, x, y: height / 2 + row * (n - (column.length - 1) / 2), width }),
+    );
     x += width + gap;
   }
   return { boxes, width: x - gap + 2, height };
@@ -45,7 +47,8 @@ function pathOf(from: Box, to: Box): string {
   return `M${start},${from.y} C${start + bend},${from.y} ${end - bend},${to.y} ${end},${to.y} m${-5 * sign},-3 l${5 * sign},3 l${-5 * sign},3`;
 }
 
-const trafficText = (traffic: Call | Service["traffic"]) => `${rateText(traffic)}, ${percentText(errorShare(traffic))} errors`;
+const trafficText = (traffic: Call | Service["traffic"]) =>
+  `${rateText(traffic)}, ${percentText(errorShare(traffic))} errors`;
 
 interface MapProps {
   services: Service[];
@@ -56,7 +59,10 @@ interface MapProps {
 
 export function ServiceMap({ services, calls, marked }: MapProps) {
   const [focus, setFocus] = useState<string | null>(null);
-  const drawn = useMemo(() => calls.filter(({ client, server }) => client !== server).sort((a, b) => errorShare(a) - errorShare(b)), [calls]);
+  const drawn = useMemo(
+    () => calls.filter(({ client, server }) => client !== server).sort((a, b) => errorShare(a) - errorShare(b)),
+    [calls],
+  );
   const map = useMemo(() => (drawn.length > 0 ? boxesOf(drawn) : null), [drawn]);
   if (!map) return <p class="quiet">No calls between services were seen in this range.</p>;
   const byName = new Map(services.map((service) => [service.name, service]));
@@ -67,30 +73,60 @@ export function ServiceMap({ services, calls, marked }: MapProps) {
   return (
     <>
       <div class="service-map" tabIndex={0} role="region" aria-label="Map of calls">
-        <svg viewBox={`0 0 ${map.width} ${map.height}`} class={focus ? "focused" : ""} style={{ maxWidth: map.width * 1.1, minWidth: map.width * SHRINK_MAX }}>
+        <svg
+          viewBox={`0 0 ${map.width} ${map.height}`}
+          class={focus ? "focused" : ""}
+          style={{ maxWidth: map.width * 1.1, minWidth: map.width * SHRINK_MAX }}
+        >
           {drawn.map((call) => (
-            <path key={JSON.stringify([call.client, call.server])} d={pathOf(map.boxes.get(call.client)!, map.boxes.get(call.server)!)}
-              class={`${healthOf(call)}${touches(call) ? " near" : ""}`} stroke-width={(healthOf(call) === "healthy" ? 0.7 : 1.5) + Math.sqrt(call.rate / busiest)}>
+            <path
+              key={JSON.stringify([call.client, call.server])}
+              d={pathOf(map.boxes.get(call.client)!, map.boxes.get(call.server)!)}
+              class={`${healthOf(call)}${touches(call) ? " near" : ""}`}
+              stroke-width={(healthOf(call) === "healthy" ? 0.7 : 1.5) + Math.sqrt(call.rate / busiest)}
+            >
               <title>{`${call.client} → ${call.server}: ${trafficText(call)}`}</title>
-            </path>))}
+            </path>
+          ))}
           {[...map.boxes.values()].map(({ name, x, y, width }) => {
             const service = byName.get(name);
             const health = service?.health ?? "unknown";
             const [enter, leave] = [() => setFocus(name), () => setFocus(null)];
             return (
-              <a key={name} href={service && serviceHref(name)} aria-label={service && `${name}, ${health}`}
+              <a
+                key={name}
+                href={service && serviceHref(name)}
+                aria-label={service && `${name}, ${health}`}
                 class={`${health}${near.has(name) ? " near" : ""}${marked?.(name) ? " marked" : ""}`}
-                onMouseEnter={enter} onMouseLeave={leave} onFocus={enter} onBlur={leave}>
+                onMouseEnter={enter}
+                onMouseLeave={leave}
+                onFocus={enter}
+                onBlur={leave}
+              >
                 <rect x={x} y={y - BOX_HEIGHT / 2} width={width} height={BOX_HEIGHT} rx={6} />
-                {health === "failing" ? <text class="sign" x={x + 8} y={y}>!</text> : <circle cx={x + 10} cy={y} r={3.5} />}
-                <text x={x + 19} y={y}>{name.length > LETTERS_MAX ? name.slice(0, LETTERS_MAX - 1) + "…" : name}</text>
-              </a>);
+                {health === "failing" ? (
+                  <text class="sign" x={x + 8} y={y}>
+                    !
+                  </text>
+                ) : (
+                  <circle cx={x + 10} cy={y} r={3.5} />
+                )}
+                <text x={x + 19} y={y}>
+                  {name.length > LETTERS_MAX ? name.slice(0, LETTERS_MAX - 1) + "…" : name}
+                </text>
+              </a>
+            );
           })}
         </svg>
       </div>
       <p class="quiet service-caption">
-        {focused ? <><b>{focused.name}</b>: {trafficText(focused.traffic)}, p95 {latencyText(focused.latency)}</>
-          : "Callers are on the left. Calls with errors are red or yellow. Point at a service to see only its calls."}
+        {focused ? (
+          <>
+            <b>{focused.name}</b>: {trafficText(focused.traffic)}, p95 {latencyText(focused.latency)}
+          </>
+        ) : (
+          "Callers are on the left. Calls with errors are red or yellow. Point at a service to see only its calls."
+        )}
       </p>
     </>
   );

@@ -14,7 +14,10 @@ import { rateQuery } from "./promql";
 import { ServicePage } from "./service";
 import "./page.css";
 
-const VIEWS = [["list", "List"], ["map", "Map"]] as const;
+const VIEWS = [
+  ["list", "List"],
+  ["map", "Map"],
+] as const;
 const POINTS = 60;
 
 const isUnwell = ({ health }: Service) => health === "failing" || health === "degraded";
@@ -23,26 +26,51 @@ const isUnwell = ({ health }: Service) => health === "failing" || health === "de
 function Sparkline({ history = [] }: { history?: (Traffic | null)[] }) {
   const highest = Math.max(...history.map((one) => one?.rate ?? 0));
   if (!(highest > 0)) return null;
-  const area = (part: keyof Traffic) => `M0,1${history.map((one, n) => `V${(1 - (one?.[part] ?? 0) / highest).toFixed(2)}H${n + 1}`).join("")}V1`;
+  const area = (part: keyof Traffic) =>
+    `M0,1${history.map((one, n) => `V${(1 - (one?.[part] ?? 0) / highest).toFixed(2)}H${n + 1}`).join("")}V1`;
   return (
     <svg class="service-spark" viewBox={`0 0 ${history.length} 1`} preserveAspectRatio="none" aria-hidden="true">
-      <path d={area("rate")} /><path d={area("errors")} />
+      <path d={area("rate")} />
+      <path d={area("errors")} />
     </svg>
   );
 }
 
 function List({ services, period }: { services: Service[]; period: Period }) {
-  const histories = useLoaded(async (signal) => {
-    const steps = stepsOf(period, POINTS);
-    return historyOf(await ranged(rateQuery(steps.window), steps, signal), steps.times);
-  }, [period]).data;
+  const histories = useLoaded(
+    async (signal) => {
+      const steps = stepsOf(period, POINTS);
+      return historyOf(await ranged(rateQuery(steps.window), steps, signal), steps.times);
+    },
+    [period],
+  ).data;
   const columns: Column<Service>[] = [
-    { title: "service", by: (one) => one.name, cell: (one) => <a href={serviceHref(one.name)}><b>{one.name}</b></a> },
+    {
+      title: "service",
+      by: (one) => one.name,
+      cell: (one) => (
+        <a href={serviceHref(one.name)}>
+          <b>{one.name}</b>
+        </a>
+      ),
+    },
     { title: "state", by: (one) => services.indexOf(one), cell: (one) => <State service={one} /> },
-    { title: "requests and errors", cell: (one) => histories?.has(one.name) && <Sparkline history={histories.get(one.name)} /> },
+    {
+      title: "requests and errors",
+      cell: (one) => histories?.has(one.name) && <Sparkline history={histories.get(one.name)} />,
+    },
     ...redColumns<Service>(),
-    { title: "error budget", number: true, by: (one) => -(one.budgets[0]?.remaining ?? NaN), cell: ({ budgets: [lowest] }) => lowest && <Budget {...lowest} /> },
-    { title: "firing alerts", by: (one) => -one.alerts.length, cell: (one) => [...new Set(one.alerts.map(({ labels }) => labels.alertname))].join(", ") },
+    {
+      title: "error budget",
+      number: true,
+      by: (one) => -(one.budgets[0]?.remaining ?? NaN),
+      cell: ({ budgets: [lowest] }) => lowest && <Budget {...lowest} />,
+    },
+    {
+      title: "firing alerts",
+      by: (one) => -one.alerts.length,
+      cell: (one) => [...new Set(one.alerts.map(({ labels }) => labels.alertname))].join(", "),
+    },
   ];
   return <Table label="Services" columns={columns} rows={services} />;
 }
@@ -52,7 +80,10 @@ function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period
   const view = place.params.get("view") === "map" ? "map" : "list";
   const only = place.params.has("only");
   const matches = (name: string) => name.toLowerCase().includes(search.toLowerCase());
-  const shown = useMemo(() => fleet.services.filter((one) => matches(one.name) && (!only || isUnwell(one))), [fleet, search, only]);
+  const shown = useMemo(
+    () => fleet.services.filter((one) => matches(one.name) && (!only || isUnwell(one))),
+    [fleet, search, only],
+  );
   /* The map keeps the neighbours of the chosen services. */
   const calls = useMemo(() => {
     const names = new Set(shown.map((one) => one.name));
@@ -62,18 +93,37 @@ function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period
   if (fleet.services.length === 0) {
     return (
       <Empty title="There are no services yet.">
-        <p>A service appears when it sends spans or logs, or has an SLO or a firing alert. <code>docs/traces/sending.md</code> has examples.</p>
-      </Empty>);
+        <p>
+          A service appears when it sends spans or logs, or has an SLO or a firing alert.{" "}
+          <code>docs/traces/sending.md</code> has examples.
+        </p>
+      </Empty>
+    );
   }
   return (
     <section class="card service-overview">
       <div class="tools">
         <Choice label="View" value={view} options={VIEWS} onChange={(chosen) => change(place, { view: chosen })} />
-        <input type="search" aria-label="Search services" placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
-        <label><input type="checkbox" checked={only} onChange={() => change(place, { only: only ? null : "problems" })} /> Only with problems</label>
-        <span class="state" role="status">{plural(fleet.services.length, "service")}: {count("failing")} failing, {count("degraded")} degraded</span>
+        <input
+          type="search"
+          aria-label="Search services"
+          placeholder="Search"
+          value={search}
+          onInput={(event) => setSearch(event.currentTarget.value)}
+        />
+        <label>
+          <input type="checkbox" checked={only} onChange={() => change(place, { only: only ? null : "problems" })} />{" "}
+          Only with problems
+        </label>
+        <span class="state" role="status">
+          {plural(fleet.services.length, "service")}: {count("failing")} failing, {count("degraded")} degraded
+        </span>
       </div>
-      {view === "map" ? <ServiceMap services={fleet.services} calls={calls} marked={search ? matches : undefined} /> : <List services={shown} period={period} />}
+      {view === "map" ? (
+        <ServiceMap services={fleet.services} calls={calls} marked={search ? matches : undefined} />
+      ) : (
+        <List services={shown} period={period} />
+      )}
     </section>
   );
 }
@@ -86,9 +136,18 @@ export function ServicesPage({ place }: { place: Place }) {
     <>
       {time.bar}
       <Problem error={error} />
-      {fleet?.problems.map((text) => <Problem key={text} error={text} />)}
-      {name ? <ServicePage key={name} place={place} name={name} fleet={fleet} time={time} />
-        : fleet ? <Overview place={place} fleet={fleet} period={time.period} /> : <p class="quiet" aria-busy="true">Loading …</p>}
+      {fleet?.problems.map((text) => (
+        <Problem key={text} error={text} />
+      ))}
+      {name ? (
+        <ServicePage key={name} place={place} name={name} fleet={fleet} time={time} />
+      ) : fleet ? (
+        <Overview place={place} fleet={fleet} period={time.period} />
+      ) : (
+        <p class="quiet" aria-busy="true">
+          Loading …
+        </p>
+      )}
     </>
   );
 }

@@ -4,7 +4,8 @@ const INBOUND = "SPAN_KIND_SERVER|SPAN_KIND_CONSUMER";
 
 /** The requests of a service are its server and consumer spans. If it has none, all of its spans count. */
 function requests(metric: string, by: string, window: number, service?: string): string {
-  const selector = (op: string) => `${metric}{${service === undefined ? "" : `service=${JSON.stringify(service)}, `}span_kind${op}"${INBOUND}"}`;
+  const selector = (op: string) =>
+    `${metric}{${service === undefined ? "" : `service=${JSON.stringify(service)}, `}span_kind${op}"${INBOUND}"}`;
   const sum = (op: string) => `sum by (service${by && ", " + by}) (rate(${selector(op)}[${window}s]))`;
   return `${sum("=~")} or on (service) ${sum("!~")}`;
 }
@@ -17,7 +18,8 @@ export const rateQuery = (window: number, service?: string, by = ""): string =>
 export const latencyQuery = (quantile: number, window: number, service?: string, by = ""): string =>
   `histogram_quantile(${quantile}, ${requests("traces_spanmetrics_latency_bucket", [by, "le"].filter(Boolean).join(", "), window, service)})`;
 
-export const exemplarQuery = (service: string): string => `traces_spanmetrics_latency_bucket{service=${JSON.stringify(service)}}`;
+export const exemplarQuery = (service: string): string =>
+  `traces_spanmetrics_latency_bucket{service=${JSON.stringify(service)}}`;
 
 /** Calls per second by client and server. */
 export const callsQuery = (failed: boolean, window: number): string =>

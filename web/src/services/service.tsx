@@ -37,19 +37,28 @@ interface RecentProps<T> {
 function Recent<T>({ place, period, title, choices, load, href, children }: RecentProps<T>) {
   const param = title.toLowerCase();
   const chosen = choices.find(([name]) => name === place.params.get(param));
-  const { data, error } = useFresh(async (signal) => {
-    for (const choice of chosen ? [chosen] : choices) {
-      const items = await load(choice[2], signal);
-      if (items.length > 0) return { choice, items };
-    }
-    return { choice: chosen ?? choices.at(-1)!, items: [] };
-  }, [chosen?.[2]], period);
+  const { data, error } = useFresh(
+    async (signal) => {
+      for (const choice of chosen ? [chosen] : choices) {
+        const items = await load(choice[2], signal);
+        if (items.length > 0) return { choice, items };
+      }
+      return { choice: chosen ?? choices.at(-1)!, items: [] };
+    },
+    [chosen?.[2]],
+    period,
+  );
   const [name, , query] = data?.choice ?? chosen ?? choices[0];
   return (
     <section class="card" aria-label={`${title} of the service`} aria-busy={!data && !error}>
       <div class="links">
         <h3>{title}</h3>
-        <Choice label={title} value={name} options={choices.map(([key, text]) => [key, text])} onChange={(key) => change(place, { [param]: key }, true)} />
+        <Choice
+          label={title}
+          value={name}
+          options={choices.map(([key, text]) => [key, text])}
+          onChange={(key) => change(place, { [param]: key }, true)}
+        />
         <a href={href(query)}>Open in {title}</a>
       </div>
       <Problem error={error} />
@@ -59,18 +68,32 @@ function Recent<T>({ place, period, title, choices, load, href, children }: Rece
 }
 
 function Operations({ service, period }: { service: string; period: Period }) {
-  const { data, error } = useLoaded(async (signal) => {
-    const queries = [rateQuery(windowOf(period), service, "span_name"), latencyQuery(0.95, windowOf(period), service, "span_name")];
-    const [rates, latencies] = await Promise.all(queries.map((query) => instant(query, period, signal)));
-    const latency = valuesBy("span_name", latencies);
-    return [...trafficBy("span_name", rates)].map(([name, traffic]) => ({ name, traffic, latency: latency.get(name) }))
-      .sort((a, b) => errorShare(b.traffic) - errorShare(a.traffic) || b.traffic.rate - a.traffic.rate);
-  }, [period]);
+  const { data, error } = useLoaded(
+    async (signal) => {
+      const queries = [
+        rateQuery(windowOf(period), service, "span_name"),
+        latencyQuery(0.95, windowOf(period), service, "span_name"),
+      ];
+      const [rates, latencies] = await Promise.all(queries.map((query) => instant(query, period, signal)));
+      const latency = valuesBy("span_name", latencies);
+      return [...trafficBy("span_name", rates)]
+        .map(([name, traffic]) => ({ name, traffic, latency: latency.get(name) }))
+        .sort((a, b) => errorShare(b.traffic) - errorShare(a.traffic) || b.traffic.rate - a.traffic.rate);
+    },
+    [period],
+  );
   if (!data?.length) return <Problem error={error} what="Cannot get the operations." />;
   const hrefOf = (name: string) => tracesHref(queryFrom(withField(withField([], "service", service), "name", name)));
   const columns: Column<(typeof data)[0]>[] = [
-    { title: "operation", by: (one) => one.name, cell: (one) => <a href={hrefOf(one.name)}>{one.name}</a> }, ...redColumns()];
-  return <section class="card"><h3>Operations</h3><Table label="Operations" columns={columns} rows={data} max={20} /></section>;
+    { title: "operation", by: (one) => one.name, cell: (one) => <a href={hrefOf(one.name)}>{one.name}</a> },
+    ...redColumns(),
+  ];
+  return (
+    <section class="card">
+      <h3>Operations</h3>
+      <Table label="Operations" columns={columns} rows={data} max={20} />
+    </section>
+  );
 }
 
 function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
@@ -79,21 +102,51 @@ function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
     <>
       {origins.length > 0 && (
         <p class="verdict warn">
-          Calls of this service fail. The errors begin in {origins.map(({ name }, n) => <>{n > 0 && ", "}<a href={serviceHref(name)}><b>{name}</b></a></>)}.
-        </p>)}
+          Calls of this service fail. The errors begin in{" "}
+          {origins.map(({ name }, n) => (
+            <>
+              {n > 0 && ", "}
+              <a href={serviceHref(name)}>
+                <b>{name}</b>
+              </a>
+            </>
+          ))}
+          .
+        </p>
+      )}
       {service.alerts.length > 0 && (
         <p class="verdict bad service-alerts">
           {service.alerts.map(({ labels, annotations }, n) => (
-            <span key={n}><a href={pageHref("alerts", { search: labels.alertname })}><b>{labels.alertname}</b></a> {annotations.summary}</span>))}
-        </p>)}
+            <span key={n}>
+              <a href={pageHref("alerts", { search: labels.alertname })}>
+                <b>{labels.alertname}</b>
+              </a>{" "}
+              {annotations.summary}
+            </span>
+          ))}
+        </p>
+      )}
     </>
   );
 }
 
-export function ServicePage({ place, name, fleet, time }: { place: Place; name: string; fleet?: Fleet; time: PageTime }) {
+export function ServicePage({
+  place,
+  name,
+  fleet,
+  time,
+}: {
+  place: Place;
+  name: string;
+  fleet?: Fleet;
+  time: PageTime;
+}) {
   const { period } = time;
   const service = fleet?.services.find((one) => one.name === name);
-  const calls = useMemo(() => fleet?.calls.filter(({ client, server }) => client === name || server === name) ?? [], [fleet]);
+  const calls = useMemo(
+    () => fleet?.calls.filter(({ client, server }) => client === name || server === name) ?? [],
+    [fleet],
+  );
   const stream = seriesText({ service_name: name });
   const spans = (...more: string[]) => queryFrom([...withField([], "service", name), ...more]);
   const slow = `duration >= ${Math.max(1, Math.round(1000 * (service?.latency ?? 1)))}ms`;
@@ -101,26 +154,79 @@ export function ServicePage({ place, name, fleet, time }: { place: Place; name: 
   return (
     <div class="service">
       <div class="links service-head">
-        <h2><a href={pageHref("services")}>Services</a> / {name}</h2>
-        {service && <span><State service={service} /></span>}
-        {service?.traffic && <><span>rate <b>{rateText(service.traffic)}</b></span><span>errors <b><Errors traffic={service.traffic} /></b></span></>}
-        {service?.latency !== undefined && <span>p95 <b>{latencyText(service.latency)}</b></span>}
-        {service?.budgets.map((one) => <span key={one.name}><a href={pageHref("slos", { search: name })}>{one.name}</a> budget <b><Budget {...one} /></b></span>)}
+        <h2>
+          <a href={pageHref("services")}>Services</a> / {name}
+        </h2>
+        {service && (
+          <span>
+            <State service={service} />
+          </span>
+        )}
+        {service?.traffic && (
+          <>
+            <span>
+              rate <b>{rateText(service.traffic)}</b>
+            </span>
+            <span>
+              errors{" "}
+              <b>
+                <Errors traffic={service.traffic} />
+              </b>
+            </span>
+          </>
+        )}
+        {service?.latency !== undefined && (
+          <span>
+            p95 <b>{latencyText(service.latency)}</b>
+          </span>
+        )}
+        {service?.budgets.map((one) => (
+          <span key={one.name}>
+            <a href={pageHref("slos", { search: name })}>{one.name}</a> budget{" "}
+            <b>
+              <Budget {...one} />
+            </b>
+          </span>
+        ))}
       </div>
       {service && <Summary service={service} fleet={fleet!} />}
       <Graphs service={name} time={time} />
-      <Recent place={place} period={period} title="Logs" href={logsHref} load={(query, signal) => queryLines(query, period, { limit: ROWS }, signal)}
-        choices={[["errors", "Errors", `${stream} | detected_level=~"error|critical|fatal"`], ["warnings", "Warnings", `${stream} | detected_level="warn"`],
-          ["all", "All", stream]]}>
+      <Recent
+        place={place}
+        period={period}
+        title="Logs"
+        href={logsHref}
+        load={(query, signal) => queryLines(query, period, { limit: ROWS }, signal)}
+        choices={[
+          ["errors", "Errors", `${stream} | detected_level=~"error|critical|fatal"`],
+          ["warnings", "Warnings", `${stream} | detected_level="warn"`],
+          ["all", "All", stream],
+        ]}
+      >
         {(entries) => <Lines entries={entries} />}
       </Recent>
-      <Recent place={place} period={period} title="Traces" href={tracesHref} load={(query, signal) => search(query, period, ROWS, signal)}
-        choices={[["failed", "Failed", spans("status = error")], ["slow", "Slow", spans(slow)], ["all", "All", spans()]]}>
+      <Recent
+        place={place}
+        period={period}
+        title="Traces"
+        href={tracesHref}
+        load={(query, signal) => search(query, period, ROWS, signal)}
+        choices={[
+          ["failed", "Failed", spans("status = error")],
+          ["slow", "Slow", spans(slow)],
+          ["all", "All", spans()],
+        ]}
+      >
         {(traces) => <TraceTable traces={traces} toSpan />}
       </Recent>
       <div class="columns">
         <Operations service={name} period={period} />
-        {calls.length > 0 && <section class="card"><h3>Calls</h3><ServiceMap services={fleet!.services} calls={calls} marked={(one) => one === name} /></section>}
+        {calls.length > 0 && (
+          <section class="card">
+            <h3>Calls</h3>
+            <ServiceMap services={fleet!.services} calls={calls} marked={(one) => one === name} />
+          </section>
+        )}
       </div>
     </div>
   );

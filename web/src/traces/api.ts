@@ -51,11 +51,18 @@ function foundOf(result: SearchResult): Found {
 
 /** Returns the newest traces that match. */
 export async function search(q: string, period: Period, limit: number, signal: AbortSignal): Promise<Found[]> {
-  const { traces = [] } = await json<{ traces?: SearchResult[] }>("tempo/api/search", { q, ...period, limit, spss: 1 }, signal);
+  const { traces = [] } = await json<{ traces?: SearchResult[] }>(
+    "tempo/api/search",
+    { q, ...period, limit, spss: 1 },
+    signal,
+  );
   return traces.map(foundOf);
 }
 
-export async function getTrace(id: string, signal: AbortSignal): Promise<{ resourceSpans: ResourceSpans[]; warnings: string[] }> {
+export async function getTrace(
+  id: string,
+  signal: AbortSignal,
+): Promise<{ resourceSpans: ResourceSpans[]; warnings: string[] }> {
   type Body = { result: { resourceSpans?: ResourceSpans[] }; warnings?: string[] };
   const { result, warnings = [] } = await json<Body>(`jaeger/api/v3/traces/${encodeURIComponent(id)}`, {}, signal);
   return { resourceSpans: result.resourceSpans ?? [], warnings };
@@ -63,15 +70,29 @@ export async function getTrace(id: string, signal: AbortSignal): Promise<{ resou
 
 /** Returns the names of attributes with their scope, such as span.http.method. */
 export async function attributeNames(period: Period, signal?: AbortSignal): Promise<string[]> {
-  const { scopes = [] } = await json<{ scopes?: { name: string; tags?: string[] }[] }>("tempo/api/v2/search/tags", { ...period }, signal);
-  return scopes.filter(({ name }) => name !== "intrinsic")
-    .flatMap(({ name, tags = [] }) => tags.map((tag) => `${name}.${/^[\w.-]+$/.test(tag) ? tag : JSON.stringify(tag)}`));
+  const { scopes = [] } = await json<{ scopes?: { name: string; tags?: string[] }[] }>(
+    "tempo/api/v2/search/tags",
+    { ...period },
+    signal,
+  );
+  return scopes
+    .filter(({ name }) => name !== "intrinsic")
+    .flatMap(({ name, tags = [] }) =>
+      tags.map((tag) => `${name}.${/^[\w.-]+$/.test(tag) ? tag : JSON.stringify(tag)}`),
+    );
 }
 
 /** Returns the values of an attribute in the spans that match `q`, which may be empty. */
-export async function attributeValues(name: string, q: string, period: Period, signal?: AbortSignal): Promise<{ type: string; value: string }[]> {
+export async function attributeValues(
+  name: string,
+  q: string,
+  period: Period,
+  signal?: AbortSignal,
+): Promise<{ type: string; value: string }[]> {
   const path = `tempo/api/v2/search/tag/${encodeURIComponent(name)}/values`;
-  return (await json<{ tagValues?: { type: string; value: string }[] }>(path, { q, ...period }, signal)).tagValues ?? [];
+  return (
+    (await json<{ tagValues?: { type: string; value: string }[] }>(path, { q, ...period }, signal)).tagValues ?? []
+  );
 }
 
 /** Returns the result of a metrics query in the form of Prometheus. */
@@ -80,6 +101,9 @@ export async function queryMetrics(q: string, period: Period, step: number, sign
   const { series = [] } = await json<Body>("tempo/api/metrics/query_range", { q, ...period, step: `${step}s` }, signal);
   return series.map(({ labels = [], samples = [] }) => ({
     metric: Object.fromEntries(labels.map(({ key, value }) => [key, valueText(value)])),
-    values: samples.map(({ timestampMs, value = 0 }) => [Number(timestampMs) / 1000, String(value).replace("Infinity", "Inf")]),
+    values: samples.map(({ timestampMs, value = 0 }) => [
+      Number(timestampMs) / 1000,
+      String(value).replace("Infinity", "Inf"),
+    ]),
   }));
 }

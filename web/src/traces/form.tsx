@@ -18,32 +18,75 @@ function AttributeFields({ conditions, period, onChange }: FormProps) {
   const [value, setValue] = useState("");
   const names = useLoaded(async (signal) => (used ? attributeNames(period, signal) : []), [used]).data ?? [];
   const known = names.includes(name) ? name : "";
-  const values = useLoaded(async (signal) => (known ? attributeValues(known, queryFrom(conditions), period, signal) : []), [known]).data ?? [];
+  const values =
+    useLoaded(async (signal) => (known ? attributeValues(known, queryFrom(conditions), period, signal) : []), [known])
+      .data ?? [];
   const add = (event: Event) => {
     event.preventDefault();
-    onChange(queryFrom([...conditions, typedCondition(name.trim(), value, values.find((one) => one.value === value)?.type)]));
+    onChange(
+      queryFrom([...conditions, typedCondition(name.trim(), value, values.find((one) => one.value === value)?.type)]),
+    );
     setName("");
     setValue("");
   };
   return (
     <form onSubmit={add}>
-      <label>Attribute
-        <input list="attribute-names" value={name} placeholder="http.route" onFocus={() => setUsed(true)} onInput={(event) => setName(event.currentTarget.value)} />
+      <label>
+        Attribute
+        <input
+          list="attribute-names"
+          value={name}
+          placeholder="http.route"
+          onFocus={() => setUsed(true)}
+          onInput={(event) => setName(event.currentTarget.value)}
+        />
       </label>
-      <label>Value <input list="attribute-values" value={value} placeholder="any" onInput={(event) => setValue(event.currentTarget.value)} /></label>
+      <label>
+        Value{" "}
+        <input
+          list="attribute-values"
+          value={value}
+          placeholder="any"
+          onInput={(event) => setValue(event.currentTarget.value)}
+        />
+      </label>
       <button disabled={!name.trim()}>Add</button>
-      <datalist id="attribute-names">{names.map((one) => <option key={one} value={one} />)}</datalist>
-      <datalist id="attribute-values">{values.map((one) => <option key={one.value} value={one.value} />)}</datalist>
+      <datalist id="attribute-names">
+        {names.map((one) => (
+          <option key={one} value={one} />
+        ))}
+      </datalist>
+      <datalist id="attribute-values">
+        {values.map((one) => (
+          <option key={one.value} value={one.value} />
+        ))}
+      </datalist>
     </form>
   );
 }
 
-function Duration({ label, hint, value, onChange }: { label: string; hint: string; value: string; onChange(value: string): void }) {
+function Duration({
+  label,
+  hint,
+  value,
+  onChange,
+}: {
+  label: string;
+  hint: string;
+  value: string;
+  onChange(value: string): void;
+}) {
   const [text, setText] = useState(value);
   useEffect(() => setText(value), [value]);
   return (
-    <label class="trace-short">{label}
-      <input value={text} placeholder={hint} onInput={(event) => setText(event.currentTarget.value)} onChange={(event) => onChange(event.currentTarget.value)} />
+    <label class="trace-short">
+      {label}
+      <input
+        value={text}
+        placeholder={hint}
+        onInput={(event) => setText(event.currentTarget.value)}
+        onChange={(event) => onChange(event.currentTarget.value)}
+      />
     </label>
   );
 }
@@ -54,17 +97,29 @@ export function Form(props: FormProps) {
   const set = (field: FieldName, value: string) =>
     onChange(queryFrom(withField(field === "service" ? withField(conditions, "name", "") : conditions, field, value)));
   const service = get("service");
-  const valuesOf = async (name: string, q: string, signal: AbortSignal) => (await attributeValues(name, q, period, signal)).map((one) => one.value).sort();
+  const valuesOf = async (name: string, q: string, signal: AbortSignal) =>
+    (await attributeValues(name, q, period, signal)).map((one) => one.value).sort();
   const services = useLoaded((signal) => valuesOf("resource.service.name", "", signal), [period]).data;
-  const names = useLoaded((signal) => valuesOf("name", queryFrom(withField([], "service", service)), signal), [period, service]).data;
+  const names = useLoaded(
+    (signal) => valuesOf("name", queryFrom(withField([], "service", service)), signal),
+    [period, service],
+  ).data;
   const select = (label: string, field: FieldName, values: string[] = []) => (
-    <label class={field === "status" ? "trace-short" : ""}>{label}
+    <label class={field === "status" ? "trace-short" : ""}>
+      {label}
       <select value={get(field)} onChange={(event) => set(field, event.currentTarget.value)}>
-        {[...new Set(["", ...values, get(field)])].map((value) => <option key={value} value={value}>{value || "any"}</option>)}
+        {[...new Set(["", ...values, get(field)])].map((value) => (
+          <option key={value} value={value}>
+            {value || "any"}
+          </option>
+        ))}
       </select>
     </label>
   );
-  const others = otherConditions(conditions).map((text) => ({ text, without: queryFrom(conditions.filter((one) => one !== text)) }));
+  const others = otherConditions(conditions).map((text) => ({
+    text,
+    without: queryFrom(conditions.filter((one) => one !== text)),
+  }));
   return (
     <>
       <div class="trace-form">

@@ -19,11 +19,18 @@ export function Minimap({ trace: { spans, duration }, colours, view, onView, onS
   const [drag, setDrag] = useState<Interval | null>(null);
   useEffect(() => {
     const context = canvas.current!.getContext("2d")!;
-    const row = HEIGHT / spans.length, scale = WIDTH / duration;
+    const row = HEIGHT / spans.length,
+      scale = WIDTH / duration;
     const draw = (span: Span, least: number) =>
-      context.fillRect(span.start * scale, span.index * row, Math.max(least, (span.end - span.start) * scale), Math.min(8, Math.max(least, row)));
+      context.fillRect(
+        span.start * scale,
+        span.index * row,
+        Math.max(least, (span.end - span.start) * scale),
+        Math.min(8, Math.max(least, row)),
+      );
     context.clearRect(0, 0, WIDTH, HEIGHT);
-    for (const [service, colour] of colours) { /* Setting a colour costs more than drawing. */
+    for (const [service, colour] of colours) {
+      /* Setting a colour costs more than drawing. */
       context.fillStyle = colour;
       for (const span of spans) if (span.service === service) draw(span, 2);
     }
@@ -34,7 +41,10 @@ export function Minimap({ trace: { spans, duration }, colours, view, onView, onS
   const placeOf = (event: PointerEvent) => {
     const { left, top, width, height } = canvas.current!.getBoundingClientRect();
     const share = (part: number) => Math.min(1, Math.max(0, part));
-    return { time: share((event.clientX - left) / width) * duration, row: Math.floor(share((event.clientY - top) / height) * spans.length) };
+    return {
+      time: share((event.clientX - left) / width) * duration,
+      row: Math.floor(share((event.clientY - top) / height) * spans.length),
+    };
   };
   const ordered = ([a, b]: Interval): Interval => [Math.min(a, b), Math.max(a, b)];
   const begin = (event: PointerEvent) => {
@@ -49,10 +59,20 @@ export function Minimap({ trace: { spans, duration }, colours, view, onView, onS
   };
   const marked = drag ? ordered(drag) : view;
   return (
-    <div class="minimap" title="Drag to zoom in" onPointerDown={begin} onPointerUp={end} onPointerCancel={() => setDrag(null)}
-      onPointerMove={(event) => drag && setDrag([drag[0], placeOf(event).time])}>
+    <div
+      class="minimap"
+      title="Drag to zoom in"
+      onPointerDown={begin}
+      onPointerUp={end}
+      onPointerCancel={() => setDrag(null)}
+      onPointerMove={(event) => drag && setDrag([drag[0], placeOf(event).time])}
+    >
       <canvas ref={canvas} width={WIDTH} height={HEIGHT} role="img" aria-label="Overview of the trace" />
-      {marked && <i style={{ left: `${(100 * marked[0]) / duration}%`, width: `${(100 * (marked[1] - marked[0])) / duration}%` }} />}
+      {marked && (
+        <i
+          style={{ left: `${(100 * marked[0]) / duration}%`, width: `${(100 * (marked[1] - marked[0])) / duration}%` }}
+        />
+      )}
     </div>
   );
 }

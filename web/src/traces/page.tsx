@@ -35,8 +35,12 @@ function Results({ place, traces, limit, period, onZoom }: ResultsProps) {
   if (traces.length === 0) {
     return (
       <Empty title="No traces match.">
-        <p>Remove a condition, or choose a longer range. Spans are sent to <code>/v1/traces</code>; <code>docs/traces/sending.md</code> has examples.</p>
-      </Empty>);
+        <p>
+          Remove a condition, or choose a longer range. Spans are sent to <code>/v1/traces</code>;{" "}
+          <code>docs/traces/sending.md</code> has examples.
+        </p>
+      </Empty>
+    );
   }
   const isCut = traces.length >= limit;
   const startOf = (some: Found[]) => Math.min(...some.map((one) => one.start));
@@ -45,15 +49,35 @@ function Results({ place, traces, limit, period, onZoom }: ResultsProps) {
   return (
     <section class="card" aria-label="Results">
       <div class="links">
-        <b role="status">{isCut && "The newest "}{plural(traces.length, "trace")}</b>
-        <a href={traceLogsHref(linked.map((one) => one.id), between(startOf(linked) - MARGIN_SECONDS, endOf(linked) + MARGIN_SECONDS))}>
+        <b role="status">
+          {isCut && "The newest "}
+          {plural(traces.length, "trace")}
+        </b>
+        <a
+          href={traceLogsHref(
+            linked.map((one) => one.id),
+            between(startOf(linked) - MARGIN_SECONDS, endOf(linked) + MARGIN_SECONDS),
+          )}
+        >
           Logs of {linked.length < traces.length ? `the newest ${LINKED_MAX}` : "these traces"}
         </a>
-        <label class="state">Limit <select value={limit} onChange={(event) => change(place, { limit: event.currentTarget.value })}>
-          {[...new Set([...LIMITS, limit])].map((one) => <option key={one} value={one}>{one}</option>)}</select></label>
+        <label class="state">
+          Limit{" "}
+          <select value={limit} onChange={(event) => change(place, { limit: event.currentTarget.value })}>
+            {[...new Set([...LIMITS, limit])].map((one) => (
+              <option key={one} value={one}>
+                {one}
+              </option>
+            ))}
+          </select>
+        </label>
       </div>
       {/* The newest traces of a busy system would all be at the right edge of the range. */}
-      <Scatter traces={traces} period={isCut ? { start: Math.floor(startOf(traces)), end: Math.ceil(endOf(traces)) } : period} onZoom={onZoom} />
+      <Scatter
+        traces={traces}
+        period={isCut ? { start: Math.floor(startOf(traces)), end: Math.ceil(endOf(traces)) } : period}
+        onZoom={onZoom}
+      />
       <TraceTable traces={traces} toSpan={!!place.params.get("query")} max={100} />
     </section>
   );
@@ -64,12 +88,19 @@ function Search({ place }: { place: Place }) {
   const query = place.params.get("query") ?? "";
   const limit = Number(place.params.get("limit")) || LIMITS[1];
   const conditions = conditionsOf(query);
-  const { data, error } = useFresh(async (signal) => {
-    if (!isMetricsQuery(query)) return { period, traces: await search(query || "{}", period, limit, signal) };
-    const step = chooseStep(period.end - period.start, POINTS);
-    const [start, end] = [Math.floor(period.start / step) * step, Math.ceil(period.end / step) * step];
-    return { period, graph: { series: await queryMetrics(query, { start, end }, step, signal), times: gridOf(start, end, step) } };
-  }, [query, limit], period);
+  const { data, error } = useFresh(
+    async (signal) => {
+      if (!isMetricsQuery(query)) return { period, traces: await search(query || "{}", period, limit, signal) };
+      const step = chooseStep(period.end - period.start, POINTS);
+      const [start, end] = [Math.floor(period.start / step) * step, Math.ceil(period.end / step) * step];
+      return {
+        period,
+        graph: { series: await queryMetrics(query, { start, end }, step, signal), times: gridOf(start, end, step) },
+      };
+    },
+    [query, limit],
+    period,
+  );
   const run = (typed: string) => {
     const id = parseTraceId(typed);
     if (id) return go(traceHref(id));
@@ -80,13 +111,23 @@ function Search({ place }: { place: Place }) {
     <>
       {bar}
       <section class="card" aria-label="Search">
-        <QueryField Editor={Editor} query={query} label="Query in TraceQL, or a trace id" error={error} onRun={run}
-          hint="A trace id, or TraceQL: { status = error && duration > 1s }" />
+        <QueryField
+          Editor={Editor}
+          query={query}
+          label="Query in TraceQL, or a trace id"
+          error={error}
+          onRun={run}
+          hint="A trace id, or TraceQL: { status = error && duration > 1s }"
+        />
         {conditions && <Form conditions={conditions} period={period} onChange={run} />}
         <Problem error={error} />
         {data?.graph && <GraphResult {...data.graph} style="lines" expr={query} exemplars={[]} onZoom={zoom} />}
       </section>
-      {!data && !error && <p class="quiet" aria-busy="true">Searching …</p>}
+      {!data && !error && (
+        <p class="quiet" aria-busy="true">
+          Searching …
+        </p>
+      )}
       {data?.traces && <Results place={place} traces={data.traces} limit={limit} period={data.period} onZoom={zoom} />}
     </>
   );

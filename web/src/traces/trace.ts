@@ -79,12 +79,14 @@ const STATUS_ERROR = 2;
 export function valueText(value: AnyValue = {}): string {
   const inner = (one?: AnyValue) => (one?.stringValue === undefined ? valueText(one) : JSON.stringify(one.stringValue));
   if (value.arrayValue) return `[${(value.arrayValue.values ?? []).map(inner).join(", ")}]`;
-  if (value.kvlistValue) return `{${(value.kvlistValue.values ?? []).map((one) => `${one.key}: ${inner(one.value)}`).join(", ")}}`;
+  if (value.kvlistValue)
+    return `{${(value.kvlistValue.values ?? []).map((one) => `${one.key}: ${inner(one.value)}`).join(", ")}}`;
   return String(value.stringValue ?? value.intValue ?? value.doubleValue ?? value.boolValue ?? value.bytesValue ?? "");
 }
 
 /** Returns the seconds from `start` to a time of OTLP. The difference is exact, which that of two floats would not be. */
-export const since = (start: bigint, nanoseconds: string | bigint = "0"): number => Number(BigInt(nanoseconds) - start) / 1e9;
+export const since = (start: bigint, nanoseconds: string | bigint = "0"): number =>
+  Number(BigInt(nanoseconds) - start) / 1e9;
 
 /** Links the spans and returns them in depth-first order. A span whose parent is missing becomes a root, and so does one of each cycle. */
 function arrange(all: Span[]): Span[] {
@@ -135,20 +137,43 @@ export function traceOf(resources: ResourceSpans[]): Trace | null {
     const attributes = resource?.attributes ?? [];
     const service = valueText(attributes.find(({ key }) => key === "service.name")?.value) || "unknown_service";
     return scopeSpans.flatMap(({ scope, spans = [] }) =>
-      spans.map((otlp) => ({ otlp, service, resource: attributes, scope: [scope?.name, scope?.version].filter(Boolean).join(" ") })));
+      spans.map((otlp) => ({
+        otlp,
+        service,
+        resource: attributes,
+        scope: [scope?.name, scope?.version].filter(Boolean).join(" "),
+      })),
+    );
   });
   if (found.length === 0) return null;
   const start = found.map(({ otlp }) => BigInt(otlp.startTimeUnixNano ?? 0)).reduce((a, b) => (a < b ? a : b));
-  const spans = arrange(found.map(({ otlp, service, resource, scope }): Span => {
-    const begin = since(start, otlp.startTimeUnixNano);
-    return {
-      otlp, service, resource, scope, id: otlp.spanId, name: otlp.name ?? "", failed: otlp.status?.code === STATUS_ERROR,
-      start: begin, end: Math.max(begin, since(start, otlp.endTimeUnixNano)), children: [], depth: 0, index: -1, last: -1, critical: [],
-    };
-  }).sort((a, b) => a.start - b.start));
+  const spans = arrange(
+    found
+      .map(({ otlp, service, resource, scope }): Span => {
+        const begin = since(start, otlp.startTimeUnixNano);
+        return {
+          otlp,
+          service,
+          resource,
+          scope,
+          id: otlp.spanId,
+          name: otlp.name ?? "",
+          failed: otlp.status?.code === STATUS_ERROR,
+          start: begin,
+          end: Math.max(begin, since(start, otlp.endTimeUnixNano)),
+          children: [],
+          depth: 0,
+          index: -1,
+          last: -1,
+          critical: [],
+        };
+      })
+      .sort((a, b) => a.start - b.start),
+  );
   markCriticalPath(spans[0]);
   return {
-    spans, start,
+    spans,
+    start,
     duration: spans.reduce((end, span) => Math.max(end, span.end), 0),
     services: [...new Set(spans.map((span) => span.service))],
     orphans: spans.filter((span) => !span.parent && span.otlp.parentSpanId).length,
@@ -180,18 +205,27 @@ const texts = new WeakMap<Span, string>();
 function searchText(span: Span): string {
   const pairs = (attributes: Attribute[] = []) => attributes.map(({ key, value }) => `${key}=${valueText(value)}`);
   const { attributes, events = [], status } = span.otlp;
-  const parts = [span.service, span.name, span.id, span.failed ? "error" : "", status?.message, ...pairs(attributes),
-    ...events.flatMap((event) => [event.name, ...pairs(event.attributes)])];
+  const parts = [
+    span.service,
+    span.name,
+    span.id,
+    span.failed ? "error" : "",
+    status?.message,
+    ...pairs(attributes),
+    ...events.flatMap((event) => [event.name, ...pairs(event.attributes)]),
+  ];
   return parts.join("\n").toLowerCase();
 }
 
 /** Returns the spans that have all words of a text in their names, attributes (as key=value) or events. */
 export function findSpans({ spans }: Trace, text: string): Span[] {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  return words.length === 0 ? [] : spans.filter((span) => {
-    const all = texts.get(span) ?? texts.set(span, searchText(span)).get(span)!;
-    return words.every((word) => all.includes(word));
-  });
+  return words.length === 0
+    ? []
+    : spans.filter((span) => {
+        const all = texts.get(span) ?? texts.set(span, searchText(span)).get(span)!;
+        return words.every((word) => all.includes(word));
+      });
 }
 
 /** Returns round times for an axis: at most about `count` multiples of 1, 2 or 5 times a power of ten. */

@@ -14,14 +14,23 @@ export function conditionsOf(query: string): string[] | null {
   const bare = blanked(text);
   if (!/^\{[^{}|()"`]*\}$/.test(bare)) return null;
   let at = 1;
-  return bare.slice(1, -1).split("&&").map((part) => text.slice(at, (at += part.length + 2) - 2).trim()).filter(Boolean);
+  return bare
+    .slice(1, -1)
+    .split("&&")
+    .map((part) => text.slice(at, (at += part.length + 2) - 2).trim())
+    .filter(Boolean);
 }
 
-export const queryFrom = (conditions: string[]): string => (conditions.length > 0 ? `{ ${conditions.join(" && ")} }` : "");
+export const queryFrom = (conditions: string[]): string =>
+  conditions.length > 0 ? `{ ${conditions.join(" && ")} }` : "";
 
 /** The conditions that have a field in the form. */
 const FIELDS = {
-  service: { start: "resource.service.name = ", pattern: /^resource\.service\.name\s*=\s*("(\\["\\]|[^"\\])*")$/, isText: true },
+  service: {
+    start: "resource.service.name = ",
+    pattern: /^resource\.service\.name\s*=\s*("(\\["\\]|[^"\\])*")$/,
+    isText: true,
+  },
   name: { start: "name = ", pattern: /^(?:span:)?name\s*=\s*("(\\["\\]|[^"\\])*")$/, isText: true },
   status: { start: "status = ", pattern: /^(?:span:)?status\s*=\s*(error|ok|unset)$/, isText: false },
   min: { start: "duration >= ", pattern: /^(?:span:)?duration\s*>=\s*(\S+)$/, isText: false },
@@ -56,12 +65,14 @@ export function typedCondition(name: string, value: string, type?: string): stri
 
 /** Returns the condition for an attribute of a span, or null if TraceQL cannot compare its type. */
 export function attributeCondition(scope: string, key: string, value: AnyValue = {}): string | null {
-  const plain = value.intValue ?? value.boolValue ?? (typeof value.doubleValue === "number" ? value.doubleValue : undefined);
+  const plain =
+    value.intValue ?? value.boolValue ?? (typeof value.doubleValue === "number" ? value.doubleValue : undefined);
   const text = value.stringValue === undefined ? plain : JSON.stringify(value.stringValue);
   return text === undefined ? null : `${scope}.${/^[\w.-]+$/.test(key) ? key : JSON.stringify(key)} = ${text}`;
 }
 
-export type Context = { kind: "attribute" | "stage"; typed: string } | { kind: "value"; typed: string; name: string; quoted: boolean };
+export type Context =
+  { kind: "attribute" | "stage"; typed: string } | { kind: "value"; typed: string; name: string; quoted: boolean };
 
 /** Says what may stand at the end of an unfinished query. */
 export function contextOf(before: string): Context | null {

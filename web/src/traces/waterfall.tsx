@@ -25,25 +25,42 @@ export interface WaterfallProps {
   onToggle(span: Span): void;
 }
 
-const percentOf = ([from, to]: Interval, time: number) => Math.min(100, Math.max(0, (100 * (time - from)) / (to - from)));
-const boxOf = (view: Interval, [from, to]: Interval) => ({ left: `${percentOf(view, from)}%`, width: `${percentOf(view, to) - percentOf(view, from)}%` });
+const percentOf = ([from, to]: Interval, time: number) =>
+  Math.min(100, Math.max(0, (100 * (time - from)) / (to - from)));
+const boxOf = (view: Interval, [from, to]: Interval) => ({
+  left: `${percentOf(view, from)}%`,
+  width: `${percentOf(view, to) - percentOf(view, from)}%`,
+});
 
 /** Returns the intervals in view. Of too many, it returns the longest. */
 function longest(intervals: Interval[], [from, to]: Interval): Interval[] {
-  return intervals.filter((one) => one[1] >= from && one[0] <= to).sort((a, b) => b[1] - b[0] - (a[1] - a[0])).slice(0, MARKS_MAX);
+  return intervals
+    .filter((one) => one[1] >= from && one[0] <= to)
+    .sort((a, b) => b[1] - b[0] - (a[1] - a[0]))
+    .slice(0, MARKS_MAX);
 }
 
 /** `label` is the room that a time needs, in percent of the axis. */
 function Bar({ span, trace, view, critical, label }: WaterfallProps & { span: Span; label: number }) {
   const [left, right] = [percentOf(view, span.start), percentOf(view, span.end)];
   const side = right < 100 - label ? { left: `${right}%` } : left > label ? { right: `${100 - left}%` } : null;
-  const events = (span.otlp.events ?? []).map((event): Interval => [since(trace.start, event.timeUnixNano), since(trace.start, event.timeUnixNano)]);
+  const events = (span.otlp.events ?? []).map((event): Interval => [
+    since(trace.start, event.timeUnixNano),
+    since(trace.start, event.timeUnixNano),
+  ]);
   return (
     <div class="span-track">
-      {span.end >= view[0] && span.start <= view[1] && <i class="span-bar" style={boxOf(view, [span.start, span.end])} />}
-      {critical && longest(span.critical, view).map((part, n) => <i key={n} class="span-critical" style={boxOf(view, part)} />)}
-      {longest(events, view).map((time, n) => <i key={`e${n}`} class="span-event" style={boxOf(view, time)} />)}
-      <span class={side ? "span-time" : "span-time inside"} style={side ?? {}}>{numberText(span.end - span.start, "seconds")}</span>
+      {span.end >= view[0] && span.start <= view[1] && (
+        <i class="span-bar" style={boxOf(view, [span.start, span.end])} />
+      )}
+      {critical &&
+        longest(span.critical, view).map((part, n) => <i key={n} class="span-critical" style={boxOf(view, part)} />)}
+      {longest(events, view).map((time, n) => (
+        <i key={`e${n}`} class="span-event" style={boxOf(view, time)} />
+      ))}
+      <span class={side ? "span-time" : "span-time inside"} style={side ?? {}}>
+        {numberText(span.end - span.start, "seconds")}
+      </span>
     </div>
   );
 }
@@ -56,15 +73,32 @@ function Row(props: WaterfallProps & { span: Span; row: number; indent: number; 
     props.onToggle(span);
   };
   return (
-    <div role="treeitem" id={`span-${span.index}`} aria-level={span.depth + 1} aria-selected={span === props.selected}
-      aria-expanded={span.children.length > 0 ? !isClosed : undefined} onClick={() => props.onSelect(span)}
+    <div
+      role="treeitem"
+      id={`span-${span.index}`}
+      aria-level={span.depth + 1}
+      aria-selected={span === props.selected}
+      aria-expanded={span.children.length > 0 ? !isClosed : undefined}
+      onClick={() => props.onSelect(span)}
       class={`span-row${span.failed ? " failed" : ""}${matches ? (matches.has(span) ? " match" : " faded") : ""}`}
-      style={{ top: `${row * ROW_REM}rem`, height: `${ROW_REM}rem`, "--colour": props.colours.get(span.service) }}>
-      <div class="span-name" style={{ paddingLeft: `${span.depth * indent}px` }} title={`${span.service}: ${span.name}`}>
+      style={{ top: `${row * ROW_REM}rem`, height: `${ROW_REM}rem`, "--colour": props.colours.get(span.service) }}
+    >
+      <div
+        class="span-name"
+        style={{ paddingLeft: `${span.depth * indent}px` }}
+        title={`${span.service}: ${span.name}`}
+      >
         <span class="span-toggle" aria-hidden="true" onClick={span.children.length > 0 ? toggle : undefined} />
-        {span.failed && <span class="span-error" role="img" aria-label="Error">!</span>}
+        {span.failed && (
+          <span class="span-error" role="img" aria-label="Error">
+            !
+          </span>
+        )}
         {/* The service is named where it changes. */}
-        <span class="span-text">{span.service !== span.parent?.service && <b>{span.service} </b>}{span.name}</span>
+        <span class="span-text">
+          {span.service !== span.parent?.service && <b>{span.service} </b>}
+          {span.name}
+        </span>
         {isClosed && <span class="quiet">+{span.last - span.index}</span>}
       </div>
       <Bar {...props} />
@@ -73,12 +107,23 @@ function Row(props: WaterfallProps & { span: Span; row: number; indent: number; 
 }
 
 /** The keys are those of a tree view in the ARIA Authoring Practices. Returns whether the key is one of them. */
-function handleKey(key: string, rows: Span[], page: number, { selected, collapsed, onSelect, onToggle }: WaterfallProps): boolean {
+function handleKey(
+  key: string,
+  rows: Span[],
+  page: number,
+  { selected, collapsed, onSelect, onToggle }: WaterfallProps,
+): boolean {
   const at = selected ? rows.indexOf(selected) : -1;
   const isOpen = selected && selected.children.length > 0 && !collapsed.has(selected);
   const targets: Record<string, number> = {
-    ArrowDown: at + 1, ArrowUp: at - 1, PageDown: at + page, PageUp: at - page, Home: 0, End: rows.length,
-    ArrowRight: isOpen ? at + 1 : at, ArrowLeft: selected?.parent ? rows.indexOf(selected.parent) : at,
+    ArrowDown: at + 1,
+    ArrowUp: at - 1,
+    PageDown: at + page,
+    PageUp: at - page,
+    Home: 0,
+    End: rows.length,
+    ArrowRight: isOpen ? at + 1 : at,
+    ArrowLeft: selected?.parent ? rows.indexOf(selected.parent) : at,
   };
   if (!Object.hasOwn(targets, key)) return false;
   if (selected && (key === "ArrowLeft" ? isOpen : key === "ArrowRight" && collapsed.has(selected))) onToggle(selected);
@@ -96,7 +141,12 @@ export function Waterfall(props: WaterfallProps) {
   const measure = () => {
     const { scrollTop, clientHeight, clientWidth } = host.current!;
     const axis = host.current!.querySelector(".span-track")!.clientWidth || 1;
-    const next = { first: Math.floor(scrollTop / rowPixels()), count: Math.ceil(clientHeight / rowPixels()), width: clientWidth, axis };
+    const next = {
+      first: Math.floor(scrollTop / rowPixels()),
+      count: Math.ceil(clientHeight / rowPixels()),
+      width: clientWidth,
+      axis,
+    };
     setBox((before) => (JSON.stringify(before) === JSON.stringify(next) ? before : next));
   };
   useLayoutEffect(() => {
@@ -104,11 +154,15 @@ export function Waterfall(props: WaterfallProps) {
     watch.observe(host.current!);
     return () => watch.disconnect();
   }, []);
-  useLayoutEffect(() => { /* A neighbour of the rows in view comes to their edge, any other row to their middle. */
-    const element = host.current!, size = rowPixels(), row = selected ? rows.indexOf(selected) : -1;
+  useLayoutEffect(() => {
+    /* A neighbour of the rows in view comes to their edge, any other row to their middle. */
+    const element = host.current!,
+      size = rowPixels(),
+      row = selected ? rows.indexOf(selected) : -1;
     const room = element.clientHeight - size; /* The axis takes one row. */
     const nearest = Math.min(row * size, Math.max(element.scrollTop, (row + 1) * size - room));
-    if (row >= 0) element.scrollTop = Math.abs(nearest - element.scrollTop) > 2 * size ? row * size - room / 2 : nearest;
+    if (row >= 0)
+      element.scrollTop = Math.abs(nearest - element.scrollTop) > 2 * size ? row * size - room / 2 : nearest;
     measure();
   }, [selected, selected && rows.includes(selected)]);
 
@@ -116,20 +170,44 @@ export function Waterfall(props: WaterfallProps) {
   const shown = rows.slice(first, first + box.count + 2 * SPARE_ROWS);
   const indent = Math.min(INDENT_PIXELS, (INDENTS_SHARE * box.width) / depth);
   const label = (100 * LABEL_PIXELS) / box.axis;
-  const ticks = ticksOf(view, Math.max(2, box.axis / TICK_PIXELS)).map((time) => ({ time, left: `${percentOf(view, time)}%` }));
+  const ticks = ticksOf(view, Math.max(2, box.axis / TICK_PIXELS)).map((time) => ({
+    time,
+    left: `${percentOf(view, time)}%`,
+  }));
   const labelled = ticks.filter(({ time }) => percentOf(view, time) < 100 - 0.8 * label);
   return (
-    <div class="waterfall" ref={host} role="tree" tabIndex={0} aria-label={plural(trace.spans.length, "span")} onScroll={measure}
+    <div
+      class="waterfall"
+      ref={host}
+      role="tree"
+      tabIndex={0}
+      aria-label={plural(trace.spans.length, "span")}
+      onScroll={measure}
       aria-activedescendant={selected && shown.includes(selected) ? `span-${selected.index}` : undefined}
-      onKeyDown={(event) => !event.altKey && handleKey(event.key, rows, box.count - 2, props) && event.preventDefault()}>
+      onKeyDown={(event) => !event.altKey && handleKey(event.key, rows, box.count - 2, props) && event.preventDefault()}
+    >
       <div class="waterfall-axis" aria-hidden="true" style={{ height: `${ROW_REM}rem` }}>
         <span>Service and operation</span>
-        <div class="span-track">{labelled.map(({ time, left }) => <span key={time} style={{ left }}>{tickText(time, view)}</span>)}</div>
+        <div class="span-track">
+          {labelled.map(({ time, left }) => (
+            <span key={time} style={{ left }}>
+              {tickText(time, view)}
+            </span>
+          ))}
+        </div>
       </div>
       <div class="waterfall-rows" style={{ height: `${rows.length * ROW_REM}rem` }}>
-        <div class="waterfall-grid"><div class="span-track">{ticks.map(({ time, left }) => <i key={time} style={{ left }} />)}</div></div>
+        <div class="waterfall-grid">
+          <div class="span-track">
+            {ticks.map(({ time, left }) => (
+              <i key={time} style={{ left }} />
+            ))}
+          </div>
+        </div>
         {/* A row that comes into view takes the elements of one that has left it. */}
-        {shown.map((span, n) => <Row key={(first + n) % shown.length} {...props} span={span} row={first + n} indent={indent} label={label} />)}
+        {shown.map((span, n) => (
+          <Row key={(first + n) % shown.length} {...props} span={span} row={first + n} indent={indent} label={label} />
+        ))}
       </div>
     </div>
   );

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""record.py URL SCRAPES FILE: scrapes an exporter once a second and writes its series for block_values_bench: for each a count (uint32)
-and so many doubles, little-endian."""
+"""record.py URL SCRAPES FILE: scrapes an exporter once a second and writes its series for block_values_bench: for each
+a count (uint32) and so many doubles, little-endian."""
 import struct
 import sys
 import time

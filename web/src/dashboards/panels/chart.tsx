@@ -34,32 +34,64 @@ interface Hover {
 }
 
 /** Many areas that overlap would hide their lines, so they share their opacity. */
-function fillOf({ field: { colour, config: { custom } } }: Trace, overlapping: number): string | undefined {
-  const opacity = Math.min(0.75, (custom.fillOpacity ?? 0) / 100) * ((custom.stacking?.mode ?? "none") === "none" ? Math.min(1, 4 / overlapping) : 1);
+function fillOf(
+  {
+    field: {
+      colour,
+      config: { custom },
+    },
+  }: Trace,
+  overlapping: number,
+): string | undefined {
+  const opacity =
+    Math.min(0.75, (custom.fillOpacity ?? 0) / 100) *
+    ((custom.stacking?.mode ?? "none") === "none" ? Math.min(1, 4 / overlapping) : 1);
   return opacity > 0.01 ? translucent(colour, opacity) : undefined;
 }
 
 /** Has one line, because panels are low: the date, where a day begins, replaces the time. */
 function timeAxis(): uPlot.Axis {
-  const values: uPlot.Axis.Values = (_u, splits, _axis, _space, increment) => splits.map((split) => {
-    const text = timeText(split);
-    return increment >= 28 * 86400 ? text.slice(0, 7) : text.endsWith("00:00:00") ? text.slice(5, 10) : text.slice(11, increment < 60 ? 19 : 16);
-  });
+  const values: uPlot.Axis.Values = (_u, splits, _axis, _space, increment) =>
+    splits.map((split) => {
+      const text = timeText(split);
+      return increment >= 28 * 86400
+        ? text.slice(0, 7)
+        : text.endsWith("00:00:00")
+          ? text.slice(5, 10)
+          : text.slice(11, increment < 60 ? 19 : 16);
+    });
   return { ...axes(String)[0], values, size: 1.8 * parseFloat(getComputedStyle(document.documentElement).fontSize) };
 }
 
 function seriesOptions(trace: Trace, scale: string, overlapping: number): uPlot.Series {
-  const { colour, config: { custom } } = trace.field;
+  const {
+    colour,
+    config: { custom },
+  } = trace.field;
   const { drawStyle, lineInterpolation } = custom;
   const hasOneValue = trace.values.filter((value) => typeof value === "number").length === 1;
-  const paths = drawStyle === "points" ? () => null
-    : drawStyle === "bars" ? uPlot.paths.bars!({ size: [0.7, Infinity] })
-    : /^step/.test(lineInterpolation) ? uPlot.paths.stepped!({ align: lineInterpolation === "stepAfter" ? 1 : -1 })
-    : lineInterpolation === "smooth" ? uPlot.paths.spline!() : uPlot.paths.linear!();
+  const paths =
+    drawStyle === "points"
+      ? () => null
+      : drawStyle === "bars"
+        ? uPlot.paths.bars!({ size: [0.7, Infinity] })
+        : /^step/.test(lineInterpolation)
+          ? uPlot.paths.stepped!({ align: lineInterpolation === "stepAfter" ? 1 : -1 })
+          : lineInterpolation === "smooth"
+            ? uPlot.paths.spline!()
+            : uPlot.paths.linear!();
   return {
-    scale, paths, stroke: colour, fill: fillOf(trace, overlapping),
-    width: (numberOf(custom.lineWidth) ?? 1) * 1.25, spanGaps: Boolean(custom.spanNulls),
-    dash: ["dash", "dot"].includes(custom.lineStyle?.fill) ? (custom.lineStyle.fill === "dot" ? [2, 4] : [8, 6]) : undefined,
+    scale,
+    paths,
+    stroke: colour,
+    fill: fillOf(trace, overlapping),
+    width: (numberOf(custom.lineWidth) ?? 1) * 1.25,
+    spanGaps: Boolean(custom.spanNulls),
+    dash: ["dash", "dot"].includes(custom.lineStyle?.fill)
+      ? custom.lineStyle.fill === "dot"
+        ? [2, 4]
+        : [8, 6]
+      : undefined,
     points: { size: 4, fill: colour, show: drawStyle === "points" || custom.showPoints === "always" || hasOneValue },
   };
 }
@@ -80,14 +112,22 @@ function scaleOptions({ field: { config }, isPercent, below }: Trace, isStacked:
   };
 }
 
-const formatOf = ({ field, isPercent }: Trace) => (value: number, more = 0) => unitText(value, isPercent ? "percentunit" : field.config.unit, null, more);
+const formatOf =
+  ({ field, isPercent }: Trace) =>
+  (value: number, more = 0) =>
+    unitText(value, isPercent ? "percentunit" : field.config.unit, null, more);
 
 function axisOptions(trace: Trace, scale: string, n: number): uPlot.Axis {
   const { unit, custom } = trace.field.config;
   const axis = axes(formatOf(trace), isBinaryUnit(unit) && !trace.isPercent)[1]!;
   return {
-    ...axis, scale, side: n > 0 || custom.axisPlacement === "right" ? 1 : 3, show: custom.axisPlacement !== "hidden", grid: { ...axis.grid, show: n === 0 },
-    space: 26, ...custom.axisLabel ? { label: String(custom.axisLabel), labelFont: axis.font, labelSize: 16 } : {},
+    ...axis,
+    scale,
+    side: n > 0 || custom.axisPlacement === "right" ? 1 : 3,
+    show: custom.axisPlacement !== "hidden",
+    grid: { ...axis.grid, show: n === 0 },
+    space: 26,
+    ...(custom.axisLabel ? { label: String(custom.axisLabel), labelFont: axis.font, labelSize: 16 } : {}),
   };
 }
 
@@ -104,7 +144,8 @@ function drawThresholds(u: uPlot, trace: Trace | undefined): void {
     if (!colour) return;
     ctx.fillStyle = translucent(colour, 0.1);
     ctx.strokeStyle = colour;
-    if (mode.includes("area")) ctx.fillRect(bbox.left, yOf(value), bbox.width, yOf(steps[n + 1]?.value ?? Infinity) - yOf(value));
+    if (mode.includes("area"))
+      ctx.fillRect(bbox.left, yOf(value), bbox.width, yOf(steps[n + 1]?.value ?? Infinity) - yOf(value));
     if (mode === "area" || value < u.scales.y!.min! || value > u.scales.y!.max!) return;
     ctx.beginPath();
     ctx.moveTo(bbox.left, yOf(value));
@@ -115,17 +156,30 @@ function drawThresholds(u: uPlot, trace: Trace | undefined): void {
 }
 
 /** Returns the options for the scales, axes and series. The first scale is "y", on which exemplars are. */
-function drawingOptions(traces: Trace[], { start, end }: Period): Pick<uPlot.Options, "scales" | "axes" | "series" | "bands"> {
-  const keys = [...new Set(traces.map((trace) => trace.scale))].sort((a, b) => Number(a.startsWith("right")) - Number(b.startsWith("right")));
+function drawingOptions(
+  traces: Trace[],
+  { start, end }: Period,
+): Pick<uPlot.Options, "scales" | "axes" | "series" | "bands"> {
+  const keys = [...new Set(traces.map((trace) => trace.scale))].sort(
+    (a, b) => Number(a.startsWith("right")) - Number(b.startsWith("right")),
+  );
   const nameOf = (key: string) => `y${keys.indexOf(key) || ""}`;
   const members = (key: string) => traces.filter((trace) => trace.scale === key);
   const overlapping = traces.filter((trace) => trace.below < 0).length;
-  const scales = keys.map((key) => [nameOf(key), scaleOptions(members(key)[0]!, members(key).some((trace) => trace.below >= 0))]);
+  const scales = keys.map((key) => [
+    nameOf(key),
+    scaleOptions(
+      members(key)[0]!,
+      members(key).some((trace) => trace.below >= 0),
+    ),
+  ]);
   return {
     scales: { x: { time: true, range: [start, end] }, ...Object.fromEntries(scales) },
     axes: [timeAxis(), ...keys.map((key, n) => axisOptions(members(key)[0]!, nameOf(key), n))],
     series: [{}, ...traces.map((trace) => seriesOptions(trace, nameOf(trace.scale), overlapping))],
-    bands: traces.flatMap((trace, n): uPlot.Band[] => (trace.below < 0 ? [] : [{ series: [n + 1, trace.below + 1], dir: trace.sign > 0 ? -1 : 1 }])),
+    bands: traces.flatMap((trace, n): uPlot.Band[] =>
+      trace.below < 0 ? [] : [{ series: [n + 1, trace.below + 1], dir: trace.sign > 0 ? -1 : 1 }],
+    ),
   };
 }
 
@@ -140,23 +194,43 @@ export function Chart({ series, period, marks, focus, tooltip, label, onZoom }: 
   useEffect(() => {
     const base = baseOptions(host.current!, (from, to) => zoom.current(from, to));
     const columns = traces.map((trace) => trace.drawn);
-    const made = new uPlot({
-      ...base, ...drawingOptions(traces, period),
-      focus: { alpha: 0.2 },
-      cursor: { points: { show: false }, y: false, drag: { x: true, y: false, setScale: false }, sync: { key: "time" } },
-      hooks: {
-        ...base.hooks,
-        draw: [(u) => drawThresholds(u, traces[0]), (u) => drawMarks(u, marks)],
-        setCursor: [(u) => {
-          const { left, top, idx, event } = u.cursor;
-          if (!event || left! < 0 || typeof idx !== "number") return setHover(null);
-          setHover({ trace: nearest(u, columns, idx, top!), at: idx, left: left! + u.over.offsetLeft, top: top! + u.over.offsetTop, mark: markAt(u, marks) });
-        }],
+    const made = new uPlot(
+      {
+        ...base,
+        ...drawingOptions(traces, period),
+        focus: { alpha: 0.2 },
+        cursor: {
+          points: { show: false },
+          y: false,
+          drag: { x: true, y: false, setScale: false },
+          sync: { key: "time" },
+        },
+        hooks: {
+          ...base.hooks,
+          draw: [(u) => drawThresholds(u, traces[0]), (u) => drawMarks(u, marks)],
+          setCursor: [
+            (u) => {
+              const { left, top, idx, event } = u.cursor;
+              if (!event || left! < 0 || typeof idx !== "number") return setHover(null);
+              setHover({
+                trace: nearest(u, columns, idx, top!),
+                at: idx,
+                left: left! + u.over.offsetLeft,
+                top: top! + u.over.offsetTop,
+                mark: markAt(u, marks),
+              });
+            },
+          ],
+        },
       },
-    }, [times, ...columns] as uPlot.AlignedData, host.current!);
+      [times, ...columns] as uPlot.AlignedData,
+      host.current!,
+    );
     openTraces(made, () => markAt(made, marks));
     chart.current = made;
-    const watch = new ResizeObserver(() => host.current && made.setSize({ width: host.current.clientWidth, height: host.current.clientHeight }));
+    const watch = new ResizeObserver(
+      () => host.current && made.setSize({ width: host.current.clientWidth, height: host.current.clientHeight }),
+    );
     watch.observe(host.current!);
     return () => {
       watch.disconnect();
@@ -173,24 +247,40 @@ export function Chart({ series, period, marks, focus, tooltip, label, onZoom }: 
       <div ref={host} role="img" aria-label={label} />
       {hover && (hover.mark || pointed) && (
         <Tooltip {...hover} width={host.current!.clientWidth}>
-          {hover.mark ? <MarkText mark={hover.mark} unit={traces[0] ? formatOf(traces[0]) : ""} />
-            : <Values traces={tooltip === "multi" ? traces : [pointed!]} pointed={pointed!} at={hover.at} time={times[hover.at]!} />}
-        </Tooltip>)}
+          {hover.mark ? (
+            <MarkText mark={hover.mark} unit={traces[0] ? formatOf(traces[0]) : ""} />
+          ) : (
+            <Values
+              traces={tooltip === "multi" ? traces : [pointed!]}
+              pointed={pointed!}
+              at={hover.at}
+              time={times[hover.at]!}
+            />
+          )}
+        </Tooltip>
+      )}
     </div>
   );
 }
 
 /** Lists the highest values at one time, and always the one under the pointer. */
 function Values({ traces, pointed, at, time }: { traces: Trace[]; pointed: Trace; at: number; time: number }) {
-  const present = traces.filter((trace) => typeof trace.values[at] === "number" && !trace.field.config.custom.hideFrom?.tooltip);
-  const rows = present.sort((a, b) => b.values[at]! - a.values[at]!).filter((trace, n) => n < TOOLTIP_ROWS || trace === pointed);
+  const present = traces.filter(
+    (trace) => typeof trace.values[at] === "number" && !trace.field.config.custom.hideFrom?.tooltip,
+  );
+  const rows = present
+    .sort((a, b) => b.values[at]! - a.values[at]!)
+    .filter((trace, n) => n < TOOLTIP_ROWS || trace === pointed);
   return (
     <>
       <div>{timeText(time)}</div>
       {rows.map((trace, n) => (
         <div key={n} class={trace === pointed ? "dash-value pointed" : "dash-value"}>
-          <i class="swatch" style={{ background: trace.field.colour }} /><span>{trace.field.title}</span><b>{textOf(trace.field, trace.values[at]!)}</b>
-        </div>))}
+          <i class="swatch" style={{ background: trace.field.colour }} />
+          <span>{trace.field.title}</span>
+          <b>{textOf(trace.field, trace.values[at]!)}</b>
+        </div>
+      ))}
       {present.length > rows.length && <span>and {present.length - rows.length} more</span>}
     </>
   );

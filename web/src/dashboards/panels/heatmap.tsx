@@ -18,7 +18,16 @@ export function HeatmapPanel({ panel, title, replies, onZoom }: PanelProps) {
       unit: unit ? (value: number, more = 0) => unitText(value, unit, null, more) : unitOf(target.expr, true),
     };
   }, [replies]);
-  if (shown.heat) return <div class="dash-graph"><Heatmap {...shown} heat={shown.heat} label={`${title}: heatmap`} onZoom={onZoom} /></div>;
+  if (shown.heat)
+    return (
+      <div class="dash-graph">
+        <Heatmap {...shown} heat={shown.heat} label={`${title}: heatmap`} onZoom={onZoom} />
+      </div>
+    );
   const areHistograms = replies.some((reply) => reply.series.some((one) => one.histograms || "le" in one.metric));
-  return <p class="dash-nothing">{areHistograms ? "No events" : "Not supported: a heatmap of series that are not histograms."}</p>;
+  return (
+    <p class="dash-nothing">
+      {areHistograms ? "No events" : "Not supported: a heatmap of series that are not histograms."}
+    </p>
+  );
 }

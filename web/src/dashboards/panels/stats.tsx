@@ -9,14 +9,26 @@ import type { PanelProps } from "./props";
 const TILES_MAX = 200;
 
 /** Arranges readings in a grid whose cells are about `shape` times as wide as high. */
-function Tiles({ props, shape, tile }: { props: PanelProps; shape: number; tile(reading: Reading, named: boolean): ComponentChildren }) {
+function Tiles({
+  props,
+  shape,
+  tile,
+}: {
+  props: PanelProps;
+  shape: number;
+  tile(reading: Reading, named: boolean): ComponentChildren;
+}) {
   const readings = readingsOf(props.frames, props.panel);
   const count = Math.min(readings.length, TILES_MAX);
-  const fitting = Math.min(count, Math.round(Math.sqrt(count * props.aspect / shape)), 8) || 1;
+  const fitting = Math.min(count, Math.round(Math.sqrt((count * props.aspect) / shape)), 8) || 1;
   const columns = Math.ceil(count / Math.ceil(count / fitting));
   if (count === 0) return <p class="dash-nothing">No data</p>;
   return (
-    <div class={count > 1 ? "dash-tiles several" : "dash-tiles"} style={{ "--columns": columns }} tabIndex={count > 1 ? 0 : undefined}>
+    <div
+      class={count > 1 ? "dash-tiles several" : "dash-tiles"}
+      style={{ "--columns": columns }}
+      tabIndex={count > 1 ? 0 : undefined}
+    >
       {readings.slice(0, count).map((reading) => tile(reading, count > 1 || Boolean(reading.field.config.displayName)))}
       {readings.length > count && <p class="dash-nothing">and {readings.length - count} more</p>}
     </div>
@@ -24,13 +36,23 @@ function Tiles({ props, shape, tile }: { props: PanelProps; shape: number; tile(
 }
 
 function Sparkline({ field }: { field: StyledField }) {
-  const points = field.values.flatMap((value, n) => (isNumber(value) && Number.isFinite(value) ? [[n, value] as const] : []));
+  const points = field.values.flatMap((value, n) =>
+    isNumber(value) && Number.isFinite(value) ? [[n, value] as const] : [],
+  );
   if (!field.labels || points.length < 2) return null;
   const [low, high] = [least, most].map((end) => end(points.map(([, value]) => value))) as [number, number];
-  const line = points.map(([n, value]) => `${n},${(95 - 90 * (high > low ? (value - low) / (high - low) : 0.3)).toFixed(1)}`).join(" ");
+  const line = points
+    .map(([n, value]) => `${n},${(95 - 90 * (high > low ? (value - low) / (high - low) : 0.3)).toFixed(1)}`)
+    .join(" ");
   return (
-    <svg class="dash-sparkline" viewBox={`0 0 ${field.values.length - 1} 100`} preserveAspectRatio="none" aria-hidden="true">
-      <polygon points={`${points[0]![0]},100 ${line} ${points.at(-1)![0]},100`} /><polyline points={line} />
+    <svg
+      class="dash-sparkline"
+      viewBox={`0 0 ${field.values.length - 1} 100`}
+      preserveAspectRatio="none"
+      aria-hidden="true"
+    >
+      <polygon points={`${points[0]![0]},100 ${line} ${points.at(-1)![0]},100`} />
+      <polyline points={line} />
     </svg>
   );
 }
@@ -42,10 +64,18 @@ export function StatPanel(props: PanelProps) {
     const colour = found && readable(found, props.dark);
     const text = textMode === "name" ? name : textOf(field, value);
     return (
-      <div class="dash-stat" style={colour && colorMode !== "value" ? { background: colour, color: "var(--ground)" } : { "--colour": colour }} title={`${name}: ${value}`}>
+      <div
+        class="dash-stat"
+        style={
+          colour && colorMode !== "value" ? { background: colour, color: "var(--ground)" } : { "--colour": colour }
+        }
+        title={`${name}: ${value}`}
+      >
         {graphMode !== "none" && <Sparkline field={field} />}
         {(textMode === "value_and_name" || (textMode === "auto" && named)) && <span>{name}</span>}
-        <b class={textMode === "none" ? "hidden" : ""} style={{ "--length": Math.max(4, text.length) }}>{text}</b>
+        <b class={textMode === "none" ? "hidden" : ""} style={{ "--length": Math.max(4, text.length) }}>
+          {text}
+        </b>
       </div>
     );
   };
@@ -55,7 +85,7 @@ export function StatPanel(props: PanelProps) {
 /** Returns a part of a gauge's arc, which spans 220 degrees. `from` and `to` are between 0 and 1. */
 function arc(radius: number, from: number, to: number): string {
   const point = (share: number) => {
-    const angle = (share - 0.5) * 220 * Math.PI / 180;
+    const angle = ((share - 0.5) * 220 * Math.PI) / 180;
     return `${(radius * Math.sin(angle)).toFixed(2)} ${(-radius * Math.cos(angle)).toFixed(2)}`;
   };
   return `M ${point(from)} A ${radius} ${radius} 0 ${(to - from) * 220 > 180 ? 1 : 0} 1 ${point(to)}`;
@@ -68,11 +98,19 @@ export function GaugePanel(props: PanelProps) {
     return (
       <div class="dash-gauge" title={`${name}: ${value}`}>
         <svg viewBox="-50 -50 100 70" role="img" aria-label={`${named ? name : props.title}: ${text}`}>
-          {props.panel.options?.showThresholdMarkers !== false && starts.map(({ share, colour }, n) => (
-            <path key={n} d={arc(48, share, starts[n + 1]?.share ?? 1)} stroke={colour} stroke-width="2.5" />))}
+          {props.panel.options?.showThresholdMarkers !== false &&
+            starts.map(({ share, colour }, n) => (
+              <path key={n} d={arc(48, share, starts[n + 1]?.share ?? 1)} stroke={colour} stroke-width="2.5" />
+            ))}
           <path d={arc(40, 0, 1)} class="track" stroke-width="10" />
-          <path d={arc(40, 0, shareOf(field, value))} style={{ stroke: colourOfValue(field, value) ?? "var(--accent)" }} stroke-width="10" />
-          <text y="7" font-size={Math.min(17, 84 / text.length)}>{text}</text>
+          <path
+            d={arc(40, 0, shareOf(field, value))}
+            style={{ stroke: colourOfValue(field, value) ?? "var(--accent)" }}
+            stroke-width="10"
+          />
+          <text y="7" font-size={Math.min(17, 84 / text.length)}>
+            {text}
+          </text>
         </svg>
         {named && <span>{name}</span>}
       </div>
@@ -84,18 +122,24 @@ export function GaugePanel(props: PanelProps) {
 /** A bar from the minimum of a field to a value. */
 export function Bar({ field, value }: Omit<Reading, "name">) {
   const colour = colourOfValue(field, value) ?? field.colour;
-  return <span class="dash-bar" style={{ background: translucent(colour, 0.14) }}><i style={{ width: `${100 * shareOf(field, value)}%`, background: colour }} /></span>;
+  return (
+    <span class="dash-bar" style={{ background: translucent(colour, 0.14) }}>
+      <i style={{ width: `${100 * shareOf(field, value)}%`, background: colour }} />
+    </span>
+  );
 }
 
 export function BarGaugePanel({ frames, panel }: PanelProps) {
   const readings = readingsOf(frames, panel);
   return (
-    <div class="dash-bars" tabIndex={0}>{readings.map(({ field, name, value }) => (
-      <>
-        <span title={name}>{(readings.length > 1 || field.config.displayName) && name}</span>
-        <Bar field={field} value={value} />
-        <b title={String(value)}>{textOf(field, value)}</b>
-      </>))}
+    <div class="dash-bars" tabIndex={0}>
+      {readings.map(({ field, name, value }) => (
+        <>
+          <span title={name}>{(readings.length > 1 || field.config.displayName) && name}</span>
+          <Bar field={field} value={value} />
+          <b title={String(value)}>{textOf(field, value)}</b>
+        </>
+      ))}
     </div>
   );
 }

@@ -22,7 +22,8 @@ function segmentsOf({ field, times }: TimeSeries, end: number): Segment[] {
     if (value === null) return;
     const [text, colour, last] = [textOf(field, value), colourOfValue(field, value) ?? field.colour, segments.at(-1)];
     const to = times[n + 1] ?? end;
-    if (last && last.to === times[n] && last.colour === colour) Object.assign(last, { to, text: last.text === text ? text : "" });
+    if (last && last.to === times[n] && last.colour === colour)
+      Object.assign(last, { to, text: last.text === text ? text : "" });
     else segments.push({ from: times[n]!, to, text, colour });
   });
   return segments;
@@ -30,19 +31,30 @@ function segmentsOf({ field, times }: TimeSeries, end: number): Segment[] {
 
 export function TimelinePanel({ frames, period: { start, end }, dark }: PanelProps) {
   const series = timeSeriesOf(frames);
-  const percent = (seconds: number) => `${100 * seconds / (end - start)}%`;
+  const percent = (seconds: number) => `${(100 * seconds) / (end - start)}%`;
   return (
     <div class="dash-timeline" tabIndex={0}>
       {series.slice(0, STRIPS_MAX).map((one) => (
         <>
           <span title={one.field.title}>{one.field.title}</span>
-          <div class="strip">{segmentsOf(one, end).map(({ from, to, text, colour }) => (
-            <span style={{ left: percent(from - start), width: percent(to - from), background: readable(colour, dark) }}
-              title={`${text} from ${timeText(from)} to ${timeText(to)}`}>{to - from > (end - start) / 15 && text}</span>))}
+          <div class="strip">
+            {segmentsOf(one, end).map(({ from, to, text, colour }) => (
+              <span
+                style={{ left: percent(from - start), width: percent(to - from), background: readable(colour, dark) }}
+                title={`${text} from ${timeText(from)} to ${timeText(to)}`}
+              >
+                {to - from > (end - start) / 15 && text}
+              </span>
+            ))}
           </div>
-        </>))}
+        </>
+      ))}
       <span>{series.length > STRIPS_MAX && `and ${series.length - STRIPS_MAX} more`}</span>
-      <div class="ticks">{TICKS.map((share) => <span key={share}>{timeText(start + share * (end - start)).slice(end - start > 86400 ? 5 : 11, 16)}</span>)}</div>
+      <div class="ticks">
+        {TICKS.map((share) => (
+          <span key={share}>{timeText(start + share * (end - start)).slice(end - start > 86400 ? 5 : 11, 16)}</span>
+        ))}
+      </div>
     </div>
   );
 }

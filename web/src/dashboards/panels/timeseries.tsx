@@ -17,19 +17,34 @@ const RANKED_ABOVE = 15;
 export function TimeSeriesPanel({ panel, title, frames, replies, period, dark, onZoom }: PanelProps) {
   const [hidden, setHidden] = useState<ReadonlySet<string>>(new Set());
   const [focus, setFocus] = useState<string | null>(null);
-  const all = useMemo(() => timeSeriesOf(frames).map(({ field, times }) => {
-    const colour = colourOfValue(field, calculate("lastNotNull", field.values), "palette-classic") ?? field.colour;
-    return { times, field: { ...field, colour: readable(colour, dark, 1.7) } };
-  }), [frames]);
-  const shown = useMemo(() => all.filter(({ field }) => !hidden.has(field.title) && !field.config.custom.hideFrom?.viz), [all, hidden]);
+  const all = useMemo(
+    () =>
+      timeSeriesOf(frames).map(({ field, times }) => {
+        const colour = colourOfValue(field, calculate("lastNotNull", field.values), "palette-classic") ?? field.colour;
+        return { times, field: { ...field, colour: readable(colour, dark, 1.7) } };
+      }),
+    [frames],
+  );
+  const shown = useMemo(
+    () => all.filter(({ field }) => !hidden.has(field.title) && !field.config.custom.hideFrom?.viz),
+    [all, hidden],
+  );
   const marks = useMemo(() => replies.flatMap((reply) => reply.exemplars).map(markOf), [replies]);
   const { legend = {}, tooltip = {} } = panel.options ?? {};
   return (
     <div class={legend.placement === "right" ? "dash-graph beside" : "dash-graph"}>
-      <Chart series={shown} period={period} marks={marks} focus={focus} tooltip={tooltip.mode} onZoom={onZoom}
-        label={`${title}: graph of ${plural(shown.length, "series", "series")}`} />
+      <Chart
+        series={shown}
+        period={period}
+        marks={marks}
+        focus={focus}
+        tooltip={tooltip.mode}
+        onZoom={onZoom}
+        label={`${title}: graph of ${plural(shown.length, "series", "series")}`}
+      />
       {legend.showLegend !== false && legend.displayMode !== "hidden" && (
-        <Legend series={all} options={legend} hidden={hidden} onHide={setHidden} onFocus={setFocus} />)}
+        <Legend series={all} options={legend} hidden={hidden} onHide={setHidden} onFocus={setFocus} />
+      )}
     </div>
   );
 }
@@ -46,31 +61,88 @@ interface LegendProps {
 /** A click shows one series alone, and with Ctrl or Shift hides or shows it. */
 function Legend({ series, options, hidden, onHide, onFocus }: LegendProps) {
   const calculations = ((options.calcs ?? []) as string[]).filter(isCalculation);
-  const [order, setOrder] = useState({ by: calculations.map(calculationTitle).indexOf(options.sortBy), down: options.sortDesc !== false });
-  const rows = useMemo(() => series.filter(({ field }) => !field.config.custom.hideFrom?.legend)
-    .map(({ field }) => ({ field, last: calculate("lastNotNull", field.values), values: calculations.map((name) => calculate(name, field.values)) })), [series]);
-  const rank = ({ values, last }: typeof rows[0]) => {
+  const [order, setOrder] = useState({
+    by: calculations.map(calculationTitle).indexOf(options.sortBy),
+    down: options.sortDesc !== false,
+  });
+  const rows = useMemo(
+    () =>
+      series
+        .filter(({ field }) => !field.config.custom.hideFrom?.legend)
+        .map(({ field }) => ({
+          field,
+          last: calculate("lastNotNull", field.values),
+          values: calculations.map((name) => calculate(name, field.values)),
+        })),
+    [series],
+  );
+  const rank = ({ values, last }: (typeof rows)[0]) => {
     const value = order.by < 0 ? last : values[order.by];
     return isNumber(value) ? value * (order.down ? -1 : 1) : Infinity;
   };
   const sorted = order.by < 0 && rows.length <= RANKED_ABOVE ? rows : [...rows].sort((a, b) => rank(a) - rank(b) || 0);
-  const button = ({ field: { title, colour } }: typeof rows[0]) => (
-    <button type="button" class="plain series" aria-pressed={!hidden.has(title)} title={title}
-      onClick={(event) => onHide(hiddenAfterClick(series.map((one) => one.field.title), hidden, title, event))}
-      onMouseEnter={() => onFocus(title)} onMouseLeave={() => onFocus(null)} onFocus={() => onFocus(title)} onBlur={() => onFocus(null)}>
-      <i class="swatch" style={{ background: colour }} />{title}
-    </button>);
+  const button = ({ field: { title, colour } }: (typeof rows)[0]) => (
+    <button
+      type="button"
+      class="plain series"
+      aria-pressed={!hidden.has(title)}
+      title={title}
+      onClick={(event) =>
+        onHide(
+          hiddenAfterClick(
+            series.map((one) => one.field.title),
+            hidden,
+            title,
+            event,
+          ),
+        )
+      }
+      onMouseEnter={() => onFocus(title)}
+      onMouseLeave={() => onFocus(null)}
+      onFocus={() => onFocus(title)}
+      onBlur={() => onFocus(null)}
+    >
+      <i class="swatch" style={{ background: colour }} />
+      {title}
+    </button>
+  );
 
   if (calculations.length === 0) return <div class="dash-legend list">{sorted.map(button)}</div>;
   return (
     <div class="dash-legend">
       <table>
-        <thead><tr><th scope="col">Name</th>{calculations.map((name, by) => (
-          <th key={name} scope="col" class="number" aria-sort={by === order.by ? (order.down ? "descending" : "ascending") : undefined}>
-            <button type="button" class="plain" onClick={() => setOrder({ by, down: by !== order.by || !order.down })}>{calculationTitle(name)}</button>
-          </th>))}</tr></thead>
-        <tbody>{sorted.map((row, n) => (
-          <tr key={n}><td>{button(row)}</td>{row.values.map((value) => <td class="number" title={String(value)}>{textOf(row.field, value)}</td>)}</tr>))}
+        <thead>
+          <tr>
+            <th scope="col">Name</th>
+            {calculations.map((name, by) => (
+              <th
+                key={name}
+                scope="col"
+                class="number"
+                aria-sort={by === order.by ? (order.down ? "descending" : "ascending") : undefined}
+              >
+                <button
+                  type="button"
+                  class="plain"
+                  onClick={() => setOrder({ by, down: by !== order.by || !order.down })}
+                >
+                  {calculationTitle(name)}
+                </button>
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {sorted.map((row, n) => (
+            <tr key={n}>
+              <td>{button(row)}</td>
+              {row.values.map((value) => (
+                <td class="number" title={String(value)}>
+                  {textOf(row.field, value)}
+                </td>
+              ))}
+            </tr>
+          ))}
         </tbody>
       </table>
     </div>

@@ -2,8 +2,8 @@
 
     PYTHONPATH=tests/support:tests/conformance python3 signals/metrics/formats/test/golden/make.py
 
-Writes block/ as Prometheus left it, and samples.txt: one line for each sample that was sent and not deleted afterwards, which
-tells nothing of how Prometheus laid it out."""
+Writes block/ as Prometheus left it, and samples.txt: one line for each sample that was sent and not deleted afterwards,
+which tells nothing of how Prometheus laid it out."""
 import json
 import os
 import pathlib
@@ -52,19 +52,36 @@ def histograms(schema, whole, bounds=()):
 def histogram_line(h):
     if h.sum == STALE_BITS:
         return "stale histogram"
-    buckets = "".join(" %s%d:%016x" % (sign, index, bits(float(side[index]))) for sign, side in (("+", h.positive), ("-", h.negative))
-                      for index in sorted(side))
+    buckets = "".join(
+        " %s%d:%016x" % (sign, index, bits(float(side[index])))
+        for sign, side in (("+", h.positive), ("-", h.negative))
+        for index in sorted(side)
+    )
     return "histogram schema %d count %016x sum %016x zero %016x%s%s" % (
-        h.schema, bits(float(h.count)), bits(h.sum), bits(float(h.zero)), "".join(" le %016x" % bits(b) for b in h.bounds), buckets)
+        h.schema,
+        bits(float(h.count)),
+        bits(h.sum),
+        bits(float(h.zero)),
+        "".join(" le %016x" % bits(b) for b in h.bounds),
+        buckets,
+    )
 
 
 def main():
     floats = {"plain": counter(), "gone": [(DELETED[0] + i, 1.0) for i in range(5)]}
-    native_series = {"whole": histograms(1, True), "parts": histograms(0, False), "custom": histograms(native.CUSTOM, True, (0.5, 1.0, 2.25, 1e9))}
+    native_series = {
+        "whole": histograms(1, True),
+        "parts": histograms(0, False),
+        "custom": histograms(native.CUSTOM, True, (0.5, 1.0, 2.25, 1e9)),
+    }
     lines = []
     with oracle.Prometheus(oracle.binary(), extra=["--web.enable-admin-api"]) as prometheus:
-        body = b"".join(v1_series({"__name__": name, "job": "a b\n\u00fc"}, samples) for name, samples in floats.items())
-        body += b"".join(native.series({"__name__": name, "job": "a"}, [], samples) for name, samples in native_series.items())
+        body = b"".join(
+            v1_series({"__name__": name, "job": "a b\n\u00fc"}, samples) for name, samples in floats.items()
+        )
+        body += b"".join(
+            native.series({"__name__": name, "job": "a"}, [], samples) for name, samples in native_series.items()
+        )
         status, text = prometheus.write(body)
         assert status == 204, text
         status, text = prometheus.request("POST", "/api/v1/admin/tsdb/snapshot")
@@ -73,11 +90,16 @@ def main():
         kept = prometheus.folder + "-snapshot"
         shutil.copytree(snapshot, kept)
     with oracle.Prometheus(oracle.binary(), extra=["--web.enable-admin-api"], data=kept) as prometheus:
-        status, text = prometheus.request("POST", "/api/v1/admin/tsdb/delete_series?match[]={__name__=~\"plain|gone\"}&start=%s&end=%s"
-                                          % (DELETED[0] / 1000, DELETED[1] / 1000))
+        status, text = prometheus.request(
+            "POST",
+            '/api/v1/admin/tsdb/delete_series?match[]={__name__=~"plain|gone"}&start=%s&end=%s'
+            % (DELETED[0] / 1000, DELETED[1] / 1000),
+        )
         assert status == 204, text
         time.sleep(1)
-        block, = [entry for entry in os.scandir(prometheus.folder + "/data") if os.path.exists(entry.path + "/meta.json")]
+        (block,) = [
+            entry for entry in os.scandir(prometheus.folder + "/data") if os.path.exists(entry.path + "/meta.json")
+        ]
         shutil.rmtree(HERE / "block", ignore_errors=True)
         shutil.copytree(block.path, HERE / "block")
     shutil.rmtree(kept)
