@@ -121,9 +121,8 @@ struct config {
     struct config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
     uint32_t replication, tcp_port, moves_max, node_moves_max, split_series;
-    bool join_token_optional;
+    bool join_token_optional, bootstrap;
     int64_t dead_after_ms;
-    bool bootstrap;
     struct config_tls tls;
 
     /* ---- Derived from the keys ---- */

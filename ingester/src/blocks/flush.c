@@ -450,9 +450,10 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
 {
     struct tide_shard *shard;
 
-    if (ingester->flusher == NULL || !tide_objects_is_configured(ingester->options.objects))
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "no object store is configured (blocks.store)");
+    if (ingester->flusher == NULL || !tide_objects_is_configured(ingester->options.objects)) {
+        tide_diag_set(diag, "no object store is configured (blocks.store)");
+        return TIDE_ERR_UNSUPPORTED;
+    }
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard)) {
         *out = shard;

@@ -116,9 +116,10 @@ static enum tide_err find_values(struct call *call, struct tide_traces_result **
     struct traces_request request = {.kind = TIDE__TRACES_TAG_VALUES,
                                      .name = tide_http_path_arg(call->x)};
 
-    if (!tide_slice_ends(request.name, suffix))
-        return tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND,
-                             "not found: the path must end in tag/NAME/values");
+    if (!tide_slice_ends(request.name, suffix)) {
+        tide_diag_set(&call->diag, "not found: the path must end in tag/NAME/values");
+        return TIDE_ERR_NOT_FOUND;
+    }
     request.name.len -= suffix.len;
     return run(call, &request, out);
 }

@@ -54,9 +54,10 @@ enum tide_err tide__result_begin(const struct tide_logs_engine *engine,
 {
     struct tide__result *result;
 
-    if (params->start_ns < 0 || (!params->instant && params->end_ns < params->start_ns))
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the start must not be before 1970, nor the end before the start");
+    if (params->start_ns < 0 || (!params->instant && params->end_ns < params->start_ns)) {
+        tide_diag_set(diag, "the start must not be before 1970, nor the end before the start");
+        return TIDE_ERR_INVALID;
+    }
     result = tide_mem_new(sizeof(*result));
     if (result == NULL || tide_query_memory_init(&result->memory, limits) != TIDE_OK) {
         tide_mem_free(result);

@@ -95,7 +95,8 @@ static struct tide__ha_series_range joined(struct tide__ha_series_range a,
 static void ranges_get(const struct tide__ha_series *m, struct ranges *out)
 {
     out->count = m->older_count;
-    tide_copy(out->list, m->older, out->count * sizeof(*out->list));
+    if (m->older_count > 0)
+        memcpy(out->list, m->older, out->count * sizeof(*out->list));
     if (m->newest.last != 0)
         out->list[out->count++] = m->newest;
 }

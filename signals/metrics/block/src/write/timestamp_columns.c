@@ -114,8 +114,10 @@ static enum tide_err page_of(struct tide__columns_writer *w, int64_t slice, size
         return TIDE_ERR_NO_MEMORY;
     open = &w->open_of_slice[(uint64_t)slice % OPEN_MAX];
     if (*open == 0) {
-        if (w->written + w->open_count >= PAGES_MAX)
-            return tide_diag_err(diag, TIDE_ERR_LIMIT, "block: too many timestamp columns");
+        if (w->written + w->open_count >= PAGES_MAX) {
+            tide_diag_set(diag, "block: too many timestamp columns");
+            return TIDE_ERR_LIMIT;
+        }
         if (tide_mem_grow((void **)&w->open, &w->open_capacity, w->open_count + 1,
                           sizeof(*w->open)) != TIDE_OK)
             return TIDE_ERR_NO_MEMORY;
