@@ -15,7 +15,7 @@ int64_t flush_now_ms;
 
 /* A background thread writes the first reading of the clock. A flush that came before it would let
  * idle series with old samples expire at that reading. */
-static void await_time(struct store *store)
+void flush_await_time(struct store *store)
 {
     const int64_t deadline_ms = tide_clock_mono_ms() + 300000;
 
@@ -40,7 +40,7 @@ int flush_setup(void **state)
     a.store.options.objects = a.objects;
     a.store.options.flush_delay_ms = HOUR_MS;
     store_open(&a.store);
-    await_time(&a.store);
+    flush_await_time(&a.store);
     *state = &a;
     return 0;
 }

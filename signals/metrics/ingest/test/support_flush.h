@@ -19,6 +19,8 @@ extern int64_t flush_now_ms;
 /* For cmocka: *state becomes an open struct flush_store. */
 int flush_setup(void **state);
 int flush_teardown(void **state);
+/* Waits until all shards of an open store have read the clock. */
+void flush_await_time(struct store *store);
 /* Flushes all samples to blocks. Returns the first error. */
 enum tide_err flush_all(struct flush_store *a);
 /* Lists a block for a tenant in shard 0, as if it came from a backup. There is no such object. */

@@ -456,6 +456,7 @@ static void test_idle__short_memory_evicts_series_that_are_no_longer_written(voi
     struct request request;
 
     store_open(store);
+    flush_await_time(store);
     deltas_init(&request, store, "runaway");
     for (int n = 0; n < 4000; n++)
         request_sample(&request, "x", n, 1000, 1);
@@ -593,6 +594,7 @@ static void test_idle__evicted_sums_follow_a_split(void **state)
     struct store *store = *state;
 
     store_open(store);
+    flush_await_time(store);
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
     evict_all(store);
     assert_true(has_heads(store));
