@@ -76,6 +76,9 @@ static void test_fault_detector__keeps_a_fault_near_the_limit(void **state)
 
     (void)state;
     assert_string_equal(run(&detector, near, 60), "");
+    assert_string_equal(run(&detector, (struct tide__fault_check){.loop_waits = true}, 5),
+                        "thread_stuck");
+    assert_string_equal(run(&detector, near, 60), "");
     assert_string_equal(run(&detector, slow, 3), "disk_slow");
     assert_string_equal(run(&detector, near, 60), "disk_slow");
 }

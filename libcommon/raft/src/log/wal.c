@@ -270,7 +270,7 @@ static void probe_locked(struct tide__wal *wal)
     ballast_path(wal, path);
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
     failed = (fd < 0 || write(fd, "", 1) < 0 || fdatasync(fd) != 0) && errno != ENOSPC &&
-             errno != EDQUOT;
+             errno != EDQUOT && errno != EMFILE && errno != ENFILE;
     if (fd >= 0)
         (void)close(fd);
     pthread_mutex_lock(&wal->lock);

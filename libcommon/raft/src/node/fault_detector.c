@@ -23,7 +23,8 @@ static bool is_slow(const struct tide__fault_detector *detector,
 {
     /* The limits for the way back are lower. They also allow for the longer commit_ms of a
      * follower, which may hear of a commit only with the next heartbeat. */
-    if (detector->fault != TIDE_RAFT_FAULT_NONE)
+    if (detector->fault == TIDE_RAFT_FAULT_DISK_SLOW ||
+        detector->fault == TIDE_RAFT_FAULT_DISK_STALLED)
         return check->write_ms > SLOW_MS / 2 && check->write_ms > check->commit_ms * 3 / 2;
     /* If all disks stall at once, commit_ms is out of date. But then no node is overtaken. */
     return (check->overtaken || detector->score > 0) && check->write_ms > SLOW_MS &&
