@@ -94,7 +94,7 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
     }
     if (all_answered)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no node has an intact copy");
-    repair_task->unreachable = replica_lacks && !failed;
+    repair_task->unreachable = (replica_lacks || map->shards[shard].replica_count == 1) && !failed;
     return TIDE_ERR_UNAVAILABLE;
 }
 
