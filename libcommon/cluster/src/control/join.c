@@ -23,6 +23,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
@@ -35,8 +36,10 @@
 #define BOOTSTRAP_TIMEOUT_MS 4000
 #define JOIN_MS 4000
 #define RETRY_MS 300
-/* A seed has no id that would show a wrong peer, so its name is resolved again at this interval. */
-#define RESOLVE_MS 5000
+/* A seed has no id that would show a wrong peer, so its name is resolved again at this interval. It
+ * grows with the time of waiting, because each time cancels a slow lookup. */
+#define RESOLVE_MS_MIN 5000
+#define RESOLVE_MS_MAX 60000
 #define LOG_INTERVAL_MS 5000
 /* For this long a node with the same address may still count as alive, since it may just have been
  * stopped. */
@@ -542,8 +545,12 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
         if (joiner->hellos[i]->seeds_hash != control->seeds_hash)
             tide_diag_set(&missing, "seed %s has a different list of seeds", control->seeds[i]);
     }
-    if (resolves)
-        joiner->resolve_at_ms = tide_clock_mono_ms() + RESOLVE_MS;
+    if (resolves) {
+        const int64_t now_ms = tide_clock_mono_ms();
+
+        joiner->resolve_at_ms =
+            now_ms + tide_min_i64(RESOLVE_MS_MIN + (now_ms - joiner->began_ms) / 2, RESOLVE_MS_MAX);
+    }
     accept_bootstrap(control);
     if (stopped(joiner)) /* Not all seeds were contacted. */
         return TIDE_ERR_UNAVAILABLE;
