@@ -66,7 +66,9 @@ def uses(script, path):
     importable = path.suffix == ".py" and (path.parent in (script.parent, ROOT / "tests/support") or "sys.path" in code)
     if importable and re.search(r"(?m)^\s*(from|import) %s\b" % re.escape(path.stem), code):
         return True
-    in_package = path.suffix == ".py" and path.parent.parent in script.parents
+    # A module of tests/support hides a folder with its name.
+    is_hidden = (ROOT / "tests/support" / (path.parent.name + ".py")).exists()
+    in_package = path.suffix == ".py" and path.parent.parent in script.parents and not is_hidden
     if in_package and re.search(r"(?m)^\s*from %s\b" % re.escape(path.parent.name), code):
         return True
     if '"%s/*%s"' % (path.parent.relative_to(ROOT), path.suffix) in code:
