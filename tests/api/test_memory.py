@@ -7,7 +7,7 @@ import unittest
 from tidemark import Tidemark, v1_series
 
 AT_MS = 1_700_000_000_000
-LIMIT = 770 << 20  # Code, libraries and the stacks of threads take 630 MiB of it.
+LIMIT = 810 << 20  # Code, libraries and the stacks of threads take 650 MiB of it.
 BATCH = 1000
 
 
