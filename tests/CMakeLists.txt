@@ -56,7 +56,7 @@ set_tests_properties(cluster/test_services PROPERTIES RUN_SERIAL ON)
 # The longest tests begin first, so that none of them runs alone at the end.
 set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/test_random_faults cluster/test_catching_up
     cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
-    conformance/test_differential packages/test_packages api/test_web api/test_auth api/test_demo
+    conformance/test_differential packages/test_packages api/test_web api/test_auth api/test_demo cluster/test_tenant_reads
     scripts/quickstart scripts/cluster scripts/test_benchmarks PROPERTIES COST 1000)
 
 # The system tests that CI also runs with sanitizers. ASan cannot start with the limited address space of test_memory.

@@ -4,6 +4,7 @@ import time
 import unittest
 
 from cluster import Cluster
+from copies import wait_complete
 from kept import ALL, Kept
 from tidemark import v1_series
 from waiting import eventually
@@ -65,6 +66,7 @@ class Reading(unittest.TestCase):
             kept.check(self.querier, LEFT, consistency="any")
         self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         kept.check(self.querier, LEFT)
+        wait_complete(self.cluster)  # Replaced blocks may stay for the query timeout.
         for node in self.cluster.ingesters:
             kept.check_files(node.data_dir, LEFT)
         # A selector that would erase existing samples waits for an hour.
