@@ -134,6 +134,7 @@ enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
 
     TIDE_ASSERT(i < state->group->rule_count);
     tide__alerts_deinit(&rule->alerts);
+    tide_map_clear(&rule->held, tide_mem_free);
     tide__outputs_deinit(&rule->outputs);
     *rule = (struct tide__rule_state){.evaluated_ns = message->evaluated_ns,
                                       .took_ns = message->took_ns,
