@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 import golden
-from clocks import YEAR, Clock
+from clocks import PASSED_TIME, YEAR, Clock
 from tidemark import PROGRAM
 
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "golden"
@@ -23,9 +23,8 @@ class Golden(unittest.TestCase):
 
     def test_files_of_this_version_in_ten_years(self):
         """If an answer depended on the date or on the folder, the files of a release would fail some day."""
-        clock = Clock()
+        clock = Clock(PASSED_TIME, wall_ahead=10 * YEAR)  # New files get that date, too.
         self.addCleanup(clock.close)
-        clock.move(10 * YEAR)
         with tempfile.TemporaryDirectory() as folder:
             golden.write(PROGRAM, pathlib.Path(folder, "golden"))
             golden.check(self, PROGRAM, pathlib.Path(folder, "golden").rename(folder + "/moved"), clock.env)
