@@ -51,7 +51,8 @@ struct check {
     const struct tide__group_state *state;
     int64_t data_ms;
     struct tide_map changes;
-    unsigned doubts; /* Data explains none of them unless its `begins` has one of these bits. */
+    /* Data explains none of the changes unless its `begins` has one of these bits. */
+    unsigned begins_mask;
     unsigned unread; /* The `begins` of all data from the first read on that failed. It may lag. */
     struct tide_arena *arena;
     struct input inputs[INPUTS_MAX];
@@ -199,7 +200,7 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
     struct tide_query_limits limits = {0};
     enum tide_err err;
 
-    if (scan->time_ms <= start_ms || (scan->influence->begins & check->doubts) == 0)
+    if (scan->time_ms <= start_ms || (scan->influence->begins & check->begins_mask) == 0)
         return TIDE_OK;
     err = tide__rule_query_begin(check->env, &limits, NULL);
     if (err == TIDE_OK)
@@ -473,7 +474,7 @@ static enum tide_err add_change(struct check *check, const struct tide__rule_sta
         return TIDE_ERR_NO_MEMORY;
     *change = (struct change){change->node, alert, ends, pending_ms,
                               last != NULL ? last->held_ms : INT64_MIN};
-    check->doubts |= pending_ms != INT64_MAX ? ~0u : ends ? TIDE__APPEARS : TIDE__VANISHES;
+    check->begins_mask |= pending_ms != INT64_MAX ? ~0u : ends ? TIDE__APPEARS : TIDE__VANISHES;
     return TIDE_OK;
 }
 
