@@ -20,7 +20,7 @@ void tide__shard_settings_propose(struct tide_shard *shard)
     struct tide_buf item = {0};
 
     atomic_store_explicit(&shard->settings_failed, false, memory_order_relaxed);
-    tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_TOTAL_SIZES ? TIDE__ITEM_SETTINGS_TOTAL
+    tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_0_2 ? TIDE__ITEM_SETTINGS_TOTAL
                                                                   : TIDE__ITEM_SETTINGS);
     tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)

@@ -45,7 +45,7 @@ uint64_t tide__selectors_hash(const struct selector_table *table);
 struct shard_settings {
     struct tide_retention retention; /* For all other tenants. Sizes: of an initial shard. */
     /* A size times this number is the limit for all shards of a tenant together. It is 0 before
-     * TIDE_FORMAT_TOTAL_SIZES, when each shard enforces the part for its keys. */
+     * TIDE_FORMAT_0_2, when each shard enforces the part for its keys. */
     uint32_t size_factor;
     uint32_t tenants_max;
     uint32_t series_max; /* Limit for one tenant in this shard. */

@@ -4,7 +4,7 @@
  * in Protocol Buffers need no new level, because older programs ignore them.
  *
  * Level 6 has the formats of 0.1.0. Lower levels belonged to development builds.
- * Level 7 has the log items with which a size limit holds for all shards of a tenant together. */
+ * Level 7 has those of 0.2.0, which docs/upgrading.md lists. */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
 
@@ -16,7 +16,7 @@
 /* The lowest and the highest level that are described above. */
 #define TIDE_FORMAT_FIRST 6u
 #define TIDE_FORMAT_LAST 7u
-#define TIDE_FORMAT_TOTAL_SIZES 7u
+#define TIDE_FORMAT_0_2 7u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */
