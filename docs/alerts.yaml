@@ -90,6 +90,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The ingester {{ $labels.instance }} avoids leadership: {{ $labels.cause }}", runbook: "docs/alerts.md#tidemarknodeunhealthy"}
+      - alert: TidemarkInsufficientCapacity
+        expr: max(tide_cluster_alarm{alarm="insufficient_capacity"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "No ingester has room for the replicas of {{ $value }} shards", runbook: "docs/alerts.md#tidemarkinsufficientcapacity"}
       - alert: TidemarkClusterAlarm
         expr: max by (alarm) (tide_cluster_alarm{alarm!="deleted_samples"}) > 0
         for: 1m

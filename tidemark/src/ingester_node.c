@@ -38,8 +38,10 @@
 /* Time limit for the cluster to agree on a block store. */
 #define MARK_MS 5000
 #define MARK_POLL_MS 50
-/* A node that has joined hears of all leaders within this time. */
-#define LEADERS_MS 10000
+/* Time limit for the status of the cluster in a readiness probe. Kubernetes waits for a second. */
+#define STATUS_MS 800
+/* Pause after that has failed, so that such probes do not hold up those for liveness. */
+#define STATUS_RETRY_MS 1500
 
 struct node {
     const struct config *config;
@@ -64,7 +66,8 @@ struct node {
     struct tide_traces_source traces_source; /* Reads through the readiness check. */
     struct tide_traces_local traces;
     bool control_started;
-    _Atomic bool was_complete; /* It has had all its blocks since it started. */
+    _Atomic bool was_complete;       /* It has had all its blocks since it started. */
+    _Atomic int64_t status_retry_ms; /* By tide_clock_mono_ms(). */
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
     struct tide_compactor *compactor;
@@ -83,6 +86,7 @@ static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Re
 
     if (err != TIDE_OK)
         return err;
+    out->memory_limit_bytes = memory_limit();
     out->settings_mismatched = cluster_settings_mismatches(self->cluster_settings);
     out->no_compactor =
         tide_objects_is_configured(cluster_settings_objects(self->cluster_settings)) &&
@@ -509,6 +513,36 @@ void node_map_changed(struct node *self)
     tide_cluster_view_release(self->view, map);
 }
 
+/* Returns whether this node may be the replacement of a lost one: it has joined an existing
+ * cluster, in this process or without getting a replica since. */
+static bool may_be_replacement(const struct node *self, const struct tide_cluster_map *map,
+                               const Cluster__Report *here)
+{
+    const struct tide_cluster_node *in_map = tide_cluster_map_node(map, self->identity.node);
+
+    return in_map != NULL && in_map->token != 0 && in_map->state == TIDE_NODE_ACTIVE &&
+           (self->identity.is_new || here->n_shards == 0);
+}
+
+static enum tide_err replication_ready(struct node *self, bool *is_complete, struct tide_diag *diag)
+{
+    const uint64_t joined_ms_ago = (uint64_t)(tide_clock_mono_ms() - self->joined_ms);
+    struct tide_cluster_status status = {0};
+    enum tide_err err = TIDE_ERR_UNAVAILABLE;
+
+    if (tide_clock_mono_ms() >= atomic_load(&self->status_retry_ms)) {
+        err = tide_cluster_status(self->view, STATUS_MS, &status, NULL);
+        if (err != TIDE_OK)
+            atomic_store(&self->status_retry_ms, tide_clock_mono_ms() + STATUS_RETRY_MS);
+    }
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "is not ready: the control leader does not respond");
+    err = tide_replication_ready(&status, self->identity.node, joined_ms_ago, is_complete, diag);
+    tide_cluster_status_deinit(&status);
+    return err;
+}
+
 /* A node that starts is not ready until it has its blocks, so that nobody replaces the next one too
  * early. Later gaps only raise an alarm: a repair gives replicas to many nodes at once, and a load
  * balancer would be left with none. */
@@ -520,18 +554,10 @@ static enum tide_err blocks_ready(struct node *self, const struct tide_cluster_m
 
     if (atomic_load(&self->was_complete))
         return TIDE_OK;
-    for (uint32_t i = 0; self->identity.is_new && i < tide_cluster_map_settled_count(map); i++) {
-        if (!tide_shard_needs_node(map, i, self->identity.node))
-            continue;
-        if (tide_cluster_view_leader(self->view, i, NULL) != 0 ||
-            tide_clock_mono_ms() < self->joined_ms + LEADERS_MS)
-            return tide_diag_err(
-                diag, TIDE_ERR_UNAVAILABLE,
-                "is not ready: waiting for a replica of the under-replicated shard %u", i);
-        all_placed = false; /* A shard without a leader gets no replicas. */
-    }
     err = tide_blocks_ready(map, self->identity.node, here, &is_complete, diag);
-    if (is_complete && all_placed)
+    if (err == TIDE_OK && may_be_replacement(self, map, here))
+        err = replication_ready(self, &all_placed, diag);
+    if (err == TIDE_OK && is_complete && all_placed)
         atomic_store(&self->was_complete, true);
     return err;
 }

@@ -245,6 +245,11 @@ void memory_limit_set(uint64_t bytes_max)
     atomic_store_explicit(&watch.bytes_max, bytes_max, memory_order_relaxed);
 }
 
+uint64_t memory_limit(void)
+{
+    return atomic_load_explicit(&watch.bytes_max, memory_order_relaxed);
+}
+
 void memory_prepare(char **argv)
 {
 #ifdef TIDE_JEMALLOC

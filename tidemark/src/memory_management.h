@@ -28,6 +28,8 @@ void memory_reclaimer_remove(const void *context);
 enum tide_err memory_admit(struct tide_diag *diag);
 /* Returns the memory in use, in percent of the limit. Cheap. */
 uint32_t memory_percent(void);
+/* Returns the resident memory above which writes are rejected, in bytes. */
+uint64_t memory_limit(void);
 /* Returns the bytes that are left below the limit. Cheap. */
 uint64_t memory_available(void);
 

@@ -56,6 +56,7 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         const struct tide_head_usage usage = tide__state_head_usage(head);
 
         out->series += tide__is_bulk(head->signal) ? 0 : usage.series;
+        out->memory_bytes += tide__is_bulk(head->signal) ? 0 : usage.bytes;
         memory_bytes += usage.bytes;
     }
     if (tide__disk_has_blocks(shard->ingester) &&

@@ -125,33 +125,40 @@ static void disks_tick(struct model *model)
         struct model_shard_disk *disk = &model->disks[s];
         bool whole = true;
 
-        for (uint32_t n = 0; n < MODEL_NODES_MAX; n++) {
+        for (uint32_t i = 0; i < model->groups[s].member_count; i++) {
+            const uint32_t n = TIDE_RAFT_NODE_OF(model->groups[s].members[i].replica);
             const uint64_t lacks = disk->bytes - disk->on[n];
 
-            if (!is_member(&model->groups[s], n))
-                continue;
             disk->on[n] += lacks < model->copy_bytes ? lacks : model->copy_bytes;
             whole = whole && disk->on[n] == disk->bytes;
         }
-        for (uint32_t n = 0; whole && n < MODEL_NODES_MAX; n++)
-            if (!is_member(&model->groups[s], n))
+        for (uint32_t n = 0; whole && n < model->map->next_node; n++)
+            if (disk->on[n] > 0 && !is_member(&model->groups[s], n))
                 disk->on[n] = 0;
     }
 }
 
-/* Fills in what a node reports of its disk, and of the shards that are on it. */
+/* Fills in what a node reports of its disk and memory, and of what its shards take. */
 static void disk_report(const struct model *model, uint32_t id, Cluster__Report *report)
 {
-    if (model->disks == NULL)
-        return;
+    const uint64_t used = model_used(model, id);
+
     report->disk_bytes = model->disk_bytes[id];
-    report->disk_free_bytes = model->disk_bytes[id] - model_used(model, id) - model->others_bytes;
-    for (uint32_t s = 0; s < model->map->shard_count; s++)
-        if (!is_member(&model->groups[s], id))
-            report->blocks_moved_bytes += model->disks[s].on[id];
-    for (size_t i = 0; i < report->n_shards; i++)
-        if (report->shards[i]->shard != TIDE_CLUSTER_CONTROL)
-            report->shards[i]->disk_bytes = model->disks[report->shards[i]->shard].on[id];
+    report->disk_free_bytes = model->disk_bytes[id] - used - model->others_bytes;
+    report->blocks_moved_bytes = used;
+    report->memory_limit_bytes = model->nodes[id].memory_limit;
+    report->memory_bytes = model->nodes[id].other_memory;
+    for (size_t i = 0; i < report->n_shards; i++) {
+        Cluster__ShardReport *shard = report->shards[i];
+
+        if (shard->shard == TIDE_CLUSTER_CONTROL)
+            continue;
+        shard->disk_bytes = model->disks[shard->shard].on[id];
+        shard->blocks_under_replicated_bytes = model->disks[shard->shard].bytes - shard->disk_bytes;
+        shard->memory_bytes = model->disks[shard->shard].memory_bytes;
+        report->blocks_moved_bytes -= shard->disk_bytes;
+        report->memory_bytes += shard->memory_bytes;
+    }
 }
 
 /* ---- What the nodes do ---- */
@@ -251,12 +258,16 @@ static void node_report(struct model *model, uint32_t id)
     node->arena = tide_arena_new(0);
     cluster__report__init(&node->report);
     node->report.node = id;
+    node->report.fault = (char *)(uintptr_t)(node->failed ? "disk_stalled" : "");
     node->report.map_version = node->map_version;
     node->report.blocks_needed = node->blocks_needed;
     node->report.shards = tide_arena_new_array(node->arena, model->map->shard_count + 1u,
                                                sizeof(*node->report.shards));
     for (uint32_t s = 0; s <= model->map->shard_count; s++) {
         const struct model_group *group = &model->groups[s];
+
+        if (!is_member(group, id))
+            continue;
         const bool leads = group->leader != 0 && TIDE_RAFT_NODE_OF(group->leader) == id;
         const struct tide_raft_group_stats stats = {
             .leads = leads, .applied_index = 1, .term = group->term};
@@ -273,12 +284,12 @@ static void node_report(struct model *model, uint32_t id)
                 .role = group->members[i].voter ? TIDE_RAFT_VOTER : TIDE_RAFT_LEARNER,
                 .recent = replica_up(model, replica)};
         }
-        if (here != 0)
-            node->report.shards[node->report.n_shards++] =
-                tide_report_shard(s == model->map->shard_count ? TIDE_CLUSTER_CONTROL : s, here,
-                                  &stats, leads ? &members : NULL, node->arena);
+        node->report.shards[node->report.n_shards++] =
+            tide_report_shard(s == model->map->shard_count ? TIDE_CLUSTER_CONTROL : s, here, &stats,
+                              leads ? &members : NULL, node->arena);
     }
-    disk_report(model, id, &node->report);
+    if (model->disks != NULL)
+        disk_report(model, id, &node->report);
     node->reported = true;
     node->silent_ticks = 0;
 }
@@ -362,7 +373,7 @@ static void check_step(const struct model *model, const struct tide_cluster_map 
 
 void model_tick(struct model *model)
 {
-    struct tide_placement_node known[MODEL_NODES_MAX] = {{0}};
+    struct tide_placement_node *known = model->known;
     struct tide_cluster_map *next = NULL;
 
     for (uint32_t i = 0; i < model->map->node_count; i++) {
@@ -387,6 +398,8 @@ void model_tick(struct model *model)
         known[i].id = model->map->nodes[i].id;
         known[i].alive = node->reported && node->silent_ticks < 4;
         known[i].dead = model->dead_ticks > 0 && node->silent_ticks >= model->dead_ticks;
+        known[i].failed = node->failed;
+        known[i].memory_pressure = node->memory_pressure;
         known[i].report = node->reported ? &node->report : NULL;
     }
     assert_int_equal(

@@ -7,7 +7,7 @@
 
 #include "cluster.pb-c.h"
 
-#define MODEL_NODES_MAX 64
+#define MODEL_NODES_MAX (TIDE_CLUSTER_NODES_MAX + 1)
 #define MODEL_MEMBERS_MAX 16
 #define MODEL_MAPS_MAX 64
 
@@ -26,6 +26,10 @@ struct model_node {
     uint64_t map_version; /* It works by. */
     uint32_t silent_ticks;
     bool reported;
+    bool failed;              /* It has long been unhealthy. */
+    bool memory_pressure;     /* If it uses too much memory, that has lasted. */
+    uint64_t memory_limit;    /* 0: none. Needs model_disks(). */
+    uint64_t other_memory;    /* What it uses besides its replicas. */
     bool blocks_needed;       /* It reports that other nodes need its blocks. */
     Cluster__Report report;   /* The last one that came. */
     struct tide_arena *arena; /* Holds its lists. */
@@ -46,9 +50,11 @@ struct model {
     uint64_t copy_bytes;
     struct model_shard_disk {
         uint64_t bytes;
+        uint64_t memory_bytes;        /* On each member. */
         uint64_t on[MODEL_NODES_MAX]; /* By id. */
     } * disks;                        /* Of shards; NULL: disks have no end. */
     uint64_t steps;
+    struct tide_placement_node known[MODEL_NODES_MAX]; /* The input of the last step. */
 };
 
 uint64_t model_random(struct model *model, uint64_t bound);

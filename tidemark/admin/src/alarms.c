@@ -24,6 +24,9 @@ static const struct {
     [TIDE_ALARM_LOST_QUORUM] = {"lost_quorum",
                                 "shards without a leader, unavailable for writes and queries"},
     [TIDE_ALARM_UNDER_REPLICATED] = {"under_replicated", "under-replicated shards"},
+    [TIDE_ALARM_INSUFFICIENT_CAPACITY] =
+        {"insufficient_capacity",
+         "shards that need a replica for which no ingester has room: add an ingester"},
     [TIDE_ALARM_DISK_FULL] = {"disk_full",
                               "ingesters rejecting writes because their disk is full or failing"},
     [TIDE_ALARM_UNHEALTHY_NODE] = {"unhealthy_node", "ingesters that avoid leadership"},
@@ -54,6 +57,7 @@ static const struct {
 #define ALARM_GAUGE(name) TIDE_GAUGE(name, "tide_cluster_alarm", "alarm=\"" #name "\"", ALARM_HELP)
 ALARM_GAUGE(lost_quorum);
 ALARM_GAUGE(under_replicated);
+ALARM_GAUGE(insufficient_capacity);
 ALARM_GAUGE(disk_full);
 ALARM_GAUGE(unhealthy_node);
 ALARM_GAUGE(missing_blocks);
@@ -68,6 +72,7 @@ ALARM_GAUGE(deleted_samples);
 static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_LOST_QUORUM] = &lost_quorum,
     [TIDE_ALARM_UNDER_REPLICATED] = &under_replicated,
+    [TIDE_ALARM_INSUFFICIENT_CAPACITY] = &insufficient_capacity,
     [TIDE_ALARM_DISK_FULL] = &disk_full,
     [TIDE_ALARM_UNHEALTHY_NODE] = &unhealthy_node,
     [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
@@ -177,6 +182,8 @@ void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts
         counts[TIDE_ALARM_UNDER_REPLICATED] += state.voters_live < status->map->replication;
         counts[TIDE_ALARM_INCOMPLETE_REPLICAS] += state.incomplete;
     }
+    counts[TIDE_ALARM_INSUFFICIENT_CAPACITY] =
+        (uint64_t)status->known->unplaced_for_disk + status->known->unplaced_for_memory;
     count_nodes(status, counts);
     counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);
 }

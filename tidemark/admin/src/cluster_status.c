@@ -121,6 +121,10 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
         draining += map->nodes[i].state == TIDE_NODE_DRAINING;
     problem_add(&problems, leaderless, "shards without a leader");
     problem_add(&problems, few, "under-replicated shards");
+    problem_add(&problems, status->known->unplaced_for_disk,
+                "replicas for which no ingester has the disk space");
+    problem_add(&problems, status->known->unplaced_for_memory,
+                "replicas for which no ingester has the memory");
     problem_add(&problems, stopped, "replicas that need a newer version of Tidemark");
     problem_add(&problems, late, "lagging replicas");
     problem_add(&problems, under_replicated, "replicas with missing blocks");
@@ -186,27 +190,81 @@ enum tide_err tide_blocks_ready(const struct tide_cluster_map *map, uint32_t nod
     *is_complete = waiting + unreachable == 0;
     if (waiting == 0)
         return TIDE_OK;
+    if (bytes > 0 && report->disk_bytes > 0 &&
+        bytes + report->disk_reserve_bytes > report->disk_free_bytes)
+        return tide_diag_err(
+            diag, TIDE_ERR_UNAVAILABLE,
+            "is not ready: its missing blocks do not fit on its disk: free %llu MiB, or add an "
+            "ingester",
+            ((unsigned long long)(bytes + report->disk_reserve_bytes - report->disk_free_bytes) >>
+             20) +
+                1);
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                          "is not ready: %u local replicas are checking or copying their blocks, "
                          "%llu MiB are missing",
                          waiting, (unsigned long long)bytes >> 20);
 }
 
-bool tide_shard_needs_node(const struct tide_cluster_map *map, uint32_t shard, uint32_t node)
+/* Returns how many voters of a shard have reported lately that they have all blocks they can get.
+ */
+static uint32_t complete_voters(const struct tide_cluster_status *status, uint32_t shard,
+                                uint64_t ms_ago_max)
 {
-    const struct tide_cluster_shard *in_map = &map->shards[shard];
-    const struct tide_cluster_node *self = tide_cluster_map_node(map, node);
+    const struct tide_cluster_shard *in_map = &status->map->shards[shard];
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < in_map->replica_count; i++) {
-        const struct tide_cluster_node *other =
-            tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(in_map->replicas[i].id));
+        const struct tide_cluster_replica *replica = &in_map->replicas[i];
+        const Cluster__NodeStatus *node = tide__status_node(status, TIDE_RAFT_NODE_OF(replica->id));
+        const Cluster__ShardReport *r =
+            node == NULL ? NULL : tide_report_find_shard(node->report, shard);
 
-        count += other != NULL && other->state != TIDE_NODE_REMOVED &&
-                 in_map->replicas[i].state != TIDE_REPLICA_LEAVING;
+        if (r == NULL || !node->alive || node->reported_ms_ago > ms_ago_max ||
+            replica->state == TIDE_REPLICA_JOINING || replica->state == TIDE_REPLICA_LEAVING)
+            continue;
+        count += !r->fetching && !r->lost &&
+                 (r->blocks == CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE ||
+                  r->blocks == CLUSTER__SHARD_REPORT__BLOCKS__UNREACHABLE);
     }
-    return count < map->replication && self != NULL && self->state == TIDE_NODE_ACTIVE &&
-           tide_cluster_shard_replica_on(in_map, node) == NULL;
+    return count;
+}
+
+enum tide_err tide_replication_ready(const struct tide_cluster_status *status, uint32_t node,
+                                     uint64_t joined_ms_ago, bool *is_complete,
+                                     struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = status->map;
+    uint32_t wanted = 0, waiting = 0, down = 0;
+
+    /* The new node itself may not have reported yet. */
+    for (uint32_t i = 0; i < map->node_count && wanted < map->replication; i++)
+        wanted += map->nodes[i].state == TIDE_NODE_ACTIVE &&
+                  (tide__node_alive(status, map->nodes[i].id) || map->nodes[i].id == node);
+    *is_complete = true;
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(map); shard++) {
+        const struct tide_shard_state state = tide_shard_state(status, shard);
+
+        if (complete_voters(status, shard, joined_ms_ago) >= wanted)
+            continue;
+        *is_complete = false;
+        if (state.leader == 0 && state.voters_live <= state.voters / 2)
+            continue;
+        waiting++;
+        down += state.voters_live < state.voters && !state.moving;
+    }
+    if (status->known->control_leader == 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "is not ready: the control group has no leader");
+    if (waiting == 0)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_UNAVAILABLE, "is not ready: waiting for %u under-replicated shards: %s",
+        waiting,
+        status->known->unplaced_for_disk > 0     ? "no ingester has the disk space for a replica"
+        : status->known->unplaced_for_memory > 0 ? "no ingester has the memory for a replica"
+        : down > 0 ? "an ingester is down; start it, decommission it with --force, or wait for "
+                     "cluster.dead_node_timeout"
+                   : "replicas are being created or are copying their blocks");
 }
 
 struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status)

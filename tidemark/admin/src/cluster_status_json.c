@@ -21,6 +21,7 @@ static void json_node(const struct tide_cluster_status *status, const struct tid
         tide_json_field_u64(json, "reportedMsAgo", known->reported_ms_ago);
         tide_json_field_u64(json, "mapVersion", known->report->map_version);
         tide_json_field_u64(json, "memoryBytes", known->report->memory_bytes);
+        tide_json_field_u64(json, "memoryLimitBytes", known->report->memory_limit_bytes);
         tide_json_field_u64(json, "diskBytes", known->report->disk_bytes);
         tide_json_field_u64(json, "diskFreeBytes", known->report->disk_free_bytes);
         if (known->report->disk_full_ms > 0)
@@ -57,6 +58,7 @@ static void json_replica(const struct tide_cluster_status *status, uint32_t shar
                                 ? state->commit_index - report->applied_index
                                 : 0);
         tide_json_field_u64(json, "logBytes", report->log_bytes);
+        tide_json_field_u64(json, "memoryBytes", report->memory_bytes);
         tide_json_field_u64(json, "diskBytes", report->disk_bytes);
         tide_json_field_u64(json, "blocksUnderReplicated", report->blocks_under_replicated);
         tide_json_field_u64(json, "blocksUnderReplicatedBytes",

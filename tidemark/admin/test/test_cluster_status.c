@@ -269,18 +269,52 @@ static void test_cluster_status__a_replica_counts_with_its_blocks(void **state)
     }
 }
 
+/* why is NULL if node 2, which joined a second ago, must be ready. */
+static void assert_waits(const char *why)
+{
+    struct tide_diag diag = {""};
+    bool is_complete;
+
+    assert_int_equal(tide_replication_ready(&status, 2, 1000, &is_complete, &diag),
+                     why == NULL ? TIDE_OK : TIDE_ERR_UNAVAILABLE);
+    assert_true(why == NULL || strstr(diag.text, why) != NULL);
+}
+
 static void test_cluster_status__a_new_node_expects_missing_replicas(void **state)
 {
     (void)state;
-    shard.replica_count = 1;
-    assert_true(tide_shard_needs_node(&map, 0, 2));
-    assert_false(tide_shard_needs_node(&map, 0, 1));
-    map.replication = 1;
-    assert_false(tide_shard_needs_node(&map, 0, 2));
-    nodes[0].state = TIDE_NODE_REMOVED;
-    assert_true(tide_shard_needs_node(&map, 0, 2));
-    nodes[1].state = TIDE_NODE_DRAINING;
-    assert_false(tide_shard_needs_node(&map, 0, 2));
+    assert_waits(NULL);
+    map.replication = 3; /* There are too few nodes for that. */
+    assert_waits(NULL);
+    node_status[0].reported_ms_ago = 1500; /* It may have been stopped for node 2. */
+    assert_waits("1 under-replicated");
+    node_status[0].reported_ms_ago = 0;
+    shard_reports[0].blocks = CLUSTER__SHARD_REPORT__BLOCKS__COPYING;
+    assert_waits("copying");
+    shard_reports[0].blocks = CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE;
+    shard.replicas[1].id = TIDE_RAFT_REPLICA(3, 1);
+    node_status[1].alive = false; /* Its first report is on the way. */
+    assert_waits("an ingester is down");
+    known.unplaced_for_memory = 1;
+    assert_waits("has the memory");
+    assert_int_equal(alarm_count(TIDE_ALARM_INSUFFICIENT_CAPACITY), 1);
+    shard_reports[0].leads = false;
+    assert_waits(NULL);
+}
+
+static void test_cluster_status__readiness_names_a_disk_that_is_too_small(void **state)
+{
+    struct tide_diag diag = {""};
+    bool is_complete;
+
+    (void)state;
+    shard_reports[1].blocks = CLUSTER__SHARD_REPORT__BLOCKS__COPYING;
+    shard_reports[1].blocks_under_replicated_bytes = 50 << 20;
+    reports[1].disk_bytes = reports[1].disk_free_bytes = 60 << 20;
+    reports[1].disk_reserve_bytes = 16 << 20;
+    assert_int_equal(tide_blocks_ready(&map, 2, &reports[1], &is_complete, &diag),
+                     TIDE_ERR_UNAVAILABLE);
+    assert_non_null(strstr(diag.text, "do not fit on its disk: free 7 MiB"));
 }
 
 static void test_cluster_status__tells_how_many_blocks_the_new_store_lacks(void **state)
@@ -319,6 +353,8 @@ static void test_cluster_status__json_names_nodes_shards_and_alarms(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(
+            test_cluster_status__readiness_names_a_disk_that_is_too_small, start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_replica_counts_with_its_blocks,
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_new_node_expects_missing_replicas,

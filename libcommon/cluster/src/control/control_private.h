@@ -108,6 +108,8 @@ struct tide__node_report {
     uint32_t node; /* 0: a free slot. */
     int64_t received_ms;
     struct tide__shared_report *kept;
+    /* For how long its reports have shown a fault, and memory pressure. */
+    int64_t fault_ms, memory_pressure_ms;
 };
 
 struct tide__watcher {

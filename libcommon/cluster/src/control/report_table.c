@@ -3,10 +3,13 @@
 #include "control_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 /* Longer than an election takes. */
 #define LOST_MS 3000
+/* Shorter memory pressure, as from a query or before a flush, moves no replica. */
+#define MEMORY_PRESSURE_MS 120000
 
 static void reports_unref_locked(struct tide__shared_report *kept)
 {
@@ -43,6 +46,31 @@ static bool complete_locked(struct tide__shared_report *kept, Cluster__Report *r
     return true;
 }
 
+/* Returns the entry for a report that follows `last`, which may be that of another node. */
+static struct tide__node_report entry_after(const struct tide__node_report *last,
+                                            struct tide__shared_report *kept)
+{
+    const Cluster__Report *report = kept->report;
+    struct tide__node_report entry = {
+        .node = report->node, .received_ms = tide_clock_mono_ms(), .kept = kept};
+    /* Nothing is known about a longer gap, in which this process may have been halted. */
+    const int64_t passed_ms = tide_min_i64(entry.received_ms - last->received_ms, TIDE__ALIVE_MS);
+
+    if (last->node != report->node)
+        return entry;
+    /* The faults of a node that keeps relapsing add up. */
+    if (strcmp(report->fault, tide_raft_fault_name(TIDE_RAFT_FAULT_RECOVERING)) == 0)
+        entry.fault_ms = last->fault_ms;
+    else if (report->fault[0] != 0)
+        entry.fault_ms = last->fault_ms + passed_ms;
+    /* The memory of a replica that has left is freed with a delay, so the time begins anew. */
+    if (report->memory_bytes >
+            report->memory_limit_bytes / 100 * TIDE_PLACEMENT_MEMORY_PERCENT_MAX &&
+        report->n_shards == last->kept->report->n_shards)
+        entry.memory_pressure_ms = last->memory_pressure_ms + passed_ms;
+    return entry;
+}
+
 uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *report,
                              struct tide_arena *arena)
 {
@@ -69,9 +97,11 @@ uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *repo
             slot = at;
     }
     if (complete_locked(kept, report, slot->node == report->node ? slot->kept : NULL)) {
+        const struct tide__node_report entry = entry_after(slot, kept);
+
         number = report->number;
         reports_unref_locked(slot->kept);
-        *slot = (struct tide__node_report){report->node, tide_clock_mono_ms(), kept};
+        *slot = entry;
     } else {
         reports_unref_locked(kept);
     }
@@ -162,6 +192,9 @@ bool tide__reports_known(struct tide_control *control, const struct tide_cluster
             kept[i] = report->kept;
             kept[i]->refs++;
             out[i].report = kept[i]->report;
+            out[i].failed =
+                control->dead_after_ms > 0 && report->fault_ms >= control->dead_after_ms;
+            out[i].memory_pressure = report->memory_pressure_ms >= MEMORY_PRESSURE_MS;
             ms_ago[i] = now_ms - report->received_ms;
         }
     }

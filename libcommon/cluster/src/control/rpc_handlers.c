@@ -238,8 +238,13 @@ static void status_write(struct tide_control *control, const struct tide_cluster
     Cluster__NodeStatus nodes[TIDE_CLUSTER_NODES_MAX], *list[TIDE_CLUSTER_NODES_MAX];
     Cluster__Status status;
     struct tide_buf bytes = {0};
+    uint32_t unplaced[TIDE_RESOURCES] = {0};
 
+    if (tide_placement_unplaced(map, known, map->node_count, unplaced) != TIDE_OK)
+        out->failed = true;
     cluster__status__init(&status);
+    status.unplaced_for_disk = unplaced[TIDE_RESOURCE_DISK];
+    status.unplaced_for_memory = unplaced[TIDE_RESOURCE_MEMORY];
     status.control_leader = leader;
     status.format_left_ms = (uint64_t)tide__format_left_ms(control, map);
     status.nodes = list;

@@ -94,7 +94,8 @@ void tide__placement_count(struct tide__placement *p)
         struct tide__placement_node *node = &p->nodes[i];
 
         node->load = node->joins = node->leads = node->leaves = 0;
-        node->room_bytes = node->spare_bytes;
+        for (int r = 0; r < TIDE_RESOURCES; r++)
+            node->usage[r].staying = node->usage[r].leaving = 0;
     }
     p->moving = 0;
     for (uint32_t s = 0; s <= p->map->shard_count; s++) {
@@ -105,13 +106,16 @@ void tide__placement_count(struct tide__placement *p)
         for (uint32_t i = 0; i < shard->replica_count; i++) {
             const struct tide_cluster_replica *replica = &shard->replicas[i];
             uint32_t node = tide__placement_node_of(p->map, replica->id);
+            const bool leaves = replica->state == TIDE_REPLICA_LEAVING || replica->replaced;
 
             if (node == UINT32_MAX)
                 continue;
-            if (replica->state == TIDE_REPLICA_LEAVING || replica->replaced)
-                p->nodes[node].leaves++;
-            else
-                p->nodes[node].room_bytes -= p->sizes[s];
+            p->nodes[node].leaves += leaves;
+            for (int r = 0; r < TIDE_RESOURCES; r++) {
+                struct tide__placement_usage *usage = &p->nodes[node].usage[r];
+
+                *(leaves ? &usage->leaving : &usage->staying) += p->sizes[s][r];
+            }
             if (replica->state == TIDE_REPLICA_LEAVING)
                 continue;
             if (replica->state == TIDE_REPLICA_JOINING) {
@@ -182,7 +186,7 @@ static uint32_t least_needed(const struct tide__placement *p, uint32_t number)
                (uint64_t)(p->map->nodes[node].state != TIDE_NODE_ACTIVE) << 59 |
                (uint64_t)!tide__placement_healthy(p, number, replica->id) << 58 |
                (uint64_t)tide__placement_replicas_in_zone(p, shard, node, replica->id) << 40 |
-               (uint64_t)!tide__placement_has_free(p, node, 0, TIDE__DISK_FREE_PERCENT_MIN) << 39 |
+               (uint64_t)(tide__placement_overload(p, node) != TIDE_RESOURCES) << 39 |
                (uint64_t)!tide__placement_in_copyset(p, number, node) << 38 |
                (uint64_t)p->nodes[node].load << 1 | 1;
         /* Rather not the leader, which would first have to transfer leadership. */
@@ -356,7 +360,8 @@ static void nodes_init(struct tide__placement *p, const struct tide_placement_no
         for (uint32_t j = 0; j < known_count; j++) {
             if (known[j].id != node->id || node->state == TIDE_NODE_REMOVED)
                 continue;
-            out->gone = known[j].dead;
+            out->gone = known[j].dead || known[j].failed;
+            out->memory_pressure = known[j].memory_pressure;
             out->needed = known[j].report == NULL || known[j].report->blocks_needed;
             out->alive = known[j].alive && !known[j].dead;
             out->full =
@@ -392,30 +397,63 @@ static void leaders_init(struct tide__placement *p, const struct tide_placement_
     }
 }
 
+static void placement_free(struct tide__placement *p)
+{
+    tide_cluster_map_free(p->map);
+    tide_mem_free(p->leaders);
+    tide_mem_free(p);
+}
+
+/* Returns the state before a step, with a copy of the map, or NULL if there is no memory. */
+static struct tide__placement *placement_new(const struct tide_cluster_map *map,
+                                             const struct tide_placement_node *nodes,
+                                             uint32_t node_count)
+{
+    struct tide__placement *p = tide_mem_new(sizeof(*p));
+
+    if (p == NULL)
+        return NULL;
+    p->leaders = tide_mem_array(map->shard_count + 1u, sizeof(*p->leaders));
+    if (p->leaders == NULL || tide_cluster_map_copy(map, &p->map) != TIDE_OK) {
+        placement_free(p);
+        return NULL;
+    }
+    nodes_init(p, nodes, node_count);
+    leaders_init(p, nodes, node_count);
+    tide__placement_resources(p, nodes, node_count);
+    tide__placement_count(p);
+    return p;
+}
+
+enum tide_err tide_placement_unplaced(const struct tide_cluster_map *map,
+                                      const struct tide_placement_node *nodes, uint32_t node_count,
+                                      uint32_t counts[TIDE_RESOURCES])
+{
+    struct tide__placement *p = placement_new(map, nodes, node_count);
+
+    if (p == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    memset(counts, 0, TIDE_RESOURCES * sizeof(counts[0]));
+    for (uint32_t s = 0; s < map->shard_count; s++) {
+        const enum tide_resource lacking = tide__placement_shortage(p, s);
+
+        if (lacking != TIDE_RESOURCES)
+            counts[lacking]++;
+    }
+    placement_free(p);
+    return TIDE_OK;
+}
+
 enum tide_err tide_placement_step(const struct tide_cluster_map *map,
                                   const struct tide_placement_node *nodes, uint32_t node_count,
                                   const struct tide_placement_options *options,
                                   struct tide_cluster_map **out)
 {
-    struct tide__placement *p = tide_mem_new(sizeof(*p));
-    enum tide_err err = p == NULL ? TIDE_ERR_NO_MEMORY : tide_cluster_map_copy(map, &p->map);
+    struct tide__placement *p = placement_new(map, nodes, node_count);
 
-    if (err == TIDE_OK) {
-        p->leaders = tide_mem_array(map->shard_count + 1u, sizeof(*p->leaders));
-        if (p->leaders == NULL)
-            err = TIDE_ERR_NO_MEMORY;
-    }
-    if (err != TIDE_OK) {
-        if (p != NULL)
-            tide_cluster_map_free(p->map);
-        tide_mem_free(p);
-        return err;
-    }
+    if (p == NULL)
+        return TIDE_ERR_NO_MEMORY;
     p->options = *options;
-    nodes_init(p, nodes, node_count);
-    leaders_init(p, nodes, node_count);
-    tide__placement_disks(p, nodes, node_count);
-    tide__placement_count(p);
     for (uint32_t i = 0; i < node_count; i++)
         if (nodes[i].report != NULL)
             begun_progress(p, nodes[i].report);
@@ -435,15 +473,13 @@ enum tide_err tide_placement_step(const struct tide_cluster_map *map,
     drained_progress(p);
     for (uint32_t s = 0; s <= map->shard_count; s++)
         forget_initial(tide__placement_shard(p, s));
+    *out = NULL;
     if (p->changed) {
         p->map->version++;
         *out = p->map;
-    } else {
-        *out = NULL;
-        tide_cluster_map_free(p->map);
+        p->map = NULL;
     }
-    tide_mem_free(p->leaders);
-    tide_mem_free(p);
+    placement_free(p);
     return TIDE_OK;
 }
 

@@ -11,9 +11,18 @@
 /* With this many nodes or more, group 0 has five replicas, so that it survives the loss of two. */
 #define TIDE__CONTROL_LARGE_NODES 7u
 
+/* One resource of a node, in bytes. */
+struct tide__placement_usage {
+    double capacity; /* What the node may use; 0: unknown, and it counts as empty. */
+    double spare;    /* What would be free if the node had no replicas. */
+    double staying;  /* What its replicas take when all moves have ended. */
+    double leaving;  /* What those take that are leaving or being replaced. */
+    double handoff;  /* What it keeps of replicas that have left. */
+};
+
 struct tide__placement_node {
     bool alive;
-    bool gone;       /* It is dead or removed: others get its replicas. */
+    bool gone;       /* It is dead, failed or removed: others get its replicas. */
     bool usable;     /* It is active and not gone: it gets its share of replicas. */
     bool full;       /* It is alive, and its disk takes no writes. */
     bool target;     /* It is usable and alive and not full: it may get replicas and leads. */
@@ -24,9 +33,8 @@ struct tide__placement_node {
     uint32_t leads;  /* Shards that this node should lead. */
     uint32_t leaves; /* Replicas that are leaving or being replaced here. */
 
-    double disk_bytes;  /* Part of its disk that it may use; 0: unknown, and it counts as empty. */
-    double spare_bytes; /* Free bytes of these if the node had no replicas. */
-    double room_bytes;  /* Free bytes of these when all moves have ended. */
+    bool memory_pressure;
+    struct tide__placement_usage usage[TIDE_RESOURCES];
 };
 
 /* The last report of a shard's leader. */
@@ -41,8 +49,8 @@ struct tide__placement {
     struct tide_placement_options options;
     struct tide__placement_node nodes[TIDE_CLUSTER_NODES_MAX];
     struct tide__placement_leader *leaders; /* One for each shard, then that of group 0. */
-    /* Size of a whole replica of each shard on a disk: that of the largest one now. */
-    double sizes[TIDE_SHARDS_MAX + 1];
+    /* Size of a whole replica of each shard: that of the largest one now. */
+    double sizes[TIDE_SHARDS_MAX + 1][TIDE_RESOURCES];
     uint32_t moving; /* Shards with a joining replica. */
     bool changed;
 };
@@ -82,9 +90,12 @@ static inline bool tide__placement_in_copyset(const struct tide__placement *p, u
 }
 
 /* Starts as many moves as the options allow. The most urgent come first: replacing lost replicas,
- * emptying nodes that drain, spreading over zones, relieving full disks, bringing replicas into the
+ * emptying nodes that drain, spreading over zones, relieving full nodes, bringing replicas into the
  * copyset of their shard, then balancing the load within each copyset. */
 void tide__placement_moves(struct tide__placement *p);
+/* Returns the resource for lack of which the shard gets no replica that it needs, or
+ * TIDE_RESOURCES. */
+enum tide_resource tide__placement_shortage(const struct tide__placement *p, uint32_t shard);
 /* Returns whether a move of this shard may begin: no other move and no split is under way, and
  * the shard has a leader to carry it out. */
 bool tide__placement_is_idle(const struct tide__placement *p, uint32_t shard);
@@ -98,31 +109,34 @@ bool tide__placement_find_balancing_move(const struct tide__placement *p, bool g
  * leadership. */
 void tide__placement_leads(struct tide__placement *p, uint32_t paths_max);
 
-/* ---- disk_balance.c ---- */
+/* ---- resources.c ---- */
 
-/* A node gives replicas away while less than this part of its disk is free, in percent. No replica
- * comes to a node that would then have less free. */
-#define TIDE__DISK_FREE_PERCENT_MIN 10
-/* A replica that could stay where it is moves only to a node that has this much free afterwards. So
- * none oscillates. */
-#define TIDE__DISK_FREE_PERCENT_TARGET 20
+/* How much of a resource stays free. The gap between the two keeps replicas from oscillating. */
+enum tide__headroom {
+    TIDE__HEADROOM_MIN,    /* After any move. A node with less gives replicas away. */
+    TIDE__HEADROOM_TARGET, /* After the move of a replica that could stay where it is. */
+    TIDE__HEADROOMS
+};
 
-/* Notes the disks of the nodes, and what shards take there. */
-void tide__placement_disks(struct tide__placement *p, const struct tide_placement_node *known,
-                           uint32_t known_count);
-/* Returns whether at least this part of the node's disk will be free, in percent, once it has got
- * more bytes. On a disk that is much larger than its replicas, a tenth of the percentage times
- * their size is enough. */
-bool tide__placement_has_free(const struct tide__placement *p, uint32_t node, double more,
-                              uint32_t percent);
-/* Returns whether a replica of this size may move only to balance the load. Afterwards all
+/* Notes the resources of the nodes, and what shards take of them. */
+void tide__placement_resources(struct tide__placement *p, const struct tide_placement_node *known,
+                               uint32_t known_count);
+/* Return whether the node keeps the headroom with a new replica of the shard: of one resource, and
+ * of all. */
+bool tide__placement_has_room(const struct tide__placement *p, uint32_t shard, uint32_t node,
+                              enum tide_resource resource, enum tide__headroom headroom);
+bool tide__placement_fits(const struct tide__placement *p, uint32_t shard, uint32_t node,
+                          enum tide__headroom headroom);
+/* Returns whether a replica may move only to balance the load. It must fit, and afterwards all
  * replicas on `to` can double in size, or its disk is no fuller than that of `from` now. Otherwise
  * the disk would soon be full, and the replica would move on. */
-bool tide__placement_may_balance(const struct tide__placement *p, double bytes, uint32_t from,
+bool tide__placement_may_balance(const struct tide__placement *p, uint32_t shard, uint32_t from,
                                  uint32_t to);
-/* Finds the single move that helps the nodes with nearly full disks most: that of the largest
- * shard. Returns false if there is none. */
-bool tide__placement_find_disk_move(const struct tide__placement *p, uint32_t *shard,
-                                    uint64_t *replica, uint32_t *to);
+/* Returns the resource for which a node should give replicas away, or TIDE_RESOURCES. */
+enum tide_resource tide__placement_overload(const struct tide__placement *p, uint32_t node);
+/* Finds the move that helps an overloaded node most: that of the largest shard that fits elsewhere.
+ * Returns false if there is none. */
+bool tide__placement_find_shedding_move(const struct tide__placement *p, uint32_t from,
+                                        uint32_t *shard, uint64_t *replica, uint32_t *to);
 
 #endif

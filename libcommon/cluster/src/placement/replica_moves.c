@@ -1,10 +1,10 @@
 /* Chooses which moves to begin. The order is: replacing lost replicas, emptying nodes that drain,
- * spreading over zones, relieving full disks, bringing replicas into the copyset of their shard,
+ * spreading over zones, relieving full nodes, bringing replicas into the copyset of their shard,
  * balancing the load within each copyset.
  *
  * Moving comes to an end, because no move undoes one of the same or a more urgent kind: the
- * replicas of a shard never share more zones than before, a disk that has got a replica for the
- * sake of another disk has more room left than one that gives any away, and a load is evened only
+ * replicas of a shard never share more zones than before, a node that has got a replica for the
+ * sake of another node has more room left than one that gives any away, and a load is evened only
  * between nodes of one copyset that differ by two or more. */
 #include "placement_private.h"
 
@@ -31,7 +31,7 @@ bool tide__placement_is_idle(const struct tide__placement *p, uint32_t number)
     return may_repair(p, number) && !tide_cluster_map_is_splitting(p->map, number);
 }
 
-static bool has_room(const struct tide__placement *p, uint32_t number)
+static bool may_begin(const struct tide__placement *p, uint32_t number)
 {
     /* Group 0 is small, and there is only one. */
     return number == p->map->shard_count || p->moving < p->options.moves_max;
@@ -39,14 +39,13 @@ static bool has_room(const struct tide__placement *p, uint32_t number)
 
 /* Returns the best node for a new replica of the shard, which replaces the replica without (0: it
  * replaces none). The zone of the node may have at most mates_max other replicas of the shard, and
- * its disk must have free_min percent free afterwards. Returns UINT32_MAX if no node fits. Unless
+ * the node must keep the headroom. Returns UINT32_MAX if no node fits. Unless
  * the move is urgent, it waits for a busy node of the copyset: from another node the replica would
  * have to move again. */
 static uint32_t choose_target(const struct tide__placement *p, uint32_t number, uint64_t without,
-                              uint32_t mates_max, uint32_t free_min, bool urgent)
+                              uint32_t mates_max, enum tide__headroom headroom, bool urgent)
 {
     const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
-    const double bytes = p->sizes[number];
     bool control = number == p->map->shard_count;
     uint64_t best_rank = UINT64_MAX;
     uint32_t best = UINT32_MAX;
@@ -58,12 +57,11 @@ static uint32_t choose_target(const struct tide__placement *p, uint32_t number, 
         uint64_t rank;
 
         if (!node->target || tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL ||
-            (busy && urgent) || !tide__placement_has_free(p, n, bytes, free_min))
+            (busy && urgent) || !tide__placement_fits(p, number, n, headroom))
             continue;
         mates = tide__placement_replicas_in_zone(p, shard, n, without);
         rank = (uint64_t)mates << 33 |
-               (uint64_t)!tide__placement_has_free(p, n, bytes, TIDE__DISK_FREE_PERCENT_TARGET)
-                   << 32 |
+               (uint64_t)!tide__placement_fits(p, number, n, TIDE__HEADROOM_TARGET) << 32 |
                (uint64_t)!tide__placement_in_copyset(p, number, n) << 31 | (uint64_t)busy << 30 |
                node->load;
         if (mates <= mates_max && rank < best_rank) {
@@ -157,7 +155,7 @@ static void repair(struct tide__placement *p, uint32_t number)
 
     if (without == 0 && shard->replica_count >= tide__placement_wanted(p, number))
         return;
-    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN, true);
+    to = choose_target(p, number, without, UINT32_MAX, TIDE__HEADROOM_MIN, true);
     if (to != UINT32_MAX)
         begin_move(p, number, without, to);
 }
@@ -169,7 +167,7 @@ static void drain(struct tide__placement *p, uint32_t number)
 
     if (without == 0)
         return;
-    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN, false);
+    to = choose_target(p, number, without, UINT32_MAX, TIDE__HEADROOM_MIN, false);
     if (to != UINT32_MAX)
         begin_move(p, number, without, to);
 }
@@ -181,9 +179,31 @@ static void spread(struct tide__placement *p, uint32_t number)
 
     if (mates == 0)
         return;
-    to = choose_target(p, number, without, mates - 1, TIDE__DISK_FREE_PERCENT_TARGET, false);
+    to = choose_target(p, number, without, mates - 1, TIDE__HEADROOM_TARGET, false);
     if (to != UINT32_MAX)
         begin_move(p, number, without, to);
+}
+
+enum tide_resource tide__placement_shortage(const struct tide__placement *p, uint32_t number)
+{
+    const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
+    enum tide_resource lacking = TIDE_RESOURCES;
+
+    if (!may_repair(p, number) ||
+        (on_gone_node(p, number) == 0 && on_draining_node(p, shard) == 0 &&
+         shard->replica_count >= tide__placement_wanted(p, number)))
+        return TIDE_RESOURCES;
+    for (uint32_t n = 0; n < p->map->node_count; n++) {
+        if (!p->nodes[n].usable || !p->nodes[n].alive ||
+            tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL)
+            continue;
+        if (tide__placement_fits(p, number, n, TIDE__HEADROOM_MIN))
+            return TIDE_RESOURCES;
+        lacking = tide__placement_has_room(p, number, n, TIDE_RESOURCE_DISK, TIDE__HEADROOM_MIN)
+                      ? TIDE_RESOURCE_MEMORY
+                      : TIDE_RESOURCE_DISK;
+    }
+    return lacking;
 }
 
 /* ---- Evenness ---- */
@@ -207,7 +227,7 @@ static bool may_move(const struct tide__placement *p, uint32_t number, uint64_t 
 
     return tide__placement_in_copyset(p, number, to) &&
            tide_cluster_shard_replica_on(shard, p->map->nodes[to].id) == NULL &&
-           tide__placement_may_balance(p, p->sizes[number], from, to) &&
+           tide__placement_may_balance(p, number, from, to) &&
            tide__placement_replicas_in_zone(p, shard, to, replica) <=
                tide__placement_replicas_in_zone(p, shard, from, replica);
 }
@@ -256,7 +276,7 @@ static void gather_slowly(struct tide__placement *p)
         if (p->nodes[n].leaves > 0)
             return;
     for (size_t i = 0; i < sizeof(gaps) / sizeof(gaps[0]); i++)
-        for (uint32_t s = 0; s < p->map->shard_count && p->moving == 0 && has_room(p, s); s++)
+        for (uint32_t s = 0; s < p->map->shard_count && p->moving == 0 && may_begin(p, s); s++)
             gather(p, s, gaps[i]);
 }
 
@@ -308,7 +328,6 @@ bool tide__placement_find_balancing_move(const struct tide__placement *p, bool g
             for (uint32_t hi = 0; hi < p->map->node_count; hi++) {
                 if (!p->nodes[hi].usable || p->nodes[hi].load != low->load + gap ||
                     p->map->nodes[hi].copyset != p->map->nodes[lo].copyset ||
-                    !tide__placement_may_balance(p, 0, hi, lo) ||
                     !balance_between(p, hi, lo, gentle, number, replica))
                     continue;
                 *to = lo;
@@ -328,12 +347,12 @@ void tide__placement_moves(struct tide__placement *p)
     for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++)
         /* Group 0 comes first, since everything else depends on it. */
         for (uint32_t s = p->map->shard_count + 1; s-- > 0;)
-            if (has_room(p, s) &&
+            if (may_begin(p, s) &&
                 (reasons[i] == repair ? may_repair(p, s) : tide__placement_is_idle(p, s)))
                 reasons[i](p, s);
-    while (p->moving < p->options.moves_max &&
-           tide__placement_find_disk_move(p, &number, &replica, &to))
-        begin_move(p, number, replica, to);
+    for (uint32_t n = 0; n < p->map->node_count && p->moving < p->options.moves_max; n++)
+        if (tide__placement_find_shedding_move(p, n, &number, &replica, &to))
+            begin_move(p, number, replica, to);
     for (uint32_t s = 0; s < p->map->shard_count && p->moving < p->options.moves_max; s++)
         gather(p, s, 2);
     while (p->moving < p->options.moves_max &&

@@ -6,12 +6,20 @@
  * A step changes as little as it can, and only a few shards move at a time.
  *
  * The nodes form copysets: disjoint groups of as many nodes as a shard has replicas, with the spare
- * nodes added to some of them. All replicas of a shard are in one copyset, unless disks are full.
- * So a node replicates to a few others, however large the cluster is. */
+ * nodes added to some of them. All replicas of a shard are in one copyset, unless nodes are full.
+ * So a node replicates to a few others, however large the cluster is.
+ *
+ * Capacity comes before all of this: no replica goes to a node that lacks the disk space or the
+ * memory for it, even if its shard then stays under-replicated. */
 #ifndef TIDE_CLUSTER_PLACEMENT_H
 #define TIDE_CLUSTER_PLACEMENT_H
 
 #include "tide/cluster/report.h"
+
+/* No move fills a node beyond this part of its memory limit. From 85 %, it refuses new series. */
+#define TIDE_PLACEMENT_MEMORY_PERCENT_MAX 80u
+
+enum tide_resource { TIDE_RESOURCE_DISK, TIDE_RESOURCE_MEMORY, TIDE_RESOURCES };
 
 struct tide_placement_options {
     uint32_t moves_max; /* How many shards of the cluster may have a joining replica at a time. */
@@ -26,6 +34,9 @@ struct tide_placement_node {
     bool alive; /* It has reported within the last seconds. */
     bool dead;  /* It has been unreachable for so long that other nodes get its replicas. */
     const Cluster__Report *report; /* Its last report; NULL: none has come. */
+    bool failed; /* It has been unhealthy for so long that other nodes get its replicas. */
+    /* It has been above TIDE_PLACEMENT_MEMORY_PERCENT_MAX for longer than a query takes. */
+    bool memory_pressure;
 };
 
 /* Makes the first map of a new cluster, with all shards and group 0 spread over these nodes. Their
@@ -41,6 +52,12 @@ TIDE_CHECK_RESULT enum tide_err tide_placement_step(const struct tide_cluster_ma
                                                     uint32_t node_count,
                                                     const struct tide_placement_options *options,
                                                     struct tide_cluster_map **out);
+/* Counts the shards that need a replica for a repair or a drain, and get none because no node has
+ * room. Each counts once, for a resource that is lacking. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_placement_unplaced(const struct tide_cluster_map *map,
+                                                        const struct tide_placement_node *nodes,
+                                                        uint32_t node_count,
+                                                        uint32_t counts[TIDE_RESOURCES]);
 
 /* Makes the next map, which begins to split a shard at the position that halves its bytes.
  * Errors with diag: TIDE_ERR_UNAVAILABLE, not now; TIDE_ERR_NOT_FOUND, TIDE_ERR_INVALID,

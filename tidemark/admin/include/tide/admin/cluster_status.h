@@ -38,8 +38,13 @@ TIDE_CHECK_RESULT enum tide_err tide_replicas_ready(const struct tide_cluster_ma
 TIDE_CHECK_RESULT enum tide_err tide_blocks_ready(const struct tide_cluster_map *map, uint32_t node,
                                                   const Cluster__Report *report, bool *is_complete,
                                                   struct tide_diag *diag);
-/* Returns whether a shard has too few replicas in the map, and may get one on this node. Pure. */
-bool tide_shard_needs_node(const struct tide_cluster_map *map, uint32_t shard, uint32_t node);
+/* Returns TIDE_OK if the cluster has made up for any node that the new `node` replaces: each shard
+ * has all its replicas with their blocks, or one on each usable node. Only reports since the new
+ * node joined count. A shard without a quorum cannot be repaired, and only clears *is_complete.
+ * Pure. Errors with diag: TIDE_ERR_UNAVAILABLE. */
+TIDE_CHECK_RESULT enum tide_err tide_replication_ready(const struct tide_cluster_status *status,
+                                                       uint32_t node, uint64_t joined_ms_ago,
+                                                       bool *is_complete, struct tide_diag *diag);
 
 /* Appends the state as a JSON object: docs/api.md, "Cluster". */
 void tide_cluster_status_json(const struct tide_cluster_status *status, struct tide_buf *out);
@@ -57,6 +62,7 @@ void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *o
 enum tide_alarm {
     TIDE_ALARM_LOST_QUORUM,
     TIDE_ALARM_UNDER_REPLICATED,
+    TIDE_ALARM_INSUFFICIENT_CAPACITY,
     TIDE_ALARM_DISK_FULL,
     TIDE_ALARM_UNHEALTHY_NODE,
     TIDE_ALARM_MISSING_BLOCKS,
