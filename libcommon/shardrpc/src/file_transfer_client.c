@@ -295,11 +295,15 @@ static enum tide_err fetch_with_retries(struct fetch *f, struct tide_cluster_vie
         if (f->request.offset > before)
             progress_ms = tide_clock_mono_ms();
         if (err == TIDE_ERR_UNAVAILABLE) {
+            /* Before the first byte, nothing is lost if the caller turns to another node. */
+            const int64_t give_up_ms =
+                f->request.offset == 0 ? limits->stall_ms : limits->give_up_ms;
+
             tide_metric_add(&broken, 1);
             sleep_until(tide_clock_mono_ms() + PAUSE_MS, stop);
             if (atomic_load_explicit(stop, memory_order_relaxed))
                 err = TIDE_ERR_CANCELED;
-            else if (tide_clock_mono_ms() - progress_ms < limits->give_up_ms)
+            else if (tide_clock_mono_ms() - progress_ms < give_up_ms)
                 continue;
         }
         if (err != TIDE_OK)

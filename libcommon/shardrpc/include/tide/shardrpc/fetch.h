@@ -37,8 +37,8 @@ void tide_fetch_server_free(struct tide_fetch_server *server);
 /* Copies file name of shard from node to path, not faster than bytes_per_s (0: no limit), and makes
  * the file durable. shard is ignored if name is that of a block. Blocks. If the connection breaks,
  * or brings nothing for ten seconds, the transfer continues on a new one. It ends when *stop is set
- * (TIDE_ERR_CANCELED) or when nothing has come for a minute (TIDE_ERR_UNAVAILABLE). An incomplete
- * file is called path.tmp, and is deleted after a failure.
+ * (TIDE_ERR_CANCELED) or when nothing has come for a minute, or for the first ten seconds
+ * (TIDE_ERR_UNAVAILABLE). An incomplete file is called path.tmp, and is deleted after a failure.
  *
  * Errors with diag, which names file and offset: TIDE_ERR_CORRUPT, a checksum or the length of the
  * file is wrong; the error of the server's open; TIDE_ERR_IO, TIDE_ERR_DISK_FULL,
