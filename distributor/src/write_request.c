@@ -459,6 +459,9 @@ static void finish(struct write_request *request)
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
         tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.max_tenants)");
     }
+    if (request->err == TIDE_ERR_NO_MEMORY)
+        tide_diag_set(&request->outcome.diag,
+                      "an ingester is out of memory (storage.memory_limit)");
     if (request->err == TIDE_ERR_OVERLOADED)
         tide_diag_set(&request->outcome.diag,
                       "old samples have to wait until blocks are written: send again");

@@ -75,7 +75,7 @@ static void test_admission__new_series_and_large_tenants_go_first(void **state)
     }
     atomic_store(&percent, 98);
     for (int n = 0; n < 20; n++) {
-        assert_int_equal(write_at(store, "large", n, 4000), TIDE_ERR_UNAVAILABLE);
+        assert_int_equal(write_at(store, "large", n, 4000), TIDE_ERR_NO_MEMORY);
         assert_int_equal(write_at(store, "small", n, 4000), TIDE_OK);
     }
     /* A replay decides as the first time did, whatever memory there is by then. */

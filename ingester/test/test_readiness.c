@@ -82,7 +82,7 @@ static void test_readiness__lets_through_once_it_is_open(void **state)
 
     tide_ingester_readiness_set(&readiness, store->ingester);
     admits = TIDE_ERR_UNAVAILABLE;
-    assert_int_equal(push(&readiness), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(push(&readiness), TIDE_ERR_NO_MEMORY);
     admits = TIDE_OK;
     assert_int_equal(push(&readiness), TIDE_ERR_NOT_LEADER); /* The ingester has no such shard. */
     assert_int_equal(read(&readiness), TIDE_OK);

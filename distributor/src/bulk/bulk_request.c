@@ -145,6 +145,8 @@ static void end_round(struct bulk_request *request)
     } else if (err == TIDE_OK || request->base.due_ms != 0) {
         tide__slow_add(&request->base);
     } else {
+        if (err == TIDE_ERR_NO_MEMORY)
+            tide_diag_set(&request->diag, "an ingester is out of memory (storage.memory_limit)");
         if (err == TIDE_ERR_OVERLOADED)
             tide_diag_set(&request->diag, "%s arrive faster than they can be stored: send again",
                           request->signal->name);

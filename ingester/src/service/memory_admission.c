@@ -108,7 +108,7 @@ enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *si
     tide__state_unref(state);
     if (large && used >= LARGE_KNOWN_PERCENT) {
         tide_metric_add(&refused, 1);
-        return TIDE_ERR_UNAVAILABLE;
+        return TIDE_ERR_NO_MEMORY;
     }
     return some_new && (large || used >= NEW_PERCENT) ? leave_out_new(push) : TIDE_OK;
 }

@@ -21,7 +21,7 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
     if (ingester == NULL)
         refused.err = TIDE_ERR_NOT_LEADER;
     else if (readiness->admit != NULL && readiness->admit(NULL) != TIDE_OK)
-        refused.err = TIDE_ERR_UNAVAILABLE;
+        refused.err = TIDE_ERR_NO_MEMORY;
     if (refused.err != TIDE_OK) {
         tide_buf_deinit(bytes);
         done(done_context, &refused);

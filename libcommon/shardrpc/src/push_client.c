@@ -275,7 +275,7 @@ static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
 
     if (err == TIDE_OK)
         sink->shards[push->shard].failures = 0;
-    if (err == TIDE_ERR_DISK_FULL && push->full_since_ms == 0)
+    if (tide__push_is_full(err) && push->full_since_ms == 0)
         push->full_since_ms = now_ms;
     if (!sink->stopping && now_ms < push->deadline_ms &&
         tide__push_is_retryable(err, push->full_since_ms == 0 ? 0 : now_ms - push->full_since_ms)) {
@@ -525,7 +525,7 @@ static void expire(struct tide_push_client *sink, int64_t now_ms)
             continue;
         leave(push);
         all_remove(push);
-        give_up(push, push->why == TIDE_ERR_DISK_FULL ? push->why : TIDE_ERR_UNAVAILABLE);
+        give_up(push, tide__push_is_full(push->why) ? push->why : TIDE_ERR_UNAVAILABLE);
     }
 }
 

@@ -233,6 +233,7 @@ bool tide__push_is_retryable(enum tide_err err, int64_t full_ms)
     case TIDE_ERR_CANCELED:
         return true;
     case TIDE_ERR_DISK_FULL:
+    case TIDE_ERR_NO_MEMORY:
         return full_ms < TIDE__PUSH_DISK_FULL_MS;
     default: /* The same push would get the same response. */
         return false;

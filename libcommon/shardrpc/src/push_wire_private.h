@@ -54,12 +54,17 @@ TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_resp
 
 /* ---- What a response means for its push ---- */
 
-/* How long a push waits for another leader while its leader's disk is full. Such a leader does not
- * resign. */
+/* How long a push waits for another leader while its leader's disk or memory is full. Such a leader
+ * does not resign. */
 #define TIDE__PUSH_DISK_FULL_MS 2000
 
+static inline bool tide__push_is_full(enum tide_err err)
+{
+    return err == TIDE_ERR_DISK_FULL || err == TIDE_ERR_NO_MEMORY;
+}
+
 /* Returns whether a push that has failed with err is sent again. full_ms: for how long its leader's
- * disk has been full; 0: this is the first response that says so. */
+ * disk or memory has been full; 0: this is the first response that says so. */
 bool tide__push_is_retryable(enum tide_err err, int64_t full_ms);
 /* Returns how long a shard waits before it is tried again, after this many failures in a row. */
 int64_t tide__retry_delay_ms(uint32_t failures);

@@ -13,7 +13,7 @@ struct tide_ingester_readiness {
 };
 
 /* Initialises it as not ready. admit is called before each push; any result but TIDE_OK rejects the
- * push with TIDE_ERR_UNAVAILABLE. It may be NULL. */
+ * push with TIDE_ERR_NO_MEMORY. It may be NULL. */
 void tide_ingester_readiness_init(struct tide_ingester_readiness *readiness,
                                   enum tide_err (*admit)(struct tide_diag *diag));
 /* Passes pushes and reads to the ingester from now on, which must outlive all their callers. NULL
