@@ -224,7 +224,9 @@ static bool is_dropped(const struct tide_cluster_map *map, uint64_t replica)
 static void open_replica(struct tide__group0 *group, const struct tide_cluster_map *map,
                          uint64_t replica, bool recreate, bool initial)
 {
-    struct tide_raft_group_options options = {.id = GROUP_ID, .replica = replica};
+    /* If all disks are full, new nodes must still be able to join and to get replicas. */
+    struct tide_raft_group_options options = {
+        .id = GROUP_ID, .replica = replica, .uses_reserve = true};
     struct tide_diag diag = {""};
     enum tide_err err;
 

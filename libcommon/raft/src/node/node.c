@@ -148,6 +148,7 @@ static struct tide_raft_group *group_new(struct tide_raft_node *node,
     group->id = options->id;
     group->loop = &node->loops[options->id % node->loop_count];
     group->app = options->app;
+    group->uses_reserve = options->uses_reserve;
     group->replica = options->replica != 0 ? options->replica : TIDE__REPLICA_ALONE;
     for (uint32_t i = 0; i < options->voter_count; i++)
         group->voters.list[group->voters.count++] =
@@ -375,7 +376,7 @@ static enum tide_err refusal(const struct tide_raft_group *group, size_t len)
 
     if (atomic_load_explicit(&node->closing, memory_order_relaxed))
         return TIDE_ERR_UNAVAILABLE;
-    if (atomic_load_explicit(&node->disk_full, memory_order_relaxed))
+    if (atomic_load_explicit(&node->disk_full, memory_order_relaxed) && !group->uses_reserve)
         return TIDE_ERR_DISK_FULL;
     if (tide__node_write_err(node) != TIDE_OK)
         return tide__node_write_err(node);

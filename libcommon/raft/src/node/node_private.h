@@ -83,6 +83,7 @@ struct tide_raft_group {
     struct tide_raft_node *node;
     struct tide__loop *loop;
     struct tide_raft_app app;
+    bool uses_reserve;
     uint32_t id;
     uint64_t replica;
     /* The first voters. If count is 0, the group waits for a leader. */

@@ -107,6 +107,7 @@ struct tide_raft_group_options {
      * and fetches it. */
     struct tide_slice manifest;
     struct tide_raft_app app;
+    bool uses_reserve; /* It takes proposals even with less than disk_free_bytes_min. */
 };
 
 /* Opens the log and starts the threads. Errors, with the reason in diag: TIDE_ERR_CORRUPT,
