@@ -649,7 +649,7 @@ static const struct config_key keys[] = {
      .also_known_as = "dead_after"},
     {"cluster.split_series", CONFIG_INTEGER, AT(split_series), "500000", 0,
      .help = "A shard with more in-memory series is split. Shards are also split until they fill "
-             "all ingesters. 0 turns both off.",
+             "all ingesters, and by the size and number of their blocks. 0 turns all of this off.",
      .max = 10000000},
     {"cluster.max_concurrent_moves", CONFIG_INTEGER, AT(moves_max), "8", CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of shards whose replicas are moved at a time.",

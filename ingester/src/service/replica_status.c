@@ -59,6 +59,8 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         out->memory_bytes += tide__is_bulk(head->signal) ? 0 : usage.bytes;
         memory_bytes += usage.bytes;
     }
+    out->stored_bytes = state->blocks.bytes;
+    out->block_count = state->blocks.count;
     if (tide__disk_has_blocks(shard->ingester) &&
         state->blocks.bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
@@ -69,6 +71,22 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
     pthread_mutex_unlock(&shard->files_lock);
     out->disk_bytes += file_bytes;
     out->too_large_to_split = !has_room_to_split(shard->ingester, memory_bytes, file_bytes);
+}
+
+/* A catalog may be long, and changes far less often than it is reported. */
+static void add_catalog_positions(struct tide_shard *shard, struct shard_state *state,
+                                  Cluster__ShardReport *out)
+{
+    struct catalog_positions *known = &shard->catalog_positions;
+    const uint32_t epoch = state->routing_epoch;
+
+    if (known->epoch != epoch || known->count != out->block_count ||
+        known->bytes != out->stored_bytes)
+        *known = (struct catalog_positions){epoch, out->block_count, out->stored_bytes,
+                                            tide__split_position(state, SPLIT_BY_STORED_BYTES),
+                                            tide__split_position(state, SPLIT_BY_BLOCKS)};
+    out->stored_split_position = known->by_stored_bytes;
+    out->blocks_split_position = known->by_blocks;
 }
 
 /* Adds what decides about a split. Only for numbered reports, which are made one at a time. */
@@ -83,6 +101,7 @@ static void add_load(struct tide_shard *shard, Cluster__ShardReport *out)
         out->split_position = tide__split_position(state, SPLIT_BY_BYTES);
         out->series_split_position = tide__split_position(state, SPLIT_BY_SERIES);
         out->write_bytes_per_second = write_rate(shard);
+        add_catalog_positions(shard, state, out);
     }
     tide__state_unref(state);
 }

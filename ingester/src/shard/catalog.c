@@ -154,7 +154,7 @@ enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_
             (blocks->count - place) * sizeof(struct block *));
     blocks->list[place] = block;
     blocks->count++;
-    blocks->bytes += entry->bytes;
+    blocks->bytes += tide_block_part(entry, entry->bytes);
     note_block(blocks, entry, false);
     return TIDE_OK;
 }
@@ -164,7 +164,7 @@ static void block_free(struct catalog *blocks, struct block *block)
 {
     if (block == NULL)
         return;
-    blocks->bytes -= block->entry.bytes;
+    blocks->bytes -= tide_block_part(&block->entry, block->entry.bytes);
     note_block(blocks, &block->entry, true);
     tide_mem_free(block);
 }

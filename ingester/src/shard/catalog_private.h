@@ -23,7 +23,7 @@ struct tombstone;
 struct catalog {
     struct block **list; /* By rising name. */
     size_t count, capacity;
-    uint64_t bytes; /* Size of all blocks. */
+    uint64_t bytes; /* Size of all blocks. Of a shared one only its part counts. */
     struct tombstone **tombstones;
     size_t tombstone_count, tombstone_capacity;
     /* Index for the blocks that are being built from a seal; 0: none are. Tombstones with a higher

@@ -13,6 +13,7 @@
 
 #include "tide/base/forecast.h"
 #include "tide/base/format.h"
+#include "tide/base/map.h"
 #include "tide/base/worker.h"
 #include "tide/cluster/report.h"
 #include "tide/ingester/shard.h"
@@ -152,11 +153,24 @@ struct flush_timing {
     struct flush_wait wait;
 };
 
+/* The blocks of a tenant with a size limit, in all shards. */
+struct tenant_size {
+    struct tide_map_node node;
+    uint64_t bytes[TIDE_SIGNALS];
+};
+
 /* The last measurement of the bytes that a leader has applied. */
 struct write_rate {
     uint32_t epoch; /* The routing epoch in which it was taken. */
     int64_t at_ms;  /* By tide_clock_mono_ms(); 0: never. */
     uint64_t bytes, per_second;
+};
+
+/* Where to split a shard by its blocks, and the catalog for which that was calculated. */
+struct catalog_positions {
+    uint32_t epoch;
+    uint64_t count, bytes;
+    uint64_t by_stored_bytes, by_blocks;
 };
 
 /* One replica of a shard, on this node. */
@@ -195,6 +209,7 @@ struct tide_shard {
 
     _Atomic uint64_t written_bytes; /* Of the pushes applied in this process. Relaxed. */
     struct write_rate write_rate;   /* For numbered reports alone. */
+    struct catalog_positions catalog_positions; /* Likewise. */
 
     /* While the object store is being changed, for reports. Marks are those of the previous store.
      */
@@ -303,6 +318,8 @@ struct tide_ingester {
     struct readers readers;
     struct tide_worker *_Atomic size_worker; /* See size_retention.c. NULL: not started. */
     int64_t size_round_ms; /* For that worker: no round begins before this monotonic time. */
+    struct tide_map
+        tenant_sizes; /* Of struct tenant_size, from that worker. Under settings_lock. */
 
     struct throttle *throttle; /* Pushes of old samples that wait for queries. */
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
@@ -725,7 +742,7 @@ tide__apply_replace(struct tide_shard *shard, const Store__Replace *change, enum
 
 /* ---- split.c ---- */
 
-enum split_measure { SPLIT_BY_BYTES, SPLIT_BY_SERIES };
+enum split_measure { SPLIT_BY_BYTES, SPLIT_BY_SERIES, SPLIT_BY_STORED_BYTES, SPLIT_BY_BLOCKS };
 /* Returns the position that divides the shard most evenly without cutting a small tenant; 0: there
  * is none. Threads: any. */
 uint64_t tide__split_position(struct shard_state *state, enum split_measure measure);

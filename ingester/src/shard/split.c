@@ -45,24 +45,52 @@ static uint64_t weight_of(const struct head *head, enum split_measure measure)
     return 1 + usage.bytes + atomic_load_explicit(&head->written_bytes, memory_order_relaxed);
 }
 
+/* These two fill the list with unsorted weights, and return their number. */
+static size_t weigh_heads(struct shard_state *state, enum split_measure measure,
+                          struct tenant_weight *list)
+{
+    size_t count = 0;
+
+    TIDE__EACH_HEAD (head, state)
+        list[count++] =
+            (struct tenant_weight){tide_tenant_hash(head->tenant), weight_of(head, measure)};
+    return count;
+}
+
+static size_t weigh_blocks(const struct catalog *blocks, enum split_measure measure,
+                           struct tenant_weight *list)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < blocks->count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
+
+        if (i == 0 || !tide_slice_eq(entry->tenant, tide__catalog_at(blocks, i - 1)->tenant))
+            list[count++] = (struct tenant_weight){tide_tenant_hash(entry->tenant), 0};
+        list[count - 1].weight +=
+            measure == SPLIT_BY_BLOCKS ? 1 : tide_block_part(entry, entry->bytes);
+    }
+    return count;
+}
+
 /* Returns the weights of the tenants, sorted by hash, or NULL if there is no memory. */
 static struct tenant_weight *weights_new(struct shard_state *state, enum split_measure measure,
                                          size_t *count, uint64_t *total)
 {
+    const bool of_blocks = measure == SPLIT_BY_STORED_BYTES || measure == SPLIT_BY_BLOCKS;
     struct tenant_weight *list;
-    size_t heads = 0;
+    size_t weights = 0;
 
     pthread_rwlock_rdlock(&state->lock);
-    list = tide_mem_array(state->head_count, sizeof(*list));
-    TIDE__EACH_HEAD (head, state)
-        if (list != NULL)
-            list[heads++] =
-                (struct tenant_weight){tide_tenant_hash(head->tenant), weight_of(head, measure)};
+    list = tide_mem_array(of_blocks ? state->blocks.count : state->head_count, sizeof(*list));
+    if (list != NULL)
+        weights = of_blocks ? weigh_blocks(&state->blocks, measure, list)
+                            : weigh_heads(state, measure, list);
     pthread_rwlock_unlock(&state->lock);
-    tide_sort(list, heads, sizeof(*list), by_hash);
+    tide_sort(list, weights, sizeof(*list), by_hash);
     *count = 0;
     *total = 0;
-    for (size_t i = 0; i < heads; i++) {
+    for (size_t i = 0; i < weights; i++) {
         *total += list[i].weight;
         if (*count > 0 && list[*count - 1].hash == list[i].hash)
             list[*count - 1].weight += list[i].weight;
@@ -90,6 +118,18 @@ static uint64_t position_in(const struct tide_shard_range *range, struct tenant_
                                                               (double)tenant.weight));
 }
 
+/* Returns the position before or after the median tenant, whichever separates more from it; 0: both
+ * gain little. Cutting the tenant would leave all its blocks in both halves. */
+static uint64_t position_beside(struct tenant_weight median, uint64_t below, uint64_t total)
+{
+    const uint64_t above = total - below - median.weight;
+
+    if ((below > above ? below : above) <= total / CUT_TENANT_PART / 2)
+        return 0;
+    return below > above ? tide_position(median.hash, 0)
+                         : tide_position(median.hash, UINT32_MAX) + 1;
+}
+
 uint64_t tide__split_position(struct shard_state *state, enum split_measure measure)
 {
     const struct tide_shard_range *range = &state->range;
@@ -102,7 +142,9 @@ uint64_t tide__split_position(struct shard_state *state, enum split_measure meas
     for (; median + 1 < count && below + list[median].weight <= total / 2; median++)
         below += list[median].weight;
     if (count > 0)
-        position = position_in(range, list[median], total / 2 - below, total);
+        position = measure == SPLIT_BY_BLOCKS
+                       ? position_beside(list[median], below, total)
+                       : position_in(range, list[median], total / 2 - below, total);
     tide_mem_free(list);
     return position > range->first && position <= range->last && !tide__state_is_retired(state)
                ? position

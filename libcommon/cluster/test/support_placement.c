@@ -155,6 +155,7 @@ static void disk_report(const struct model *model, uint32_t id, Cluster__Report 
             continue;
         shard->disk_bytes = model->disks[shard->shard].on[id];
         shard->blocks_under_replicated_bytes = model->disks[shard->shard].bytes - shard->disk_bytes;
+        shard->stored_bytes = model->disks[shard->shard].bytes;
         shard->memory_bytes = model->disks[shard->shard].memory_bytes;
         report->blocks_moved_bytes -= shard->disk_bytes;
         report->memory_bytes += shard->memory_bytes;

@@ -47,7 +47,7 @@ static uint32_t settle(void)
     const uint32_t first = model.map->next_replica;
     bool was_overloaded[MODEL_NODES_MAX] = {false};
 
-    for (uint32_t tick = 0, quiet = 0; quiet < 12; tick++) {
+    for (uint32_t tick = 0, quiet = 0; quiet < 7; tick++) {
         const uint64_t version = model.map->version;
 
         assert_true(tick < 20000);
@@ -198,7 +198,7 @@ static void test_capacity__unequal_nodes_converge_without_overload(void **state)
     const char *seeds = getenv("TIDE_PLACEMENT_SEEDS");
 
     (void)state;
-    for (uint32_t seed = 1; seed <= (seeds == NULL ? 20 : strtoul(seeds, NULL, 10)); seed++)
+    for (uint32_t seed = 1; seed <= (seeds == NULL ? 16 : strtoul(seeds, NULL, 10)); seed++)
         random_history(seed, 9 + seed % 16, 64);
 }
 

@@ -13,11 +13,17 @@
 
 #define NODES_MAX 24u
 #define SHARDS_MAX 128u
+#define GIB (UINT64_C(1) << 30)
 
 /* A cluster with one tenant, whose series and writes are spread evenly over its keys. */
 static struct {
     struct tide_cluster_map *map;
     uint64_t series, bytes_per_second;
+    struct blocks {
+        uint64_t bytes, count;
+        uint64_t stream_bytes; /* Further bytes, which all have one key. */
+        bool in_s3;
+    } blocks;
     struct tide_placement_node nodes[NODES_MAX];
     Cluster__Report reports[NODES_MAX];
     Cluster__ShardReport shards[NODES_MAX][SHARDS_MAX], *lists[NODES_MAX][SHARDS_MAX];
@@ -45,6 +51,11 @@ static void report_shard(const struct tide_routing *routing, uint32_t number)
         report->write_bytes_per_second = c.bytes_per_second * tide_keys_count(keys) >> 32;
         report->split_position = report->series_split_position =
             tide_position(7, keys.first + (uint32_t)(tide_keys_count(keys) / 2));
+        report->stored_split_position = report->blocks_split_position = report->split_position;
+        report->stored_bytes = (c.blocks.bytes >> 32) * tide_keys_count(keys) +
+                               (tide_keys_have(keys, 12345) ? c.blocks.stream_bytes : 0);
+        report->disk_bytes = c.blocks.in_s3 ? GIB : GIB + report->stored_bytes;
+        report->block_count = c.blocks.count * tide_keys_count(keys) >> 32;
         c.lists[node][c.reports[node].n_shards++] = report;
     }
     shard->initial_count = 0;
@@ -60,6 +71,7 @@ static void report(void)
     for (uint32_t i = 0; i < c.map->node_count; i++) {
         cluster__report__init(&c.reports[i]);
         c.reports[i].map_version = c.map->version;
+        c.reports[i].disk_bytes = c.reports[i].disk_free_bytes = 1000 * GIB;
         c.reports[i].shards = c.lists[i];
         c.nodes[i] = (struct tide_placement_node){i + 1, .alive = true, .report = &c.reports[i]};
     }
@@ -120,6 +132,28 @@ static void shards_follow_size_load_and_nodes(void **state)
     assert_int_equal(shards_for(24, 100000, 1000), 32);
     assert_int_equal(shards_for(3, 20000000, 1000), 64);
     assert_int_equal(shards_for(6, 0, 50000000), 8);
+}
+
+static uint32_t shards_with(struct blocks blocks)
+{
+    uint32_t count;
+
+    c.blocks = blocks;
+    count = shards_for(3, 100, 100);
+    c.blocks = (struct blocks){0};
+    return count;
+}
+
+static void shards_follow_their_blocks(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_with((struct blocks){.bytes = 120 * GIB, .count = 20000}), 1);
+    assert_int_equal(shards_with((struct blocks){.bytes = 900 * GIB}), 8);
+    assert_int_equal(shards_with((struct blocks){.bytes = 900 * GIB, .in_s3 = true}), 1);
+    assert_int_equal(shards_with((struct blocks){.bytes = 50000 * GIB, .in_s3 = true}), 32);
+    assert_int_equal(shards_with((struct blocks){.count = 70000}), 4);
+    /* No split divides one stream. */
+    assert_int_equal(shards_with((struct blocks){.bytes = 40 * GIB, .stream_bytes = 800 * GIB}), 4);
 }
 
 static uint64_t position_for(uint64_t series, uint64_t bytes_per_second)
@@ -238,6 +272,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(shards_follow_size_load_and_nodes),
+        cmocka_unit_test(shards_follow_their_blocks),
         cmocka_unit_test(a_split_halves_what_caused_it),
         cmocka_unit_test(a_split_ends_when_the_new_shard_has_a_leader),
         cmocka_unit_test(a_split_delays_all_moves_but_those_from_decommissioned_nodes),

@@ -30,9 +30,9 @@ static void node_init(struct tide__placement *p, struct tide__placement_node *no
         disk->spare += (double)shard->disk_bytes;
         memory->spare += (double)shard->memory_bytes;
         size = p->sizes[shard->shard];
-        size[TIDE_RESOURCE_DISK] =
-            fmax(size[TIDE_RESOURCE_DISK],
-                 (double)shard->disk_bytes + (double)shard->blocks_under_replicated_bytes);
+        size[TIDE_RESOURCE_DISK] = fmax(size[TIDE_RESOURCE_DISK], (double)shard->disk_bytes);
+        if (shard->blocks_under_replicated_bytes > 0) /* All replicas may still be copying. */
+            size[TIDE_RESOURCE_DISK] = fmax(size[TIDE_RESOURCE_DISK], (double)shard->stored_bytes);
         size[TIDE_RESOURCE_MEMORY] = fmax(size[TIDE_RESOURCE_MEMORY], (double)shard->memory_bytes);
     }
 }

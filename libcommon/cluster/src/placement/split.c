@@ -5,6 +5,8 @@
 #include "map_private.h"
 #include "placement_private.h"
 
+#include <math.h>
+
 /* Smaller shards are not split to fill more nodes: each shard costs log entries and blocks. */
 #define SPREAD_SERIES_MIN 4000u
 #define SPREAD_BYTES_PER_SECOND_MIN (UINT64_C(1) << 20)
@@ -13,6 +15,10 @@
 #define SPREAD_SHARDS_PER_NODE_MAX 4u
 /* By how much a shard may exceed the share of one node. Shards of equal size differ a little. */
 #define SPREAD_TOLERANCE 1.15
+/* A fifth of what a catalog can hold. Checkpoints and compactors go through all blocks. */
+#define BLOCKS_MAX 20000u
+/* A tenant is not cut by size where its keys are this many times as dense as on average. */
+#define SKEW_MAX 6
 
 /* The reports of the nodes that are alive. */
 struct reports {
@@ -206,30 +212,94 @@ static struct thresholds thresholds_of(const struct reports *reports, uint32_t s
     return out;
 }
 
+/* Returns the stored bytes above which a shard is split. */
+static double stored_threshold(const struct reports *reports, uint32_t number)
+{
+    const struct tide_cluster_shard *shard = &reports->map->shards[number];
+    double threshold = (double)TIDE_PLACEMENT_SHARD_BYTES_MAX;
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const Cluster__Report *node = report_of(reports, shard->replicas[i].id);
+        const Cluster__ShardReport *own = tide_report_find_shard(node, number);
+
+        /* A replica that is smaller than its blocks has them in another store. */
+        if (own != NULL && own->stored_bytes > 0 && own->disk_bytes >= own->stored_bytes &&
+            node->disk_bytes > node->disk_reserve_bytes)
+            threshold = fmin(threshold, (double)(node->disk_bytes - node->disk_reserve_bytes) /
+                                            TIDE_PLACEMENT_SHARDS_PER_DISK);
+    }
+    return threshold;
+}
+
+/* Returns whether the split would cut a tenant whose bytes earlier cuts have failed to divide. They
+ * are then in a few series or streams, and each cut would rewrite them for nothing. */
+static bool is_skewed(const struct reports *reports, struct tide_split split, double stored_bytes)
+{
+    const uint32_t tenant = (uint32_t)(split.position >> 32);
+    uint32_t shards[TIDE_SHARDS_MAX], count;
+    struct tide_split_table *table;
+    struct tide_shard_range range;
+    struct tide_routing routing;
+    double total = 0;
+
+    if (split.position == tide_position(tenant, 0))
+        return false;
+    if (tide_split_table_new(&table) != TIDE_OK)
+        return true;
+    routing = tide_cluster_map_routing(reports->map, table);
+    range = tide_routing_range(&routing, split.parent);
+    count = tide_routing_tenant_shards(&routing, tenant, shards);
+    tide_split_table_free(table);
+    for (uint32_t i = 0; i < count; i++) {
+        const Cluster__ShardReport *leader = leader_of(reports, shards[i]);
+
+        total += leader == NULL ? 0 : (double)leader->stored_bytes;
+    }
+    return stored_bytes / (double)tide_keys_count(tide_shard_range_keys(&range, tenant)) >
+           SKEW_MAX * total / (double)tide_keys_count(TIDE_KEYS_ALL);
+}
+
+struct candidate {
+    struct tide_split split;
+    double excess; /* The size of the shard, divided by the threshold. */
+};
+
+/* Replaces *best if the shard exceeds a threshold by more, and a split helps against that. */
+static void consider(const struct reports *reports, struct thresholds thresholds,
+                     const Cluster__ShardReport *leader, struct candidate *best)
+{
+    const uint32_t s = leader->shard;
+    const double stored_bytes = (double)leader->stored_bytes;
+    enum { SERIES, WRITES, BLOCKS, STORED_BYTES, MEASURES };
+    const struct candidate by[MEASURES] = {
+        [SERIES] = {{s, leader->series_split_position}, (double)leader->series / thresholds.series},
+        [WRITES] = {{s, leader->split_position},
+                    (double)leader->write_bytes_per_second / thresholds.bytes_per_second},
+        [BLOCKS] = {{s, leader->blocks_split_position}, (double)leader->block_count / BLOCKS_MAX},
+        [STORED_BYTES] = {{s, leader->stored_split_position},
+                          stored_bytes / stored_threshold(reports, s)}};
+
+    for (int i = 0; i < MEASURES; i++)
+        if (by[i].split.position != 0 && by[i].excess > best->excess &&
+            obstacle(reports, s) == NULL &&
+            (i != STORED_BYTES || !is_skewed(reports, by[i].split, stored_bytes)))
+            *best = by[i];
+}
+
 /* Returns the split of the shard that exceeds a threshold most and can be split, at the position
  * that halves what it has too much of. The position is 0 if there is no such shard. */
 static struct tide_split largest(const struct reports *reports, struct thresholds thresholds)
 {
-    struct tide_split best = {0, 0};
-    double best_excess = 1;
+    struct candidate best = {.excess = 1};
 
     for (uint32_t s = 0; s < reports->map->shard_count; s++) {
         const Cluster__ShardReport *leader = leader_of(reports, s);
-        double by_series, by_load, excess;
-        uint64_t position;
 
         if (leader == NULL)
             continue;
-        by_series = (double)leader->series / thresholds.series;
-        by_load = (double)leader->write_bytes_per_second / thresholds.bytes_per_second;
-        excess = by_load > by_series ? by_load : by_series;
-        position = by_load > by_series ? leader->split_position : leader->series_split_position;
-        if (position != 0 && excess > best_excess && obstacle(reports, s) == NULL) {
-            best = (struct tide_split){s, position};
-            best_excess = excess;
-        }
+        consider(reports, thresholds, leader, &best);
     }
-    return best;
+    return best.split;
 }
 
 enum tide_err tide_placement_split_step(const struct tide_cluster_map *map,

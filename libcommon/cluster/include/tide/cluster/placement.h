@@ -19,6 +19,11 @@
 /* No move fills a node beyond this part of its memory limit. From 85 %, it refuses new series. */
 #define TIDE_PLACEMENT_MEMORY_PERCENT_MAX 80u
 
+/* A shard is split if its blocks take more than one part in so many of a disk, so that a replica
+ * fits into the free space of other nodes, or more than so many bytes in any store. */
+#define TIDE_PLACEMENT_SHARDS_PER_DISK 8u
+#define TIDE_PLACEMENT_SHARD_BYTES_MAX (UINT64_C(2) << 40)
+
 enum tide_resource { TIDE_RESOURCE_DISK, TIDE_RESOURCE_MEMORY, TIDE_RESOURCES };
 
 struct tide_placement_options {
@@ -68,7 +73,8 @@ TIDE_CHECK_RESULT enum tide_err tide_placement_split(const struct tide_cluster_m
                                                      struct tide_cluster_map **out,
                                                      struct tide_diag *diag);
 /* Like tide_placement_step(), but ends a split whose new shard has a leader, or begins to split a
- * shard that has too many series, or more series or writes than the share of one node. */
+ * shard that has too many series, blocks or stored bytes, or more series or writes than the share
+ * of one node. */
 TIDE_CHECK_RESULT enum tide_err
 tide_placement_split_step(const struct tide_cluster_map *map,
                           const struct tide_placement_node *nodes, uint32_t node_count,
