@@ -229,6 +229,7 @@ static void destroy(struct tide_ingester *ingester)
     tide_worker_free(ingester->background);
     tide_raft_node_close(ingester->node);
     tide_worker_free(ingester->size_worker); /* Appliers wake it. */
+    tide_map_clear(&ingester->tenant_sizes, tide_mem_free);
     tide__throttle_free(ingester);
     tide__shards_free(ingester);
     tide__replicas_free(ingester);

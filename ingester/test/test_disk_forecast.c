@@ -8,6 +8,8 @@
 
 #include "service/service_private.h"
 
+#include "tide/base/mem.h"
+
 #include <math.h>
 #include <stdio.h>
 
@@ -16,6 +18,7 @@
 #define SHARDS 4u
 
 static const struct tide_forecast nothing_seen = {0};
+static struct tide_map tenant_sizes;
 
 static void add(struct catalog *blocks, const char *tenant, int64_t from_day, int64_t days,
                 uint32_t level, uint64_t bytes)
@@ -57,7 +60,7 @@ static double full_in_days(const struct catalog *blocks, struct tide_signal_rete
     struct blocks_growth growth = {0};
     int64_t in_ms;
 
-    tide__blocks_growth_add(blocks, &settings, &range, SHARDS, &growth);
+    tide__blocks_growth_add(blocks, &settings, &range, SHARDS, &tenant_sizes, &growth);
     in_ms = tide__disk_full_in_ms(others, &growth, room_bytes);
     return in_ms == INT64_MAX ? INFINITY : (double)in_ms / (double)DAY_MS;
 }
@@ -107,6 +110,22 @@ static void test_disk_forecast__never_fills_if_the_size_limit_comes_first(void *
     (void)state;
     assert_days(full_in_days(&blocks, retention, &nothing_seen, 19 * GIB), 19);
     assert_days(full_in_days(&blocks, retention, &nothing_seen, 21 * GIB), INFINITY);
+    tide__catalog_deinit(&blocks);
+}
+
+static void test_disk_forecast__the_size_limit_is_for_the_total(void **state)
+{
+    const struct tide_signal_retention retention = {.bytes_max = 200 * GIB};
+    struct tenant_size *total = tide_map_add(&tenant_sizes, TIDE_SLICE("a"), sizeof(*total));
+    struct catalog blocks = written(30, 0);
+
+    (void)state;
+    total->bytes[TIDE_SIGNAL_METRICS] = 40 * GIB; /* This shard grows to 150 GiB. */
+    assert_days(full_in_days(&blocks, retention, &nothing_seen, 119 * GIB), 119);
+    assert_days(full_in_days(&blocks, retention, &nothing_seen, 121 * GIB), INFINITY);
+    total->bytes[TIDE_SIGNAL_METRICS] = 200 * GIB;
+    assert_days(full_in_days(&blocks, retention, &nothing_seen, GIB), INFINITY);
+    tide_map_clear(&tenant_sizes, tide_mem_free);
     tide__catalog_deinit(&blocks);
 }
 
@@ -162,6 +181,7 @@ static void test_disk_forecast__others_fill_it_as_well(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_disk_forecast__the_size_limit_is_for_the_total),
         cmocka_unit_test(test_disk_forecast__fills_as_fast_as_blocks_come),
         cmocka_unit_test(test_disk_forecast__never_fills_if_retention_comes_first),
         cmocka_unit_test(test_disk_forecast__never_fills_if_the_size_limit_comes_first),

@@ -1,4 +1,5 @@
 """Splits of shards change neither what the limits of a tenant allow, nor which blocks the object stores keep."""
+import base64
 import glob
 import os
 import random
@@ -7,6 +8,8 @@ import tempfile
 import time
 import unittest
 
+import logs
+import traces
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import Refusing
 from object_store import Server
@@ -136,6 +139,46 @@ class SizeLimit(SplitTest):
         newest = self.node.query("sum(count_over_time(x[40d]))", NOW_MS / 1000)
         self.assertEqual(newest[0]["value"][1], "20000")
         self.cluster.compare_digests()
+
+
+class BulkSizeLimit(SplitTest):
+    LIMIT = 250000
+
+    def add_blocks(self, days_ago, keys):
+        """Adds about 100 kB each of logs and of traces, in so many streams and traces."""
+        ns = (NOW_MS - days_ago * 24 * HOUR_MS) * traces.MS
+        texts = [base64.b64encode(random.randbytes(470)).decode() for _ in range(200)]
+        streams = [({"n": str(n % keys)}, [(ns + n, text)]) for n, text in enumerate(texts)]
+        spans = [traces.Span(n % keys + 1, ns + n, ns, attributes={"a": text}) for n, text in enumerate(texts)]
+        self.assertEqual(answered(lambda: logs.push(self.node, streams)).status, 204)
+        self.assertEqual(answered(lambda: traces.push(self.node, spans)).status, 200)
+        self.post("compact?wait=true")
+
+    def counts(self):
+        """Makes the leaders apply the retention, and returns the lines and spans."""
+        self.cluster.cli("set", "limits.max_tenants=%d" % random.randrange(100, 1000))
+        blocks = self.node.get("/api/v1/status/blocks").json()["data"]
+        return blocks.get("logLines"), blocks.get("spans")
+
+    def test_it_holds_for_the_total_and_waits_for_an_unreachable_shard(self):
+        more = "logs: {retention_size: %d}\ntraces: {retention_size: %d}\n" % (self.LIMIT, self.LIMIT)
+        self.cluster = Cluster(
+            distributors=0, queriers=0, ingesters=0, all_roles=3, shards=2, replication=1, more=more + ONLY_LOAD_OF_TEST
+        )
+        self.enterContext(self.cluster).wait_settled()
+        self.node, other = map(self.cluster.by_number, self.cluster.leaders().values())
+        for days_ago in (6, 5):
+            self.add_blocks(days_ago, keys=1)
+        self.assertEqual(self.counts(), (400, 400))  # One shard has more than half of each limit.
+        for days_ago in (3, 2):
+            self.add_blocks(days_ago, keys=200)
+        wait_until(lambda: self.counts() == (400, 400), self.counts)
+        self.assertLessEqual(max(self.blocks()[key] for key in ("logBytes", "traceBytes")), self.LIMIT)
+        other.stop()
+        self.cluster.cli("set", "limits.max_tenants=99")
+        wait_until(lambda: "failed to list the blocks of a shard" in self.node.whole_log())
+        other.start()
+        self.assertEqual([self.blocks()[key] for key in ("logLines", "spans")], [400, 400])
 
 
 class Positions(SplitTest):

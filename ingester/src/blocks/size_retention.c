@@ -3,7 +3,9 @@
  * the time from which on they fit, and writes that time into the Raft log. If a shard does not
  * respond, nothing of its tenants is deleted.
  *
- * Leaders need not agree: whether a block fits depends only on the blocks that are newer. */
+ * Leaders need not agree: whether a block fits depends only on the blocks that are newer.
+ *
+ * The totals also go to the forecast of the disk, which needs them for followers, too. */
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
@@ -16,17 +18,20 @@
 #define PAUSE_FACTOR 50
 #define PAUSE_MS_MIN 1000
 #define PAUSE_MS_MAX 60000
+/* The time between two rounds on a node that leads nothing. */
+#define IDLE_MS 600000
 
 struct tenant {
     struct tide_map_node node;
     struct catalog blocks; /* Of all shards that were listed. */
 };
 
-/* The limit for one tenant and signal, in a shard that this node leads. */
+/* The limit for one tenant and signal, in a shard on this node. */
 struct limit {
     struct tenant *tenant;
     enum tide_signal_id signal;
     uint32_t shard;
+    bool leads;
     uint64_t bytes_max;
     int64_t now_ms;    /* The time of the shard's log. */
     int64_t oldest_ms; /* The earliest end of a block in the shard. */
@@ -47,10 +52,11 @@ struct round {
 /* ---- The limits ---- */
 
 /* Notes the limit of a block, if it has one that involves other shards. */
-static enum tide_err limit_add(struct round *round, const struct shard_state *state,
+static enum tide_err limit_add(struct round *round, const struct shard_state *state, bool leads,
                                const struct tide_block_entry *block)
 {
-    struct limit limit = {.signal = block->signal,
+    struct limit limit = {.leads = leads,
+                          .signal = block->signal,
                           .shard = block->shard,
                           .bytes_max =
                               tide__retention_total_size(state, block->signal, block->tenant),
@@ -85,12 +91,13 @@ static void find_limits(struct round *round, uint32_t id)
 
     if (shard == NULL)
         return;
-    if (tide__shard_proposes(shard)) {
+    if (!shard->is_discarded) {
+        const bool leads = tide__shard_proposes(shard);
         struct shard_state *state = tide__shard_state(shard);
 
         pthread_rwlock_rdlock(&state->lock);
         for (size_t i = 0; round->err == TIDE_OK && i < state->blocks.count; i++)
-            round->err = limit_add(round, state, tide__catalog_at(&state->blocks, i));
+            round->err = limit_add(round, state, leads, tide__catalog_at(&state->blocks, i));
         pthread_rwlock_unlock(&state->lock);
         tide__state_unref(state);
     }
@@ -178,6 +185,29 @@ static void enforce(struct tide_ingester *ingester, const struct limit *limit)
     tide__shard_release(shard);
 }
 
+static void publish_sizes(struct round *round)
+{
+    struct tide_ingester *ingester = round->ingester;
+    struct tide_map sizes = {0};
+
+    TIDE_MAP_EACH (struct tenant, tenant, &round->tenants) {
+        struct tenant_size *size = list_tenant(round, tenant->node.key)
+                                       ? tide_map_add(&sizes, tenant->node.key, sizeof(*size))
+                                       : NULL;
+
+        for (size_t i = 0; size != NULL && i < tenant->blocks.count; i++) {
+            const struct tide_block_entry *block = tide__catalog_at(&tenant->blocks, i);
+
+            if (block->signal < TIDE_SIGNALS)
+                size->bytes[block->signal] += tide_block_part(block, block->bytes);
+        }
+    }
+    pthread_mutex_lock(&ingester->settings_lock);
+    tide_map_clear(&ingester->tenant_sizes, tide_mem_free);
+    ingester->tenant_sizes = sizes;
+    pthread_mutex_unlock(&ingester->settings_lock);
+}
+
 static void tenant_free(void *entry)
 {
     struct tenant *tenant = entry;
@@ -196,8 +226,9 @@ static void run_round(struct tide_ingester *ingester)
     for (uint32_t i = 0; i < round.routing.shard_count; i++)
         find_limits(&round, i);
     for (size_t i = 0; round.err == TIDE_OK && i < round.limit_count; i++)
-        if (list_tenant(&round, round.limits[i].tenant->node.key))
+        if (round.limits[i].leads && list_tenant(&round, round.limits[i].tenant->node.key))
             enforce(ingester, &round.limits[i]);
+    publish_sizes(&round);
     tide_map_clear(&round.tenants, tenant_free);
     tide_mem_free(round.limits);
 }
@@ -218,7 +249,7 @@ static int64_t turn(void *context)
     now_ms = tide_clock_mono_ms();
     ingester->size_round_ms =
         now_ms + tide_min_i64(PAUSE_MS_MIN + PAUSE_FACTOR * (now_ms - began_ms), PAUSE_MS_MAX);
-    return TIDE_WORKER_IDLE;
+    return IDLE_MS;
 }
 
 enum tide_err tide__size_retention_start(struct tide_ingester *ingester)

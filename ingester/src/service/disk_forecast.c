@@ -99,11 +99,12 @@ static double kept_ms(const struct tide_signal_retention *retention, bool rows)
 
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              const struct tide_shard_range *range, uint32_t shards,
-                             struct blocks_growth *sum)
+                             const struct tide_map *tenant_sizes, struct blocks_growth *sum)
 {
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
         const struct tide_slice tenant = tide__catalog_at(blocks, first)->tenant;
+        const struct tenant_size *total = tide_map_get(tenant_sizes, tenant);
 
         end = first + 1;
         while (end < blocks->count && tide_slice_eq(tide__catalog_at(blocks, end)->tenant, tenant))
@@ -114,13 +115,19 @@ void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_se
             const struct tide_signal_retention retention =
                 tide__shard_settings_retention(settings, kind.signal, tenant);
             const double rate = rate_of(blocks, first, end, &kind);
-            const uint64_t bytes_max = tide_shard_range_part(range, tide_tenant_hash(tenant),
-                                                             retention.bytes_max / shards);
+            /* These blocks keep their part of the total as it grows to the limit. If the total is
+             * not known, all keys are taken to have the same size. */
+            const double bytes_max =
+                total != NULL && total->bytes[kind.signal] > 0
+                    ? (double)retention.bytes_max *
+                          fmin((double)kind.bytes / (double)total->bytes[kind.signal], 1)
+                    : (double)tide_shard_range_part(range, tide_tenant_hash(tenant),
+                                                    retention.bytes_max / shards);
             double most = rate * (kept_ms(&retention, kind.rows) + (double)WINDOW_MS);
 
             sum->bytes += kind.bytes;
             if (retention.bytes_max > 0)
-                most = fmin(most, (double)bytes_max);
+                most = fmin(most, bytes_max);
             if (rate <= 0 || most <= (double)kind.bytes)
                 continue;
             sum->bytes_per_ms += rate;
@@ -162,7 +169,8 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
                                 &(struct shard_settings){.retention = options->retention,
                                                          .tenants = options->tenants,
                                                          .tenant_count = options->tenant_count},
-                                &state->range, ingester->initial_count, &sum);
+                                &state->range, ingester->initial_count, &ingester->tenant_sizes,
+                                &sum);
         pthread_mutex_unlock(&ingester->settings_lock);
         pthread_rwlock_unlock(&state->lock);
         sum.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);

@@ -30,7 +30,7 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 /* ---- memory_admission.c ---- */
 
 /* Returns TIDE_OK if a push may be proposed. While memory is short, it may mark the push so that it
- * brings no new series. Errors: TIDE_ERR_UNAVAILABLE: try later; TIDE_ERR_NO_MEMORY. Threads: any.
+ * brings no new series. Errors: TIDE_ERR_NO_MEMORY: try later. Threads: any.
  */
 TIDE_CHECK_RESULT enum tide_err
 tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
@@ -89,10 +89,10 @@ struct blocks_growth {
 };
 
 /* Adds the blocks of one shard. The sizes in settings are for all shards together, of which
- * `shards` are initial ones. */
+ * `shards` are initial ones. tenant_sizes is that of the ingester. */
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              const struct tide_shard_range *range, uint32_t shards,
-                             struct blocks_growth *sum);
+                             const struct tide_map *tenant_sizes, struct blocks_growth *sum);
 /* Returns how long it takes until room_bytes more are in use; INT64_MAX: not in the foreseeable
  * future. */
 int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
