@@ -128,6 +128,14 @@ class Capacity(unittest.TestCase):
         self.assertEqual(ask("--series", "100k", "--replicas", "1")["nodes"], 1)
         self.assertEqual(ask("--series", "100k", "--replicas", "1")["failing"], 0)
 
+    def test_the_plan_leaves_room_for_repair(self):
+        for millions in range(10, 80, 3):
+            plan = ask("--series", "%dM" % millions, "--zones", "3", "--memory", "64GiB", "--cores", "64")
+            in_zone = plan["nodes"] // 3
+            # A zone has one copy of everything, also after it has lost a node.
+            copy = plan["eachNode"]["blocksBytes"] * plan["nodes"] / 3
+            self.assertGreater(plan["eachOtherNode"]["blocksBytes"] * max(in_zone - 1, 1), 0.9 * copy, millions)
+
     def test_disks_grow_with_the_retention_and_memory_does_not(self):
         year, two = ask("--series", "1M", "--retention", "1y"), ask("--series", "1M", "--retention", "2y")
         self.assertAlmostEqual(two["eachNode"]["diskBytes"] / year["eachNode"]["diskBytes"], 2, delta=0.1)
@@ -255,6 +263,7 @@ class Capacity(unittest.TestCase):
             (("--series", "100k"), 4),
             (("--series", "2M", "--churn", "0"), 4),
             (("--series", "2M"), 8),
+            (("--spans", "20k", "--disk", "1TiB"), 8),
             (("--series", "100k", "--shards", "16"), 16),
             (("--series", "3M", "--replicas", "1"), 4),
         ]:

@@ -1,6 +1,6 @@
 #include "model_private.h"
 
-#include "tide/signal/routing.h"
+#include "tide/cluster/placement.h"
 
 #include <math.h>
 
@@ -20,6 +20,7 @@
 
 /* The defaults of the configuration. */
 #define SHARDS_ALONE 4
+#define MEMORY_LIMIT_SHARE 0.85
 #define SPLIT_SERIES 500000.0
 #define CHECKPOINT_THRESHOLD_BYTES (64 * MIB)
 #define DISK_FREE_BYTES_MIN (256 * MIB)
@@ -297,12 +298,46 @@ static struct capacity_use use_of(const struct capacity_load *load, struct deplo
     return use;
 }
 
-static bool suffices(const struct capacity_machine *machine, const struct capacity_use *use)
+static bool suffices(const struct capacity_machine *machine, const struct capacity_use *use,
+                     bool repairs)
 {
+    const double repair_bytes_max =
+        machine->memory_bytes * MEMORY_LIMIT_SHARE * TIDE_PLACEMENT_MEMORY_PERCENT_MAX / 100;
+
+    /* Sealed chunks are in the page cache, which the memory limit does not count. */
+    if (repairs && use->memory_bytes - use->chunks_bytes > repair_bytes_max)
+        return false;
     return use->cores <= machine->cores * CAPACITY_CORES_FULL &&
            use->memory_bytes <= machine->memory_bytes * CAPACITY_MEMORY_FULL &&
            (machine->disk_bytes == 0 ||
             use->disk_bytes <= machine->disk_bytes * CAPACITY_DISK_FULL);
+}
+
+/* Returns among how many nodes the load would have to be divided to give each as much as the
+ * busiest one has after a failure. If each zone has a replica of every shard, the repair of a
+ * single node stays in its zone. In a small zone, that is worse than the loss of a whole one. */
+static uint32_t nodes_after_failure(const struct capacity_load *load,
+                                    const struct capacity_plan *plan)
+{
+    const uint32_t left = plan->nodes - plan->failing;
+    const uint32_t per_zone = load->zones == load->replicas ? plan->nodes / load->zones : 0;
+
+    return per_zone >= 2 && load->zones * (per_zone - 1) < left ? load->zones * (per_zone - 1)
+                                                                : left;
+}
+
+/* Returns whether a cluster splits its shards for the size of their blocks. A disk without a
+ * size may be far larger than needed. */
+static bool splits_by_size(const struct capacity_load *load, const struct capacity_machine *machine,
+                           struct deployment on)
+{
+    const struct capacity_blocks all = blocks_of(load, on);
+    const double bytes =
+        (all.samples_bytes + all.rows_bytes + all.logs.bytes + all.traces.bytes) / on.shards;
+
+    return bytes > (double)TIDE_PLACEMENT_SHARD_BYTES_MAX ||
+           (!load->s3 && machine->disk_bytes > 0 &&
+            bytes > machine->disk_bytes / TIDE_PLACEMENT_SHARDS_PER_DISK);
 }
 
 enum tide_err capacity_plan(const struct capacity_load *load, const struct capacity_model *model,
@@ -317,9 +352,12 @@ enum tide_err capacity_plan(const struct capacity_load *load, const struct capac
             plan.failing = load->zones == 0 ? 1 : (plan.nodes + load->zones - 1) / load->zones;
         plan.shards = shards_of(load, plan.nodes);
         on = (struct deployment){plan.nodes == 1 ? &model->alone : &model->cluster,
-                                 plan.nodes - plan.failing, plan.shards};
+                                 nodes_after_failure(load, &plan), plan.shards};
+        while (plan.nodes > 1 && 2 * plan.shards <= TIDE_SHARDS_MAX &&
+               splits_by_size(load, machine, on))
+            on.shards = plan.shards *= 2;
         plan.degraded = use_of(load, on);
-        if (suffices(machine, &plan.degraded))
+        if (suffices(machine, &plan.degraded, plan.nodes > 1))
             break;
     }
     if (plan.nodes > NODES_MAX &&
