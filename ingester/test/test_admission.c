@@ -71,7 +71,7 @@ static void test_admission__new_series_and_large_tenants_go_first(void **state)
         assert_int_equal(write_at(store, "large", n, 3000), TIDE_OK);
         assert_int_equal(write_at(store, "small", n, 3000), TIDE_OK);
         assert_int_equal(write_at(store, "small", 3000 + n, 3000), TIDE_ERR_MEMORY_SHORT);
-        assert_int_equal(write_at(store, "new", n, 3000), TIDE_ERR_UNAVAILABLE);
+        assert_int_equal(write_at(store, "new", n, 3000), TIDE_ERR_MEMORY_SHORT);
     }
     atomic_store(&percent, 98);
     for (int n = 0; n < 20; n++) {

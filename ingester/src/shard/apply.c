@@ -58,7 +58,7 @@ static enum tide_err head_for(struct shard_state *state, const struct tide_signa
     if (*out != NULL)
         return TIDE_OK;
     if (apply->no_new_series) {
-        apply->result.err = TIDE_ERR_UNAVAILABLE;
+        apply->result.err = TIDE_ERR_MEMORY_SHORT;
     } else if (state->tenant_counts[signal->id] >= state->settings.tenants_max) {
         apply->result.err = TIDE_ERR_LIMIT;
     } else {
