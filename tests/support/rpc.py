@@ -1,5 +1,6 @@
 """Sends messages to a Tidemark process like another process of its cluster, or like a foreign program. Implements gRPC
 streams over plain HTTP/2, so that a test can send any bytes. Uses only the standard library."""
+import ctypes
 import socket
 import struct
 import urllib.parse
@@ -107,17 +108,40 @@ def call(address, method, message):
         return stream.read()
 
 
-def value_of(block, name):
-    """Returns the value of a header that is written as a plain literal, or None."""
-    at = block.find(text(name))
-    if at < 0:
-        return None
-    at += len(name) + 2
-    size = block[at - 1]
-    if size == 127:
-        more, at = take_uvarint(block, at)
-        size += more
-    return urllib.parse.unquote(block[at : at + size].decode())
+class HeaderDecoder:
+    """Decodes the header blocks of one connection with libnghttp2, which the program needs too."""
+
+    FINAL, EMIT = 1, 2
+
+    class Field(ctypes.Structure):
+        _fields_ = [
+            ("name", ctypes.c_char_p),
+            ("value", ctypes.c_char_p),
+            ("lengths", ctypes.c_size_t * 2),
+            ("flags", ctypes.c_uint8),
+        ]
+
+    def __init__(self):
+        self.library, self.inflater = ctypes.CDLL("libnghttp2.so.14"), ctypes.c_void_p()
+        if self.library.nghttp2_hd_inflate_new(ctypes.byref(self.inflater)) != 0:
+            raise MemoryError
+
+    def __del__(self):
+        self.library.nghttp2_hd_inflate_del(self.inflater)
+
+    def decode(self, block):
+        headers, field, flags = {}, self.Field(), ctypes.c_int()
+        while not flags.value & self.FINAL:
+            used = self.library.nghttp2_hd_inflate_hd2(
+                self.inflater, ctypes.byref(field), ctypes.byref(flags), block, ctypes.c_size_t(len(block)), 1
+            )
+            if used < 0:
+                raise ValueError("invalid HPACK: %r" % block)
+            if flags.value & self.EMIT:
+                headers[field.name.decode()] = urllib.parse.unquote(field.value.decode())
+            block = block[used:]
+        self.library.nghttp2_hd_inflate_end_headers(self.inflater)
+        return headers
 
 
 class Connection:
@@ -129,6 +153,7 @@ class Connection:
         if context is not None:
             self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
         self.file, self.results, self.last = self.socket.makefile("rb"), {}, -1
+        self.decoder = HeaderDecoder()
         self.socket.sendall(PREFACE + frame(SETTINGS, 0, 0, b""))
 
     def __enter__(self):
@@ -163,8 +188,9 @@ class Connection:
             if len(head) < 9:
                 return None
             payload, of = self.file.read(int.from_bytes(head[:3], "big")), int.from_bytes(head[5:], "big")
-            if head[3] == HEADERS and head[4] & END_STREAM:
-                self.results[of] = (int(value_of(payload, b"grpc-status")), value_of(payload, b"grpc-message") or "")
+            headers = self.decoder.decode(payload) if head[3] == HEADERS else None
+            if headers and head[4] & END_STREAM:
+                self.results[of] = (int(headers["grpc-status"]), headers.get("grpc-message", ""))
             elif head[3] == RST_STREAM:
                 self.results.setdefault(of, None)
         return self.results[stream]

@@ -140,52 +140,12 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t error,
     return 0;
 }
 
-/* Appends a text of HPACK without Huffman coding (RFC 7541, section 5.2). */
-static void write_literal(struct tide_buf *out, const uint8_t *text, size_t len)
-{
-    tide_buf_byte(out, len < 127 ? (uint8_t)len : 127);
-    if (len >= 127)
-        tide_buf_uvarint(out, len - 127);
-    tide_buf_add(out, text, len);
-}
-
-/* Appends a frame of headers as plain literals. So the status of a call can be read in a packet
- * capture, and by small clients without a Huffman decoder, as with gRPC's own C server. nghttp2 has
- * no option for that. The headers of grpc.c always fit into one frame. */
-static void write_headers(struct tide_buf *out, const nghttp2_headers *frame)
-{
-    const size_t start = out->len;
-    const uint32_t id = (uint32_t)frame->hd.stream_id;
-    const uint8_t head[FRAME_HEAD_BYTES] = {
-        [3] = NGHTTP2_HEADERS,     [4] = frame->hd.flags,    [5] = (uint8_t)(id >> 24),
-        [6] = (uint8_t)(id >> 16), [7] = (uint8_t)(id >> 8), [8] = (uint8_t)id};
-    size_t len;
-
-    tide_buf_add(out, head, sizeof(head));
-    tide_buf_byte(out, 0x20); /* The dynamic table has the size 0, which every client allows. */
-    for (size_t i = 0; i < frame->nvlen; i++) {
-        tide_buf_byte(out, 0); /* Not indexed, and with a new name. */
-        write_literal(out, frame->nva[i].name, frame->nva[i].namelen);
-        write_literal(out, frame->nva[i].value, frame->nva[i].valuelen);
-    }
-    if (out->failed)
-        return;
-    len = out->len - start - sizeof(head);
-    out->ptr[start + 1] = (uint8_t)(len >> 8);
-    out->ptr[start + 2] = (uint8_t)len;
-}
-
 /* Called for each frame just before nghttp2_session_mem_send() returns it. */
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *context)
 {
-    struct tide__http2 *h2 = context;
-
-    if (frame->hd.type != NGHTTP2_HEADERS)
-        return 0;
-    write_headers(&h2->out, &frame->headers);
-    h2->wrote_frame = true;
+    (void)context;
     /* Tells the client not to send the rest of a refused request (RFC 9113, section 8.1). */
-    if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 &&
+    if (frame->hd.type == NGHTTP2_HEADERS && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 &&
         nghttp2_session_get_stream_remote_close(session, frame->hd.stream_id) == 0)
         return nghttp2_submit_rst_stream(session, 0, frame->hd.stream_id, NGHTTP2_NO_ERROR);
     return 0;
@@ -256,11 +216,8 @@ static bool collect(struct tide__http2 *h2)
 
     if (h2->out.len == 0)
         h2->sent_ms = tide_clock_mono_ms();
-    while ((len = nghttp2_session_mem_send(h2->session, &bytes)) > 0) {
-        if (!h2->wrote_frame)
-            tide_buf_add(&h2->out, bytes, (size_t)len);
-        h2->wrote_frame = false;
-    }
+    while ((len = nghttp2_session_mem_send(h2->session, &bytes)) > 0)
+        tide_buf_add(&h2->out, bytes, (size_t)len);
     return len == 0 && !h2->out.failed;
 }
 

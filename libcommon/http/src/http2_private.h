@@ -45,8 +45,7 @@ struct tide__http2 {
     int64_t sent_ms;      /* When the socket last took bytes, or had none to take. */
     size_t decoded_bytes; /* Size of the headers that were decoded in this turn. */
     bool has_preface;
-    bool logs_in;     /* No frame is read until the password of a call has been checked. */
-    bool wrote_frame; /* The frame that nghttp2 returns next is in `out` already. */
+    bool logs_in; /* No frame is read until the password of a call has been checked. */
     bool sent_goaway;
 };
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <nghttp2/nghttp2.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -116,6 +117,28 @@ static void send_call(int fd, uint32_t id, const char *path, struct tide_slice d
     send_frame(fd, DATA, END_STREAM, id, data);
 }
 
+/* Returns grpc-status. The server has no dynamic table, so each block can be decoded alone. */
+static int status_of(struct tide_slice block)
+{
+    nghttp2_hd_inflater *inflater;
+    int status = CLOSED, flags = 0;
+
+    assert_int_equal(nghttp2_hd_inflate_new(&inflater), 0);
+    while ((flags & NGHTTP2_HD_INFLATE_FINAL) == 0) {
+        nghttp2_nv field;
+        const ssize_t used =
+            nghttp2_hd_inflate_hd2(inflater, &field, &flags, block.ptr, block.len, 1);
+
+        assert_true(used >= 0);
+        block = (struct tide_slice){block.ptr + used, block.len - (size_t)used};
+        if ((flags & NGHTTP2_HD_INFLATE_EMIT) != 0 &&
+            strcmp((const char *)field.name, "grpc-status") == 0)
+            status = (int)strtol((const char *)field.value, NULL, 10);
+    }
+    nghttp2_hd_inflate_del(inflater);
+    return status;
+}
+
 /* Waits for the end of a call. Returns its status, the negative code of a reset, or CLOSED. */
 static int result_of(int fd, uint32_t id)
 {
@@ -124,7 +147,6 @@ static int result_of(int fd, uint32_t id)
     received_len = 0;
     while (recv(fd, head, sizeof(head), MSG_WAITALL) == sizeof(head)) {
         const size_t len = (size_t)head[1] << 8 | head[2];
-        size_t at;
 
         assert_true(len < sizeof(payload));
         assert_true(len == 0 || recv(fd, payload, len, MSG_WAITALL) == (ssize_t)len);
@@ -136,10 +158,8 @@ static int result_of(int fd, uint32_t id)
             memcpy(received + received_len, payload, len);
             received_len += len;
         }
-        at = tide_slice_find((struct tide_slice){payload, len}, TIDE_SLICE("\13grpc-status"));
-        payload[len] = '\0';
-        if (head[3] == HEADERS && at != SIZE_MAX)
-            return (int)strtol((const char *)payload + at + 13, NULL, 10);
+        if (head[3] == HEADERS && (head[4] & END_STREAM) != 0)
+            return status_of((struct tide_slice){payload, len});
     }
     return CLOSED;
 }
