@@ -79,15 +79,17 @@ static void test_negotiate__reads_encodings_as_rfc_9110_has_them(void **state)
 
     (void)state;
     for (size_t i = 0; i < COUNT(good); i++) {
-        assert_int_equal(
-            tide__negotiate_encoding(tide_slice_str(good[i].encoding), &encoding, NULL), TIDE_OK);
+        assert_int_equal(tide__negotiate_remote_write_encoding(tide_slice_str(good[i].encoding),
+                                                               &encoding, NULL),
+                         TIDE_OK);
         assert_int_equal(encoding, good[i].expected);
     }
     for (size_t i = 0; i < COUNT(bad); i++) {
         struct tide_diag diag = {""};
 
-        assert_int_equal(tide__negotiate_encoding(tide_slice_str(bad[i]), &encoding, &diag),
-                         TIDE_ERR_MEDIA_TYPE);
+        assert_int_equal(
+            tide__negotiate_remote_write_encoding(tide_slice_str(bad[i]), &encoding, &diag),
+            TIDE_ERR_MEDIA_TYPE);
         assert_non_null(strstr(diag.text, bad[i]));
     }
 }

@@ -28,7 +28,7 @@ enum tide_err tide__bulk_read_http(const struct tide_http_exchange *x, struct ti
     const enum tide_err err = tide_tenant_of(x, &body->tenant, diag);
 
     body->bytes = tide_http_body(x);
-    return err == TIDE_OK ? tide__negotiate_bulk_encoding(encoding, &body->encoding, diag) : err;
+    return err == TIDE_OK ? tide__negotiate_encoding(encoding, &body->encoding, diag) : err;
 }
 
 /* ---- OTLP ---- */

@@ -411,12 +411,11 @@ static void take(void *context, struct tide_http_exchange *x, struct tide__write
     const struct tide__write_caller caller = tide__http_caller(x);
 
     body->bytes = tide_http_body(x);
-    body->encoding = TIDE_ENCODING_IDENTITY;
     if (err == TIDE_OK)
         err = tide_tenant_of(x, &body->tenant, diag);
     if (err == TIDE_OK)
         err = tide__reject_extra_label(x, diag);
-    if (err == TIDE_OK && encoding.len > 0)
+    if (err == TIDE_OK)
         err = tide__negotiate_encoding(encoding, &body->encoding, diag);
     tide__write(context, &caller, body, err, diag);
 }

@@ -99,41 +99,46 @@ enum tide_err tide__negotiate_otlp_type(struct tide_slice type, bool *is_json,
                          TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
 }
 
-static bool find_coding(struct tide_slice name, bool for_logs, enum tide_write_encoding *out)
+static bool find_coding(struct tide_slice name, bool is_remote_write, enum tide_write_encoding *out)
 {
     static const struct {
         const char *name;
         enum tide_write_encoding encoding;
-        bool only_logs;
-    } codings[] = {
-        {"deflate", TIDE_ENCODING_DEFLATE, true},   {"lz4", TIDE_ENCODING_LZ4, true},
-        {"snappy", TIDE_ENCODING_SNAPPY, false},    {"zstd", TIDE_ENCODING_ZSTD, false},
-        {"gzip", TIDE_ENCODING_GZIP, false},        {"x-gzip", TIDE_ENCODING_GZIP, false},
-        {"identity", TIDE_ENCODING_IDENTITY, false}};
+        bool in_remote_write;
+    } codings[] = {{"snappy", TIDE_ENCODING_SNAPPY, true},
+                   {"zstd", TIDE_ENCODING_ZSTD, true},
+                   {"gzip", TIDE_ENCODING_GZIP, true},
+                   {"x-gzip", TIDE_ENCODING_GZIP, true},
+                   {"identity", TIDE_ENCODING_IDENTITY, true},
+                   {"deflate", TIDE_ENCODING_DEFLATE, false},
+                   {"zlib", TIDE_ENCODING_DEFLATE, false},
+                   {"lz4", TIDE_ENCODING_LZ4, false},
+                   {"x-snappy-framed", TIDE_ENCODING_SNAPPY, false}};
 
     for (size_t i = 0; i < sizeof(codings) / sizeof(codings[0]); i++)
-        if (tide_equal_fold_str(name, codings[i].name) && (for_logs || !codings[i].only_logs)) {
+        if (tide_equal_fold_str(name, codings[i].name) &&
+            (!is_remote_write || codings[i].in_remote_write)) {
             *out = codings[i].encoding;
             return true;
         }
     return false;
 }
 
-static enum tide_err negotiate(struct tide_slice encoding, bool for_logs,
+static enum tide_err negotiate(struct tide_slice encoding, bool is_remote_write,
                                enum tide_write_encoding *out, struct tide_diag *diag)
 {
     struct tide_slice rest = encoding;
     bool named = false;
 
     /* Old senders send Snappy, as version 1.0 defines it, without this header. */
-    *out = for_logs ? TIDE_ENCODING_IDENTITY : TIDE_ENCODING_SNAPPY;
+    *out = is_remote_write ? TIDE_ENCODING_SNAPPY : TIDE_ENCODING_IDENTITY;
     while (rest.len > 0) {
         const struct tide_slice name = take(&rest, ',');
         enum tide_write_encoding coding;
 
         if (name.len == 0) /* Lists may have empty elements. */
             continue;
-        if (!find_coding(name, for_logs, &coding))
+        if (!find_coding(name, is_remote_write, &coding))
             return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
                                  "Content-Encoding %.*s is not accepted: send snappy, zstd or gzip",
                                  TIDE_SLICE_ARGS(encoding));
@@ -150,14 +155,15 @@ static enum tide_err negotiate(struct tide_slice encoding, bool for_logs,
     return TIDE_OK;
 }
 
+enum tide_err tide__negotiate_remote_write_encoding(struct tide_slice encoding,
+                                                    enum tide_write_encoding *out,
+                                                    struct tide_diag *diag)
+{
+    return negotiate(encoding, true, out, diag);
+}
+
 enum tide_err tide__negotiate_encoding(struct tide_slice encoding, enum tide_write_encoding *out,
                                        struct tide_diag *diag)
 {
     return negotiate(encoding, false, out, diag);
-}
-
-enum tide_err tide__negotiate_bulk_encoding(struct tide_slice encoding,
-                                            enum tide_write_encoding *out, struct tide_diag *diag)
-{
-    return negotiate(encoding, true, out, diag);
 }

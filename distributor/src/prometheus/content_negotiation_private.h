@@ -10,14 +10,14 @@ TIDE_CHECK_RESULT enum tide_err
 tide__negotiate_type(struct tide_slice type, enum tide_write_version *out, struct tide_diag *diag);
 /* Gets the compression that Content-Encoding names, or Snappy if it is empty. Errors:
  * TIDE_ERR_MEDIA_TYPE, also for a body that is compressed twice. */
+TIDE_CHECK_RESULT enum tide_err tide__negotiate_remote_write_encoding(struct tide_slice encoding,
+                                                                      enum tide_write_encoding *out,
+                                                                      struct tide_diag *diag);
+/* Does the same for all other protocols, where an empty header means no compression. It accepts
+ * each compression of the OpenTelemetry Collector. */
 TIDE_CHECK_RESULT enum tide_err tide__negotiate_encoding(struct tide_slice encoding,
                                                          enum tide_write_encoding *out,
                                                          struct tide_diag *diag);
-/* Does the same for logs and traces, where an empty header means no compression, and deflate and
- * LZ4 are accepted, too. */
-TIDE_CHECK_RESULT enum tide_err tide__negotiate_bulk_encoding(struct tide_slice encoding,
-                                                              enum tide_write_encoding *out,
-                                                              struct tide_diag *diag);
 /* Returns whether a Content-Type is this media type. Parameters such as a charset are ignored. */
 bool tide__is_media_type(struct tide_slice type, const char *name);
 /* Gets whether an OTLP body is JSON or protobuf. *is_json is always set. Errors:

@@ -463,7 +463,7 @@ void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = tide__negotiate_type(tide_http_header(x, "Content-Type"), &body.version, &diag);
     if (err == TIDE_OK)
-        err = tide__negotiate_encoding(tide_http_header(x, "Content-Encoding"), &body.encoding,
-                                       &diag);
+        err = tide__negotiate_remote_write_encoding(tide_http_header(x, "Content-Encoding"),
+                                                    &body.encoding, &diag);
     tide__write(context, &caller, &body, err, &diag);
 }

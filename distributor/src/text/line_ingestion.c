@@ -313,7 +313,7 @@ void tide__lines_handle(struct tide_distributor *distributor, struct tide_http_e
     caller.respond = respond;
     caller.token = add_token;
     err = tide_tenant_of(x, &body.tenant, &diag);
-    if (err == TIDE_OK && encoding.len > 0)
+    if (err == TIDE_OK)
         err = tide__negotiate_encoding(encoding, &body.encoding, &diag);
     if (err == TIDE_OK)
         err = head_read(head, &diag);

@@ -5,7 +5,9 @@
 #include "snappy_private.h"
 
 #include "tide/base/binary.h"
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <lz4frame.h>
 #include <snappy-c.h>
@@ -22,6 +24,15 @@ static enum tide_err too_large(size_t bytes_max, struct tide_diag *diag)
 {
     return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                          "the body is larger than %zu bytes when decompressed", bytes_max);
+}
+
+static enum tide_err copy_plain(struct tide_slice body, size_t bytes_max, struct tide_buf *out,
+                                struct tide_diag *diag)
+{
+    if (body.len > bytes_max)
+        return too_large(bytes_max, diag);
+    tide_buf_slice(out, body);
+    return tide_buf_ok(out);
 }
 
 /* A Snappy body begins with its length as a varint of 32 bits. */
@@ -58,6 +69,52 @@ static enum tide_err decompress_snappy(struct tide_slice body, size_t bytes_max,
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the Snappy body is corrupt");
     out->len += len;
     return TIDE_OK;
+}
+
+/* The stream identifier of Snappy's framing format. No valid block begins with these bytes.
+ * Source: Snappy framing_format.txt. */
+#define SNAPPY_STREAM TIDE_SLICE("\xff\x06\0\0sNaPpY")
+enum { SNAPPY_COMPRESSED, SNAPPY_UNCOMPRESSED, SNAPPY_SKIPPABLE = 0x80 };
+
+/* Appends the data of a chunk, which begins with their masked checksum. */
+static enum tide_err snappy_chunk(uint8_t type, struct tide_slice chunk, size_t bytes_max,
+                                  struct tide_buf *out)
+{
+    const size_t start = out->len;
+    uint32_t crc = 0;
+    enum tide_err err;
+
+    if (type > SNAPPY_UNCOMPRESSED || chunk.len < sizeof(crc))
+        return TIDE_ERR_INVALID;
+    err = (type == SNAPPY_COMPRESSED ? decompress_snappy : copy_plain)(
+        tide_slice_from(chunk, sizeof(crc)), bytes_max, out, NULL);
+    if (err != TIDE_OK)
+        return err;
+    if (out->len > start)
+        crc = tide_crc32c(0, tide_slice_from(tide_buf_view(out), start));
+    return (crc >> 15 | crc << 17) + 0xa282ead8u == tide_load_le32(chunk.ptr) ? TIDE_OK
+                                                                              : TIDE_ERR_INVALID;
+}
+
+static enum tide_err decompress_snappy_stream(struct tide_slice body, size_t bytes_max,
+                                              struct tide_buf *out, struct tide_diag *diag)
+{
+    const size_t start = out->len;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && body.len > 0) {
+        const size_t len = body.len < 4 ? 0 : tide_load_le32(body.ptr) >> 8;
+
+        if (4 + len > body.len)
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the Snappy stream is truncated");
+        if (body.ptr[0] < SNAPPY_SKIPPABLE)
+            err = snappy_chunk(body.ptr[0], (struct tide_slice){body.ptr + 4, len},
+                               bytes_max - (out->len - start), out);
+        body = tide_slice_from(body, 4 + len);
+    }
+    if (err == TIDE_ERR_INVALID)
+        tide_diag_set(diag, "the Snappy stream is corrupt");
+    return err == TIDE_ERR_TOO_LARGE ? too_large(bytes_max, diag) : err;
 }
 
 /* Makes room for more output: as much as there is already, up to the limit plus one byte. That byte
@@ -324,7 +381,9 @@ enum tide_err tide_write_decompress(enum tide_write_encoding encoding, struct ti
 {
     switch (encoding) {
     case TIDE_ENCODING_SNAPPY:
-        return decompress_snappy(body, bytes_max, out, diag);
+        return tide_slice_starts(body, SNAPPY_STREAM)
+                   ? decompress_snappy_stream(body, bytes_max, out, diag)
+                   : decompress_snappy(body, bytes_max, out, diag);
     case TIDE_ENCODING_ZSTD:
         return decompress_zstd(body, bytes_max, out, diag);
     case TIDE_ENCODING_GZIP:
@@ -335,10 +394,7 @@ enum tide_err tide_write_decompress(enum tide_write_encoding encoding, struct ti
     case TIDE_ENCODING_IDENTITY:
         break;
     }
-    if (body.len > bytes_max)
-        return too_large(bytes_max, diag);
-    tide_buf_slice(out, body);
-    return tide_buf_ok(out);
+    return copy_plain(body, bytes_max, out, diag);
 }
 
 enum tide_err tide_write_compress(struct tide_slice body, struct tide_buf *out)

@@ -313,6 +313,33 @@ static void test_decompress__deflate_and_lz4_are_whole_and_bounded(void **state)
     tide_buf_deinit(&out);
 }
 
+static void test_decompress__a_snappy_stream_is_checked_and_bounded(void **state)
+{
+    /* Twice the text whose CRC-32C is the check value 0xe3069283: plain, and after padding as a
+     * block. */
+    uint8_t stream[] = "\xff\6\0\0sNaPpY\1\15\0\0\xe5\xb0\x8a\xc7"
+                       "123456789"
+                       "\xfe\1\0\0.\0\17\0\0\xe5\xb0\x8a\xc7\11\40"
+                       "123456789";
+    const struct tide_slice whole = {stream, sizeof(stream) - 1};
+    struct tide_buf out = {0};
+
+    (void)state;
+    assert_int_equal(tide_write_decompress(TIDE_ENCODING_SNAPPY, whole, 18, &out, NULL), TIDE_OK);
+    assert_true(tide_slice_eq(tide_buf_view(&out), TIDE_SLICE("123456789123456789")));
+    assert_int_equal(tide_write_decompress(TIDE_ENCODING_SNAPPY, whole, 17, &out, NULL),
+                     TIDE_ERR_TOO_LARGE);
+    for (size_t cut = 1; cut < 19; cut++)
+        assert_int_equal(tide_write_decompress(TIDE_ENCODING_SNAPPY,
+                                               (struct tide_slice){stream, whole.len - cut}, 18,
+                                               &out, NULL),
+                         TIDE_ERR_INVALID);
+    stream[whole.len - 1]++;
+    assert_int_equal(tide_write_decompress(TIDE_ENCODING_SNAPPY, whole, 18, &out, NULL),
+                     TIDE_ERR_INVALID);
+    tide_buf_deinit(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,6 +351,7 @@ int main(void)
         cmocka_unit_test(test_decompress__frames_that_follow_each_other_are_one_body),
         cmocka_unit_test(test_decompress__survives_each_failed_allocation),
         cmocka_unit_test(test_decompress__deflate_and_lz4_are_whole_and_bounded),
+        cmocka_unit_test(test_decompress__a_snappy_stream_is_checked_and_bounded),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

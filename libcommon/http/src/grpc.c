@@ -109,7 +109,7 @@ static void respond(struct tide__http_stream *stream)
     /* Other clients would take 200 for a success. */
     nghttp2_nv headers[5] = {header(":status", x->status != 415 || is_grpc(x) ? "200" : "415"),
                              header("content-type", "application/grpc"),
-                             header("grpc-accept-encoding", "identity,gzip,zstd")};
+                             header("grpc-accept-encoding", "identity,gzip,deflate,snappy,zstd")};
     size_t count = 3;
 
     if (x->response.failed)

@@ -1,5 +1,5 @@
-/* Compression of request bodies: Snappy in its block format, zstd, gzip, deflate and LZ4. Threads:
- * any. */
+/* Compression of request bodies: Snappy in its block or framing format, zstd, gzip, deflate and
+ * LZ4. Threads: any. */
 #ifndef TIDE_CODEC_COMPRESSION_H
 #define TIDE_CODEC_COMPRESSION_H
 
