@@ -212,6 +212,8 @@ class Pushes(Stream):
         if answer is None:
             return None
         _, at = take_uvarint(answer, 1)
+        if answer[at] == 4:  # The number of duplicates.
+            _, at = take_uvarint(answer, at + 1)
         if answer[at] < 2:
             return ("stored", "details")[answer[at]]
         number, _ = take_uvarint(answer, at + 1)

@@ -10,7 +10,13 @@
 #define WIRE_COMPRESSED 2
 
 /* This byte says what follows in a response. */
-enum { RESPONSE_STORED = 0, RESPONSE_DETAILS = 1, RESPONSE_FAILED = 2, RESPONSE_PLACE = 3 };
+enum {
+    RESPONSE_STORED = 0,
+    RESPONSE_DETAILS = 1,
+    RESPONSE_FAILED = 2,
+    RESPONSE_PLACE = 3,
+    RESPONSE_DUPLICATES = 4
+};
 
 /* ---- Frames ---- */
 
@@ -98,6 +104,10 @@ void tide__push_response_add(struct tide_buf *message, uint64_t *last_id, uint64
         tide_buf_byte(message, WIRE_VERSION);
     tide_buf_varint(message, (int64_t)(id - *last_id));
     *last_id = id;
+    if (result->duplicate_count != 0) {
+        tide_buf_byte(message, RESPONSE_DUPLICATES);
+        tide_buf_uvarint(message, result->duplicate_count);
+    }
     if (result->index != 0) {
         tide_buf_byte(message, RESPONSE_PLACE);
         tide_buf_uvarint(message, result->index);
@@ -194,7 +204,11 @@ enum tide_err tide__push_responses_next(struct tide__push_responses *responses,
     if (r->rest.len == 0)
         return TIDE_END;
     step = tide_get_varint(r);
-    kind = tide_get_kind(r, RESPONSE_PLACE);
+    kind = tide_get_kind(r, RESPONSE_DUPLICATES);
+    if (kind == RESPONSE_DUPLICATES) {
+        result.duplicate_count = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
+        kind = tide_get_kind(r, RESPONSE_PLACE);
+    }
     if (kind == RESPONSE_PLACE) {
         result.index = tide_get_uvarint(r);
         kind = tide_get_kind(r, RESPONSE_FAILED);

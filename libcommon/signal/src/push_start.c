@@ -1,6 +1,8 @@
 #include "tide/signal/push_start.h"
 
 #include "tide/base/binary.h"
+#include "tide/base/hash.h"
+#include "tide/base/text.h"
 
 #define CLOCK_OFFSET 1u
 
@@ -38,6 +40,11 @@ bool tide_push_start_peek(struct tide_push_format format, struct tide_slice push
     int64_t clock_ms;
 
     return tide_push_start_read(format, &reader, tenant, &clock_ms, NULL) == TIDE_OK;
+}
+
+uint64_t tide_push_hash(struct tide_slice push)
+{
+    return tide_hash_keyed(tide_slice_from(push, CLOCK_OFFSET + sizeof(uint64_t)));
 }
 
 enum tide_err tide_push_start_set_clock(struct tide_push_format format, struct tide_buf *push,

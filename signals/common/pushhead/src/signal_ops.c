@@ -4,6 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/signal/push_start.h"
 
 /* A flush of more than this takes much memory, so only one runs at a time in a shard. */
 #define LARGE_FLUSH_BYTES ((size_t)128 << 10)
@@ -11,6 +12,8 @@
  * those in restored blocks. Clocks after the year 2107 count as that time. */
 #define SEQUENCE_SHIFT 10
 #define CLOCK_MS_MAX ((INT64_C(1) << 42) - (INT64_C(1) << 36))
+/* A retry is recognized among so many pushes of a shard. Searching them takes a microsecond. */
+#define RECENT_PUSHES 2048u
 /* A push that is applied later than this after it was sent is being replayed. */
 #define REPLAY_MS 60000
 /* Most deletions that wait in a head for its flush. Each query reads them. */
@@ -27,7 +30,22 @@ struct applier {
     const struct tide_record_format *format;
     struct tide_shard *shard;
     struct tide_push_header push; /* From `decode`. */
+    size_t push_count;
+    uint64_t recent_hashes[RECENT_PUSHES]; /* A ring. Not replicated. */
 };
+
+/* Returns whether a push equals a recent one. This only feeds statistics: the push is stored all
+ * the same, and readers remove duplicates item by item. */
+static bool is_retry(struct applier *applier, struct tide_slice push)
+{
+    const uint64_t hash = tide_push_hash(push);
+
+    for (size_t i = 0; i < applier->push_count && i < RECENT_PUSHES; i++)
+        if (applier->recent_hashes[i] == hash)
+            return true;
+    applier->recent_hashes[applier->push_count++ % RECENT_PUSHES] = hash;
+    return false;
+}
 
 enum tide_err tide_push_head_applier_new(void *context, struct tide_shard *shard, void **out)
 {
@@ -54,7 +72,7 @@ enum tide_err tide_push_head_decode(void *context, struct tide_apply *apply)
 
 enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *apply)
 {
-    const struct applier *applier = context;
+    struct applier *applier = context;
     const struct tide_push_header *push = &applier->push;
     const int64_t clock_ms = push->clock_ms < 0              ? 0
                              : push->clock_ms > CLOCK_MS_MAX ? CLOCK_MS_MAX
@@ -74,6 +92,8 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     record = tide__record_of_push(apply->push, push);
     if (record == NULL)
         return TIDE_ERR_NO_MEMORY;
+    if (is_retry(applier, apply->push))
+        apply->result.duplicate_count = (uint32_t)push->items;
     record->sequence = by_clock > head->last_sequence ? by_clock : head->last_sequence + 1;
     record->received_ms = now_ms < clock_ms + REPLAY_MS ? now_ms : clock_ms + REPLAY_MS;
     atomic_fetch_add_explicit(&head->heads->applied_items, push->items, memory_order_relaxed);

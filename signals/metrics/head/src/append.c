@@ -566,7 +566,9 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
             if (starts_ms != NULL || (r->open.owner & TIDE__STARTS) != 0)
                 err = tide__start_store(head, refs[i], r, times_ms[i],
                                         starts_ms == NULL ? 0 : starts_ms[i]);
-        } else if (outcome != TIDE__DUPLICATE) {
+        } else if (outcome == TIDE__DUPLICATE) {
+            rejects->duplicates++;
+        } else {
             err = tide__head_reject(
                 rejects, i, outcome == TIDE__FULL ? TIDE_ERR_LIMIT : TIDE_ERR_DUPLICATE_TIMESTAMP);
         }

@@ -206,6 +206,7 @@ static enum tide_err accept_zeros(struct applier *applier, struct tenant *tenant
         applier->rejects.items[kept++] = reject;
     }
     applier->rejects.count = kept;
+    applier->duplicates += again.duplicates;
     tide_mem_free(again.items);
     return err;
 }
@@ -216,7 +217,7 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
 {
     enum tide_err err;
 
-    applier->rejects.count = 0;
+    applier->rejects.count = applier->rejects.duplicates = 0;
     err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits, push->starts_ms,
                            push->sample_count, range, &applier->rejects);
     if (err == TIDE_OK)
@@ -224,6 +225,7 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
                                           push->histograms, push->histogram_starts_ms,
                                           push->histogram_count, push->sample_count, range,
                                           &applier->rejects);
+    applier->duplicates += applier->rejects.duplicates;
     if (err == TIDE_OK)
         err = tide__defer(applier, tenant, push, refs->samples, refs->histograms);
     return err == TIDE_OK && !push->replaces ? accept_zeros(applier, tenant, push, refs->samples)
@@ -269,6 +271,8 @@ static enum tide_err append_deduplicated(struct applier *applier, struct tenant 
 
     if (err == TIDE_OK) {
         tide__ha_counters_add(&applier->ingest->ha_counters, push, &taken);
+        applier->duplicates += push->sample_count - taken.push.sample_count +
+                               push->histogram_count - taken.push.histogram_count;
         err = tide__append(applier, tenant, &taken.push,
                            &(struct tide__resolved){taken.refs, taken.histogram_refs}, range);
     }
@@ -293,6 +297,7 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
 
     TIDE_ASSERT(tide_slice_eq(tenant->name, push->tenant));
 
+    applier->duplicates = 0;
     if (!push->results)
         tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
@@ -312,6 +317,7 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     result->new_ref_count = push->series_count;
     result->rejects = applier->rejects.items;
     result->reject_count = (uint32_t)applier->rejects.count;
+    result->duplicate_count = (uint32_t)applier->duplicates;
     tide_metric_add(&applied_samples, (int64_t)push->sample_count + push->histogram_count);
     tide_metric_add(&applied_rejects, (int64_t)applier->rejects.count);
 

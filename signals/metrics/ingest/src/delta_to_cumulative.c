@@ -319,6 +319,7 @@ static enum tide_err add(struct adding *a, const struct delta *delta, enum tide_
     if (last.is_there && delta->ts_ms <= last.ts_ms) {
         *why = check_old(deltas, delta);
         tide_metric_add(&repeated_deltas, *why == TIDE_OK);
+        a->applier->duplicates += *why == TIDE_OK;
         return TIDE_OK;
     }
     err = make_sum(&last, delta, &a->sum);

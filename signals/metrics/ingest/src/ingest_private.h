@@ -42,6 +42,7 @@ struct applier {
     struct tide_buf new_refs;   /* uint32_t */
     struct tide_buf new_whys;   /* enum tide_err: why a new series has no reference. */
     struct tide_head_rejects rejects;
+    size_t duplicates; /* Samples that were sent before, or by another replica of an HA pair. */
 };
 
 /* Copies of the samples before the cut of a flush that have arrived during it; see

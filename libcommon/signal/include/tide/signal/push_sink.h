@@ -33,6 +33,7 @@ struct tide_push_result {
     const struct tide_push_reject *rejects; /* Sorted by index. */
     uint32_t reject_count;
     uint32_t exemplar_reject_count;
+    uint32_t duplicate_count; /* Items that the shard had already. Only for statistics. */
     uint64_t index; /* Its index in the Raft log of the shard; 0: unknown, or it was not stored. */
     /* NULL, or the encoded push, which was not stored: the callback may take ownership of it to
      * retry. */

@@ -22,6 +22,9 @@ TIDE_CHECK_RESULT enum tide_err tide_push_start_read(struct tide_push_format for
 /* Reads only the tenant. Returns false if it is unreadable. */
 bool tide_push_start_peek(struct tide_push_format format, struct tide_slice push,
                           struct tide_slice *tenant);
+/* Returns a hash of a valid push without its clock, which is all that differs in a retry. Only this
+ * process can compare it. */
+uint64_t tide_push_hash(struct tide_slice push);
 /* Replaces the clock in place. Errors: TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide_push_start_set_clock(struct tide_push_format format,
                                                           struct tide_buf *push, int64_t clock_ms);

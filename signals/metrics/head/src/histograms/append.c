@@ -295,7 +295,8 @@ enum tide_err tide__histogram_append(struct tide_head *head, uint32_t ref, struc
     return arena == NULL ? TIDE_ERR_NO_MEMORY : append_one(head, ref, r, ts_ms, h, arena, outcome);
 }
 
-/* Decodes and appends one histogram. If it is rejected, *why is the reason. */
+/* Decodes and appends one histogram. If it is rejected, *why is the reason. It is TIDE_ERR_EXISTS
+ * for a duplicate. */
 static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
                           struct tide_slice bytes, int64_t start_ms,
                           const struct tide_head_time_range *time_range, enum tide_err *why)
@@ -324,6 +325,8 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
         return err;
     if (outcome == TIDE__CONFLICT)
         *why = TIDE_ERR_DUPLICATE_TIMESTAMP;
+    if (outcome == TIDE__DUPLICATE)
+        *why = TIDE_ERR_EXISTS;
     if (outcome == TIDE__STORED) {
         tide__head_track_sample(head, ts_ms);
         return tide__start_store(head, ref, r, ts_ms, start_ms);
@@ -348,7 +351,9 @@ enum tide_err tide_head_append_histograms(
 
             err = take(head, refs[i], times_ms[i], histograms[i],
                        starts_ms == NULL ? 0 : starts_ms[i], &accepted, &why);
-            if (err == TIDE_OK && why != TIDE_OK)
+            if (why == TIDE_ERR_EXISTS)
+                rejects->duplicates++;
+            else if (err == TIDE_OK && why != TIDE_OK)
                 err = tide__head_reject(rejects, first_index + i, why);
         }
         tide__head_unlock(head);

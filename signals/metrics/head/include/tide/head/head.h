@@ -61,6 +61,7 @@ struct tide_head_rejects {
     struct tide_push_reject *items; /* Owned by the caller, who frees it with tide_mem_free(). */
     size_t count;
     size_t capacity;
+    size_t duplicates; /* Samples that had no effect, because the head had them already. */
 };
 
 /* Range of accepted timestamps, both inclusive. */
