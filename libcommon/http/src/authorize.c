@@ -204,6 +204,16 @@ void tide__http_authorize(struct tide_http_exchange *x)
                           TIDE_SLICE_ARGS(tide_http_header(x, "Origin")));
 }
 
+bool tide_http_has_right(const struct tide_http_exchange *x, enum tide_right right)
+{
+    struct tide_slice tenant;
+
+    return (x->identity == NULL || tide_identity_has_right(x->identity, right)) &&
+           (tide__http_is_own_page(x) || tide__http_cors_allows(x)) &&
+           tide_auth_tenant(x->identity, tide_http_header(x, "X-Scope-OrgID"),
+                            x->server->options.tenant_required, &tenant, NULL) == TIDE_OK;
+}
+
 /* A proxy in front of VictoriaMetrics or VictoriaLogs adds these parameters to keep a user to some
  * data, and Grafana adds the header. If they were ignored, that user would see or delete all data.
  * Handlers of writes decide about extra_label themselves, because some of them add the label. */

@@ -416,10 +416,25 @@ static bool has_plain_errors(const struct tide_http_exchange *x)
     return prefix != NULL && tide_slice_starts(x->path, tide_slice_str(prefix));
 }
 
+/* Calls options.rejected. Returns the content type of the body that it has written, or NULL. */
+static const char *report_rejection(struct tide_http_exchange *x, struct tide_buf *body)
+{
+    const struct tide_http_options *options = &x->server->options;
+    const struct tide_http_rejection rejection = {.route =
+                                                      x->route != NULL ? &x->route->route : NULL,
+                                                  .status = x->refused,
+                                                  .message = (const char *)x->why.ptr,
+                                                  .is_authorized = x->is_authorized};
+
+    return options->rejected == NULL || x->was_handled
+               ? NULL
+               : options->rejected(options->rejected_context, x, &rejection, body);
+}
+
 /* Creates headers and body of the response from x->refused and x->why. Returns the content type. */
 static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *body)
 {
-    const char *type = "text/plain; charset=utf-8";
+    const char *type = "text/plain; charset=utf-8", *custom_type;
 
     tide_buf_byte(&x->why, '\0');
     tide_buf_byte(&x->allow, '\0');
@@ -431,6 +446,9 @@ static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *b
         tide_http_add_header(x, "Retry-After", "1");
     if (x->why.failed)
         return type;
+    custom_type = report_rejection(x, body);
+    if (custom_type != NULL)
+        return custom_type;
     if (x->stream != NULL)
         tide_buf_str(body, (const char *)x->why.ptr);
     else if (x->server->options.error_body != NULL && !has_plain_errors(x))

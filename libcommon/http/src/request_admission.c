@@ -133,6 +133,7 @@ void tide__http_request_check(struct tide_http_exchange *x)
 {
     x->state = TIDE__HTTP_READING; /* No other thread has the exchange. */
     tide__http_authorize(x);
+    x->is_authorized = x->refused == 0;
     open_reservation(x);
     if (atomic_load_explicit(&x->server->draining_since_ms, memory_order_relaxed) > 0)
         tide__http_refuse(x, 503, "shutting down");

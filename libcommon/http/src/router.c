@@ -190,11 +190,31 @@ static struct tide_slice without_prefix(const char *prefix, struct tide_slice pa
     return path.ptr[p.len] == '/' ? tide_slice_from(path, p.len) : path;
 }
 
+/* Returns the first matching route with or without `**`, or NULL. Adds to x->allow the methods of
+ * those that match only the path. */
+static const struct tide__http_route *find_route(struct tide_http_exchange *x, bool is_deep,
+                                                 struct tide_slice *arg)
+{
+    for (size_t i = 0; i < x->server->options.route_count; i++) {
+        const struct tide__http_route *route = &x->server->routes[i];
+
+        if (route->is_deep != is_deep || route->is_grpc != (x->stream != NULL) ||
+            !path_fits(route, x->path, arg))
+            continue;
+        if (method_fits(route->route.methods, x->head.method))
+            return route;
+        if (x->allow.len > 0)
+            tide_buf_byte(&x->allow, ',');
+        tide_buf_str(&x->allow, route->route.methods);
+    }
+    return NULL;
+}
+
 void tide__http_route(struct tide_http_exchange *x)
 {
     struct tide_slice target = path_and_query(x->head.target);
     const uint8_t *question = target.len > 0 ? memchr(target.ptr, '?', target.len) : NULL;
-    struct tide_slice raw_arg;
+    struct tide_slice raw_arg = {NULL, 0};
 
     tide__http_cors(x);
     x->path = target;
@@ -204,18 +224,10 @@ void tide__http_route(struct tide_http_exchange *x)
     }
     x->path = without_prefix(x->server->prefix, clean(x, x->path));
 
-    for (size_t i = 0; i < x->server->options.route_count; i++) {
-        const struct tide__http_route *route = &x->server->routes[i];
-
-        if (route->is_grpc != (x->stream != NULL) || !path_fits(route, x->path, &raw_arg))
-            continue;
-        if (!method_fits(route->route.methods, x->head.method)) {
-            if (x->allow.len > 0)
-                tide_buf_byte(&x->allow, ',');
-            tide_buf_str(&x->allow, route->route.methods);
-            continue;
-        }
-        x->route = route;
+    x->route = find_route(x, false, &raw_arg);
+    if (x->route == NULL)
+        x->route = find_route(x, true, &raw_arg);
+    if (x->route != NULL) {
         if (raw_arg.len == 0)
             return;
         if (!tide_http_decode(raw_arg, false, &x->path_arg_text))

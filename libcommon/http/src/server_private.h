@@ -113,6 +113,8 @@ struct tide_http_exchange {
                           length then. */
     size_t rate_checked_len;
     bool dispatched;     /* Passed to a handler, which may have finished. */
+    bool is_authorized;  /* The sender may make this call for its tenant. */
+    bool was_handled;    /* Its handler has been called. */
     bool closes;         /* The connection ends after the response. */
     int refused;         /* HTTP status for a response without a handler, or 0. */
     struct tide_buf why; /* Text of that response. */

@@ -61,7 +61,8 @@ struct tide_http_route {
     const char *methods; /* Such as "GET,POST", or TIDE_HTTP_GRPC. */
     /* An exact path, or a pattern with one `*`, which stands for one segment:
      * "/api/v1/label/job/values" matches "/api/v1/label/" followed by `*` and "/values". At the end
-     * of a pattern, `**` stands for one segment or more. */
+     * of a pattern, `**` stands for one segment or more. The first route that matches is taken, but
+     * one with `**` only if no other does. */
     const char *path;
     enum tide_http_permission needs;
     enum tide_http_pool pool;
@@ -71,6 +72,14 @@ struct tide_http_route {
      * immediately or later, from any thread. */
     void (*handler)(void *context, struct tide_http_exchange *x);
     void *context;
+};
+
+/* A request that the server rejects before it reaches a handler. */
+struct tide_http_rejection {
+    const struct tide_http_route *route; /* NULL: none matches. */
+    int status;                          /* 400 or above. */
+    const char *message;
+    bool is_authorized; /* False: the tenant is only a claim of the client. */
 };
 
 struct tide_http_options {
@@ -123,6 +132,12 @@ struct tide_http_options {
                        const char **content_type);
     /* Errors for paths that begin with this are plain text all the same. Static; NULL for none. */
     const char *plain_errors_prefix;
+    /* Called for each tide_http_rejection, often on an event loop, so it must be quick. It may read
+     * the head of x and add headers. It may write the body of the response and return its content
+     * type; NULL leaves that to the server. May be NULL. */
+    const char *(*rejected)(void *context, struct tide_http_exchange *x,
+                            const struct tide_http_rejection *rejection, struct tide_buf *body);
+    void *rejected_context;
     /* The ports are bound, but clients wait in the kernel's backlog until tide_http_server_serve().
      */
     bool starts_paused;
@@ -173,6 +188,9 @@ struct tide_slice tide_http_peer(const struct tide_http_exchange *x);
 struct tide_slice tide_http_tenant(const struct tide_http_exchange *x);
 /* Returns the name of the user who has sent the request; empty if there are no users. */
 struct tide_slice tide_http_user(const struct tide_http_exchange *x);
+/* Returns whether the sender has a right for the tenant of the request. For routes whose need
+ * depends on their parameters. */
+bool tide_http_has_right(const struct tide_http_exchange *x, enum tide_right right);
 /* Gets the first parameter with this name, percent-decoded. Parameters of a form body
  * (application/x-www-form-urlencoded) come before those of the query string. Returns false if there
  * is none. A value with a bad percent escape is read as "%", which is no number, time or selector,
