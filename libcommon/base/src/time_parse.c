@@ -1,5 +1,7 @@
-/* Parses times, as seconds or as RFC 3339, into milliseconds or nanoseconds since 1970. */
+/* Parses times, as seconds, RFC 3339 or ISO 8601, into milliseconds or nanoseconds since 1970. */
 #include "tide/base/number.h"
+
+#include "tide/base/text.h"
 
 #include <math.h>
 
@@ -39,12 +41,12 @@ static int64_t days_from_civil(int64_t year, int64_t month, int64_t day)
     return era * 146097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719468;
 }
 
-static bool fraction_ns(struct tide_slice *rest, int64_t *out)
+static bool fraction_ns(struct tide_slice *rest, char other_point, int64_t *out)
 {
     int64_t scale = 100000000;
 
     *out = 0;
-    if (!byte(rest, '.', '.'))
+    if (!byte(rest, '.', other_point))
         return true;
     if (rest->len == 0 || rest->ptr[0] < '0' || rest->ptr[0] > '9')
         return false;
@@ -74,7 +76,7 @@ static bool rfc3339_parse(struct tide_slice rest, int64_t *out_s, int64_t *out_f
         month == 0 || !byte(&rest, '-', '-') ||
         !digits(&rest, 2, days_of_month(year, month), &day) || day == 0 || !byte(&rest, 'T', 't') ||
         !digits(&rest, 2, 23, &hour) || !byte(&rest, ':', ':') || !digits(&rest, 2, 59, &minute) ||
-        !byte(&rest, ':', ':') || !digits(&rest, 2, 59, &second) || !fraction_ns(&rest, &ns))
+        !byte(&rest, ':', ':') || !digits(&rest, 2, 59, &second) || !fraction_ns(&rest, '.', &ns))
         return false;
     if (!byte(&rest, 'Z', 'z')) {
         west = rest.len > 0 && rest.ptr[0] == '-';
@@ -91,16 +93,82 @@ static bool rfc3339_parse(struct tide_slice rest, int64_t *out_s, int64_t *out_f
     return true;
 }
 
-bool tide_time_parse_rfc3339_ns(struct tide_slice text, int64_t *out_ns)
+static int64_t saturated_ns(int64_t seconds, int64_t ns)
 {
     const int64_t seconds_max = INT64_MAX / 1000000000 - 1;
+
+    return seconds > seconds_max    ? INT64_MAX
+           : seconds < -seconds_max ? -INT64_MAX
+                                    : seconds * 1000000000 + ns;
+}
+
+bool tide_time_parse_rfc3339_ns(struct tide_slice text, int64_t *out_ns)
+{
     int64_t seconds, ns;
 
     if (!rfc3339_parse(text, &seconds, &ns))
         return false;
-    *out_ns = seconds > seconds_max    ? INT64_MAX
-              : seconds < -seconds_max ? -INT64_MAX
-                                       : seconds * 1000000000 + ns;
+    *out_ns = saturated_ns(seconds, ns);
+    return true;
+}
+
+/* Reads two digits, which may follow the separator a or b. Changes nothing if they are not next. */
+static bool optional_part(struct tide_slice *rest, char a, char b, int64_t max, int64_t *out)
+{
+    struct tide_slice after = *rest;
+    int64_t value;
+
+    (void)byte(&after, a, b);
+    if (!digits(&after, 2, max, &value))
+        return false;
+    *rest = after;
+    *out = value;
+    return true;
+}
+
+/* Reads a zone, which is all of the text and may be empty, as seconds east of UTC. */
+static bool iso8601_zone(struct tide_slice rest, int64_t *out_s)
+{
+    int64_t hour, minute = 0, second = 0;
+    bool west;
+
+    *out_s = 0;
+    (void)byte(&rest, ' ', ' ');
+    if (tide_slice_starts(rest, TIDE_SLICE("UTC")) || tide_slice_starts(rest, TIDE_SLICE("GMT")))
+        rest = tide_slice_from(rest, 3);
+    if (rest.len == 0 || byte(&rest, 'Z', 'z'))
+        return rest.len == 0;
+    west = rest.ptr[0] == '-';
+    if (!byte(&rest, '+', '-') || !digits(&rest, 2, 23, &hour))
+        return false;
+    if (optional_part(&rest, ':', ':', 59, &minute))
+        (void)optional_part(&rest, ':', ':', 59, &second);
+    *out_s = (west ? -1 : 1) * (hour * 3600 + minute * 60 + second);
+    return rest.len == 0;
+}
+
+bool tide_time_parse_iso8601_ns(struct tide_slice rest, int64_t *out_ns)
+{
+    int64_t year, month = 1, day = 1, hour = 0, minute = 0, second = 0, ns = 0, zone_s = 0;
+
+    if (!digits(&rest, 4, 9999, &year))
+        return false;
+    if (optional_part(&rest, '-', '/', 12, &month))
+        (void)optional_part(&rest, '-', '/', 31, &day);
+    if (month == 0 || day == 0 || day > days_of_month(year, month))
+        return false;
+    if (rest.len > 0) {
+        if (!(byte(&rest, 'T', 't') || byte(&rest, ' ', ' ')) || !digits(&rest, 2, 23, &hour))
+            return false;
+        /* A leap second counts as the second after it. */
+        if (optional_part(&rest, ':', ':', 59, &minute) &&
+            optional_part(&rest, ':', ':', 60, &second) && !fraction_ns(&rest, ',', &ns))
+            return false;
+        if (!iso8601_zone(rest, &zone_s))
+            return false;
+    }
+    second += (days_from_civil(year, month, day) * 24 + hour) * 3600 + minute * 60;
+    *out_ns = saturated_ns(second - zone_s, ns);
     return true;
 }
 

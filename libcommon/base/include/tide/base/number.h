@@ -62,5 +62,10 @@ bool tide_time_parse(struct tide_slice text, int64_t *out_ms);
 /* Reads RFC 3339 with a time zone as nanoseconds since 1970. Times before 1678 and after 2261
  * become -INT64_MAX and INT64_MAX. Returns false for any other text. */
 bool tide_time_parse_rfc3339_ns(struct tide_slice text, int64_t *out_ns);
+/* Does the same for a calendar date of ISO 8601 with an optional time, in the extended or the basic
+ * format. Each part after the year may be the last, and without a zone the time is UTC. As in many
+ * logs, a blank may replace the T and precede the zone, the date may have slashes, and the zone may
+ * be UTC or GMT. */
+bool tide_time_parse_iso8601_ns(struct tide_slice text, int64_t *out_ns);
 
 #endif
