@@ -8,6 +8,7 @@
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
+#include "tide/distributor/influxql.h"
 #include "tide/shardrpc/client.h"
 #include "tide/web/web.h"
 
@@ -57,16 +58,10 @@ static void handle_influx_health(void *context, struct tide_http_exchange *x)
     tide_http_respond(x, ready ? 200 : 503, "application/json", &body);
 }
 
-/* Responds to every InfluxQL query with an empty result: senders create their database, which is
- * not needed here, or look whether they may read. */
 static void handle_influx_query(void *context, struct tide_http_exchange *x)
 {
-    struct tide_buf body = {0};
-
-    (void)context;
-    tide_buf_str(&body, "{\"results\":[{\"statement_id\":0}]}\n");
     tide_http_add_header(x, "X-Influxdb-Version", INFLUX_VERSION);
-    tide_http_respond(x, 200, "application/json", &body);
+    tide_influxql_handle(&((struct process *)context)->kv, x);
 }
 
 static void handle_healthy(void *context, struct tide_http_exchange *x)
@@ -327,10 +322,10 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
 static size_t add_pages(struct process *process, struct tide_http_route *routes)
 {
     const struct tide_http_route graph[] = {
-        {"GET,HEAD", "/graph", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         handle_graph, NULL},
-        {"GET,HEAD", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         handle_graph, NULL},
+        {"GET,HEAD", "/graph", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
+         handle_graph, process},
+        {"GET,HEAD", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
+         handle_graph, process},
         {"GET", "/api/v1/status/flags", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
          IGNORED_BYTES_MAX, handle_flags, process},
     };
@@ -352,8 +347,8 @@ static size_t add_influx_routes(struct process *process, struct tide_http_route 
          handle_influx_ping, NULL},
         {"GET", "/health", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_influx_health, process},
-        {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
-         handle_influx_query, NULL},
+        {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
+         handle_influx_query, process},
     };
     const size_t count = sizeof(influx) / sizeof(influx[0]);
 

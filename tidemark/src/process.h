@@ -50,7 +50,7 @@ struct process {
     struct tide_traces_engine *traces_engine; /* It exists if `querier` does. */
     struct tide_querier_peers others;         /* Its context is the process. */
     struct tide_querier *querier;
-    struct tide_shard_client kv_client; /* These three for queriers and rulers. */
+    struct tide_shard_client kv_client;
     struct tide_kv kv;
     struct tide_metric_usage *usage;
     struct tide_ruler *ruler;          /* NULL: this process has no rules. */

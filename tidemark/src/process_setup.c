@@ -281,14 +281,13 @@ void process_drop_results_cache(void *context)
     tide_engine_cache_clear(context);
 }
 
-/* Makes what queriers and rulers keep in the logs of the shards. */
-static enum tide_err make_kv(struct process *process)
+/* Makes the client of the KV store in the shards. */
+static void make_kv(struct process *process)
 {
     process->kv_client = process->member == NULL
                              ? tide_ingester_shard_client(process->ingester)
                              : (struct tide_shard_client){.view = member_view(process->member)};
     process->kv = tide_shard_client_kv(&process->kv_client);
-    return tide_metric_usage_new(&process->kv, &process->usage);
 }
 
 static enum tide_err make_engine(struct process *process)
@@ -385,7 +384,7 @@ static enum tide_err make_reader(struct process *process, struct tide_diag *diag
     enum tide_err err = make_storage(process);
 
     if (err == TIDE_OK)
-        err = make_kv(process);
+        err = tide_metric_usage_new(&process->kv, &process->usage);
     if (err == TIDE_OK)
         err = make_engine(process);
     if (err == TIDE_OK)
@@ -397,6 +396,7 @@ enum tide_err process_make_roles(struct process *process, struct tide_diag *diag
 {
     enum tide_err err = TIDE_OK;
 
+    make_kv(process);
     if ((process->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
         err = make_distributor(process, CACHE_SERIES_MAX, &process->distributor);
     if (err == TIDE_OK && process->config->tracing_store) /* Processes of all roles have spans. */
