@@ -14,15 +14,36 @@ groups:
   - name: tidemark
     rules:
       - alert: TidemarkWritesFailing
-        expr: rate(tide_distributor_requests_total{outcome="failed"}[5m]) > 0
+        expr: sum without (tenant, reason) (rate(tide_distributor_rejected_requests_total{reason=~"unavailable"}[5m])) > 0
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "Write requests are failing", runbook: "docs/alerts.md#tidemarkwritesfailing"}
-      - alert: TidemarkSamplesRefused
-        expr: rate(tide_distributor_samples_total{outcome="refused"}[5m]) > 0
+        annotations: {summary: "Write requests with {{ $labels.signal }} are failing", runbook: "docs/alerts.md#tidemarkwritesfailing"}
+      - alert: TidemarkWritesThrottled
+        expr: sum by (tenant, signal) (rate(tide_distributor_rejected_requests_total{reason=~"throttled"}[5m])) > 0
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "Samples are rejected and lost", runbook: "docs/alerts.md#tidemarksamplesrefused"}
+        annotations: {summary: "The {{ $labels.signal }} of the tenant {{ $labels.tenant }} are over a limit", runbook: "docs/alerts.md#tidemarkwritesthrottled"}
+      # These counters begin with their first rejection, which increase() does not see.
+      - alert: TidemarkWritesRejected
+        expr: |
+          sum by (tenant, signal, reason) (
+            increase(tide_distributor_rejected_requests_total{reason!~"throttled|unavailable", signal!="unknown"}[15m]) > 0
+            or (tide_distributor_rejected_requests_total{reason!~"throttled|unavailable", signal!="unknown"} unless last_over_time(tide_distributor_rejected_requests_total[1h] offset 15m))
+          )
+        labels: {severity: warning}
+        annotations: {summary: "Requests with {{ $labels.signal }} were rejected and are lost: {{ $labels.reason }}", runbook: "docs/alerts.md#tidemarkwritesrejected"}
+      - alert: TidemarkItemsRejected
+        expr: |
+          sum by (tenant, signal, reason) (
+            increase(tide_distributor_rejected_items_total{reason!~"relabeling|unavailable"}[15m]) > 0
+            or (tide_distributor_rejected_items_total{reason!~"relabeling|unavailable"} unless last_over_time(tide_distributor_rejected_items_total[1h] offset 15m))
+          )
+        labels: {severity: warning}
+        annotations: {summary: "Some {{ $labels.signal }} of the tenant {{ $labels.tenant }} were rejected and are lost: {{ $labels.reason }}", runbook: "docs/alerts.md#tidemarkitemsrejected"}
+      - alert: TidemarkDatagramsDropped
+        expr: increase(tide_distributor_jaeger_dropped_datagrams_total[15m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Jaeger's agent has dropped spans: {{ $labels.reason }}", runbook: "docs/alerts.md#tidemarkdatagramsdropped"}
       - alert: TidemarkQueriesFailing
         expr: tidemark:query_failures:ratio5m > 0.05
         for: 10m

@@ -54,6 +54,26 @@ DASHBOARDS = {
             ),
             ("Latency (p99)", "s", {p99("tide_distributor_write_duration_seconds"): ALL}),
             ("Queue time (p99)", "s", {p99("tide_http_queue_duration_seconds", "pool"): "{{pool}}"}),
+            ("Stored items", "cps", {rate("tide_distributor_stored_items_total", "signal"): "{{signal}}"}),
+            ("Duplicate items", "cps", {rate("tide_distributor_duplicate_items_total", "signal"): "{{signal}}"}),
+            (
+                "Rejected items",
+                "cps",
+                {
+                    rate(
+                        "tide_distributor_rejected_items_total", "tenant, signal, reason"
+                    ): "{{tenant}} {{signal}} {{reason}}"
+                },
+            ),
+            (
+                "Rejected requests",
+                "reqps",
+                {
+                    rate(
+                        "tide_distributor_rejected_requests_total", "tenant, signal, reason"
+                    ): "{{tenant}} {{signal}} {{reason}}"
+                },
+            ),
             ("Client errors", "cps", {rate("tide_distributor_client_errors_total", "reason"): "{{reason}}"}),
             ("Throttled requests", "reqps", {rate("tide_distributor_throttled_total", "reason"): "{{reason}}"}),
             ("In-flight requests", "bytes", {"tide_distributor_in_flight_bytes{F}": ALL}),

@@ -494,6 +494,14 @@ OPERATIONS = {
             LOG_FIELDS,
             NDJSON,
         ),
+        Operation(
+            "/{index}/_doc /elasticsearch/{index}/_doc",
+            "Send one document as to Elasticsearch",
+            as_json(record(_index=STRING, _id=STRING, result=enum("created"))),
+            LOG_FIELDS,
+            as_json(OBJECT),
+            201,
+        ),
     ],
     "loki": [
         Operation("/loki/api/v1/query", "Instant metric query", RESULT, "metric-query! loki-time nocache" + PARTIAL),
@@ -660,7 +668,9 @@ OPERATIONS = {
             "DELETE /metrics/job/{job} /api/v1/import/prometheus/metrics/job/{job}", "Deletes nothing", status=202
         ),
         Operation("/ping", "For clients of InfluxDB", status=204),
-        Operation("POST /query", "An empty result for any InfluxQL query", as_json(record(results=OBJECTS))),
+        Operation(
+            "POST /query", "Create and list databases, for clients of InfluxDB", as_json(record(results=OBJECTS))
+        ),
         Operation("/health", "Readiness, for clients of InfluxDB", as_json(record(status=enum("pass")))),
         Operation("GET /loki/api/v1/delete", "Pending deletions, of which there are none", as_json(OBJECTS)),
         Operation("DELETE /loki/api/v1/delete", "Refused: deletions take effect at once", status=404),
@@ -705,7 +715,7 @@ def describe(operation, tag, method, permission, parameters):
     """Returns OpenAPI's description of an operation."""
     used = [shared_parameter(word, parameters) for word in operation.parameters.split()]
     # The backfill reads its parameters only from the query string.
-    takes_form = method in ("POST", "PUT") and used and not operation.body and tag != "rules"
+    takes_form = method in ("POST", "PUT") and bool(used) and not operation.body and tag != "rules"
     if permission != "nothing":
         used.append(ref("parameters", "tenant"))
     usual = {"description": "The usual response.", **({"content": operation.response} if operation.response else {})}

@@ -45,6 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const tide__logs_decoder decode = decoders[(choice & 7u) % 6];
     const struct tide__logs_params params = {.label_fields = TIDE_SLICE("a,b.c")};
     _Atomic int64_t arrival_ns = 0;
+    struct tide__recent_keys recent;
     struct tide_tenant_routing routing;
     const struct tide__bulk_rules rules = {.tenant = TIDE_SLICE("t"),
                                            .routing = &routing,
@@ -65,6 +66,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     batch->discovery = (struct tide_logs_discovery){(choice & 16) != 0, (choice & 32) != 0};
     batch->arrival_ns = &arrival_ns;
+    batch->has_event_ids = true;
+    batch->streams_max = choice >> 6;
+    batch->active_streams = batch->undated_documents = &recent;
+    tide__recent_keys_init(&recent, 4);
     TIDE_ASSERT(tide_tenant_routing_init(tide_routing_initial(SHARDS), rules.tenant, &routing) ==
                 TIDE_OK);
     tide__bulk_batch_begin(&batch->base, &rules, &outcome, &diag);
@@ -80,6 +85,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     tide__logs_batch_clear(batch);
     tide__logs_batch_free(batch);
+    tide__recent_keys_deinit(&recent);
     tide_tenant_routing_deinit(&routing);
     tide_buf_deinit(&outcome.items);
     tide_buf_deinit(&compressed);

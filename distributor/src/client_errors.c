@@ -20,6 +20,11 @@ static struct tide_metric metrics[TIDE__CLIENT_ERROR_COUNT] = {
 #define FAULT_LABEL(name, label) label,
 static const char *const labels[TIDE__CLIENT_ERROR_COUNT] = {TIDE__CLIENT_ERROR_MAP(FAULT_LABEL)};
 
+const char *tide__client_error_name(enum tide__client_error error)
+{
+    return labels[error];
+}
+
 void tide__client_error_metrics_register(void)
 {
     for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++)

@@ -22,6 +22,9 @@
     X(OUT_OF_ORDER, "out_of_order")                                                                \
     X(TOO_OLD, "too_old")                                                                          \
     X(TOO_NEW, "too_new")                                                                          \
+    X(TIME_UNIT, "time_unit")                                                                      \
+    X(TIME_IGNORED, "time_ignored")                                                                \
+    X(POINT_INVALID, "point_invalid")                                                              \
     X(LIMIT, "limit")                                                                              \
     X(LINE_INVALID, "line_invalid")                                                                \
     X(SPAN_INVALID, "span_invalid")                                                                \
@@ -37,12 +40,16 @@ enum tide__client_error {
 /* The client errors of one request. */
 struct tide__client_errors {
     uint64_t counts[TIDE__CLIENT_ERROR_COUNT];
+    uint64_t rejected[TIDE__CLIENT_ERROR_COUNT]; /* The items that these errors have cost. */
     struct tide_diag
         first; /* The first client error that rejected no sample. The response names the others. */
 };
 
 /* Returns the client error under which a sample is counted that was rejected with err. */
 enum tide__client_error tide__client_error_of(enum tide_err err);
+
+/* Returns the value of the label `reason`. */
+const char *tide__client_error_name(enum tide__client_error error);
 
 /* Senders share slots by the hash of their address. So the log gets at most this many lines a
  * minute, however many senders there are. */
@@ -58,8 +65,9 @@ struct tide__client_error_log {
 
 struct tide__sender {
     struct tide_slice address;
-    struct tide_slice agent; /* The header User-Agent. */
-    struct tide_slice tenant;
+    struct tide_slice agent;  /* The header User-Agent. */
+    struct tide_slice tenant; /* Valid, or empty if it is unknown. */
+    bool is_unverified;       /* It has not shown that it may write to this tenant. */
 };
 
 void tide__client_error_log_init(struct tide__client_error_log *log);

@@ -12,6 +12,10 @@
  * If the series comes again, its labels are sent once more. */
 #define EVICT_MS 1800000
 #define RECLAIM_MS 1000
+/* Of all tenants together, at about 100 bytes each. Only tenants with a limit on streams have
+ * theirs remembered. */
+#define ACTIVE_STREAMS_MAX 1000000u
+#define UNDATED_DOCUMENTS_MAX 100000u
 
 void tide__slow_add(struct tide__request *request)
 {
@@ -105,6 +109,10 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
         return TIDE_ERR_NO_MEMORY;
     distributor->options = *options;
     pthread_mutex_init(&distributor->lock, NULL);
+    pthread_mutex_init(&distributor->large_decode, NULL);
+    tide__recent_keys_init(&distributor->active_streams, ACTIVE_STREAMS_MAX);
+    tide__recent_keys_init(&distributor->undated_documents, UNDATED_DOCUMENTS_MAX);
+    tide__accounting_init(&distributor->accounting);
     tide__client_error_log_init(&distributor->error_log);
     if (options->in_flight_bytes_max == 0)
         distributor->options.in_flight_bytes_max = IN_FLIGHT_BYTES_MAX_DEFAULT;
@@ -132,6 +140,8 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
     }
     tide_metrics_register("tide_distributor_");
     tide__client_error_metrics_register();
+    if (options->exports_accounting)
+        tide_metrics_collector_add(tide__accounting_collect, &distributor->accounting);
     *out = distributor;
     return TIDE_OK;
 }
@@ -170,6 +180,11 @@ void tide_distributor_free(struct tide_distributor *distributor)
     free_idle_batches(distributor, &tide__bulk_logs);
     free_idle_batches(distributor, &tide__bulk_traces);
     pthread_mutex_destroy(&distributor->lock);
+    pthread_mutex_destroy(&distributor->large_decode);
+    tide__recent_keys_deinit(&distributor->active_streams);
+    tide__recent_keys_deinit(&distributor->undated_documents);
+    tide_metrics_collector_remove(tide__accounting_collect, &distributor->accounting);
+    tide__accounting_deinit(&distributor->accounting);
     tide__client_error_log_deinit(&distributor->error_log);
     tide__sender_stats_free(distributor->senders);
     tide_mem_free(distributor);

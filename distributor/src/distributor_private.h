@@ -3,6 +3,7 @@
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
+#include "logs/recent_keys_private.h"
 #include "request_private.h"
 #include "series/stage_private.h"
 #include "tide/base/worker.h"
@@ -19,7 +20,11 @@ struct tide_distributor {
     struct tide__inflight *inflight[TIDE_SIGNALS];
     struct tide__client_error_log error_log;
     struct tide__sender_stats *senders;
-    _Atomic int64_t logs_arrival_ns; /* See tide__logs_batch. */
+    struct tide__accounting accounting;
+    /* See tide__logs_batch. */
+    _Atomic int64_t logs_arrival_ns;
+    struct tide__recent_keys active_streams, undated_documents;
+    pthread_mutex_t large_decode; /* Held while a large request with logs or spans is decoded. */
 
     pthread_mutex_t lock;             /* Guards the fields up to the blank line. */
     struct tide__request *slow_first; /* Requests that the slow worker continues. */

@@ -171,21 +171,27 @@ static void end_span(const struct tide__request *request, int status, uint64_t s
                    (struct tide_labels){pairs, 3});
 }
 
-void tide__request_end(struct tide__request *request, const struct tide__sent *sent,
-                       const struct tide__client_errors *client_errors)
+void tide__request_report(struct tide_distributor *distributor, const struct tide__sender *sender,
+                          const struct tide__sent *sent)
+{
+    /* Strangers must not be able to create series. */
+    tide__accounting_add(
+        &distributor->accounting,
+        sender->is_unverified || sender->tenant.len == 0 ? TIDE_SLICE("") : sender->tenant, sent);
+    tide__sender_stats_add(distributor->senders, sender, sent);
+    if (sent->status < 500) /* Otherwise it will be sent again. */
+        tide__client_errors_report(&distributor->error_log, sent->errors, sender, sent->status,
+                                   sent->text);
+}
+
+void tide__request_end(struct tide__request *request, const struct tide__sent *sent)
 {
     const struct tide__sender sender = {.address = request->caller.address,
                                         .agent = request->caller.agent,
                                         .tenant = request->tenant};
-    uint64_t stored = 0;
 
-    for (int i = 0; i < TIDE_SIGNALS; i++)
-        stored += sent->stored[i];
-    tide__sender_stats_add(request->distributor->senders, &sender, sent);
-    if (sent->status < 500) /* Otherwise it will be sent again. */
-        tide__client_errors_report(&request->distributor->error_log, client_errors, &sender,
-                                   sent->status, sent->text);
-    end_span(request, sent->status, stored);
+    tide__request_report(request->distributor, &sender, sent);
+    end_span(request, sent->status, sent->stored + sent->duplicates);
     if (request->share == NULL)
         return;
     tide__inflight_release(request->inflight, request->share, request->inflight_bytes);

@@ -48,6 +48,7 @@ struct tide__request {
     struct tide_slice tenant;
 
     int64_t started_ns;
+    bool has_failed, is_rate_limited; /* See tide__sent. */
     struct tide_trace_span span;
     struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
     uint64_t inflight_bytes;             /* The room that it has been given. */
@@ -90,9 +91,10 @@ bool tide__token_add(struct tide__token *token, struct tide_log_position positio
 void tide__request_token(const struct tide__request *request, const struct tide__token *token);
 /* Ends the span of a push to a shard. */
 void tide__push_span_end(const struct tide_trace_span *span, uint32_t shard, enum tide_err err);
-/* Ends a request, before its response: counts what the sender has sent, logs what was wrong with
- * it, ends the span and releases the room. */
-void tide__request_end(struct tide__request *request, const struct tide__sent *sent,
-                       const struct tide__client_errors *client_errors);
+/* Counts a request for its tenant and its sender, and logs what was wrong with it. */
+void tide__request_report(struct tide_distributor *distributor, const struct tide__sender *sender,
+                          const struct tide__sent *sent);
+/* Ends a request, before its response: reports it, ends the span and releases the room. */
+void tide__request_end(struct tide__request *request, const struct tide__sent *sent);
 
 #endif

@@ -13,8 +13,9 @@
 #define AGENT_BYTES_MAX 100
 
 struct tide__sender_stats {
-    pthread_mutex_t lock; /* Guards the list; taken alone. */
-    struct tide_top_k *top;
+    pthread_mutex_t lock; /* Guards the lists; taken alone. */
+    /* By tide__sender.is_unverified, so that strangers cannot displace the senders of a tenant. */
+    struct tide_top_k *top[2];
 };
 
 /* The key of a sender is its address, and after it its User-Agent. */
@@ -27,7 +28,7 @@ struct record {
     uint64_t bytes;
     int64_t last_ms;
     int64_t error_ms; /* 0: no request has failed. */
-    char error[256];
+    char error[400];
 };
 
 struct tide__sender_stats *tide__sender_stats_new(void)
@@ -37,8 +38,9 @@ struct tide__sender_stats *tide__sender_stats_new(void)
     if (senders == NULL)
         return NULL;
     pthread_mutex_init(&senders->lock, NULL);
-    senders->top = tide_top_k_new(SENDERS_MAX, sizeof(struct record));
-    if (senders->top != NULL)
+    senders->top[false] = tide_top_k_new(SENDERS_MAX, sizeof(struct record));
+    senders->top[true] = tide_top_k_new(SENDERS_MAX / 4, sizeof(struct record));
+    if (senders->top[false] != NULL && senders->top[true] != NULL)
         return senders;
     tide__sender_stats_free(senders);
     return NULL;
@@ -48,29 +50,44 @@ void tide__sender_stats_free(struct tide__sender_stats *senders)
 {
     if (senders == NULL)
         return;
-    tide_top_k_free(senders->top);
+    tide_top_k_free(senders->top[false]);
+    tide_top_k_free(senders->top[true]);
     pthread_mutex_destroy(&senders->lock);
     tide_mem_free(senders);
 }
 
-static void add(struct record *record, const struct tide__sent *sent, int64_t now_ms)
+static uint64_t rejected_items(const struct tide__sent *sent)
 {
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++)
+        count += sent->errors->rejected[i];
+    return count;
+}
+
+static void add(struct record *record, const struct tide__sender *sender,
+                const struct tide__sent *sent, int64_t now_ms)
+{
+    const char *text = sent->text != NULL ? sent->text : sent->errors->first.text;
+
     record->requests++;
-    for (int i = 0; i < TIDE_SIGNALS; i++) {
-        record->stored[i] += sent->stored[i];
-        record->refused[i] += sent->refused[i];
+    record->requests_refused += sent->status >= 400 && sent->status < 500;
+    record->requests_failed += sent->status >= 500;
+    if (sent->signal != TIDE_SIGNALS) {
+        record->stored[sent->signal] += sent->stored + sent->duplicates;
+        record->refused[sent->signal] += rejected_items(sent);
     }
     record->bytes += sent->bytes;
     record->last_ms = now_ms;
-    if (sent->status < 400)
+    /* Many clients do not show the text of a partial success, so it is kept like an error. */
+    if (sent->status < 400 && text[0] == '\0')
         return;
-    if (sent->status < 500)
-        record->requests_refused++;
-    else
-        record->requests_failed++;
+    if (sender->is_unverified && sent->status == 403) /* It may name a user of another tenant. */
+        text = "the sender has no right to write to this tenant: see the log";
     record->error_ms = now_ms;
-    snprintf(record->error, sizeof(record->error), "%d %s", sent->status,
-             sent->text != NULL ? sent->text : "");
+    snprintf(
+        record->error, sizeof(record->error), "%d %.*s", sent->status,
+        TIDE_SLICE_ARGS(tide_slice_cut_utf8(tide_slice_str(text), sizeof(record->error) - 16)));
 }
 
 void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tide__sender *sender,
@@ -82,18 +99,17 @@ void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tid
                  (int)(sender->agent.len < AGENT_BYTES_MAX ? sender->agent.len : AGENT_BYTES_MAX),
                  (const char *)sender->agent.ptr);
     const struct tide_slice key = {(const uint8_t *)name, (size_t)len};
-    double weight = 1; /* A sender that is only rejected has a weight, too. */
+    /* A sender without items has a weight, too. */
+    const double weight = (double)(1 + sent->stored + sent->duplicates + rejected_items(sent));
     struct record *record;
 
     if (len < 0 || (size_t)len >= sizeof(name))
         return;
-    for (int i = 0; i < TIDE_SIGNALS; i++)
-        weight += (double)(sent->stored[i] + sent->refused[i]);
     pthread_mutex_lock(&senders->lock);
-    record = tide_top_k_add(senders->top, sender->tenant, key, weight);
+    record = tide_top_k_add(senders->top[sender->is_unverified], sender->tenant, key, weight);
     if (record != NULL) { /* Without memory this sender is missing in the list. */
         record->address_len = sender->address.len;
-        add(record, sent, tide_clock_wall_ms());
+        add(record, sender, sent, tide_clock_wall_ms());
     }
     pthread_mutex_unlock(&senders->lock);
 }
@@ -138,9 +154,10 @@ void tide_distributor_senders_write_json(struct tide_distributor *distributor,
 
     tide_json_array_begin(json);
     pthread_mutex_lock(&senders->lock);
-    for (size_t n = 0; (record = tide_top_k_at(senders->top, n, &owner, &key)) != NULL; n++)
-        if (tide_slice_eq(owner, tenant))
-            write_record(json, key, record);
+    for (size_t i = 0; i < 2; i++)
+        for (size_t n = 0; (record = tide_top_k_at(senders->top[i], n, &owner, &key)) != NULL; n++)
+            if (tide_slice_eq(owner, tenant))
+                write_record(json, key, record);
     pthread_mutex_unlock(&senders->lock);
     tide_json_array_end(json);
 }

@@ -3,18 +3,9 @@
 #ifndef TIDE_DISTRIBUTOR_SENDER_STATS_PRIVATE_H
 #define TIDE_DISTRIBUTOR_SENDER_STATS_PRIVATE_H
 
-#include "client_errors_private.h"
-#include "tide/signal/catalog.h"
+#include "accounting_private.h"
 
 struct tide__sender_stats;
-
-/* The outcome of one request. */
-struct tide__sent {
-    int status;
-    const char *text;                                     /* The text of the response, or NULL. */
-    uint64_t stored[TIDE_SIGNALS], refused[TIDE_SIGNALS]; /* Samples, log entries and spans. */
-    uint64_t bytes; /* Size of the request's body as it was received. */
-};
 
 /* Returns NULL if there is no memory. */
 struct tide__sender_stats *tide__sender_stats_new(void);

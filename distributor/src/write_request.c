@@ -62,15 +62,17 @@ struct write_request {
     struct tide__write_body body; /* Borrows from the caller. */
     struct tide__staged staged;   /* The pushes of this pass. */
     enum write_state state;
-    bool is_counted; /* The tenant's limit of samples per second knows them. */
+    bool is_counted;                 /* The tenant's limit of samples per second knows them. */
+    uint64_t samples_stored_earlier; /* By earlier passes. In this one they look like duplicates. */
 
     pthread_mutex_t lock; /* Guards the fields below while pushes are out. */
     uint32_t pushes_out;
     uint32_t pushes_failed; /* Failed ones, and how many of them came back with their bytes. */
     uint32_t pushes_left;
-    enum tide_err err;   /* The first push that failed. */
-    bool reference_lost; /* A shard did not know a reference, or has been split. */
-    bool has_conflict;   /* A shard has another value for the time of a sample. */
+    uint64_t samples_returned; /* Those of the failed pushes. */
+    enum tide_err err;         /* The first push that failed. */
+    bool reference_lost;       /* A shard did not know a reference, or has been split. */
+    bool has_conflict;         /* A shard has another value for the time of a sample. */
     struct tide__write_outcome outcome;
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
                                rejected; UINT32_MAX: none. */
@@ -100,17 +102,34 @@ static void send_token(const struct write_request *request)
     tide__request_token(&request->base, &token);
 }
 
+/* Returns how many samples the request has added to the shards so far. */
+static uint64_t new_samples(const struct write_request *request)
+{
+    const struct tide__write_outcome *outcome = &request->outcome;
+
+    return request->samples_stored_earlier + outcome->samples_written +
+           outcome->histograms_written - outcome->samples_duplicate;
+}
+
 /* Responds and ends the request. */
 static void respond(struct write_request *request, int status, const char *text)
 {
     const struct tide__write_caller caller = request->base.caller;
+    const struct tide__write_outcome *outcome = &request->outcome;
+    const uint64_t written = outcome->samples_written + outcome->histograms_written;
+    const uint64_t stored = new_samples(request) < written ? new_samples(request) : written;
     const struct tide__sent sent = {
+        .signal = TIDE_SIGNAL_METRICS,
         .status = status,
         .text = text,
-        .stored[TIDE_SIGNAL_METRICS] =
-            request->outcome.samples_written + request->outcome.histograms_written,
-        .refused[TIDE_SIGNAL_METRICS] = request->outcome.samples_refused,
-        .bytes = request->body.bytes.len};
+        .has_failed = request->base.has_failed || request->err != TIDE_OK || status >= 500,
+        .is_rate_limited = request->base.is_rate_limited,
+        .bytes = request->body.bytes.len,
+        .stored = stored,
+        .duplicates = written - stored + outcome->samples_superseded,
+        .relabeled = outcome->samples_dropped + outcome->histograms_dropped,
+        .unavailable = outcome->samples_unavailable + request->samples_returned,
+        .errors = &outcome->client_errors};
     struct tide_buf body = {0};
     const char *type =
         request->body.protocol->respond(caller.context, status, text, &request->outcome, &body);
@@ -119,12 +138,11 @@ static void respond(struct write_request *request, int status, const char *text)
                     : status < 500 ? &requests_bad
                                    : &requests_failed,
                     1);
-    tide_metric_add(&samples_ok, (int64_t)sent.stored[TIDE_SIGNAL_METRICS]);
+    tide_metric_add(&samples_ok, (int64_t)written);
     tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
-    tide_metric_add(&samples_dropped, (int64_t)(request->outcome.samples_dropped +
-                                                request->outcome.histograms_dropped));
+    tide_metric_add(&samples_dropped, (int64_t)(sent.relabeled + outcome->samples_superseded));
     tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
-    tide__request_end(&request->base, &sent, &request->outcome.client_errors);
+    tide__request_end(&request->base, &sent);
     if (status < 300)
         send_token(request);
     request_free(request);
@@ -146,6 +164,7 @@ static void refuse(struct write_request *request, enum tide_err err)
 {
     request->outcome = (struct tide__write_outcome){.diag = request->outcome.diag};
     request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = 1;
+    request->base.has_failed = true;
     respond_error(request, err);
 }
 
@@ -209,6 +228,7 @@ static enum tide_err check_rate(struct write_request *request)
                          request->body.bytes.len, now_ms))
         return TIDE_OK;
     tide_metric_add(&throttled_rate, 1);
+    request->base.is_rate_limited = true;
     /* 503, not 429: Prometheus would drop the samples. */
     err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
                         "this tenant sends more than %u samples a second (ingestion_rate): send "
@@ -244,6 +264,7 @@ static void send_pushes(struct write_request *request, uint32_t count)
     request->state = WRITE_SENDING;
     request->pushes_out = count;
     request->pushes_failed = request->pushes_left = 0;
+    request->samples_returned = 0;
     /* The response to the last push ends the request, perhaps before the push has returned. */
     for (struct tide__staged_push *push = request->staged.pushes; count > 0; push++) {
         struct tide_buf bytes = push->bytes;
@@ -322,7 +343,7 @@ static void count_refused_point(struct write_request *request, uint32_t point)
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
                           const struct tide_push_result *result)
 {
-    uint32_t refused = 0, histograms_refused = 0;
+    uint32_t refused = 0, histograms_refused = 0, written;
 
     for (uint32_t i = 0; i < result->reject_count; i++) {
         const struct tide_push_reject *reject = &result->rejects[i];
@@ -332,6 +353,10 @@ static void count_refused(struct write_request *request, const struct tide__stag
         refused++;
         histograms_refused += reject->index >= push->sample_count;
         request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
+        if (reject->why == TIDE_ERR_NOT_FOUND || tide_err_http_status(reject->why) >= 500)
+            request->outcome.samples_unavailable++;
+        else
+            request->outcome.client_errors.rejected[tide__client_error_of(reject->why)]++;
         if (reject->why == TIDE_ERR_NOT_FOUND) {
             request->reference_lost = true;
             continue;
@@ -346,6 +371,9 @@ static void count_refused(struct write_request *request, const struct tide__stag
             request->refused_why = reject->why;
         }
     }
+    written = push->sample_count + push->histogram_count - refused;
+    request->outcome.samples_duplicate +=
+        result->duplicate_count < written ? result->duplicate_count : written;
     request->outcome.samples_refused += refused;
     request->outcome.samples_written += push->sample_count - (refused - histograms_refused);
     request->outcome.histograms_written += push->histogram_count - histograms_refused;
@@ -390,6 +418,8 @@ static void push_done(void *context, const struct tide_push_result *result)
     pthread_mutex_lock(&request->lock);
     TIDE_ASSERT(request->state == WRITE_SENDING);
     request->pushes_failed += result->err != TIDE_OK;
+    if (result->err != TIDE_OK)
+        request->samples_returned += push->sample_count + push->histogram_count;
     request->pushes_left += push->bytes.len > 0;
     request->reference_lost |= result->err == TIDE_ERR_STALE_ROUTING;
     if (result->err == TIDE_OK)
@@ -420,7 +450,8 @@ static int64_t retry_at(const struct write_request *request)
  * Replacing is slower than appending and rarely needed, so it is never tried first. */
 static bool must_replace(const struct write_request *request)
 {
-    return request->has_conflict && request->body.protocol->last_write_wins &&
+    return request->has_conflict &&
+           (request->body.protocol->last_write_wins || request->outcome.has_only_arrival_times) &&
            !request->body.replaces;
 }
 
@@ -457,6 +488,9 @@ static void finish(struct write_request *request)
     /* The limit of series rejects single samples; only the limit of tenants rejects a push. */
     if (request->err == TIDE_ERR_LIMIT) {
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
+        request->outcome.client_errors.rejected[TIDE__CLIENT_ERROR_LIMIT] +=
+            request->samples_returned;
+        request->samples_returned = 0;
         tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.max_tenants)");
     }
     if (request->err == TIDE_ERR_NO_MEMORY)
@@ -518,6 +552,8 @@ static void resend_all(struct write_request *request)
     tide_buf_reset(&request->refused_points);
     request->reference_lost = request->has_conflict = false;
     request->err = TIDE_OK;
+    request->samples_stored_earlier = new_samples(request);
+    request->samples_returned = 0;
     request->outcome = (struct tide__write_outcome){0};
     request->first_refused = UINT32_MAX;
     request->refused_why = TIDE_OK;

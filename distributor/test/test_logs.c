@@ -8,6 +8,7 @@
 #include "logs/discovery_private.h"
 #include "logs/log_request_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -207,7 +208,7 @@ static const char loki_json[] =
     "true,'k':''}]]},"
     "{'labels':{'a_b':'x','z':'1'},'values':[['1','one'],['2','again']]},"
     "{'labels':'{z=\\'\\\\x31\\', a_b = "
-    "\\'x\\',}','entries':[{'ts':'1970-01-01T00:00:01Z','line':'old'}]}]}";
+    "\\'x\\',}','entries':[{'ts':'1970-01-01T00:00:09Z','line':'old'}]}]}";
 
 static void test_logs__the_forms_of_loki_json_are_one_stream(void **state)
 {
@@ -216,7 +217,7 @@ static void test_logs__the_forms_of_loki_json_are_one_stream(void **state)
     expect(&w.stored, "{a_b='x', z='1'} 1 one\n"
                       "{a_b='x', z='1'} 2 two\n\xff j=true k=\n"
                       "{a_b='x', z='1'} 2 again\n"
-                      "{a_b='x', z='1'} 1000000000 old\n");
+                      "{a_b='x', z='1'} 9000000000 old\n");
     assert_int_equal(w.pushes, 1);
 }
 
@@ -230,7 +231,7 @@ static void test_logs__a_bad_entry_costs_only_itself(void **state)
         {"{'a':'b'}", "['-1','x']", "older than 1970"},
         {"{'a':'b'}", "['9223372036854775807','x']", "too far in the future"},
         {"{'a':'b'}", "['1','x',{'m':{}}]", "metadata is not an object of strings"},
-        {"{'a':'b'}", "['1','x',{'':'v'}]", "has no letter or digit"},
+        {"{'a':'b'}", "['1','x',{'':'v'}]", "of metadata is empty"},
         {"{}", "['1','x']", "entry 2: the stream has no labels"},
         {"{'a':'\xff'}", "['1','x']", "the label a is not UTF-8"},
         {"'{a=\\'b\\''", "['1','x']", "not written as"},
@@ -282,7 +283,7 @@ static void test_logs__otlp_is_mapped_as_by_loki(void **state)
         "entry 2 in {service_name=\"shop\"}: a field of the log record has an invalid");
 }
 
-static const char bulk[] = "{'index':{}}\n{'@timestamp':'1970-01-01T00:00:01.5Z','h':{'n':1}}\r\n\n"
+static const char bulk[] = "{'index':{}}\n{'@timestamp':'1970-01-01T00:00:00.5Z','h':{'n':1}}\r\n\n"
                            "{'delete':{'_id':'1'}}\n"
                            "{'create':{'_index':'i'}}\n{'time':1700000000123, 'h.n':1}\n"
                            "{'create':{}}\nno document\n"
@@ -296,13 +297,14 @@ static void test_logs__each_item_of_a_bulk_has_its_status(void **state)
                                           .label_fields = TIDE_SLICE("h.n,absent")};
     assert_int_equal(send_text(tide__logs_decode_bulk, bulk, 0), 400);
     expect(&w.stored,
-           "{h_n='1', index='i'} 1500000000 {'@timestamp':'1970-01-01T00:00:01.5Z','h':{'n':1}}\n"
+           "{h_n='1', index='i'} 500000000 {'@timestamp':'1970-01-01T00:00:00.5Z','h':{'n':1}}\n"
            "{h_n='1', index='i'} 1700000000123000000 {'time':1700000000123, 'h.n':1}\n"
            "{h_n='1', index='i'} 1700000000250000000 {'ts':1700000000.25,'h':{'n':'1'}}\n");
-    expect_in_response("{\"index\":{\"status\":201}},{\"delete\":{\"status\":400,\"error\":{");
-    expect_in_response(
-        "are supported\"}}},{\"create\":{\"status\":201}},{\"create\":{\"status\":400");
-    expect_in_response("not a JSON object\"}}},{\"update\":{\"status\":400");
+    expect_in_response("201}},{\"delete\":{\"_index\":\"i\",\"_id\":\"1\",\"error\":{");
+    expect_in_response("are supported\"},\"status\":400}},{\"create\":{");
+    expect_in_response("\"status\":201}},{\"create\":{");
+    expect_in_response("not a JSON object\"},\"status\":400}},{\"update\":{");
+    expect_in_response("are supported\"},\"status\":400}},{\"index\":{");
 
     assert_int_equal(send_text(tide__logs_decode_bulk, "{'index':{}}\n{}\n{'what':{}}\n{}\n", 0),
                      400);
@@ -341,6 +343,15 @@ static void test_logs__levels_are_found_in_fields_before_words(void **state)
         {"fatal", "fatal"},
         {"x: debug", "debug"},
         {"(TRACE)", "trace"},
+        {"{\"msg\":\"set \\\" level=debug\",\"level\":\"error\"}", "error"},
+        {"msg=\"level=debug is off\" level=error", "error"},
+        {"body={\"level\":\"debug\"} level=warn", "warn"},
+        {" {\"a\":[{\"severity\":\"fatal\"}],\"log\":{\"level\":\"info\"}}", "info"},
+        {"{\"error\" : \"{\\\\\", \"level\" :\n\"info\"}", "info"},
+        {"{\"log\":\"an error level=warn\"}", "warn"},
+        {"{\"level\":50,\"msg\":\"info\"}", "error"},
+        {"{\"battery\":{\"level\":50}}", "unknown"},
+        {"battery level=50", "unknown"},
         {"level=", "unknown"}};
     const struct tide_label pairs[] = {{TIDE_SLICE("LEVEL"), TIDE_SLICE("notice")},
                                        {TIDE_SLICE("detected_level"), TIDE_SLICE("WRN")}};
@@ -367,6 +378,131 @@ static void test_logs__levels_are_found_in_fields_before_words(void **state)
         tide_slice_eq(tide__logs_level(error, (struct tide_labels){pairs, 1}, none), error));
     assert_true(tide_slice_eq(tide__logs_level(error, (struct tide_labels){pairs, 2}, none),
                               TIDE_SLICE("warn")));
+}
+
+static void test_logs__a_severity_number_beats_an_unknown_name(void **state)
+{
+    static const char *const cases[][3] = {{"17", "SEVERE", "error"},
+                                           {"6", "FINE", "debug"},
+                                           {"21", "CRITICAL", "critical"},
+                                           {"0", "odd", "odd"}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct tide_label pairs[] = {
+            {TIDE_SLICE("severity_number"), tide_slice_str(cases[i][0])},
+            {TIDE_SLICE("severity_text"), tide_slice_str(cases[i][1])}};
+
+        assert_true(tide_slice_eq(
+            tide__logs_level(TIDE_SLICE(""), (struct tide_labels){pairs, 2}, TIDE_SLICE("")),
+            tide_slice_str(cases[i][2])));
+    }
+}
+
+static void test_logs__names_in_any_script_keep_their_values(void **state)
+{
+    (void)state;
+    assert_int_equal(send_text(tide__logs_decode_loki_json,
+                               "{'streams':[{'stream':{'a':'b'},'values':[['1','x',"
+                               "{'имя':'1','код':'2','u.名':'3','u.前':'4','..':'5'}]]}]}",
+                               0),
+                     204);
+    expect(&w.stored, "{a='b'} 1 x U___2e__2e_=5 U___438__43c__44f_=1 U___43a__43e__434_=2 "
+                      "U__u_2e__524d_=4 u__=3\n");
+}
+
+static void test_logs__the_time_of_a_document_is_read_or_rejected(void **state)
+{
+    static const struct {
+        const char *json;
+        long long ms; /* 0: it is rejected. */
+    } cases[] = {{"'2020'", 1577836800000},
+                 {"'2020-02'", 1580515200000},
+                 {"'2020-02-29'", 1582934400000},
+                 {"'2020-01-01T01'", 1577840400000},
+                 {"'2020-01-01T00:01Z'", 1577836860000},
+                 {"'2020-01-01T00:00:01.25'", 1577836801250},
+                 {"'2020-01-01 00:00:01,25'", 1577836801250},
+                 {"'2020-01-01T01:30:00.5+0130'", 1577836800500},
+                 {"'2019-12-31T19:00:00-05'", 1577836800000},
+                 {"'2020/01/01 01:00:00 +01:00'", 1577836800000},
+                 {"'2020-01-01 00:00:00 UTC'", 1577836800000},
+                 {"'20200101T000001Z'", 1577836801000},
+                 {"'1577836800123'", 1577836800123},
+                 {"'1577836800.5'", 1577836800500},
+                 {"946684800000", 946684800000},
+                 {"'2021-02-29'", 0},
+                 {"'2020-13-01'", 0},
+                 {"'2020-01-01T24:00'", 0},
+                 {"'2020-01-01T00:00:00+1'", 0},
+                 {"'2020-01-01 00:00 CET'", 0},
+                 {"'today'", 0},
+                 {"''", 0},
+                 {"12", 0},
+                 {"'NaN'", 0},
+                 {"{}", 0}};
+
+    (void)state;
+    w.params.index = TIDE_SLICE("i");
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        char body[100], stored[200];
+
+        snprintf(body, sizeof(body), "{'@timestamp':%s}", cases[i].json);
+        snprintf(stored, sizeof(stored), "{index='i'} %lld000000 %s\n", cases[i].ms, body);
+        (void)send_text(tide__logs_decode_document, body, 0);
+        expect(&w.stored, cases[i].ms != 0 ? stored : "");
+        expect_in_response(cases[i].ms != 0 ? "created" : "@timestamp is not a time");
+    }
+}
+
+static const char repeated[] =
+    "{'index':{}}\n{'ts':2e9}\n{'index':{}}\n{'ts':2E9}\n{'index':{}}\n{'ts':2e9}\n"
+    "{'index':{'_id':'a'}}\n{'ts':2e9}\n{'index':{'_id':'a'}}\n{'ts':2e9}\n"
+    "{'index':{}}\n{'ts':2e9}\n";
+
+/* Stored ids must never change, or a retry across an upgrade would count twice. */
+static void test_logs__equal_events_get_ids_from_format_level_7_on(void **state)
+{
+    (void)state;
+    w.params.index = TIDE_SLICE("i");
+    w.hides_times = true;
+    assert_int_equal(send_text(tide__logs_decode_bulk, repeated, 0), 204);
+    expect(&w.stored,
+           "{index='i'} 0 {'ts':2e9}\n{index='i'} 0 {'ts':2E9}\n{index='i'} 0 {'ts':2e9} #=1\n"
+           "{index='i'} 0 {'ts':2e9} #=e6c632b61e964e1f\n{index='i'} 0 {'ts':2e9} #=2\n");
+    tide_format_set(TIDE_FORMAT_FIRST);
+    assert_int_equal(send_text(tide__logs_decode_bulk, repeated, 0), 204);
+    expect(&w.stored, "{index='i'} 0 {'ts':2e9}\n{index='i'} 0 {'ts':2E9}\n");
+}
+
+static void test_logs__recent_keys_are_limited_and_expire(void **state)
+{
+    static const struct {
+        const char *tenant;
+        uint64_t key;
+        int64_t now_ms, first_ms; /* -1: it is over the limit. */
+    } steps[] = {{"a", 1, 0, 0},
+                 {"a", 2, 1, 1},
+                 {"a", 3, 2, -1},
+                 {"b", 4, 3, 3},
+                 {"a", 1, 4, 0},
+                 {"a", 3, TIDE__RECENT_KEYS_MS + 1, TIDE__RECENT_KEYS_MS + 1},
+                 {"a", 2, TIDE__RECENT_KEYS_MS + 1, -1},
+                 /* The fourth key displaces the least recently used one. */
+                 {"b", 5, TIDE__RECENT_KEYS_MS + 2, TIDE__RECENT_KEYS_MS + 2},
+                 {"b", 4, TIDE__RECENT_KEYS_MS + 2, TIDE__RECENT_KEYS_MS + 2}};
+    struct tide__recent_keys recent;
+
+    (void)state;
+    tide__recent_keys_init(&recent, 3);
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        int64_t value = steps[i].now_ms;
+        const enum tide_err err = tide__recent_keys_use(&recent, tide_slice_str(steps[i].tenant), 2,
+                                                        steps[i].key, steps[i].now_ms, &value);
+
+        assert_int_equal(err == TIDE_ERR_LIMIT ? -1 : value, steps[i].first_ms);
+    }
+    tide__recent_keys_deinit(&recent);
 }
 
 /* ---- Requests ---- */
@@ -443,7 +579,9 @@ static void test_logs__survive_each_failed_allocation(void **state)
         int status;
     } cases[] = {{tide__logs_decode_loki_json, loki_json, 204},
                  {tide__logs_decode_otlp_json, otlp_json, 400},
-                 {tide__logs_decode_bulk, bulk, 400}};
+                 {tide__logs_decode_bulk, bulk, 400},
+                 {tide__logs_decode_bulk, repeated, 204},
+                 {tide__logs_decode_bulk, "{'index':{'_id':1}}\n{}", 204}};
     const long live = tide_test_mem_live();
 
     (void)state;
@@ -466,6 +604,7 @@ static int reset(void **state)
     (void)state;
     forget();
     w = (struct world){.status = 0};
+    tide_format_set(TIDE_FORMAT_LAST);
     return 0;
 }
 
@@ -479,6 +618,11 @@ int main(void)
         TEST(each_item_of_a_bulk_has_its_status),
         TEST(equal_lines_without_a_time_are_all_kept_in_order),
         TEST(levels_are_found_in_fields_before_words),
+        TEST(a_severity_number_beats_an_unknown_name),
+        TEST(names_in_any_script_keep_their_values),
+        TEST(the_time_of_a_document_is_read_or_rejected),
+        TEST(equal_events_get_ids_from_format_level_7_on),
+        TEST(recent_keys_are_limited_and_expire),
         TEST(pushes_that_have_to_wait_keep_their_order),
         TEST(a_failed_shard_fails_the_request),
         TEST(a_small_body_cannot_stand_for_too_much),

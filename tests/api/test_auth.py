@@ -272,6 +272,26 @@ class Rights(Folder):
                 self.assertEqual([connection.result(call) for call in calls], [(0, "")] * len(calls))
         self.assertTrue(tide.alive())
 
+    def test_denied_writes_are_listed_but_create_no_series(self):
+        def user(tenant, right):
+            return {**bearer(jwt(sub="eve", exp=NOW + 86400, tenants=[tenant], rights=[right])), "X-Scope-OrgID": "a"}
+
+        self.path("key", KEY.decode())
+        tide = self.tide("jwt:\n  - {secret_file: key}\n").start()
+        for status, reason, headers in (401, "unauthenticated", {"X-Scope-OrgID": "a"}), (
+            403,
+            "forbidden",
+            user("b", "write"),
+        ):
+            reply = tide.request("POST", "/v1/logs", b"", headers)
+            self.assertEqual((reply.status, reply.headers["Content-Type"]), (status, "application/x-protobuf"))
+            (sender,) = tide.request("GET", "/api/v1/status/senders", headers=user("a", "read")).json()["data"]
+            self.assertRegex(sender["lastError"], "^%d (?!.*eve)" % status)
+            counter = 'tide_distributor_rejected_requests_total{tenant="",signal="logs",reason="%s"} 1' % reason
+            self.assertIn(counter, tide.request("GET", "/metrics", headers=user("*", "read")).body.decode())
+        for right, status in ("read", 403), ("write", 200):
+            self.assertEqual(tide.request("POST", "/query?q=CREATE+DATABASE+x", b"", user("a", right)).status, status)
+
     def test_a_tenant_can_be_required(self):
         with Tidemark(config="http: {tenant_required: true}\n") as tide:
             self.assertEqual(tide.get("/api/v1/labels").status, 403)

@@ -68,6 +68,8 @@ class Docs(unittest.TestCase):
         cls.node.args += ["--self-scrape.interval", "1s"]
         cls.cluster.start()
         cls.node.write(v1_series({"__name__": "x"}, [(1000, 1.0)]))
+        cls.node.write(v1_series({"nameless": "x"}, [(1000, 1.0)]))
+        cls.node.write(b"malformed")
         cls.node.query("x", 1)
         assert cls.node.get("/api/v1/query", query="x[31d]").status == 422  # Over a limit.
         cls.exposition = text + cls.node.get("/metrics").body.decode()

@@ -2,35 +2,29 @@
 distributor/test/test_logs.c has the details of the decoders."""
 import gzip
 import json
-import struct
 import time
 import unittest
 import zlib
 
 import logs
-from logs import PUSH, S
+from logs import PUSH, S, otlp_body
 from rpc import Connection
-from tidemark import Tidemark, field_bytes, free_port, snappy, v1_series
+from tidemark import Tidemark, free_port, snappy, v1_series
+from waiting import answered
 
 NOW = int(time.time()) * S
 JSON, PROTOBUF = "application/json", "application/x-protobuf"
 EXPORT = "/opentelemetry.proto.collector.logs.v1.LogsService/Export"
 GRPC_OK, GRPC_UNAVAILABLE = 0, 14
 CONFIG = """otlp: {grpc_listen: '127.0.0.1:%d'}
+logs: {promote_resource_attributes: [host.name]}
 limits:
   tenants:
     - {name: small, max_log_entry_size: 1KiB, max_label_names_per_series: 2, logs_retention: 1d}
     - {name: slow, log_ingestion_rate: 1, log_ingestion_burst_size: 100}
+    - {name: labels, log_ingestion_rate: 1, log_ingestion_burst_size: 100}
+    - {name: few, max_streams_per_user: 2}
 """
-
-
-def otlp(service, *records):
-    """Returns an ExportLogsServiceRequest with records of (nanoseconds, line)."""
-    resource = field_bytes(1, field_bytes(1, "service.name") + field_bytes(2, field_bytes(1, service)))
-    scope = b"".join(
-        field_bytes(2, b"\x09" + struct.pack("<Q", ns) + field_bytes(5, field_bytes(1, line))) for ns, line in records
-    )
-    return field_bytes(1, field_bytes(1, resource) + field_bytes(2, scope))
 
 
 class LogPush(unittest.TestCase):
@@ -94,16 +88,16 @@ class LogPush(unittest.TestCase):
             ),
             (400, "extra_label has no =", logs.post(self.tide, "/api/v1/import/logs?extra_label=whole", b"x")),
             (415, "br", logs.post(self.tide, PUSH, body, JSON, "br")),
-            (415, "text/plain", logs.post(self.tide, "/v1/logs", otlp("whole", (NOW, "x")), "text/plain")),
+            (415, "text/plain", logs.post(self.tide, "/v1/logs", otlp_body("whole", (NOW, "x")), "text/plain")),
         ]:
             self.assertEqual((reply.status, text.encode() in reply.body), (status, True), reply)
         self.assertEqual(self.lines("whole"), [])
 
     def test_otlp_over_http_and_grpc(self):
         for i, path in enumerate(("/otlp/v1/logs", "/v1/logs", "/api/v1/otlp/v1/logs")):
-            reply = logs.post(self.tide, path, gzip.compress(otlp("otel", (NOW + i, path))), PROTOBUF, "gzip")
+            reply = logs.post(self.tide, path, gzip.compress(otlp_body("otel", (NOW + i, path))), PROTOBUF, "gzip")
             self.assertEqual((reply.status, reply.body), (200, b""))
-        self.assertEqual(self.export(otlp("otel", (NOW + 3, "grpc"))), (GRPC_OK, ""))
+        self.assertEqual(self.export(otlp_body("otel", (NOW + 3, "grpc"))), (GRPC_OK, ""))
         records = [{"timeUnixNano": str(ns), "body": {"stringValue": "json"}} for ns in (NOW + 4, NOW + 86000 * S)]
         resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "otel"}}]}
         reply = logs.post(
@@ -125,14 +119,25 @@ class LogPush(unittest.TestCase):
             ("PUT", "/_ilm/policy/x", 200),
             ("GET", "/_cluster/health", 200),
             ("POST", "/x/_refresh", 200),
-            ("POST", "/x/_doc", 404),
+            ("HEAD", "/logstash", 200),
+            ("PUT", "/%3Clogstash-%7Bnow%2Fd%7D-000001%3E", 200),
+            ("PUT", "/x/_mapping", 200),
+            ("POST", "/_aliases", 200),
+            ("GET", "/x/_doc/1", 404),
+            ("POST", "/x/_update/1", 404),
             ("POST", "/x/_search", 404),
         ]:
             reply = self.tide.request(method, "/elasticsearch" + path)
             self.assertEqual((reply.status, reply.headers["X-Elastic-Product"]), (status, "Elasticsearch"), path)
         wanted = []
         for i, (path, index) in enumerate(
-            [("/elasticsearch/_bulk", None), ("/elasticsearch/a/_bulk", "a"), ("/_bulk", None), ("/b/_bulk", "b")]
+            [
+                ("/elasticsearch/_bulk", None),
+                ("/elasticsearch/a/_bulk", "a"),
+                ("/_bulk", None),
+                ("/metrics/_bulk", "metrics"),
+                ("/elasticsearch/c/_doc/_bulk", "c"),
+            ]
         ):
             document = json.dumps({"@timestamp": NOW + i, "service": {"name": "bulk"}})
             reply = logs.post(
@@ -150,6 +155,72 @@ class LogPush(unittest.TestCase):
             )
             wanted.append((NOW + i, document, index))
         self.assertEqual([(ns, line, labels.get("index")) for ns, line, labels in self.entries("bulk")], wanted)
+
+    def test_single_documents_count_once_by_their_id(self):
+        document = json.dumps({"service": {"name": "ecs"}}, indent=1)
+        for method, path, id in [
+            ("POST", "/one/_doc", ".{16}"),
+            ("POST", "/elasticsearch/one/_doc", ".{16}"),
+            ("PUT", "/elasticsearch/one/_doc/a%2Fb", "^a/b$"),
+            ("PUT", "/elasticsearch/one/_create/a%2Fb", "^a/b$"),
+        ]:
+            reply = self.tide.request(method, path, document)
+            self.assertEqual((reply.status, reply.json()["_index"], reply.json()["result"]), (201, "one", "created"))
+            self.assertRegex(reply.json()["_id"], id)
+        self.assertEqual(self.lines("ecs"), [document] * 3)
+
+    def test_repeated_events_count_each_time_and_retries_once(self):
+        a, b = (json.dumps({"@timestamp": NOW, "text": text}) for text in "ab")
+        events = [a, a, b, a] * 5
+        with Tidemark() as tide:
+            for step in ("memory", "restart", "blocks", "retry of what is in blocks"):
+                logs.post(tide, "/_bulk?extra_label=app=bulk", logs.bulk_body(events))
+                logs.post(tide, "/api/v1/import/logs?extra_label=app=lines", "\n".join(events))
+                logs.post(tide, "/v1/logs", otlp_body("otlp", *((NOW, line) for line in events)), PROTOBUF)
+                for at in range(0, len(events), len(step)):  # Each retry has other batches.
+                    body = logs.bulk_body(events[at : at + len(step)], range(at, len(events)))
+                    logs.post(tide, "/_bulk?extra_label=app=ids", body)
+                if step == "restart":
+                    tide.kill()
+                    tide.start().wait_for("/-/ready")
+                elif step != "memory":
+                    tide.block_files()
+                for service in "bulk", "lines", "otlp", "ids":
+                    query = '{service_name="%s"}' % service
+                    self.assertEqual(logs.lines(tide, query, NOW, NOW + 1), events, (step, service))
+                    result = logs.get(tide, "query", query="count_over_time(%s[1m])" % query, time=NOW + S)["result"]
+                    self.assertEqual([series["value"][1] for series in result], ["20"], (step, service))
+
+    def test_an_unreadable_time_in_a_field_of_unknown_meaning_is_reported(self):
+        logs.post(self.tide, "/api/v1/import/logs?extra_label=app=a", '{"time":"noon"}', tenant="noon")
+        (sender,) = self.tide.get("/api/v1/status/senders", tenant="noon").json()["data"]
+        self.assertIn('204 the field "time" is not a time', sender["lastError"])
+        self.assertEqual(len(self.lines("a", "noon")), 1)
+
+    def test_resource_attributes_can_become_labels(self):
+        self.export(otlp_body("host", (NOW, "x"), attributes={"host.name": "h", "os.type": "linux"}))
+        self.assertEqual(logs.lines(self.tide, '{host_name="h", os_type=""}', NOW, NOW + 1), ["x"])
+
+    def test_the_default_batches_of_the_collector_fit(self):
+        for tenant, count, size in ("backlog", 8200, 2200), ("piece", 1, 1 << 20):
+            body = otlp_body("large", *((NOW + i, "x" * size) for i in range(count)), attributes={"file": "a.log"})
+            reply = answered(lambda: logs.post(self.tide, "/v1/logs", body, PROTOBUF, tenant=tenant))
+            self.assertEqual((reply.status, reply.body), (200, b""))
+            data = logs.get(
+                self.tide, "query", tenant, query='bytes_over_time({service_name="large"}[1m])', time=NOW + S
+            )
+            self.assertEqual(int(data["result"][0]["value"][1]), count * size)
+
+    def test_labels_count_towards_the_rate_limit(self):
+        streams = [({"request": "x" * 4000}, [(NOW, "")])]
+        self.assertEqual([logs.push(self.tide, streams, "labels").status for _ in range(2)], [204, 429])
+
+    def test_streams_can_be_limited(self):
+        for ns, names in (NOW, "abc"), (NOW + 1, "dba"):
+            reply = logs.push(self.tide, [({"app": "few", "n": name}, [(ns, name)]) for name in names], "few")
+            self.assertEqual((reply.status, b"limits.max_streams_per_user" in reply.body), (400, True))
+        self.assertEqual(sorted(self.lines("few", "few")), list("aabb"))
+        self.assertEqual(self.tide.metrics()['tide_tenant_refused_total{tenant="few",limit="max_streams_per_user"}'], 2)
 
     def test_lines_as_curl_sends_them(self):
         before = time.time_ns()
@@ -202,7 +273,7 @@ class LogPush(unittest.TestCase):
             (reply.status, reply.headers["Retry-After"], b"log_ingestion_rate" in reply.body), (429, "1", True)
         )
         self.assertEqual(
-            self.export(otlp("rate", (NOW, "more")), headers={"x-scope-orgid": "slow"})[0], GRPC_UNAVAILABLE
+            self.export(otlp_body("rate", (NOW, "more")), headers={"x-scope-orgid": "slow"})[0], GRPC_UNAVAILABLE
         )
         self.assertEqual(len(self.lines("rate", "slow")), 1)
         self.assertEqual(logs.push(self.tide, more).status, 204)

@@ -303,7 +303,7 @@ class Refused(Write):
                     self.refused(reply, 400, "the gzip body is")
 
     def test_gzip_bomb(self):
-        bomb = gzip.compress(b"\0" * (80 << 20), 9)
+        bomb = gzip.compress(b"\0" * (100 << 20), 9)
         self.refused(self.tide.write(bomb, encoding="gzip", compress=False, tenant=self.tenant), 413)
 
     def test_too_large_a_body_is_refused_before_it_is_read(self):
@@ -317,7 +317,7 @@ class Refused(Write):
         with socket.create_connection(("127.0.0.1", self.tide.port), timeout=20) as s:
             s.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
             try:
-                for _ in range(400):
+                for _ in range(900):
                     s.sendall(chunk)
             except OSError:
                 pass  # The connection was closed during the request, which also means a rejection.

@@ -3,6 +3,7 @@
 A stream is (labels, entries). An entry is (nanoseconds, line) or (nanoseconds, line, structured metadata). Labels and
 metadata are dicts."""
 import json
+import struct
 
 from tidemark import field_bytes, field_varint, snappy
 
@@ -41,6 +42,24 @@ def protobuf_body(streams):
         field_bytes(1, field_bytes(1, selector(labels)) + b"".join(entry(*e) for e in entries))
         for labels, entries in streams
     )
+
+
+def otlp_body(service, *records, attributes=None):
+    """Returns an ExportLogsServiceRequest with records of (nanoseconds, line)."""
+    resource = b"".join(
+        field_bytes(1, field_bytes(1, key) + field_bytes(2, field_bytes(1, value)))
+        for key, value in {"service.name": service, **(attributes or {})}.items()
+    )
+    scope = b"".join(
+        field_bytes(2, b"\x09" + struct.pack("<Q", ns) + field_bytes(5, field_bytes(1, line))) for ns, line in records
+    )
+    return field_bytes(1, field_bytes(1, resource) + field_bytes(2, scope))
+
+
+def bulk_body(documents, ids=None):
+    """Returns a request for _bulk. Documents are texts."""
+    actions = [{"_id": id} for id in ids] if ids else [{}] * len(documents)
+    return "".join("%s\n%s\n" % (json.dumps({"index": action}), text) for action, text in zip(actions, documents))
 
 
 def post(tide, path, body, content_type=None, encoding=None, tenant=None, headers=None):

@@ -84,7 +84,7 @@ struct config {
     uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
 
     struct tide_otlp_options otlp;
-    struct config_strings otlp_promoted, otlp_ignored;
+    struct config_strings otlp_promoted, otlp_ignored, logs_promoted;
     const char *otlp_grpc_listen;
     const char *jaeger_compact_listen, *jaeger_binary_listen, *jaeger_tenant;
 

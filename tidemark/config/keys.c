@@ -175,10 +175,10 @@ static const struct config_key keys[] = {
 
     /* ---- write ---- */
 
-    {"write.max_recv_msg_size", CONFIG_SIZE, AT(write_body_bytes_max), "16MiB", 0,
+    {"write.max_recv_msg_size", CONFIG_SIZE, AT(write_body_bytes_max), "48MiB", 0,
      .help = "The maximum compressed size of a write request.",
      .min = KIB, .also_known_as = "body_bytes_max"},
-    {"write.max_decompressed_size", CONFIG_SIZE, AT(write_decoded_bytes_max), "64MiB",
+    {"write.max_decompressed_size", CONFIG_SIZE, AT(write_decoded_bytes_max), "96MiB",
      CONFIG_RELOADS,
      .help = "The maximum decompressed size of a write request.",
      .min = KIB, .also_known_as = "decoded_bytes_max"},
@@ -314,10 +314,15 @@ static const struct config_key keys[] = {
      .help = "The size of the log entries that a tenant may send at once. 0 means ten times "
              "`log_ingestion_rate`.",
      .tenant = "log_ingestion_burst_size", .also_known_as = "ingestion_burst_size_mb"},
-    {"limits.max_log_entry_size", CONFIG_SIZE, LIMIT(logs_entry_bytes_max), "1MiB", SHARED,
+    {"limits.max_log_entry_size", CONFIG_SIZE, LIMIT(logs_entry_bytes_max), "2MiB", SHARED,
      .help = "The maximum size of a log line and its structured metadata together.",
      .tenant = "max_log_entry_size", .min = KIB, .max = 4 * MIB,
      .also_known_as = "max_line_size max_structured_metadata_size"},
+    {"limits.max_streams_per_user", CONFIG_INTEGER, LIMIT(logs_streams_max), "0", SHARED,
+     .help = "The maximum number of log streams that a tenant has sent to one distributor within "
+             "the last hour. 0 means no limit.",
+     .tenant = "max_streams_per_user", .max = 500000,
+     .also_known_as = "max_global_streams_per_user"},
     {"limits.trace_ingestion_rate", CONFIG_SIZE, LIMIT(traces_bytes_per_s_max), "0", SHARED,
      .help = "The maximum size of the spans of a tenant per second, uncompressed, over all "
              "distributors. 0 means no limit.",
@@ -380,6 +385,10 @@ static const struct config_key keys[] = {
     {"logs.discover_log_levels", CONFIG_BOOL, AT(logs_discovery.levels), "true", 0,
      .help = "Gives each entry the structured metadata `detected_level`, as Loki does. All "
              "distributors of a cluster should agree."},
+    {"logs.promote_resource_attributes", CONFIG_STRINGS, AT(logs_promoted), NULL, 0,
+     .help = "Attributes of OpenTelemetry resources that become labels of streams, besides the "
+             "usual ones. All distributors of a cluster should agree.",
+     .max = 64},
 
     /* ---- logs: queries ---- */
 

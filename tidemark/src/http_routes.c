@@ -409,6 +409,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         count += tide_distributor_metric_routes(process->distributor, c->write_body_bytes_max,
                                                 options.grpc_listen != NULL, &routes[count]);
         count += add_influx_routes(process, &routes[count]);
+        options.rejected = tide_distributor_http_rejected;
+        options.rejected_context = process->distributor;
     }
     if (process->querier != NULL) {
         count += tide_querier_routes(process->querier, &routes[count]);

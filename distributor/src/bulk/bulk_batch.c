@@ -1,8 +1,14 @@
 #include "bulk_batch_private.h"
 
+#include "time_unit_private.h"
+
+#include "tide/base/units.h"
+
 /* A request may stand for this many times the largest decompressed body. The attributes of an OTLP
  * resource, for example, are repeated in each of its log entries. */
 #define EXPANSION_MAX 2u
+/* A timestamp is in the wrong unit if another one makes it a time of so many past years. */
+#define WRONG_UNIT_YEARS 25
 /* A batch that has held more than this does not keep its memory. */
 #define KEEP_BYTES_MAX ((size_t)4 << 20)
 
@@ -31,6 +37,7 @@ void tide__bulk_batch_begin(struct tide__bulk_batch *batch, const struct tide__b
     batch->diag = diag;
     batch->err = TIDE_OK;
     batch->charged_bytes = 0;
+    batch->time_unit_ns = 1;
 }
 
 bool tide__bulk_batch_end(struct tide__bulk_batch *batch, size_t body_bytes)
@@ -88,12 +95,22 @@ struct tide_slice tide__bulk_take(struct tide__bulk_batch *batch, struct tide_bu
 
 /* ---- Validation ---- */
 
+bool tide__bulk_has_wrong_unit(const struct tide__bulk_batch *batch, int64_t time_ns,
+                               struct tide_diag *why)
+{
+    return !tide__time_is_ordinary(time_ns / TIDE_NS_PER_MS) &&
+           tide__time_has_wrong_unit((double)time_ns / 1e9, batch->time_unit_ns,
+                                     batch->rules.now_ns / TIDE_NS_PER_MS, WRONG_UNIT_YEARS, why);
+}
+
 enum tide__client_error tide__bulk_check_time(struct tide__bulk_batch *batch, int64_t time_ns,
                                               const char *retention_key)
 {
     const struct tide__bulk_rules *rules = &batch->rules;
     struct tide_diag *why = &batch->rejection;
 
+    if (tide__bulk_has_wrong_unit(batch, time_ns, why))
+        return TIDE__CLIENT_ERROR_TIME_UNIT;
     if (time_ns < rules->min_ns) {
         if (rules->min_ns > 0)
             tide_diag_set(why, "the timestamp %lld ns is older than the retention (%s)",

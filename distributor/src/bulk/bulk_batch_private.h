@@ -30,8 +30,10 @@ struct tide__bulk_rules {
 /* What has become of the records of a request. */
 struct tide__bulk_outcome {
     uint64_t accepted, rejected;
-    uint64_t too_large; /* Those of the rejected ones that exceed record_bytes_max. */
-    uint64_t bytes;     /* Of the accepted ones, uncompressed. */
+    uint64_t too_large;         /* Those of the rejected ones that exceed record_bytes_max. */
+    uint64_t over_stream_limit; /* Those whose stream was one too many. */
+    uint64_t bytes;             /* Of the accepted ones, uncompressed. */
+    uint64_t label_bytes;       /* Of their streams. */
     struct tide__client_errors client_errors;
     struct tide_diag first; /* The first rejected record, and the reason. */
     struct tide_buf items;  /* A decoder's part of the response. The caller frees it. */
@@ -46,6 +48,7 @@ struct tide__bulk_batch {
     struct tide_diag rejection; /* Why the last rejected record was rejected. */
     struct tide_arena *arena;   /* Until the batch ends. Call tide__bulk_charge() for its use. */
     struct tide_json_reader *json;
+    int64_t time_unit_ns;      /* Of the protocol. It is 1 unless the decoder sets it. */
     struct tide_buf bodies[2]; /* For a body after decompression and after a translation. */
 
     struct tide__bulk_batch *next_idle;
@@ -84,6 +87,9 @@ struct tide_slice tide__bulk_copy(struct tide__bulk_batch *batch, struct tide_sl
  * request if the buffer has failed. */
 struct tide_slice tide__bulk_take(struct tide__bulk_batch *batch, struct tide_buf *buffer);
 
+/* Returns whether a timestamp is in the wrong unit, and says so in `why`. */
+bool tide__bulk_has_wrong_unit(const struct tide__bulk_batch *batch, int64_t time_ns,
+                               struct tide_diag *why);
 /* Returns the kind of error of a timestamp with the reason in batch->rejection, or
  * TIDE__CLIENT_ERROR_COUNT if it is accepted. retention_key names the setting. */
 enum tide__client_error tide__bulk_check_time(struct tide__bulk_batch *batch, int64_t time_ns,

@@ -10,6 +10,9 @@
 /* Pauses while a shard has no room. */
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 1000
+/* Requests that are larger when decompressed are decoded one at a time, so that their memory does
+ * not multiply by the number of threads. */
+#define LARGE_REQUEST_BYTES ((size_t)16 << 20)
 
 struct push {
     struct bulk_request *request;
@@ -17,8 +20,9 @@ struct push {
     struct tide_log_position position; /* Its index is known once it is stored. */
     size_t sequence;                   /* The order in which the pushes of a shard are stored. */
     struct tide_buf bytes;             /* Kept for retries. Empty once it is stored. */
-    bool is_due;                       /* It is sent in this round. */
-    enum tide_err err;                 /* The result of this round. */
+    uint64_t record_count;
+    bool is_due;       /* It is sent in this round. */
+    enum tide_err err; /* The result of this round. */
 };
 
 struct bulk_request {
@@ -35,6 +39,7 @@ struct bulk_request {
     /* The pushes of this round without a result, and one for their sender. The thread that takes
      * the last sees what the others wrote (acq_rel), and continues the request. */
     atomic_size_t pending;
+    _Atomic uint64_t stored; /* Records that were new to their shards. Ordered by `pending`. */
 };
 
 /* ---- Responses ---- */
@@ -50,28 +55,48 @@ static void send_token(const struct bulk_request *request)
     tide__request_token(&request->base, &token);
 }
 
+static struct tide__sent outcome_of(const struct bulk_request *request, int status,
+                                    const char *text)
+{
+    struct tide__sent sent = {.signal = request->signal->id,
+                              .status = status,
+                              .text = text,
+                              .has_failed = request->base.has_failed,
+                              .is_rate_limited = request->base.is_rate_limited,
+                              .bytes = request->body_bytes,
+                              .stored =
+                                  atomic_load_explicit(&request->stored, memory_order_relaxed),
+                              .errors = &request->outcome.client_errors};
+
+    if (sent.has_failed)
+        sent.unavailable = request->outcome.accepted - sent.stored;
+    else
+        sent.duplicates = request->outcome.accepted - sent.stored;
+    return sent;
+}
+
 /* Responds and frees the request. */
 static void respond(struct bulk_request *request, int status, const char *text)
 {
     const struct tide__write_caller caller = request->base.caller;
     struct tide__bulk_outcome *outcome = &request->outcome;
     const struct tide__bulk_signal *signal = request->signal;
-    struct tide__sent sent = {.status = status, .text = text, .bytes = request->body_bytes};
+    const struct tide__sent sent = outcome_of(request, status, text);
     struct tide_buf body = {0};
     const char *type = request->protocol->respond(status, text, outcome, &body);
 
-    sent.stored[signal->id] = outcome->accepted;
-    sent.refused[signal->id] = outcome->rejected;
     tide_metric_add(status < 300                    ? signal->requests_stored
                     : status < 500 && status != 429 ? signal->requests_refused
                                                     : signal->requests_failed,
                     1);
-    tide_metric_add(signal->records_stored, (int64_t)outcome->accepted);
-    tide_metric_add(signal->records_refused, (int64_t)outcome->rejected);
-    tide_metric_add(signal->stored_bytes, (int64_t)outcome->bytes);
+    if (!sent.has_failed) {
+        tide_metric_add(signal->records_stored, (int64_t)outcome->accepted);
+        tide_metric_add(signal->records_refused, (int64_t)outcome->rejected);
+        tide_metric_add(signal->stored_bytes, (int64_t)outcome->bytes);
+    }
     tide_metric_observe(signal->duration,
                         (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
-    tide__request_end(&request->base, &sent, &outcome->client_errors);
+    tide__request_end(&request->base, &sent);
     for (size_t i = 0; i < request->push_count; i++)
         tide_buf_deinit(&request->pushes[i].bytes);
     tide_mem_free(request->pushes);
@@ -83,7 +108,7 @@ static void respond(struct bulk_request *request, int status, const char *text)
 /* Responds to a request that has failed as a whole. */
 static void respond_error(struct bulk_request *request, int status, enum tide_err err)
 {
-    request->outcome = (struct tide__bulk_outcome){.items = request->outcome.items};
+    request->base.has_failed = true;
     request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = status != 429;
     tide_diag_set(&request->diag, "%s", tide_err_text(err));
     respond(request, status, request->diag.text);
@@ -107,6 +132,10 @@ static void respond_stored(struct bulk_request *request)
     if (outcome->too_large > 0)
         tide_usage_reject(request->base.distributor->options.usage, request->base.tenant,
                           request->signal->size_key, outcome->too_large, request->diag.text,
+                          tide_clock_mono_ms());
+    if (outcome->over_stream_limit > 0)
+        tide_usage_reject(request->base.distributor->options.usage, request->base.tenant,
+                          "max_streams_per_user", outcome->over_stream_limit, request->diag.text,
                           tide_clock_mono_ms());
     respond(request, request->protocol->status_partial, request->diag.text);
 }
@@ -169,6 +198,10 @@ static void push_done(void *context, const struct tide_push_result *result)
     tide__push_span_end(&push->span, push->position.shard, result->err);
     push->err = result->err;
     push->position.index = result->index;
+    if (result->err == TIDE_OK && result->duplicate_count < push->record_count)
+        atomic_fetch_add_explicit(&push->request->stored,
+                                  push->record_count - result->duplicate_count,
+                                  memory_order_relaxed);
     if (result->err == TIDE_OK)
         tide_buf_deinit(&push->bytes);
     release_pending(push->request);
@@ -233,10 +266,12 @@ static enum tide_err add_push(void *context, uint32_t shard, struct tide_buf *by
 
     if (err != TIDE_OK)
         return err;
-    request->pushes[request->push_count] = (struct push){.request = request,
-                                                         .position = {.shard = shard},
-                                                         .sequence = request->push_count,
-                                                         .bytes = *bytes};
+    request->pushes[request->push_count] = (struct push){
+        .request = request,
+        .position = {.shard = shard},
+        .sequence = request->push_count,
+        .record_count = bytes->len > 0 ? request->signal->count(tide_buf_view(bytes)) : 0,
+        .bytes = *bytes};
     request->push_count++;
     *bytes = (struct tide_buf){0};
     return TIDE_OK;
@@ -311,24 +346,21 @@ static void give_batch(const struct bulk_request *request, struct tide__bulk_bat
     pthread_mutex_unlock(&distributor->lock);
 }
 
-/* Turns the body into pushes, and takes room for them. */
-static enum tide_err decode(struct bulk_request *request, const struct tide__bulk_body *body,
-                            const struct tide_tenant_routing *routing,
-                            const struct tide_tenant_limits *limits)
+/* Turns the body into pushes. After an error there are none, and no record is counted. */
+static enum tide_err stage(struct bulk_request *request, const struct tide__bulk_body *body,
+                           const struct tide__bulk_rules *rules)
 {
-    const struct tide__bulk_rules rules = rules_of(request, routing, limits);
+    const size_t bytes_max = rules->limits.decoded_bytes_max;
     struct tide__bulk_batch *batch = take_batch(request);
     struct tide_slice bytes = body->bytes;
-    uint64_t held = body->bytes.len;
     enum tide_err err;
 
     if (batch == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide__bulk_batch_begin(batch, &rules, &request->outcome, &request->diag);
-    if (body->encoding != TIDE_ENCODING_IDENTITY || bytes.len > rules.limits.decoded_bytes_max) {
-        tide__bulk_fail(batch,
-                        tide_write_decompress(body->encoding, bytes, rules.limits.decoded_bytes_max,
-                                              &batch->bodies[0], &request->diag));
+    tide__bulk_batch_begin(batch, rules, &request->outcome, &request->diag);
+    if (body->encoding != TIDE_ENCODING_IDENTITY || bytes.len > bytes_max) {
+        tide__bulk_fail(batch, tide_write_decompress(body->encoding, bytes, bytes_max,
+                                                     &batch->bodies[0], &request->diag));
         bytes = tide_buf_view(&batch->bodies[0]);
     }
     err = batch->err == TIDE_OK ? request->signal->stage(request->base.distributor, batch, body,
@@ -338,12 +370,42 @@ static enum tide_err decode(struct bulk_request *request, const struct tide__bul
         give_batch(request, batch);
     else
         request->signal->batch_free(batch);
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    while (request->push_count > 0)
+        tide_buf_deinit(&request->pushes[--request->push_count].bytes);
+    tide_buf_deinit(&request->outcome.items);
+    request->outcome = (struct tide__bulk_outcome){0};
+    return err;
+}
+
+/* Turns the body into pushes, and takes room for them. */
+static enum tide_err decode(struct bulk_request *request, const struct tide__bulk_body *body,
+                            const struct tide_tenant_routing *routing,
+                            const struct tide_tenant_limits *limits)
+{
+    struct tide__bulk_rules rules = rules_of(request, routing, limits);
+    const size_t bytes_max = rules.limits.decoded_bytes_max;
+    uint64_t held = body->bytes.len;
+    enum tide_err err;
+
+    /* Only an attempt shows how large a compressed request is. */
+    if (bytes_max > LARGE_REQUEST_BYTES)
+        rules.limits.decoded_bytes_max = LARGE_REQUEST_BYTES;
+    err = stage(request, body, &rules);
+    if (err == TIDE_ERR_TOO_LARGE && bytes_max > LARGE_REQUEST_BYTES) {
+        rules.limits.decoded_bytes_max = bytes_max;
+        request->diag.text[0] = '\0';
+        pthread_mutex_lock(&request->base.distributor->large_decode);
+        err = stage(request, body, &rules);
+        pthread_mutex_unlock(&request->base.distributor->large_decode);
+    }
+    if (err != TIDE_OK)
+        return err;
     sort_pushes(request);
     for (size_t i = 0; i < request->push_count; i++)
         held += 2 * request->pushes[i].bytes.len;
-    return err == TIDE_OK ? tide__request_grow(&request->base, held + request->outcome.items.len,
-                                               &request->diag)
-                          : err;
+    return tide__request_grow(&request->base, held + request->outcome.items.len, &request->diag);
 }
 
 /* ---- Splits ---- */
@@ -418,6 +480,7 @@ static enum tide_err check_rate(struct bulk_request *request,
                          now_ms))
         return TIDE_OK;
     tide_metric_add(signal->throttled_rate, 1);
+    request->base.is_rate_limited = true;
     tide_diag_set(&request->diag,
                   "this tenant sends more than %llu bytes of %s a second (%s): send again later",
                   (unsigned long long)signal->limits(limits).bytes_per_s_max, signal->name,
@@ -470,6 +533,7 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
                       err);
         return;
     }
-    tide_usage_add(distributor->options.usage, body->tenant, signal->rate, request->outcome.bytes);
+    tide_usage_add(distributor->options.usage, body->tenant, signal->rate,
+                   request->outcome.bytes + request->outcome.label_bytes);
     send_round(request);
 }

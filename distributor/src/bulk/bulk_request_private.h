@@ -52,6 +52,8 @@ struct tide__bulk_signal {
     enum tide_err (*stage)(struct tide_distributor *distributor, struct tide__bulk_batch *batch,
                            const struct tide__bulk_body *body, struct tide_slice bytes,
                            tide__bulk_push_sink sink, void *context);
+    /* Returns the number of records in one of these pushes, which has no duplicates. */
+    uint64_t (*count)(struct tide_slice push);
     /* Divides one of these pushes among the shards of a batch that has begun with a newer routing.
      */
     enum tide_err (*reroute)(struct tide__bulk_batch *batch, struct tide_slice push,

@@ -2,29 +2,28 @@
 
 #include "discovery_private.h"
 #include "otlp/name_translation_private.h"
+#include "repeats_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/search.h"
 #include "tide/base/text.h"
+#include "tide/base/utf8.h"
 
 #include <stdlib.h>
 
 /* No request is decoded for this long. If a later time was given out, the clock was set back. */
 #define CLOCK_STEP_NS (60000 * TIDE_NS_PER_MS)
 
-struct entry {
-    struct entry *next;
-    struct tide_logs_entry entry;
-};
-
 struct tide__logs_stream {
     struct tide_map_node node; /* The key is the packed labels. */
     struct tide_labels labels;
     struct tide_slice level; /* From a label; empty if it has none. */
+    struct tide_hash128 identity;
     uint32_t key;
-    struct entry *first, *last;
+    struct tide__logs_event *first, *last;
 };
 
 /* ---- Lifecycle ---- */
@@ -63,6 +62,9 @@ void tide__logs_batch_clear(struct tide__logs_batch *batch)
     tide_map_clear(&batch->streams, NULL);
     tide_logs_builder_reset(batch->builder);
     batch->stream = NULL;
+    batch->drops_repeats = false;
+    batch->service_name.len = 0;
+    batch->id_hash = 0;
     clear_pairs(batch);
 }
 
@@ -112,6 +114,46 @@ static void set_pair(struct tide__logs_pairs *pairs, struct tide_slice name,
     pairs->items[at] = (struct tide_label){name, value};
 }
 
+static struct tide_labels labels_of(const struct tide__logs_pairs *pairs)
+{
+    return (struct tide_labels){pairs->items, pairs->count};
+}
+
+/* Appends a name in the escaping scheme "values" of Prometheus, which loses nothing. */
+static void escape_name(struct tide_slice name, struct tide_buf *out)
+{
+    tide_buf_str(out, "U__");
+    for (size_t at = 0; at < name.len;) {
+        const uint8_t first = name.ptr[at];
+        const uint32_t rune = tide_utf8_decode(name, &at);
+
+        if (tide_is_alnum(first))
+            tide_buf_byte(out, first);
+        else if (first == '_')
+            tide_buf_str(out, "__");
+        else
+            tide_buf_printf(out, "_%x_", rune);
+    }
+}
+
+/* Returns a valid name for one that is not. With underscores, all words of one length in another
+ * script would be the same. */
+static struct tide_slice valid_name(struct tide__logs_batch *batch, struct tide_slice name)
+{
+    const bool is_translated =
+        tide__otlp_label_name(name, TIDE_OTLP_UNDERSCORES, &batch->scratch) == NULL;
+    struct tide_slice valid = take_scratch(batch);
+
+    if (!is_translated || !tide_is_identifier(valid, false) ||
+        (tide_utf8_count(name) < name.len &&
+         tide_labels_get(labels_of(&batch->pairs), valid).len > 0)) {
+        if (tide__bulk_charge(&batch->base, 16 * name.len))
+            escape_name(name, &batch->scratch);
+        valid = take_scratch(batch);
+    }
+    return tide__bulk_copy(&batch->base, valid);
+}
+
 void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
                      struct tide_slice value)
 {
@@ -120,14 +162,11 @@ void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
     /* Keeping the order moves the other pairs. */
     if (!tide__bulk_charge(&batch->base, batch->pairs.count / 8) || batch->pairs.problem != NULL)
         return;
-    if (!tide_is_identifier(name, false)) {
-        if (tide__otlp_label_name(name, TIDE_OTLP_UNDERSCORES, &batch->scratch) != NULL)
-            tide__logs_problem(batch, "the name of a label or of metadata has no letter or digit");
-        name = tide__bulk_copy(&batch->base, take_scratch(batch));
-        if (!tide_is_identifier(name, false))
-            tide__logs_problem(batch, "the name of a label or of metadata is invalid");
-    }
-    set_pair(&batch->pairs, name, value);
+    if (name.len == 0)
+        tide__logs_problem(batch, "the name of a label or of metadata is empty");
+    else
+        set_pair(&batch->pairs, tide_is_identifier(name, false) ? name : valid_name(batch, name),
+                 value);
 }
 
 struct tide__logs_pairs tide__logs_pairs_save(struct tide__logs_batch *batch)
@@ -150,11 +189,6 @@ void tide__logs_pairs_load(struct tide__logs_batch *batch, const struct tide__lo
     memcpy(batch->pairs.items, saved->items, saved->count * sizeof(*saved->items));
     batch->pairs.count = saved->count;
     batch->pairs.problem = saved->problem;
-}
-
-static struct tide_labels labels_of(const struct tide__logs_pairs *pairs)
-{
-    return (struct tide_labels){pairs->items, pairs->count};
 }
 
 /* Returns the size of the pairs when they are packed, or a little more. */
@@ -215,9 +249,8 @@ static struct tide__logs_stream *add_stream(struct tide__logs_batch *batch,
         tide__bulk_fail(&batch->base, tide_map_insert(&batch->streams, &stream->node, key));
     if (batch->base.err != TIDE_OK)
         return NULL;
-    stream->key =
-        (uint32_t)(tide_labels_identity(rules->tenant, stream->labels, rules->identity_seed).hi >>
-                   32);
+    stream->identity = tide_labels_identity(rules->tenant, stream->labels, rules->identity_seed);
+    stream->key = (uint32_t)(stream->identity.hi >> 32);
     stream->level = tide__logs_level_of_pairs(stream->labels);
     return stream;
 }
@@ -241,7 +274,9 @@ void tide__logs_stream(struct tide__logs_batch *batch)
         tide_diag_set(problem, "%s", pairs->problem);
     check_labels(&batch->base.rules.limits, labels_of(pairs), problem);
     if (batch->discovery.service_name)
-        set_pair(pairs, TIDE_SLICE("service_name"), tide__logs_service_name(labels_of(pairs)));
+        set_pair(pairs, TIDE_SLICE("service_name"),
+                 tide__logs_service_name(labels_of(pairs), batch->service_name));
+    batch->service_name.len = 0;
     if (pairs->count == 0)
         tide_diag_set(problem, "the stream has no labels");
     if (problem->text[0] == '\0') {
@@ -258,7 +293,7 @@ void tide__logs_stream(struct tide__logs_batch *batch)
 
 /* ---- Entries ---- */
 
-int64_t tide__logs_arrival_ns(const struct tide__logs_batch *batch)
+int64_t tide__logs_arrival_ns(struct tide__logs_batch *batch, struct tide_slice line)
 {
     const int64_t now_ns = batch->base.rules.now_ns;
     /* Relaxed: the value orders nothing else. */
@@ -268,6 +303,12 @@ int64_t tide__logs_arrival_ns(const struct tide__logs_batch *batch)
         next_ns = last_ns >= now_ns && last_ns - now_ns < CLOCK_STEP_NS ? last_ns + 1 : now_ns;
     while (!atomic_compare_exchange_weak_explicit(batch->arrival_ns, &last_ns, next_ns,
                                                   memory_order_relaxed, memory_order_relaxed));
+    if (batch->id_hash != 0 && batch->stream != NULL)
+        tide__bulk_fail(
+            &batch->base,
+            tide__recent_keys_use(batch->undated_documents, batch->base.rules.tenant, SIZE_MAX,
+                                  tide_hash64(line, batch->id_hash ^ batch->stream->identity.lo),
+                                  tide_clock_mono_ms(), &next_ns));
     return next_ns;
 }
 
@@ -278,6 +319,7 @@ static void count_rejection(struct tide__logs_batch *batch, enum tide__client_er
     struct tide_slice stream;
 
     outcome->client_errors.counts[kind]++;
+    outcome->client_errors.rejected[kind]++;
     if (outcome->rejected++ > 0)
         return;
     if (batch->stream != NULL) {
@@ -288,6 +330,21 @@ static void count_rejection(struct tide__logs_batch *batch, enum tide__client_er
     stream = tide_slice_cut_utf8(take_scratch(batch), TIDE__SHOWN_BYTES_MAX);
     tide_diag_set(&outcome->first, "entry %llu%.*s %s", (unsigned long long)outcome->accepted + 1,
                   TIDE_SLICE_ARGS(stream), batch->base.rejection.text);
+}
+
+/* Counts the current stream as active. Returns false if the tenant has too many others. */
+static bool admit_stream(struct tide__logs_batch *batch)
+{
+    int64_t unused = 0;
+    enum tide_err err;
+
+    if (batch->streams_max == 0 || batch->stream->first != NULL)
+        return true;
+    err = tide__recent_keys_use(batch->active_streams, batch->base.rules.tenant, batch->streams_max,
+                                batch->stream->identity.lo, tide_clock_mono_ms(), &unused);
+    if (err != TIDE_ERR_LIMIT)
+        tide__bulk_fail(&batch->base, err);
+    return err != TIDE_ERR_LIMIT;
 }
 
 /* Returns the kind of error of an entry with the reason in batch->base.rejection, or
@@ -317,13 +374,19 @@ static enum tide__client_error check_entry(struct tide__logs_batch *batch, int64
         batch->base.outcome->too_large++;
         return TIDE__CLIENT_ERROR_LIMIT;
     }
+    if (!admit_stream(batch)) {
+        tide_diag_set(why, "the tenant has %u active streams already (limits.max_streams_per_user)",
+                      batch->streams_max);
+        batch->base.outcome->over_stream_limit++;
+        return TIDE__CLIENT_ERROR_LIMIT;
+    }
     return TIDE__CLIENT_ERROR_COUNT;
 }
 
 /* Returns the packed metadata of an entry of the current stream. */
 static struct tide_slice pack_metadata(struct tide__logs_batch *batch)
 {
-    const struct entry *last = batch->stream->last;
+    const struct tide__logs_event *last = batch->stream->last;
     struct tide_slice packed;
 
     for (size_t i = 0; i < batch->pairs.count; i++) {
@@ -341,11 +404,14 @@ static void append_entry(struct tide__logs_batch *batch, int64_t time_ns, struct
 {
     struct tide__logs_stream *stream = batch->stream;
     const struct tide_slice metadata = pack_metadata(batch);
-    struct entry *entry = tide__bulk_alloc(&batch->base, sizeof(*entry));
+    struct tide__logs_event *entry = tide__bulk_alloc(&batch->base, sizeof(*entry));
 
     if (entry == NULL)
         return;
-    *entry = (struct entry){.entry = {time_ns, line, metadata}};
+    *entry = (struct tide__logs_event){.entry = {time_ns, line, metadata},
+                                       .id_hash = batch->has_event_ids ? batch->id_hash : 0};
+    if (stream->first == NULL)
+        batch->base.outcome->label_bytes += stream->node.key.len;
     *(stream->last != NULL ? &stream->last->next : &stream->first) = entry;
     stream->last = entry;
     batch->base.outcome->accepted++;
@@ -366,6 +432,7 @@ bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct ti
     else if (tide__bulk_charge(&batch->base, sizeof(batch->base.rejection) / 4))
         count_rejection(batch, error);
     clear_pairs(batch);
+    batch->id_hash = 0;
     return error == TIDE__CLIENT_ERROR_COUNT;
 }
 
@@ -431,11 +498,23 @@ static enum tide_err encode_entry(struct encoder *e, const struct tide_logs_push
 static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_stream *stream)
 {
     const struct tide_logs_push_stream header = {.key = stream->key, .labels = stream->node.key};
-    enum tide_err err = TIDE_OK;
+    struct tide__logs_batch *batch = e->batch;
+    enum tide_err err = tide__logs_number_repeats(stream->first);
 
-    for (const struct entry *entry = stream->first; err == TIDE_OK && entry != NULL;
-         entry = entry->next)
-        err = encode_entry(e, &header, entry == stream->first, &entry->entry);
+    for (const struct tide__logs_event *event = stream->first; err == TIDE_OK && event != NULL;
+         event = event->next) {
+        struct tide_logs_entry entry = event->entry;
+
+        if (event->position > 0 &&
+            (event->id_hash != 0 || batch->drops_repeats || !batch->has_event_ids))
+            continue;
+        if (event->position > 0 || event->id_hash != 0) {
+            tide__logs_pack_event_id(event, &batch->scratch);
+            entry.metadata = take_scratch(batch);
+        }
+        err = batch->base.err != TIDE_OK ? batch->base.err
+                                         : encode_entry(e, &header, event == stream->first, &entry);
+    }
     return err;
 }
 

@@ -7,7 +7,7 @@
 #define TIDE_DISTRIBUTOR_LOGS_BATCH_PRIVATE_H
 
 #include "bulk/bulk_batch_private.h"
-#include "tide/base/map.h"
+#include "recent_keys_private.h"
 #include "tide/logchunk/push.h"
 
 #include <stdatomic.h>
@@ -27,7 +27,19 @@ struct tide__logs_stream;
 struct tide__logs_batch {
     struct tide__bulk_batch base;
     struct tide_logs_discovery discovery;
-    _Atomic int64_t *arrival_ns; /* The last result of tide__logs_arrival_ns(), of any batch. */
+    const char *const *promoted; /* Further attributes of OTLP resources that are labels. */
+    size_t promoted_count;
+    bool has_event_ids;   /* The format level allows TIDE_LOGS_EVENT_ID. */
+    uint32_t streams_max; /* Of the tenant in active_streams. 0: no limit. */
+    /* All batches share these. */
+    _Atomic int64_t *arrival_ns; /* The last time of arrival that was given out. */
+    struct tide__recent_keys *active_streams;
+    struct tide__recent_keys *undated_documents; /* Their times of arrival by their ids. */
+
+    /* A decoder may set these. */
+    bool drops_repeats;             /* Equal entries of the request count once, as in Loki. */
+    struct tide_slice service_name; /* For the next stream, if no label names its service. */
+    uint64_t id_hash;               /* Of the id of the next entry. 0: it has none. */
 
     struct tide__logs_pairs pairs;
     struct tide_map streams;
@@ -50,7 +62,7 @@ struct tide_slice tide__logs_json_text(struct tide__logs_batch *batch,
                                        const struct tide_json_value *value, const char *problem);
 
 /* Adds a pair, or replaces the value of its name. Characters that LogQL does not allow in a name
- * become underscores. */
+ * become underscores, or are escaped if names could not be told apart otherwise. */
 void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
                      struct tide_slice value);
 /* Makes the next stream or entry invalid. `problem` is static; the first one is kept. */
@@ -66,8 +78,9 @@ void tide__logs_stream(struct tide__logs_batch *batch);
  * Returns false if the entry is rejected. */
 bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct tide_slice line);
 /* Returns a timestamp for an entry that has none. It is the time of the request, or a little later:
- * no two entries of this process get the same, so that equal lines are not taken for duplicates. */
-int64_t tide__logs_arrival_ns(const struct tide__logs_batch *batch);
+ * no two entries of this process get the same, so that equal lines are not taken for duplicates. An
+ * entry with an id gets the same again in a retry. */
+int64_t tide__logs_arrival_ns(struct tide__logs_batch *batch, struct tide_slice line);
 
 /* ---- Pushes ---- */
 

@@ -10,7 +10,7 @@
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define NONE ((struct tide_slice){NULL, 0})
 
-struct tide_slice tide__logs_service_name(struct tide_labels labels)
+struct tide_slice tide__logs_service_name(struct tide_labels labels, struct tide_slice fallback)
 {
     static const struct tide_slice names[] = {TEXT("service_name"),
                                               TEXT("service"),
@@ -33,7 +33,7 @@ struct tide_slice tide__logs_service_name(struct tide_labels labels)
         if (value.len > 0)
             return value;
     }
-    return TIDE_SLICE("unknown_service");
+    return fallback.len > 0 ? fallback : TIDE_SLICE("unknown_service");
 }
 
 /* ---- Words ---- */
@@ -175,20 +175,81 @@ static bool skip(struct tide_slice line, size_t *at, uint8_t c)
     return true;
 }
 
-/* Returns the level after the name of a field, in JSON or logfmt, or NULL. */
-static const struct spelling *value_at(struct tide_slice line, size_t at)
+static void skip_blanks(struct tide_slice line, size_t *at)
 {
-    if (skip(line, &at, '"') ? !skip(line, &at, ':') : !skip(line, &at, '='))
-        return NULL;
-    (void)skip(line, &at, ' ');
-    (void)skip(line, &at, '"');
-    return spelling_of(word_at(line, at));
+    while (*at < line.len && tide_is_one_of(line.ptr[*at], " \t\r\n"))
+        ++*at;
 }
 
-/* Returns the level of the first field that has a known one, or else the first word that is one. */
+/* The levels that pino, Bunyan and OpenTelemetry have numbers for, in ascending order. */
+static const struct tide_slice numbered_levels[] = {TEXT("trace"), TEXT("debug"), TEXT("info"),
+                                                    TEXT("warn"),  TEXT("error"), TEXT("fatal")};
+
+/* Returns the level of a number of pino or Bunyan, from 10 to 60, or an empty slice. */
+static struct tide_slice level_of_pino(struct tide_slice word)
+{
+    return word.len == 2 && word.ptr[0] >= '1' && word.ptr[0] <= '6' && word.ptr[1] == '0'
+               ? numbered_levels[word.ptr[0] - '1']
+               : NONE;
+}
+
+/* Returns the level after the name of a field, in JSON or logfmt, or an empty slice. */
+static struct tide_slice value_at(struct tide_slice line, size_t at, bool may_be_number)
+{
+    const bool is_json = skip(line, &at, '"');
+    const struct spelling *spelling;
+    bool is_quoted;
+
+    if (is_json)
+        skip_blanks(line, &at);
+    if (!skip(line, &at, is_json ? ':' : '='))
+        return NONE;
+    skip_blanks(line, &at);
+    is_quoted = skip(line, &at, '"');
+    spelling = spelling_of(word_at(line, at));
+    if (spelling != NULL)
+        return spelling->level;
+    return may_be_number && is_json && !is_quoted ? level_of_pino(word_at(line, at)) : NONE;
+}
+
+/* The brackets and the string that are open at an offset of a line. */
+struct nesting {
+    size_t at, depth;
+    bool in_string;
+};
+
+/* Returns how deeply the name of a field is nested; 0 for one of the line itself. Text in a string
+ * is deeper than any field. Offsets must rise, so that the line is read once. */
+static size_t depth_at(struct tide_slice line, size_t start, struct nesting *nesting)
+{
+    /* The quote of a JSON key does not count. */
+    const size_t after = start + word_at(line, start).len;
+    const size_t end = start - (start > 0 && line.ptr[start - 1] == '"' && after < line.len &&
+                                line.ptr[after] == '"');
+
+    for (; nesting->at < end; nesting->at++) {
+        const uint8_t c = line.ptr[nesting->at];
+
+        if (c == '"')
+            nesting->in_string = !nesting->in_string;
+        else if (nesting->in_string)
+            nesting->at += c == '\\';
+        else if (c == '{' || c == '[')
+            nesting->depth++;
+        else if ((c == '}' || c == ']') && nesting->depth > 0)
+            nesting->depth--;
+    }
+    return nesting->in_string ? line.len : nesting->depth;
+}
+
+/* Returns the level of the outermost field that has a known one, or else the first word that is
+ * one. */
 static struct tide_slice level_of_line(struct tide_slice line)
 {
-    const struct spelling *first_word = NULL;
+    const bool is_json = tide_slice_starts(line, TIDE_SLICE("{"));
+    struct nesting nesting = {.at = is_json};
+    struct tide_slice best = NONE;
+    size_t best_depth = SIZE_MAX;
 
     for (size_t at = find_prefix(line, 0); at < line.len; at = find_prefix(line, at + 1)) {
         const struct spelling *found;
@@ -202,29 +263,36 @@ static struct tide_slice level_of_line(struct tide_slice line)
         if (start > 0 && (separators[line.ptr[start - 1]] & BEFORE) == 0)
             continue;
         word = word_at(line, start);
-        found = field_index(word) < COUNT(fields) ? value_at(line, start + word.len) : NULL;
-        if (found != NULL)
-            return found->level;
-        found = first_word == NULL ? spelling_of(word) : NULL;
+        if (field_index(word) < COUNT(fields)) {
+            const size_t depth = depth_at(line, start, &nesting);
+            const struct tide_slice level =
+                value_at(line, start + word.len, depth == 0 && field_index(word) == 0);
+
+            if (level.len > 0 && depth == 0)
+                return level;
+            if (level.len > 0 && depth < best_depth) {
+                best = level;
+                best_depth = depth;
+            }
+        }
+        found = best.len == 0 ? spelling_of(word) : NULL;
         if (found == NULL || !found->in_text)
             continue;
-        first_word = found;
-        if (line.ptr[0] != '{' && memchr(word.ptr, '=', line.len - start) == NULL)
+        best = found->level;
+        if (!is_json && memchr(word.ptr, '=', line.len - start) == NULL)
             break; /* No field can follow. */
     }
-    return first_word != NULL ? first_word->level : TIDE_SLICE("unknown");
+    return best.len > 0 ? best : TIDE_SLICE("unknown");
 }
 
 /* Source: OpenTelemetry, "Logs Data Model", SeverityNumber. Each level has four numbers. */
 static struct tide_slice level_of_severity(struct tide_slice text)
 {
-    static const struct tide_slice levels[] = {TEXT("trace"), TEXT("debug"), TEXT("info"),
-                                               TEXT("warn"),  TEXT("error"), TEXT("fatal")};
     int64_t number;
 
     if (text.len == 0 || !tide_number_parse_i64(text, &number) || number < 1 || number > 24)
         return NONE;
-    return levels[(number - 1) / 4];
+    return numbered_levels[(number - 1) / 4];
 }
 
 struct tide_slice tide__logs_level(struct tide_slice stream_level, struct tide_labels metadata,
@@ -232,10 +300,15 @@ struct tide_slice tide__logs_level(struct tide_slice stream_level, struct tide_l
 {
     struct tide_slice level = tide_labels_get(metadata, TIDE_SLICE(TIDE__LOGS_LEVEL));
 
-    level = level.len > 0 ? normalized(level) : stream_level;
-    if (level.len == 0)
-        level = tide__logs_level_of_pairs(metadata);
-    if (level.len == 0)
-        level = level_of_severity(tide_labels_get(metadata, TIDE_SLICE("severity_number")));
-    return level.len > 0 ? level : level_of_line(line);
+    if (level.len > 0)
+        return normalized(level);
+    level = stream_level.len > 0 ? stream_level : tide__logs_level_of_pairs(metadata);
+    if (level.len == 0 || spelling_of(level) == NULL) {
+        /* Libraries have names of their own, such as SEVERE, but the numbers are standard. */
+        const struct tide_slice numbered =
+            level_of_severity(tide_labels_get(metadata, TIDE_SLICE("severity_number")));
+
+        level = numbered.len > 0 ? numbered : level;
+    }
+    return level.len > 0 ? level : level_of_line(tide_slice_trim(line));
 }

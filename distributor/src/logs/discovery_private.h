@@ -11,8 +11,9 @@
 /* No level is longer, so that an entry grows by little. */
 #define TIDE__LOGS_LEVEL_BYTES_MAX 64u
 
-/* Returns the value for the label service_name, which is never empty. */
-struct tide_slice tide__logs_service_name(struct tide_labels labels);
+/* Returns the value for the label service_name, which is never empty. `fallback` is for labels that
+ * name no service, and may be empty. */
+struct tide_slice tide__logs_service_name(struct tide_labels labels, struct tide_slice fallback);
 /* Returns the level that a pair such as level="WARNING" names, or an empty slice. */
 struct tide_slice tide__logs_level_of_pairs(struct tide_labels pairs);
 /* Returns the level of an entry, or "unknown". stream_level is that of the stream's labels. */

@@ -2,6 +2,9 @@
 
 #include "discovery_private.h"
 #include "distributor_private.h"
+#include "repeats_private.h"
+
+#include "tide/base/format.h"
 
 #define ENTRIES_HELP "Log entries of write requests by outcome."
 #define REQUESTS_HELP "Write requests with logs by outcome."
@@ -30,9 +33,10 @@ TIDE_HISTOGRAM_SECONDS(
     latency, "tide_distributor_log_write_duration_seconds", "",
     "Duration of write requests with logs, from the start of decoding to the response.");
 
-/* An entry must be within TIDE_LOGS_ENTRY_BYTES_MAX also with its level. */
+/* An entry must be within TIDE_LOGS_ENTRY_BYTES_MAX also with its level and event id. */
 #define ENTRY_BYTES_MAX                                                                            \
-    (TIDE_LOGS_ENTRY_BYTES_MAX - sizeof(TIDE__LOGS_LEVEL) - TIDE__LOGS_LEVEL_BYTES_MAX - 1)
+    (TIDE_LOGS_ENTRY_BYTES_MAX - sizeof(TIDE__LOGS_LEVEL) - TIDE__LOGS_LEVEL_BYTES_MAX - 1 -       \
+     TIDE__LOGS_EVENT_ID_BYTES_MAX)
 
 static struct tide__bulk_limits limits_of(const struct tide_tenant_limits *own)
 {
@@ -58,11 +62,25 @@ static enum tide_err stage(struct tide_distributor *distributor, struct tide__bu
     enum tide_err err;
 
     batch->discovery = distributor->options.logs_discovery;
+    batch->promoted = distributor->options.logs_promoted;
+    batch->promoted_count = distributor->options.logs_promoted_count;
+    batch->has_event_ids = tide_format() >= TIDE_FORMAT_0_2;
+    batch->streams_max =
+        tide_limits_get(distributor->options.tenant_limits, any_body->tenant).logs_streams_max;
+    batch->active_streams = &distributor->active_streams;
+    batch->undated_documents = &distributor->undated_documents;
     batch->arrival_ns = &distributor->logs_arrival_ns;
     body->decode(batch, bytes, &body->params);
     err = base->err == TIDE_OK ? tide__logs_batch_encode(batch, sink, context) : base->err;
     tide__logs_batch_clear(batch);
     return err;
+}
+
+static uint64_t count(struct tide_slice bytes)
+{
+    struct tide_logs_push push;
+
+    return tide_logs_push_read(bytes, &push, NULL) == TIDE_OK ? push.count : 0;
 }
 
 const struct tide__bulk_signal tide__bulk_logs = {.kind = {.items = "entries",
@@ -88,4 +106,5 @@ const struct tide__bulk_signal tide__bulk_logs = {.kind = {.items = "entries",
                                                   .batch_new = batch_new,
                                                   .batch_free = batch_free,
                                                   .stage = stage,
+                                                  .count = count,
                                                   .reroute = tide__logs_reroute};

@@ -105,8 +105,10 @@ static void read_entry(struct tide__logs_batch *batch, struct tide_slice bytes)
     struct tide__bulk_field field;
     struct tide_slice line = {NULL, 0};
     int64_t time_ns = 0;
+    bool has_time = false;
 
     while (tide__bulk_next_field(&batch->base, &message, &field)) {
+        has_time |= field.number == 1;
         if (field.number == 1)
             time_ns = read_timestamp(batch, field.bytes);
         else if (field.number == 2)
@@ -115,6 +117,8 @@ static void read_entry(struct tide__logs_batch *batch, struct tide_slice bytes)
             tide__logs_pair(batch, tide__bulk_field_bytes(&batch->base, field.bytes, 1),
                             tide__bulk_field_bytes(&batch->base, field.bytes, 2));
     }
+    if (!has_time)
+        tide__logs_problem(batch, "the entry has no timestamp");
     (void)tide__logs_entry(batch, time_ns, line);
 }
 
@@ -138,6 +142,7 @@ void tide__logs_decode_loki_protobuf(struct tide__logs_batch *batch, struct tide
     struct tide__bulk_field field;
 
     (void)params;
+    batch->drops_repeats = true;
     tide__bulk_fail(&batch->base, tide_write_decompress(TIDE_ENCODING_SNAPPY, body,
                                                         batch->base.rules.limits.decoded_bytes_max,
                                                         &batch->base.bodies[1], batch->base.diag));
@@ -235,6 +240,7 @@ void tide__logs_decode_loki_json(struct tide__logs_batch *batch, struct tide_sli
     const struct tide_json_value *root = NULL, *streams;
 
     (void)params;
+    batch->drops_repeats = true;
     tide__bulk_fail(&batch->base, tide_json_read(batch->base.json, body, &root, batch->base.diag));
     streams = tide_json_member(root, TIDE_SLICE("streams"));
     if (tide_json_is(streams, TIDE_JSON_ARRAY)) {

@@ -150,7 +150,7 @@ static void read_record(struct tide__logs_batch *batch, struct tide_slice bytes)
     add_id(batch, "span_id", fields[SPAN_ID].bytes);
     add_text(batch, "event_name", fields[EVENT_NAME].bytes);
     (void)tide__logs_entry(batch,
-                           time_ns == 0          ? tide__logs_arrival_ns(batch)
+                           time_ns == 0          ? tide__logs_arrival_ns(batch, fields[BODY].bytes)
                            : time_ns > INT64_MAX ? INT64_MAX
                                                  : (int64_t)time_ns,
                            text_of(batch, fields[BODY].bytes));
@@ -181,7 +181,7 @@ static void read_scope_logs(struct tide__logs_batch *batch, struct tide_slice by
     }
 }
 
-static bool is_label(struct tide_slice key)
+static bool is_label(const struct tide__logs_batch *batch, struct tide_slice key)
 {
     static const char *const keys[] = {"cloud.availability_zone",
                                        "cloud.region",
@@ -205,6 +205,9 @@ static bool is_label(struct tide_slice key)
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++)
         if (tide_slice_eq(key, tide_slice_str(keys[i])))
             return true;
+    for (size_t i = 0; i < batch->promoted_count; i++)
+        if (tide_slice_eq(key, tide_slice_str(batch->promoted[i])))
+            return true;
     return false;
 }
 
@@ -216,7 +219,7 @@ static void add_resource(struct tide__logs_batch *batch, struct tide_slice resou
 
     while (tide__bulk_next_field(&batch->base, &message, &field))
         if (field.number == 1 &&
-            is_label(tide__bulk_field_bytes(&batch->base, field.bytes, KEY)) == labels)
+            is_label(batch, tide__bulk_field_bytes(&batch->base, field.bytes, KEY)) == labels)
             add_attribute(batch, TIDE_SLICE(""), field.bytes, 0);
 }
 

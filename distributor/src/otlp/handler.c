@@ -58,14 +58,14 @@ static uint64_t seed_of(const struct tide__stager *s)
 
 /* Counts data points that are rejected before they reach a shard. The response names the first. */
 static void refuse(struct tide__otlp_stage *otlp, struct tide_slice metric, uint32_t count,
-                   const char *why)
+                   enum tide__client_error reason, const char *why)
 {
     struct tide__write_outcome *outcome = otlp->s->outcome;
 
     outcome->points_refused += count;
-    outcome->samples_refused += count;
+    tide__outcome_reject(outcome, reason, count);
     outcome->series_refused++;
-    outcome->client_errors.counts[TIDE__CLIENT_ERROR_LABELS_INVALID] += count;
+    outcome->client_errors.counts[reason] += count;
     tide_diag_set(&outcome->diag, "metric %.*s: %s",
                   TIDE_SLICE_ARGS(tide_slice_cut_utf8(metric, 100)), why);
 }
@@ -73,7 +73,7 @@ static void refuse(struct tide__otlp_stage *otlp, struct tide_slice metric, uint
 static void refused(void *context, const struct tide_otlp_metric *metric, uint32_t count,
                     const char *why)
 {
-    refuse(context, metric->name, count, why);
+    refuse(context, metric->name, count, TIDE__CLIENT_ERROR_POINT_INVALID, why);
 }
 
 /* Counts a data point whose labels cannot be stored. */
@@ -87,9 +87,27 @@ static void refuse_labels(struct tide__otlp_stage *otlp, const struct tide_otlp_
         tide_diag_set(&outcome->client_errors.first, "target_info: %s", diag->text);
     } else if (sample->point !=
                otlp->last_refused) { /* The samples of a point follow each other. */
-        refuse(otlp, sample->series.metric.name, 1, diag->text);
+        refuse(otlp, sample->series.metric.name, 1, TIDE__CLIENT_ERROR_LABELS_INVALID, diag->text);
         otlp->last_refused = sample->point;
     }
+}
+
+/* Rejects a sample whose timestamp is in the wrong unit, and returns true then. */
+static bool rejects_time(struct tide__otlp_stage *otlp, const struct tide_otlp_sample *sample)
+{
+    struct tide_diag why = {{0}};
+
+    if (sample->point == UINT32_MAX) /* target_info has the times of the points, which count. */
+        return tide__sample_has_wrong_unit(sample->ts_ms, 1, NULL);
+    if (!tide__stager_rejects_time(otlp->s, sample->ts_ms, 1, &why))
+        return false;
+    if (sample->point != otlp->last_refused) {
+        otlp->s->outcome->points_refused++;
+        otlp->last_refused = sample->point;
+    }
+    tide_diag_set(&otlp->s->outcome->diag, "metric %.*s: %s",
+                  TIDE_SLICE_ARGS(tide_slice_cut_utf8(sample->series.metric.name, 100)), why.text);
+    return true;
 }
 
 /* Counts a sample if relabeling has dropped its series, as err says. Returns err. */
@@ -141,6 +159,8 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
+    if (!tide__time_is_ordinary(sample->ts_ms) && rejects_time(otlp, sample))
+        return TIDE_END;
     if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
     if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused)
@@ -409,10 +429,11 @@ static void take(void *context, struct tide_http_exchange *x, struct tide__write
                  struct tide_slice encoding, enum tide_err err, struct tide_diag *diag)
 {
     const struct tide__write_caller caller = tide__http_caller(x);
+    const enum tide_err tenant_err = tide_tenant_of(x, &body->tenant, diag);
 
     body->bytes = tide_http_body(x);
     if (err == TIDE_OK)
-        err = tide_tenant_of(x, &body->tenant, diag);
+        err = tenant_err;
     if (err == TIDE_OK)
         err = tide__reject_extra_label(x, diag);
     if (err == TIDE_OK)

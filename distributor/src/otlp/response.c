@@ -6,6 +6,8 @@
 /* Returns the code of google.rpc.Code for an HTTP status. */
 static unsigned code_of(int status)
 {
+    if (status == 401 || status == 403)
+        return status == 401 ? 16 : 7;                 /* Unauthenticated, permission denied. */
     return status == 429 ? 8 : status >= 500 ? 14 : 3; /* Exhausted, unavailable, invalid. */
 }
 

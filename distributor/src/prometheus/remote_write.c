@@ -5,6 +5,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/hash_local.h"
+#include "tide/base/units.h"
 
 #include <stdio.h>
 
@@ -81,23 +82,42 @@ static void refuse_series(struct tide__stager *s, const struct tide_write_item *
     if (!labels_matter(s, item))
         return;
     s->outcome->series_refused++;
-    s->outcome->samples_refused += item->sample_count + item->histogram_count;
+    tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_LABELS_INVALID,
+                         item->sample_count + item->histogram_count);
+}
+
+/* Names a series in the response, if it is the first with an error. */
+static void name_series(struct tide__stager *s, const struct tide_write_item *item, const char *why)
+{
+    struct tide_buf text = {0};
+
+    if (s->outcome->diag.text[0] != '\0')
+        return;
+    tide_write_series_print(s->scanner, item, &text);
+    tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)), why);
+    tide_buf_deinit(&text);
 }
 
 /* Rejects one histogram of a series whose labels are good. */
 static void refuse_histogram(struct tide__stager *s, const struct tide_write_item *item,
                              const struct tide_diag *diag)
 {
-    struct tide_buf text = {0};
-
     s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_HISTOGRAM_INVALID]++;
     s->outcome->series_refused++;
-    s->outcome->samples_refused++;
-    if (s->outcome->diag.text[0] != '\0')
-        return; /* The response names only the first. */
-    tide_write_series_print(s->scanner, item, &text);
-    tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)), diag->text);
-    tide_buf_deinit(&text);
+    tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_HISTOGRAM_INVALID, 1);
+    name_series(s, item, diag->text);
+}
+
+/* Rejects a sample whose timestamp is in the wrong unit, and returns true then. */
+static bool rejects_time(struct tide__stager *s, const struct tide_write_item *item, int64_t ts_ms)
+{
+    struct tide_diag why;
+
+    why.text[0] = '\0';
+    if (tide__time_is_ordinary(ts_ms) || !tide__stager_rejects_time(s, ts_ms, TIDE_NS_PER_MS, &why))
+        return false;
+    name_series(s, item, why.text);
+    return true;
 }
 
 /* Stages the histograms of a series. stage is NULL if none of them can be stored: then they are
@@ -120,6 +140,8 @@ static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_
         }
         if (err != TIDE_OK)
             return err;
+        if (rejects_time(s, item, ts_ms))
+            continue;
         TIDE_ASSERT(stage != NULL);
         before = stage->builder.histograms.len;
         tide_push_add_histogram(&stage->builder, ref, ts_ms, &histogram);
@@ -190,6 +212,8 @@ static enum tide_err stage_points(struct tide__stager *s, const struct tide_writ
     if (s->rules.replica_label.len > 0)
         name_sender(s, item, stage);
     for (size_t i = 0; i < item->sample_count; i++) {
+        if (rejects_time(s, item, item->samples[i].ts_ms))
+            continue;
         tide_push_add_sample(&stage->builder, ref, item->samples[i].ts_ms, item->samples[i].bits);
         if (item->starts_ms != NULL &&
             tide__stager_has_start(s, item->index, item->samples[i].ts_ms, item->starts_ms[i]))
@@ -281,17 +305,11 @@ static void drop_metadata(struct tide__stager *s, const struct tide_write_item *
  * sender has mixed up the symbol table, so the labels may be wrong, too. */
 static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_write_item *item)
 {
-    struct tide_buf text = {0};
-
     s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_METADATA_INVALID]++;
     s->outcome->series_refused++;
-    s->outcome->samples_refused += item->sample_count + item->histogram_count;
-    if (s->outcome->diag.text[0] != '\0')
-        return; /* The response names only the first. */
-    tide_write_series_print(s->scanner, item, &text);
-    tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
-                  item->metadata_error);
-    tide_buf_deinit(&text);
+    tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_METADATA_INVALID,
+                         item->sample_count + item->histogram_count);
+    name_series(s, item, item->metadata_error);
 }
 
 /* ---- The body ---- */
@@ -328,6 +346,7 @@ static bool stage_known(struct tide__stager *s, const struct tide__lookup *looku
     uint32_t shard, ref;
 
     if (s->body->with_labels || s->rules.replica_label.len > 0 ||
+        !tide__time_is_ordinary(series->sample.ts_ms) ||
         !tide__stager_cached(s, lookup->key, &shard, &ref))
         return false;
     if (ref == TIDE__REF_DROPPED) {

@@ -370,6 +370,17 @@ bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_m
     return false;
 }
 
+bool tide__stager_rejects_time(struct tide__stager *s, int64_t ts_ms, int64_t unit_ns,
+                               struct tide_diag *why)
+{
+    if (!tide__sample_has_wrong_unit(ts_ms, unit_ns, why))
+        return false;
+    s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_TIME_UNIT]++;
+    s->outcome->series_refused++;
+    tide__outcome_reject(s->outcome, TIDE__CLIENT_ERROR_TIME_UNIT, 1);
+    return true;
+}
+
 /* Metadata belongs to a metric, not to a series, so the shard is found by the metric's name
  * alone. */
 enum tide_err tide__stager_metadata(struct tide__stager *s, const struct tide_metadata *metadata,

@@ -5,6 +5,7 @@
 
 #include "stage_private.h"
 #include "tide/distributor/otlp.h"
+#include "time_unit_private.h"
 
 /* The staged part of a request for one shard. */
 struct tide__shard_stage {
@@ -124,6 +125,12 @@ TIDE_CHECK_RESULT enum tide_err tide__stager_metadata(struct tide__stager *s,
  * series in the body. */
 bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_ms,
                             int64_t start_ms);
+
+/* Rejects and counts a sample whose timestamp is in the wrong unit, and returns true then with the
+ * reason in `why`. Call it only for times that are not tide__time_is_ordinary(). unit_ns is the
+ * protocol's unit. */
+bool tide__stager_rejects_time(struct tide__stager *s, int64_t ts_ms, int64_t unit_ns,
+                               struct tide_diag *why);
 
 void tide__otlp_stage_free(struct tide__otlp_stage *otlp); /* NULL is allowed. */
 

@@ -57,16 +57,27 @@ struct tide__write_outcome {
     uint64_t histograms_written;
     uint64_t exemplars_written;
     uint64_t samples_refused;
-    uint64_t points_refused; /* OTLP: data points that were rejected at least in part. */
-    uint64_t series_refused; /* Series with bad labels or a histogram that cannot be stored. */
-    /* Relabeling dropped these, or a later sample of the request replaced them. For the sender
-     * they count as written. */
+    uint64_t points_refused;      /* OTLP: data points that were rejected at least in part. */
+    uint64_t series_refused;      /* Series with bad labels or a histogram that cannot be stored. */
+    uint64_t samples_duplicate;   /* Those of the written ones that their shard had already. */
+    uint64_t samples_unavailable; /* See tide__sent. */
+    uint64_t samples_superseded;  /* A later sample of the request has replaced them. */
+    /* Relabeling dropped these. For the sender they count as written. */
     uint64_t samples_dropped;
     uint64_t histograms_dropped;
     uint64_t exemplars_dropped;
+    bool has_only_arrival_times; /* The sender has chosen no timestamp. */
     struct tide__client_errors client_errors;
     struct tide_diag diag; /* The first bad series, or the reason why the request was rejected. */
 };
+
+/* Counts samples that are rejected for good. */
+static inline void tide__outcome_reject(struct tide__write_outcome *outcome,
+                                        enum tide__client_error reason, uint64_t samples)
+{
+    outcome->samples_refused += samples;
+    outcome->client_errors.rejected[reason] += samples;
+}
 
 /* The reference cache learns this once the push is stored, beside the keys of new series. */
 struct tide__stored {

@@ -78,6 +78,7 @@ static enum tide_err add_sample(struct tide__lines *lines, const struct tide_exp
     bool has_exemplar = false;
     enum tide_err err = TIDE_OK;
 
+    lines->s->outcome->has_only_arrival_times &= !item->has_time;
     if (item->exemplar.len > 0)
         err = read_exemplar(lines, item, sample.ts_ms, arena, &exemplar, &has_exemplar);
     if (has_exemplar)
@@ -105,6 +106,7 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
     const char *why = NULL;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    lines->s->outcome->has_only_arrival_times = true;
     while (err == TIDE_OK) {
         err = tide_exposition_next(&in, &item, &why);
         if (err == TIDE_ERR_INVALID) {

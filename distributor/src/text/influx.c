@@ -38,7 +38,8 @@ static enum tide_err add_point(struct tide__lines *lines, const struct tide_infl
         sample.key.hi ^= series.hi;
         err = tide__lines_add(lines, &sample);
         if (lines->refused_line == in->line) {
-            lines->s->outcome->samples_refused += in->field_count - i - 1;
+            tide__outcome_reject(lines->s->outcome, TIDE__CLIENT_ERROR_LINE_INVALID,
+                                 in->field_count - i - 1);
             break;
         }
     }

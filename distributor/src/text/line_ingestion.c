@@ -6,6 +6,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
+#include "tide/base/units.h"
 #include "tide/formats/text_labels.h"
 
 #include <stdio.h>
@@ -41,19 +42,38 @@ bool tide__lines_print(struct tide__stager *s, struct tide_slice body, uint32_t 
     return true;
 }
 
+/* Names a line in the response, if it is the first with an error. */
+static void name_line(struct tide__lines *lines, uint32_t line, const char *why)
+{
+    struct tide_diag *diag = &lines->s->outcome->diag;
+    struct tide_buf name = {0};
+
+    if (diag->text[0] != '\0')
+        return;
+    (void)tide__lines_print(lines->s, tide_buf_view(&lines->s->decoded), line, &name);
+    tide_diag_set(diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&name)), why);
+    tide_buf_deinit(&name);
+}
+
 void tide__lines_reject(struct tide__lines *lines, uint32_t line, uint32_t samples, const char *why)
 {
     struct tide__write_outcome *outcome = lines->s->outcome;
-    struct tide_buf name = {0};
 
     outcome->client_errors.counts[TIDE__CLIENT_ERROR_LINE_INVALID]++;
     outcome->series_refused++;
-    outcome->samples_refused += samples;
-    if (outcome->diag.text[0] != '\0')
-        return; /* The response names only the first. */
-    (void)tide__lines_print(lines->s, tide_buf_view(&lines->s->decoded), line, &name);
-    tide_diag_set(&outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&name)), why);
-    tide_buf_deinit(&name);
+    tide__outcome_reject(outcome, TIDE__CLIENT_ERROR_LINE_INVALID, samples);
+    name_line(lines, line, why);
+}
+
+/* Rejects a sample whose timestamp is in the wrong unit, and returns true then. */
+static bool rejects_time(struct tide__lines *lines, const struct tide__line_sample *sample)
+{
+    struct tide_diag why = {{0}};
+
+    if (!tide__stager_rejects_time(lines->s, sample->ts_ms, lines->head->unit_ns, &why))
+        return false;
+    name_line(lines, sample->line, why.text);
+    return true;
 }
 
 /* ---- Series ---- */
@@ -123,7 +143,7 @@ struct staged_sample {
     uint32_t fraction_ns;
 };
 
-/* Keeps only the later value if the request has had a sample of this series and millisecond
+/* Keeps only one value if the request has had a sample of this series and millisecond
  * already, and returns true then. Otherwise remembers the sample, which must be staged next. */
 static bool deduplicate(struct tide__lines *lines, const struct tide__line_sample *sample,
                         uint32_t shard)
@@ -146,12 +166,18 @@ static bool deduplicate(struct tide__lines *lines, const struct tide__line_sampl
     earlier = (struct staged_sample *)(void *)lines->staged.ptr + at;
     /* After a split, the cache may have named another shard for the earlier sample. */
     builder = &tide__stager_stage(lines->s, shard)->builder;
+    if (!lines->s->body->protocol->last_write_wins && !builder->values.failed &&
+        memcmp(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,
+               sizeof(sample->bits)) != 0) {
+        tide__lines_reject(lines, sample->line, 1, tide_err_text(TIDE_ERR_DUPLICATE_TIMESTAMP));
+        return true;
+    }
     if (!builder->values.failed && sample->fraction_ns >= earlier->fraction_ns) {
         earlier->fraction_ns = sample->fraction_ns;
         memcpy(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,
                sizeof(sample->bits));
     }
-    lines->s->outcome->samples_dropped++;
+    lines->s->outcome->samples_superseded++;
     return true;
 }
 
@@ -167,6 +193,8 @@ enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line
         return tide_diag_err(&s->outcome->diag, TIDE_ERR_TOO_LARGE,
                              "more than %u samples in one body", s->limits.samples_max);
     }
+    if (!tide__time_is_ordinary(sample->ts_ms) && rejects_time(lines, sample))
+        return TIDE_OK;
     err = locate(lines, sample, &shard, &ref);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
@@ -208,7 +236,7 @@ enum tide_err tide__lines_stage(struct tide__lines *lines, struct tide_slice bod
         tide_mem_array(lines->pairs_max + TIDE__REQUEST_LABELS_MAX + 1, sizeof(*lines->pairs));
     lines->arena = tide_arena_new(0);
     err = lines->pairs == NULL || lines->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    if (err == TIDE_OK && lines->s->body->protocol->last_write_wins)
+    if (err == TIDE_OK && (lines->s->body->protocol->last_write_wins || lines->s->body->replaces))
         err = tide__ref_cache_new(lines->s->limits.samples_max, &lines->staged_indexes);
     if (err == TIDE_OK) {
         tide__ref_cache_begin(lines->s->options.cache);
@@ -284,6 +312,7 @@ static struct tide__lines_params *params_new(struct tide_http_exchange *x)
     }
     head->x = x;
     head->arena = arena;
+    head->unit_ns = TIDE_NS_PER_MS;
     head->now_ms = tide_clock_wall_ms();
     return head;
 }

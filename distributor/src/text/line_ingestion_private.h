@@ -17,7 +17,7 @@ struct tide__lines_params {
     size_t label_count;
     struct tide_label fallback; /* A label for series that have none with its name; or empty. */
     bool is_families;           /* The body has protobuf messages, not text. */
-    int64_t unit_ns;            /* The unit of timestamps in the line protocol. */
+    int64_t unit_ns;            /* The unit of timestamps. */
     int64_t now_ms;             /* The time of samples without a timestamp. */
 };
 

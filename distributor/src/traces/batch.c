@@ -144,6 +144,7 @@ static void reject_span(struct tide__traces_batch *batch, const struct tide_span
     struct tide__bulk_outcome *outcome = batch->base.outcome;
 
     outcome->client_errors.counts[kind]++;
+    outcome->client_errors.rejected[kind]++;
     if (tide__bulk_charge(&batch->base, sizeof(struct entry)) && outcome->rejected++ == 0)
         tide_diag_set(&outcome->first, "span %llu (service \"%.*s\", name \"%.*s\"): %s",
                       (unsigned long long)outcome->accepted + 1,

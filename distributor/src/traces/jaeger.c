@@ -278,6 +278,7 @@ static const struct tide_span_resource *read_process(struct tide__traces_batch *
 static void reject_datagram(struct tide__bulk_outcome *outcome, const char *why)
 {
     outcome->client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID]++;
+    outcome->client_errors.rejected[TIDE__CLIENT_ERROR_REQUEST_INVALID]++;
     if (outcome->rejected++ == 0)
         tide_diag_set(&outcome->first, "a datagram %s", why);
 }
@@ -309,6 +310,7 @@ void tide__traces_decode_jaeger(struct tide__traces_batch *batch, struct tide_sl
 {
     struct tide_reader datagrams = tide_reader(body);
 
+    batch->base.time_unit_ns = 1000;
     while (datagrams.rest.len > 0 && batch->base.err == TIDE_OK)
         read_datagram(batch, tide_get_bytes(&datagrams));
 }

@@ -289,6 +289,8 @@ static void read_span(struct tide__traces_batch *batch, struct tide_slice bytes,
     while (tide__bulk_next_field(&batch->base, &events, &field))
         if (field.number == EVENTS)
             pack_event(batch, field.bytes, span.start_ns);
+    if (end_ns < span.start_ns && tide__bulk_has_wrong_unit(&batch->base, end_ns, NULL))
+        tide__traces_problem(batch, "the end time is in January 1970: it must be in nanoseconds");
     /* If the sender's clock was set back, the span is still worth keeping. */
     span.duration_ns = end_ns > span.start_ns ? end_ns - span.start_ns : 0;
     tide__traces_span(batch, trace_id, &span);

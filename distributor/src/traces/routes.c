@@ -8,10 +8,10 @@ static void take(void *context, struct tide_http_exchange *x, struct tide__trace
                  enum tide_err err, struct tide_diag *diag)
 {
     const struct tide__write_caller caller = tide__bulk_http_caller(x);
+    const enum tide_err read_err = tide__bulk_read_http(x, &body->base, diag);
 
-    if (err == TIDE_OK)
-        err = tide__bulk_read_http(x, &body->base, diag);
-    tide__bulk_write(context, &tide__bulk_traces, &caller, &body->base, err, diag);
+    tide__bulk_write(context, &tide__bulk_traces, &caller, &body->base,
+                     err != TIDE_OK ? err : read_err, diag);
 }
 
 static const char *respond_json(int status, const char *text,

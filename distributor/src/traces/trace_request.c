@@ -63,6 +63,13 @@ static enum tide_err stage(struct tide_distributor *distributor, struct tide__bu
     return err;
 }
 
+static uint64_t count(struct tide_slice bytes)
+{
+    struct tide_traces_push push;
+
+    return tide_traces_push_read(bytes, &push, NULL) == TIDE_OK ? push.table.span_count : 0;
+}
+
 const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
                                                              .in_flight_bytes = &in_flight_bytes,
                                                              .throttled_share = &throttled_share,
@@ -86,6 +93,7 @@ const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
                                                     .batch_new = batch_new,
                                                     .batch_free = batch_free,
                                                     .stage = stage,
+                                                    .count = count,
                                                     .reroute = tide__traces_reroute};
 
 /* ---- Writes that wait ---- */

@@ -54,6 +54,10 @@ struct tide_distributor_options {
     const struct tide_otlp_options
         *otlp; /* How OTLP is translated. Borrowed; NULL: the defaults. */
     struct tide_logs_discovery logs_discovery;
+    /* Attributes of OTLP resources that become labels of logs, besides the usual ones. Borrowed. */
+    const char *const *logs_promoted;
+    size_t logs_promoted_count;
+    bool exports_accounting; /* It serves the metrics by tenant. Only one in a process may. */
     /* Called for each request with logs or spans. NULL: any timestamp is accepted. */
     struct tide_write_window (*window)(void *context, struct tide_slice tenant,
                                        enum tide_signal_id signal);
@@ -80,9 +84,15 @@ size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size
 
 /* Writes the routes that receive logs, as docs/logs/sending.md describes them, and returns how many
  * there are. with_grpc: the server has a port for gRPC. */
-#define TIDE_DISTRIBUTOR_LOG_ROUTES_MAX 16u
+#define TIDE_DISTRIBUTOR_LOG_ROUTES_MAX 18u
 size_t tide_distributor_log_routes(struct tide_distributor *distributor, size_t body_bytes_max,
                                    bool with_grpc, struct tide_http_route *routes);
+
+/* Implements tide_http_options.rejected, with the distributor as its context: counts, lists and
+ * logs a write that has not reached its handler, and words the error as its protocol does. */
+const char *tide_distributor_http_rejected(void *context, struct tide_http_exchange *x,
+                                           const struct tide_http_rejection *rejection,
+                                           struct tide_buf *body);
 
 /* Writes an array with what each sender of a tenant has sent, as docs/api.md describes it. Senders
  * are forgotten if there are too many. Threads: any. */

@@ -1,4 +1,4 @@
-/* The items of the Bloom filters: the pairs of metadata that have a value. */
+/* The items of the Bloom filters: the pairs of metadata that have a value, without event ids. */
 #include "block_private.h"
 
 uint64_t tide__logs_filter_item(const struct tide_label *pair, uint32_t chunk)
@@ -14,7 +14,7 @@ enum tide_err tide__logs_pairs_add(struct tide_bloom_items *pairs, uint32_t chun
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK && tide_logs_metadata_next(&r, &pair))
-        if (pair.value.len > 0)
+        if (pair.value.len > 0 && !tide_logs_is_event_id(pair.name))
             err = tide_bloom_add(pairs, tide__logs_filter_item(&pair, chunk));
     return err;
 }

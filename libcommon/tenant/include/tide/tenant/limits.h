@@ -24,6 +24,7 @@ struct tide_tenant_limits {
     /* Limits on logs. tidemark/config/keys.c says what 0 means for each. */
     uint64_t logs_bytes_per_s_max, logs_burst_bytes_max; /* Uncompressed, over all distributors. */
     uint64_t logs_entry_bytes_max;                       /* Of a line and its metadata. */
+    uint32_t logs_streams_max;                           /* Active ones, in each distributor. */
     uint32_t logs_query_entries_max;                     /* The highest `limit` of a log query. */
     uint32_t logs_tails_max;                             /* Live tails at a time in each querier. */
 

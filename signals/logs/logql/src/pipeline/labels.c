@@ -45,7 +45,9 @@ void tide__load_metadata(struct tide_logql_runner *r, struct tide_slice metadata
 
     while (tide_logs_metadata_next(&reader, &pair)) {
         struct tide__label *label =
-            tide__is_needed(r->pipeline, pair.name) ? find_or_add(r, pair.name) : NULL;
+            !tide_logs_is_event_id(pair.name) && tide__is_needed(r->pipeline, pair.name)
+                ? find_or_add(r, pair.name)
+                : NULL;
 
         if (label != NULL && label->in_stream)
             label = find_or_add_extracted(r, pair.name);

@@ -25,6 +25,16 @@ struct tide_logs_entry {
     struct tide_slice metadata;
 };
 
+/* The name of a pair of metadata that tells equal events apart, so that they are not taken for a
+ * retry. Queries do not see it. No sender can use this name, and it sorts before all that they can.
+ */
+#define TIDE_LOGS_EVENT_ID "#"
+
+static inline bool tide_logs_is_event_id(struct tide_slice name)
+{
+    return name.len == 1 && name.ptr[0] == TIDE_LOGS_EVENT_ID[0];
+}
+
 /* Reads the next pair of packed metadata. Returns false at the end, or if the bytes are invalid. */
 static inline bool tide_logs_metadata_next(struct tide_reader *reader, struct tide_label *out)
 {

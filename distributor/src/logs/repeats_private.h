@@ -1,0 +1,25 @@
+/* Equal entries within one request. They cannot be retries of each other, so they are events that
+ * have happened several times within one tick of the sender's clock. */
+#ifndef TIDE_DISTRIBUTOR_LOGS_REPEATS_PRIVATE_H
+#define TIDE_DISTRIBUTOR_LOGS_REPEATS_PRIVATE_H
+
+#include "tide/logmodel/entry.h"
+
+/* The most that the pair TIDE_LOGS_EVENT_ID adds to the metadata of an entry. */
+#define TIDE__LOGS_EVENT_ID_BYTES_MAX 19u
+
+/* An entry in the list of its stream. */
+struct tide__logs_event {
+    struct tide__logs_event *next;
+    struct tide_logs_entry entry;
+    uint64_t id_hash; /* Of the id that its sender gave it. 0: it has none. */
+    size_t position;  /* The number of equal entries before it. */
+};
+
+/* Sets the positions in a list, which must be 0. A retry gets the same ones.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__logs_number_repeats(struct tide__logs_event *first);
+/* Appends the packed metadata of an entry with its event id: the hash, or else the position. */
+void tide__logs_pack_event_id(const struct tide__logs_event *event, struct tide_buf *out);
+
+#endif
