@@ -262,6 +262,20 @@ def delta_late(system, model):
 # ---- Logs ----
 
 
+@operation(3, tenant=TENANTS, id="ab", days_ago=DAYS_AGO + [0, 0], count=[2, 5], again=BOTH)
+def repeat_event(system, model, tenant, id, days_ago, count, again):
+    """Sends equal records in one request of OTLP. With `again` they equal a stored line, so some are retries."""
+    stored = [line for line in model.data.lines if (line.tenant, line.id) == (tenant, id)]
+    line = Line(tenant, id, TODAY - days_ago * DAY + 29 * SECOND, model.sent_lines)
+    if again and stored:
+        # The last of its time, since further repetitions come after all lines of that time.
+        line = max(other for other in stored if other.ms == min(stored).ms)
+    model.sent_lines += 1
+    body = logs.otlp_body("unknown_service", *[(line.ms * 10**6, text_of(line))] * count, attributes={"id": id})
+    system.call("POST", "/v1/logs", tenant, body=body, headers={"Content-Type": "application/x-protobuf"})
+    model.data.lines.update(line._replace(repetition=n) for n in range(count))
+
+
 @operation(6, tenant=TENANTS, id="ab", days_ago=DAYS_AGO + [0, 0], count=[1, 4, 12], repeated=BOTH)
 def write_lines(system, model, tenant, id, days_ago, count, repeated):
     """Sends lines of two days, newest first. Many have the same timestamp as others, also of earlier steps."""

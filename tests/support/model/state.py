@@ -37,7 +37,8 @@ GAUGE, HISTOGRAM = "load_value", "latency"
 ALERT_INPUT = Series("rules", "alarm", "a")
 Alert = collections.namedtuple("Alert", "active_at is_firing")
 # A log line. Lines are numbered as they are sent, so sorted lines are in the order in which a query must return them.
-Line = collections.namedtuple("Line", "tenant id ms number")
+# The lines of a repeated event differ only in `repetition`.
+Line = collections.namedtuple("Line", "tenant id ms number repetition", defaults=[0])
 
 
 def text_of(line):

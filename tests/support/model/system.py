@@ -18,6 +18,7 @@ PATIENCE_S = 120
 SENDERS_S = 5
 CONFIG = """
 ha: {replica_label: __replica__, cluster_label: id}
+logs: {promote_resource_attributes: [id]}
 otlp: {delta: cumulative}
 span_metrics: {interval: 1s}
 write_relabel_configs: [{regex: padding, action: labeldrop}]
