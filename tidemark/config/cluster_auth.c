@@ -117,6 +117,7 @@ static enum role role_for(const char *method)
         {"/tide.Cluster/Answer", ROLE_DISTRIBUTOR},
         {"/tide.Cluster/Admin", ROLE_OPERATOR},
         {"/tide.Direct/", ROLE_DISTRIBUTOR}, /* The method of the stream is checked, too. */
+        {"/tide.Proxy/", ROLE_DISTRIBUTOR},  /* The same. */
         {"/tide.Push/", ROLE_DISTRIBUTOR},
         {"/tide.Read/", ROLE_RULER},
         {"/tide.Blocks/Read", ROLE_RULER},

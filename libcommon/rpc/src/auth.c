@@ -20,7 +20,7 @@ TIDE_COUNTER(
     "Calls and streams that were admitted only because TLS or the join token is optional.");
 
 /* Returns the value of a header of the call, or an empty slice. */
-static struct tide_slice header_of(const struct tide_rpc_call *call, const char *name)
+struct tide_slice tide__rpc_header(const struct tide_rpc_call *call, const char *name)
 {
     for (size_t i = 0; i < call->metadata.count; i++) {
         const grpc_metadata *header = &call->metadata.metadata[i];
@@ -91,7 +91,7 @@ void tide__rpc_token_deinit(struct tide_rpc_env *env)
 /* Returns whether a call has one of the tokens. */
 static bool has_token(const struct tide_rpc_env *env, const struct tide_rpc_call *call)
 {
-    const struct tide_slice shown = header_of(call, TOKEN_KEY);
+    const struct tide_slice shown = tide__rpc_header(call, TOKEN_KEY);
     struct tide_slice rest = {GRPC_SLICE_START_PTR(env->tokens), GRPC_SLICE_LENGTH(env->tokens)};
     bool found = false;
 
@@ -108,14 +108,24 @@ static bool has_token(const struct tide_rpc_env *env, const struct tide_rpc_call
 
 /* ---- Admission ---- */
 
+void tide__rpc_caller_names(const struct tide_rpc_call *call, struct tide_buf *out)
+{
+    add_names(call, true, out);
+    add_names(call, false, out);
+}
+
+/* A caller gains nothing by forging the names that a proxy passes on, because its own count too. */
 static bool has_name(const struct tide_rpc_env *env, const struct tide_rpc_call *call,
                      const char *method)
 {
+    const struct tide_slice original = tide__rpc_header(call, TIDE__RPC_CALLER_KEY);
     struct tide_buf names = {0};
     bool admitted;
 
-    add_names(call, true, &names);
-    add_names(call, false, &names);
+    if (original.len > 0 && (original.ptr[original.len - 1] != 0 ||
+                             !env->admits(env->admits_context, method, original)))
+        return false;
+    tide__rpc_caller_names(call, &names);
     admitted = !names.failed && env->admits(env->admits_context, method, tide_buf_view(&names));
     tide_buf_deinit(&names);
     return admitted;
@@ -167,7 +177,7 @@ bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
 {
     const struct tide_rpc_env *env = call->poller->env;
     const bool omits_token =
-        env->has_token && env->token_optional && header_of(call, TOKEN_KEY).len == 0;
+        env->has_token && env->token_optional && tide__rpc_header(call, TOKEN_KEY).len == 0;
 
     if (env->has_token && !omits_token && !has_token(env, call)) {
         log_refusal(call, method, "its join token is missing or wrong");

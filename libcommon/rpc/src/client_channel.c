@@ -27,6 +27,8 @@ struct tide_rpc_channel {
     struct tide__tcp_route route;
     grpc_metadata metadata[2]; /* Of each call: the token and the node. */
     size_t metadata_count;
+    struct tide_rpc_channel *proxy; /* If set, it carries all calls, which are for proxied_node. */
+    uint32_t proxied_node;
 
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t idle;  /* Signalled when outgoing becomes empty. */
@@ -211,6 +213,19 @@ void tide__rpc_channel_set_node(struct tide_rpc_channel *channel, uint32_t node)
                         .value = grpc_slice_from_copied_string(text)};
 }
 
+void tide__rpc_channel_set_proxy(struct tide_rpc_channel *channel, struct tide_rpc_channel *proxy,
+                                 uint32_t node)
+{
+    channel->proxy = proxy;
+    channel->proxied_node = node;
+    atomic_store_explicit(&channel->route.blocked_ms, INT64_MAX, memory_order_relaxed);
+}
+
+bool tide__rpc_channel_is_proxied(const struct tide_rpc_channel *channel)
+{
+    return channel->proxy != NULL;
+}
+
 void tide__rpc_channel_suspect(struct tide_rpc_channel *channel)
 {
     pthread_mutex_lock(&channel->lock);
@@ -287,8 +302,14 @@ enum tide_err tide__rpc_outgoing_begin(struct tide_rpc_channel *channel, const c
                                        gpr_timespec deadline, struct tide__rpc_outgoing *out)
 {
     struct tide__rpc_connection *stale = NULL;
+    char target[TIDE__RPC_TARGET_BYTES] = "";
     grpc_slice name;
 
+    if (channel->proxy != NULL) {
+        snprintf(target, sizeof(target), "%u%s", channel->proxied_node, method);
+        method = TIDE__RPC_PROXY_METHOD;
+        channel = channel->proxy;
+    }
     pthread_mutex_lock(&channel->lock);
     out->connection = connection_locked(channel, &stale);
     if (out->connection == NULL) {
@@ -308,22 +329,34 @@ enum tide_err tide__rpc_outgoing_begin(struct tide_rpc_channel *channel, const c
     channel->outgoing = out;
     pthread_mutex_unlock(&channel->lock);
     connection_unref(stale);
+    memcpy(out->metadata, channel->metadata, sizeof(channel->metadata));
+    out->metadata_count = channel->metadata_count;
+    if (target[0] != '\0')
+        tide__rpc_outgoing_header(out, TIDE__RPC_TARGET_KEY, tide_slice_str(target));
     return TIDE_OK;
 }
 
-grpc_op tide__rpc_first_op(const struct tide__rpc_outgoing *outgoing)
+void tide__rpc_outgoing_header(struct tide__rpc_outgoing *outgoing, const char *key,
+                               struct tide_slice value)
 {
-    struct tide_rpc_channel *channel = outgoing->channel;
+    outgoing->metadata[outgoing->metadata_count++] =
+        (grpc_metadata){.key = grpc_slice_from_static_string(key),
+                        .value = grpc_slice_from_copied_buffer((const char *)value.ptr, value.len)};
+}
 
+grpc_op tide__rpc_first_op(struct tide__rpc_outgoing *outgoing)
+{
     return (grpc_op){.op = GRPC_OP_SEND_INITIAL_METADATA,
-                     .data.send_initial_metadata = {.count = channel->metadata_count,
-                                                    .metadata = channel->metadata}};
+                     .data.send_initial_metadata = {.count = outgoing->metadata_count,
+                                                    .metadata = outgoing->metadata}};
 }
 
 void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing)
 {
     struct tide_rpc_channel *channel = outgoing->channel;
 
+    for (size_t i = channel->metadata_count; i < outgoing->metadata_count; i++)
+        grpc_slice_unref(outgoing->metadata[i].value);
     /* The lock is held to the end: tide_rpc_channel_free() cancels the calls in the list, and may
      * free the channel once the list is empty. */
     pthread_mutex_lock(&channel->lock);
@@ -365,7 +398,7 @@ static void unary_done(void *owner, bool ok)
     enum tide_err err = tide__rpc_status_read(call->code, &call->trailing, call->message, &detail);
 
     (void)ok; /* Receiving the status always succeeds. */
-    if (strcmp(detail.text, TIDE__RPC_WRONG_NODE) == 0)
+    if (strcmp(detail.text, TIDE_RPC_WRONG_NODE) == 0)
         tide__rpc_channel_suspect(call->outgoing.channel);
     if (err == TIDE_OK && call->response == NULL)
         err = tide_diag_err(&detail, TIDE_ERR_UNAVAILABLE, "the response has no message");

@@ -185,7 +185,7 @@ static void close_stream(struct call_stream *stream)
         err = tide_diag_err(&detail, stream->err, "%s", stream->detail);
     else
         err = tide__rpc_status_read(stream->code, &stream->trailing, stream->message, &detail);
-    if (stream->is_client && strcmp(detail.text, TIDE__RPC_WRONG_NODE) == 0)
+    if (stream->is_client && strcmp(detail.text, TIDE_RPC_WRONG_NODE) == 0)
         tide__rpc_channel_suspect(stream->outgoing.channel);
     tide__rpc_count_stream(stream->is_client ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
     if (stream->handler != NULL)
@@ -447,6 +447,16 @@ enum tide_err tide_rpc_stream_open(struct tide_rpc_channel *channel, const char 
                                    const struct tide_rpc_stream_handler *handler, void *context,
                                    struct tide_buf *first, bool last, struct tide_rpc_stream **out)
 {
+    return tide__rpc_stream_open_for((struct tide_slice){0}, channel, method, timeout_ms, handler,
+                                     context, first, last, out);
+}
+
+enum tide_err tide__rpc_stream_open_for(struct tide_slice caller, struct tide_rpc_channel *channel,
+                                        const char *method, int64_t timeout_ms,
+                                        const struct tide_rpc_stream_handler *handler,
+                                        void *context, struct tide_buf *first, bool last,
+                                        struct tide_rpc_stream **out)
+{
     struct message *message = NULL;
     struct call_stream *stream = NULL;
     gpr_timespec deadline = tide__rpc_deadline(timeout_ms == 0 ? INT64_MAX : timeout_ms);
@@ -464,6 +474,8 @@ enum tide_err tide_rpc_stream_open(struct tide_rpc_channel *channel, const char 
         tide_mem_free(message);
         return stream == NULL ? TIDE_ERR_NO_MEMORY : err;
     }
+    if (caller.len > 0)
+        tide__rpc_outgoing_header(&stream->outgoing, TIDE__RPC_CALLER_KEY, caller);
     stream->handler = handler;
     stream->context = context;
     tide__rpc_count_stream(TIDE__RPC_CLIENT, 1);

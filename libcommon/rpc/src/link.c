@@ -12,6 +12,8 @@
 #define PAUSE_REFUSED_MS 1000
 /* Shortest time between two attempts to replace a stream over gRPC by a TCP one. */
 #define PROBE_MS 10000
+/* A stream through a proxy checks this often whether it still needs one. */
+#define ROUTE_MS 1000
 /* The same error of the same node is logged again only after this time. */
 #define LOG_INTERVAL_MS 30000
 
@@ -40,7 +42,7 @@ static void log_closed(struct tide_rpc_link *link, enum tide_err err, const char
                        int64_t now_ms)
 {
     /* It must not count as a repetition of the broken connection before it. */
-    if (strcmp(detail, TIDE__RPC_WRONG_NODE) == 0)
+    if (strcmp(detail, TIDE_RPC_WRONG_NODE) == 0)
         err = TIDE_ERR_INVALID;
     if (link->node == 0 || err == TIDE_OK || err == TIDE_ERR_CANCELED ||
         (err == link->logged_err && now_ms - link->logged_ms < LOG_INTERVAL_MS))
@@ -114,6 +116,20 @@ static void probe(struct tide_rpc_link *link)
         link->probe = NULL;
 }
 
+/* Ends a stream through a proxy if the owner has another route by now. */
+static void check_route(struct tide_rpc_link *link)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide_buf hello = {0};
+
+    if (now_ms < link->probe_ms)
+        return;
+    link->probe_ms = now_ms + ROUTE_MS;
+    if (link->owner->open(link->context, &hello) != link->channel)
+        tide_rpc_link_cancel(link);
+    tide_buf_deinit(&hello);
+}
+
 /* ---- For the owner ---- */
 
 void tide_rpc_link_init(struct tide_rpc_link *link, const struct tide_rpc_link_owner *owner,
@@ -152,7 +168,11 @@ bool tide_rpc_link_open(struct tide_rpc_link *link)
     int64_t now_ms;
 
     if (link->stream != NULL) {
-        if (link->owner->tcp && !link->tcp)
+        if (!link->owner->tcp || link->tcp)
+            return true;
+        if (tide__rpc_channel_is_proxied(link->channel))
+            check_route(link);
+        else
             probe(link);
         return true;
     }
@@ -206,6 +226,7 @@ void tide_rpc_link_wake(struct tide_rpc_link *link)
 struct known {
     struct known *next;
     struct tide_rpc_channel *channel;
+    struct tide_rpc_channel *proxy; /* If set, the address is empty. */
     uint32_t node;
     char address[];
 };
@@ -229,7 +250,7 @@ enum tide_err tide_rpc_channels_new(struct tide_rpc_env *env, struct tide_rpc_ch
 }
 
 static struct known *known_new(struct tide_rpc_channels *channels, const char *address,
-                               uint32_t node)
+                               struct tide_rpc_channel *proxy, uint32_t node)
 {
     const size_t bytes = strlen(address) + 1;
     struct known *known = tide_mem_new(sizeof(*known) + bytes);
@@ -240,8 +261,11 @@ static struct known *known_new(struct tide_rpc_channels *channels, const char *a
         tide_mem_free(known);
         return NULL;
     }
-    if (node != 0)
+    if (proxy != NULL)
+        tide__rpc_channel_set_proxy(known->channel, proxy, node);
+    else if (node != 0)
         tide__rpc_channel_set_node(known->channel, node);
+    known->proxy = proxy;
     known->node = node;
     memcpy(known->address, address, bytes);
     known->next = channels->first;
@@ -249,19 +273,33 @@ static struct known *known_new(struct tide_rpc_channels *channels, const char *a
     return known;
 }
 
-struct tide_rpc_channel *tide_rpc_channels_get(struct tide_rpc_channels *channels,
-                                               const char *address, uint32_t node)
+static struct tide_rpc_channel *find_or_add(struct tide_rpc_channels *channels, const char *address,
+                                            struct tide_rpc_channel *proxy, uint32_t node)
 {
     struct known *known;
 
     pthread_mutex_lock(&channels->lock);
     known = channels->first;
-    while (known != NULL && (known->node != node || strcmp(known->address, address) != 0))
+    while (known != NULL &&
+           (known->node != node || known->proxy != proxy || strcmp(known->address, address) != 0))
         known = known->next;
     if (known == NULL)
-        known = known_new(channels, address, node);
+        known = known_new(channels, address, proxy, node);
     pthread_mutex_unlock(&channels->lock);
     return known == NULL ? NULL : known->channel;
+}
+
+struct tide_rpc_channel *tide_rpc_channels_get(struct tide_rpc_channels *channels,
+                                               const char *address, uint32_t node)
+{
+    return find_or_add(channels, address, NULL, node);
+}
+
+struct tide_rpc_channel *tide_rpc_channels_get_proxied(struct tide_rpc_channels *channels,
+                                                       struct tide_rpc_channel *proxy,
+                                                       uint32_t node)
+{
+    return find_or_add(channels, "", proxy, node);
 }
 
 void tide_rpc_channels_free(struct tide_rpc_channels *channels)

@@ -5,6 +5,7 @@
 #include "tide/base/cond.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/metrics.h"
 #include "tide/base/text.h"
 
 #include <grpc/support/time.h>
@@ -34,6 +35,7 @@ struct tide__rpc_method {
     bool is_stream;
     struct tide_rpc_unary unary;
     struct tide_rpc_streaming streaming;
+    tide_rpc_resolver resolve; /* Set for the method of a proxy. */
     void *handle; /* The method in gRPC. NULL: this entry takes the calls of unknown methods. */
     uint32_t max;
     atomic_uint_fast32_t in_flight; /* Relaxed: the bound need not be exact. */
@@ -287,10 +289,12 @@ void tide__rpc_method_end(struct tide__rpc_method *method)
 static void handle_stream(struct tide_rpc_call *call)
 {
     struct tide__rpc_method *method = call->method;
+    struct tide__rpc_proxy_request request = {call, method->resolve, method->streaming.context};
+    const struct tide_rpc_streaming proxying = {.open = tide__rpc_proxy_open, .context = &request};
     const struct tide__rpc_accepted accepted = {
         .call = call->call,
         .deadline = call->deadline,
-        .streaming = &method->streaming,
+        .streaming = method->resolve != NULL ? &proxying : &method->streaming,
         .over = stream_over,
         .over_context = method,
     };
@@ -356,7 +360,7 @@ static void arrived(void *owner, bool ok)
     }
     tide__rpc_listener_trust(method->server->listener, call->call);
     if (is_for_another_node(call))
-        tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, TIDE__RPC_WRONG_NODE, NULL);
+        tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, TIDE_RPC_WRONG_NODE, NULL);
     else if (!method->is_stream)
         receive_request(call);
     else if (enter(call))
@@ -422,6 +426,18 @@ enum tide_err tide_rpc_server_streaming(struct tide_rpc_server *server,
     method->streaming = *streaming;
     method->max = streaming->open_max == 0 ? OPEN_DEFAULT : streaming->open_max;
     return TIDE_OK;
+}
+
+enum tide_err tide_rpc_server_proxy(struct tide_rpc_server *server, tide_rpc_resolver resolve,
+                                    void *context)
+{
+    const enum tide_err err = tide_rpc_server_streaming(
+        server, &(struct tide_rpc_streaming){.method = TIDE__RPC_PROXY_METHOD, .context = context});
+
+    if (err == TIDE_OK)
+        server->methods->resolve = resolve;
+    tide_metrics_register("tide_rpc_proxied_");
+    return err;
 }
 
 static grpc_ssl_certificate_config_reload_status

@@ -52,7 +52,8 @@ void tide_rpc_link_init(struct tide_rpc_link *link, const struct tide_rpc_link_o
 void tide_rpc_link_deinit(struct tide_rpc_link *link);
 /* Returns whether a stream is open. Opens one if there is none, but only after a short pause since
  * the last one ended. If a stream that may use TCP goes over gRPC, this tries the TCP transport now
- * and then, and ends the stream when that works. */
+ * and then, and ends the stream when that works. If such a stream goes through a proxy, it is ended
+ * when open() returns another channel. */
 bool tide_rpc_link_open(struct tide_rpc_link *link);
 /* Sends the next message, unless one is being sent or no stream is open. */
 void tide_rpc_link_flush(struct tide_rpc_link *link);
@@ -62,6 +63,10 @@ void tide_rpc_link_cancel(struct tide_rpc_link *link);
 void tide_rpc_link_wake(struct tide_rpc_link *link);
 
 /* ---- Connections by address ---- */
+
+/* The details of errors begin with these if another node has responded, or a name was not found. */
+#define TIDE_RPC_WRONG_NODE "the address belongs to another node"
+#define TIDE_RPC_UNRESOLVED "DNS resolution failed"
 
 /* Connections by address, shared by several links. All are kept until tide_rpc_channels_free(),
  * because links may still use them. Threads: any. */
