@@ -187,7 +187,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
 
     out->fault = (char *)(uintptr_t)tide_raft_fault_name(fault);
     /* A stuck thread may hold the lock of a shard, and its replicas do not know who leads. */
-    if (fault == TIDE_RAFT_FAULT_THREAD_STUCK)
+    if (tide_raft_fault_blocks_loop(fault))
         out->number = out->shards_unchanged_since = shard_count = 0;
     if (out->number != 0 && any_changed(ingester))
         out->shards_unchanged_since = 0;

@@ -102,7 +102,7 @@ static bool is_confirmed(const struct tide_shard *shard, const struct tide_query
  * one has taken over the leadership, waiting is the best chance. */
 static bool shard_is_stuck(const struct tide_shard *shard)
 {
-    return tide_raft_node_fault(shard->ingester->node) == TIDE_RAFT_FAULT_THREAD_STUCK &&
+    return tide_raft_fault_blocks_loop(tide_raft_node_fault(shard->ingester->node)) &&
            !shard->ingester->is_known_leader(shard);
 }
 

@@ -18,7 +18,7 @@ static const char *run(struct tide__fault_detector *detector, struct tide__fault
         check.write_ms += check.write_waits ? TIDE__FAULT_CHECK_MS : 0;
         tide__fault_detector_step(detector, &check);
     }
-    return tide_raft_fault_name(detector->fault);
+    return tide_raft_fault_name(tide__fault_detector_fault(detector));
 }
 
 static void test_fault_detector__names_each_cause_in_time_and_recovers(void **state)
@@ -99,6 +99,33 @@ static void test_fault_detector__waits_longer_after_each_relapse(void **state)
     }
 }
 
+static void test_fault_detector__does_not_blame_the_node_for_a_long_entry(void **state)
+{
+    const struct tide__fault_check computes = {.loop_computes = true};
+    struct tide__fault_detector detector = {0};
+
+    (void)state;
+    assert_string_equal(run(&detector, computes, 100), "apply_slow");
+    assert_false(tide_raft_fault_is_active(tide__fault_detector_fault(&detector)));
+    assert_string_equal(run(&detector, fast, 1), "");
+    assert_string_equal(run(&detector, computes, 120), "thread_stuck");
+}
+
+static void test_fault_detector__needs_a_faster_quorum_to_blame_a_disk_after_a_stall(void **state)
+{
+    const struct tide__fault_check stalled = {.write_waits = true, .overtaken = true};
+    const struct tide__fault_check ended = {.write_ms = 10000, .commit_ms = 3};
+    const struct tide__fault_check like_all = {.write_ms = 400, .commit_ms = 3};
+    struct tide__fault_detector detector = {0};
+
+    (void)state;
+    assert_string_equal(run(&detector, stalled, 10), "disk_stalled");
+    assert_string_equal(run(&detector, ended, 1), "disk_slow");
+    assert_string_equal(run(&detector, like_all, 5), "");
+    assert_string_equal(run(&detector, stalled, 10), "disk_stalled");
+    assert_string_equal(run(&detector, slow, 60), "disk_slow");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -107,6 +134,8 @@ int main(void)
         cmocka_unit_test(test_fault_detector__ignores_short_stalls),
         cmocka_unit_test(test_fault_detector__keeps_a_fault_near_the_limit),
         cmocka_unit_test(test_fault_detector__waits_longer_after_each_relapse),
+        cmocka_unit_test(test_fault_detector__does_not_blame_the_node_for_a_long_entry),
+        cmocka_unit_test(test_fault_detector__needs_a_faster_quorum_to_blame_a_disk_after_a_stall),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -103,7 +103,9 @@ static enum tide_err apply_command(struct tide_raft_group *group, uint64_t index
         skip(group, index, entry->payload, ours);
         return TIDE_OK;
     }
+    atomic_store_explicit(&group->loop->is_applying, true, memory_order_release);
     err = apply_items(group, index, entry->payload, items, ours);
+    atomic_store_explicit(&group->loop->is_applying, false, memory_order_relaxed);
     if (ours)
         tide__proposals_pop(group);
     return err;

@@ -12,6 +12,9 @@
 #define STALLED_CHECKS CHECKS(20)
 /* There is no hurry, because the groups of a stuck thread elect other leaders by themselves. */
 #define STUCK_CHECKS CHECKS(5)
+/* An entry that computes for so long is in an endless loop. */
+#define APPLY_CHECKS_MAX CHECKS(120)
+#define STALL_MS ((uint64_t)SLOW_CHECKS * TIDE__FAULT_CHECK_MS)
 #define RECOVERING_CHECKS CHECKS(2)
 /* Time until a node may lead again. It doubles if the fault returns before it is forgotten. */
 #define HOLD_CHECKS_MIN CHECKS(5)
@@ -21,6 +24,10 @@
 static bool is_slow(const struct tide__fault_detector *detector,
                     const struct tide__fault_check *check)
 {
+    /* After a stall, commit_ms may be from a time when all disks were faster. */
+    if (detector->was_stalled && check->write_ms < STALL_MS)
+        return check->overtaken && check->write_ms > SLOW_MS &&
+               check->write_ms > check->commit_ms * SLOW_FACTOR;
     /* The limits for the way back are lower. They also allow for the longer commit_ms of a
      * follower, which may hear of a commit only with the next heartbeat. */
     if (detector->fault == TIDE_RAFT_FAULT_DISK_SLOW ||
@@ -31,10 +38,15 @@ static bool is_slow(const struct tide__fault_detector *detector,
            check->write_ms > check->commit_ms * SLOW_FACTOR;
 }
 
+static bool is_stuck(const struct tide__fault_detector *detector)
+{
+    return detector->loop_waits >= STUCK_CHECKS || detector->loop_absent >= APPLY_CHECKS_MAX;
+}
+
 static enum tide_raft_fault symptom_of(const struct tide__fault_detector *detector,
                                        const struct tide__fault_check *check)
 {
-    if (detector->loop_waits >= STUCK_CHECKS)
+    if (is_stuck(detector))
         return TIDE_RAFT_FAULT_THREAD_STUCK;
     if (check->write_failed)
         return TIDE_RAFT_FAULT_DISK_FAILING;
@@ -61,7 +73,7 @@ static void take_bad(struct tide__fault_detector *detector, enum tide_raft_fault
     detector->good = 0;
     if (detector->fault != TIDE_RAFT_FAULT_NONE) {
         detector->score += detector->score < detector->hold;
-    } else if (++detector->score >= SLOW_CHECKS || detector->loop_waits >= STUCK_CHECKS ||
+    } else if (++detector->score >= SLOW_CHECKS || is_stuck(detector) ||
                detector->write_waits >= STALLED_CHECKS) {
         if (detector->hold < HOLD_CHECKS_MAX)
             detector->hold = detector->hold == 0 ? HOLD_CHECKS_MIN : 2 * detector->hold;
@@ -79,9 +91,24 @@ void tide__fault_detector_step(struct tide__fault_detector *detector,
 
     detector->write_waits = check->write_waits ? detector->write_waits + 1 : 0;
     detector->loop_waits = check->loop_waits ? detector->loop_waits + 1 : 0;
+    detector->loop_absent =
+        check->loop_waits || check->loop_computes ? detector->loop_absent + 1 : 0;
     symptom = symptom_of(detector, check);
     if (symptom == TIDE_RAFT_FAULT_NONE)
         take_good(detector);
     else
         take_bad(detector, symptom);
+    if (symptom == TIDE_RAFT_FAULT_DISK_STALLED)
+        detector->was_stalled = true;
+    else if (detector->score == 0 ||
+             (symptom == TIDE_RAFT_FAULT_DISK_SLOW && check->write_ms < STALL_MS))
+        detector->was_stalled = false;
+}
+
+enum tide_raft_fault tide__fault_detector_fault(const struct tide__fault_detector *detector)
+{
+    /* It does not count against the node, and ends with the entry. */
+    if (detector->loop_absent >= STUCK_CHECKS && !tide_raft_fault_is_active(detector->fault))
+        return TIDE_RAFT_FAULT_APPLY_SLOW;
+    return detector->fault;
 }

@@ -20,6 +20,7 @@ struct tide__fault_check {
     bool write_failed;  /* The last write had an I/O error. */
     bool overtaken;     /* Other nodes have committed an entry that this one is still writing. */
     bool loop_waits;    /* A loop thread has begun no turn since the check before. */
+    bool loop_computes; /* The same, but that thread is busy applying an entry. */
 };
 
 /* Begins as zeros. All numbers count checks. */
@@ -27,13 +28,17 @@ struct tide__fault_detector {
     enum tide_raft_fault fault;
     uint32_t score; /* Rises with bad checks, and falls with good ones. 0: healthy. */
     uint32_t hold;  /* The score with which the last fault began. 0: it was long ago. */
-    uint32_t good;  /* In a row, like the next two. */
+    uint32_t good;  /* In a row, like the next three. */
     uint32_t write_waits;
     uint32_t loop_waits;
+    uint32_t loop_absent; /* A loop waits or computes. */
+    bool was_stalled;     /* The disk has stalled, and was not compared with the others since. */
 };
 
 /* Takes a check, which is due every TIDE__FAULT_CHECK_MS. */
 void tide__fault_detector_step(struct tide__fault_detector *detector,
                                const struct tide__fault_check *check);
+/* Returns the fault that the node has now. */
+enum tide_raft_fault tide__fault_detector_fault(const struct tide__fault_detector *detector);
 
 #endif

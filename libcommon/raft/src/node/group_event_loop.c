@@ -538,6 +538,7 @@ static void *loop_main(void *context)
     struct turn turn;
 
     tide_mem_nofail(true); /* A committed entry must not be applied only in part. */
+    (void)pthread_getcpuclockid(pthread_self(), &loop->cpu_clock);
     do {
         uint64_t now, turn_ms;
         bool tick, beat;
@@ -740,7 +741,7 @@ enum tide_err tide__loop_call(struct tide__loop *loop, struct tide__call *call)
         (void)tide_cond_wait_ms(&loop->call_done, &loop->lock, TIDE__FAULT_CHECK_MS);
         /* The thread that asks for the members must go on, because it also reports the fault. */
         if (call->kind == TIDE__CALL_MEMBERS &&
-            tide_raft_node_fault(loop->node) == TIDE_RAFT_FAULT_THREAD_STUCK)
+            tide_raft_fault_blocks_loop(tide_raft_node_fault(loop->node)))
             call_cancel_locked(loop, call);
     }
     pthread_mutex_unlock(&loop->lock);

@@ -225,6 +225,8 @@ struct tide__loop {
     size_t held_count;
     uint64_t beat_ms;             /* Time of the last tick of leaders. */
     atomic_uint_fast64_t turn_ms; /* Time of the last turn. */
+    clockid_t cpu_clock;          /* Of its thread. */
+    atomic_bool is_applying; /* The application has an entry. Released after cpu_clock is set. */
     /* Messages that were received before this time may be old. Stored before turn_ms. */
     atomic_uint_fast64_t fresh_ms;
     uint32_t unfit_rounds;    /* Rounds of housekeeping since this node should not lead. */
@@ -236,6 +238,7 @@ struct tide__watchdog {
         *worker; /* NULL in a single process. Owns the fields up to the blank line. */
     struct tide__fault_detector detector;
     uint64_t write_start_ms, turn_ms[TIDE__LOOPS_MAX]; /* At the last check. */
+    struct timespec cpu_time[TIDE__LOOPS_MAX];         /* When a loop was last found in an entry. */
 
     /* Relaxed, because they order nothing. */
     atomic_uint_fast64_t commit_ms;

@@ -466,6 +466,10 @@ void tide__replica_after_step(struct tide_raft_group *group)
     if (group->heard_ms != 0 && group->applied >= group->heard_commit) {
         atomic_store_explicit(&group->complete_ms, group->heard_ms, memory_order_relaxed);
         group->heard_ms = 0;
+    } else if (group->ready &&
+               atomic_load_explicit(&group->complete_ms, memory_order_relaxed) == 0) {
+        /* A leader has been complete, but may be deposed by now. So it claims the earliest time. */
+        atomic_store_explicit(&group->complete_ms, 1, memory_order_relaxed);
     }
     if (!group->ready && status.state == TIDE__LEADER && group->applied >= group->ready_index)
         group_ready(group);

@@ -13,6 +13,7 @@
 #define FAULT_GAUGE(name)                                                                          \
     TIDE_GAUGE(name, "tide_raft_node_fault", "cause=\"" #name "\"", FAULT_HELP)
 FAULT_GAUGE(recovering);
+FAULT_GAUGE(apply_slow);
 FAULT_GAUGE(disk_slow);
 FAULT_GAUGE(disk_stalled);
 FAULT_GAUGE(disk_failing);
@@ -24,6 +25,7 @@ static const struct {
 } faults[] = {
     [TIDE_RAFT_FAULT_NONE] = {"", NULL},
     [TIDE_RAFT_FAULT_RECOVERING] = {"recovering", &recovering},
+    [TIDE_RAFT_FAULT_APPLY_SLOW] = {"apply_slow", &apply_slow},
     [TIDE_RAFT_FAULT_DISK_SLOW] = {"disk_slow", &disk_slow},
     [TIDE_RAFT_FAULT_DISK_STALLED] = {"disk_stalled", &disk_stalled},
     [TIDE_RAFT_FAULT_DISK_FAILING] = {"disk_failing", &disk_failing},
@@ -85,24 +87,37 @@ void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__gr
     timer->overtaken = overtaken;
 }
 
-static bool any_loop_waits(struct tide_raft_node *node)
+/* Returns whether a loop applies an entry, and has used CPU time since *before, which it updates.
+ */
+static bool computes(const struct tide__loop *loop, struct timespec *before)
 {
-    bool waits = false;
+    const struct timespec last = *before;
 
+    return atomic_load_explicit(&loop->is_applying, memory_order_acquire) &&
+           clock_gettime(loop->cpu_clock, before) == 0 &&
+           (before->tv_sec != last.tv_sec || before->tv_nsec != last.tv_nsec);
+}
+
+static void check_loops(struct tide_raft_node *node, struct tide__fault_check *check)
+{
     for (uint32_t i = 0; i < node->loop_count; i++) {
         const uint64_t turn_ms =
             atomic_load_explicit(&node->loops[i].turn_ms, memory_order_relaxed);
 
-        waits = waits || turn_ms == node->watchdog.turn_ms[i];
+        if (turn_ms == node->watchdog.turn_ms[i]) {
+            if (computes(&node->loops[i], &node->watchdog.cpu_time[i]))
+                check->loop_computes = true;
+            else
+                check->loop_waits = true;
+        }
         node->watchdog.turn_ms[i] = turn_ms;
     }
-    return waits;
 }
 
 static void publish(struct tide_raft_node *node, const struct tide__fault_check *check)
 {
     const enum tide_raft_fault before = tide_raft_node_fault(node);
-    const enum tide_raft_fault fault = node->watchdog.detector.fault;
+    const enum tide_raft_fault fault = tide__fault_detector_fault(&node->watchdog.detector);
 
     if (fault == before)
         return;
@@ -129,14 +144,14 @@ int64_t tide__watchdog_check(void *context)
     const struct tide__wal_timing timing = tide__wal_timing(node->wal);
     const uint64_t age_ms = timing.is_writing ? tide__now_ms() - timing.start_ms : 0;
     const bool same_write = timing.start_ms == watchdog->write_start_ms;
-    const struct tide__fault_check check = {
+    struct tide__fault_check check = {
         .write_ms = age_ms > timing.last_ms ? age_ms : timing.last_ms,
         .commit_ms = atomic_load_explicit(&watchdog->commit_ms, memory_order_relaxed),
         .write_waits = timing.is_writing && same_write,
         .write_failed = timing.last_failed,
-        .overtaken = atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0,
-        .loop_waits = any_loop_waits(node)};
+        .overtaken = atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0};
 
+    check_loops(node, &check);
     watchdog->write_start_ms = timing.start_ms;
     tide__fault_detector_step(&watchdog->detector, &check);
     /* Without writes, the last one would decide for ever. */

@@ -303,20 +303,27 @@ enum tide_err tide_raft_node_health(const struct tide_raft_node *node);
 enum tide_raft_fault {
     TIDE_RAFT_FAULT_NONE,
     TIDE_RAFT_FAULT_RECOVERING, /* It works again, but has not done so for long. */
+    TIDE_RAFT_FAULT_APPLY_SLOW, /* An entry takes long to compute, as it will on all replicas. */
     TIDE_RAFT_FAULT_DISK_SLOW,  /* Much slower than the disks of the other replicas. */
     TIDE_RAFT_FAULT_DISK_STALLED,
     TIDE_RAFT_FAULT_DISK_FAILING,
-    TIDE_RAFT_FAULT_THREAD_STUCK /* A loop thread. The statistics of its groups are out of date. */
+    TIDE_RAFT_FAULT_THREAD_STUCK /* A loop thread. */
 };
 /* Returns the fault of a node, without waiting. A single process never has one. Threads: any. */
 enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node);
 /* Returns a name such as "disk_slow", or "" for TIDE_RAFT_FAULT_NONE. */
 const char *tide_raft_fault_name(enum tide_raft_fault fault);
-/* Returns whether the fault lasts. The node then transfers the leadership of each group that has a
- * quorum without it, and accepts no transfers. It still replicates, votes, and may be elected. */
+/* Returns whether the fault lasts, and is one of this node. The node then transfers the leadership
+ * of each group that has a quorum without it, and accepts no transfers. It still replicates, votes,
+ * and may be elected. */
 static inline bool tide_raft_fault_is_active(enum tide_raft_fault fault)
 {
-    return fault > TIDE_RAFT_FAULT_RECOVERING;
+    return fault > TIDE_RAFT_FAULT_APPLY_SLOW;
+}
+/* Returns whether a loop thread takes no calls. The statistics of its groups are out of date. */
+static inline bool tide_raft_fault_blocks_loop(enum tide_raft_fault fault)
+{
+    return fault == TIDE_RAFT_FAULT_THREAD_STUCK || fault == TIDE_RAFT_FAULT_APPLY_SLOW;
 }
 
 #endif
