@@ -8,6 +8,7 @@ import time
 import unittest
 
 from cluster import Cluster
+from gray_failures import alarm
 from seed import SEED
 from tidemark import Tidemark
 from waiting import TIMEOUT_S, wait_until
@@ -64,6 +65,18 @@ class EmptySeed(unittest.TestCase):
             wait_until(lambda: cluster.cli("decommission", "1", "--force", check=False)[0] == 0)
             seed.launch().wait_for("/-/ready")
             self.assertEqual((identity(seed)["cluster"], identity(seed)["node"]), (before, "4"))
+
+    def test_both_sides_notice_a_second_cluster(self):
+        with Cluster(ingesters=1, distributors=0, queriers=0, shards=1, replication=1) as cluster:
+            (seed,) = cluster.ingesters
+            other = cluster.add("i2", "ingester").start()
+            other.kill()
+            seed.kill()
+            shutil.rmtree(seed.data_dir)
+            seed.launch().wait_for("/-/ready")
+            other.launch()
+            wait_until(lambda: f"node 1: refused calls (from {other.rpc})" in alarm(seed, "cluster_id_mismatch"))
+            other.wait_for_log(f"node 1: other_cluster (from {other.rpc})")
 
     def test_it_waits_if_it_may_not_bootstrap(self):
         cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1, more="  bootstrap: false")

@@ -4,23 +4,28 @@ import unittest
 
 import gray_failures as gray
 from alertmanager import Alertmanager
-from cluster import Cluster
+from cluster import Cluster, namespaces_allowed
 from waiting import wait_until
 
 
 class GrayFailures(unittest.TestCase):
-    def cluster(self, more=""):
-        cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=3, more=more)
+    def cluster(self, more="", **options):
+        cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=3, more=more, **options)
         for node in cluster.ingesters:
             gray.control_disk(node)
         return cluster
 
-    def serves_through(self, cause):
-        manager = Alertmanager()
+    def alerting(self):
+        """Returns an Alertmanager, and the configuration of rulers."""
+        manager = Alertmanager("0.0.0.0")
         self.addCleanup(manager.close)
         rules = self.enterContext(tempfile.NamedTemporaryFile("w"))
         print(gray.RULES, file=rules, flush=True)
-        with self.cluster(f"ruler: {{rule_files: ['{rules.name}'], alertmanagers: ['{manager.url}']}}") as cluster:
+        return manager, f"ruler: {{rule_files: ['{rules.name}'], alertmanagers: ['http://GATEWAY:{manager.port}']}}"
+
+    def serves_through(self, cause):
+        manager, config = self.alerting()
+        with self.cluster(config) as cluster:
             number = cluster.wait_settled()["controlLeader"]  # It also leads a shard.
             victim = cluster.by_number(number)
             gray.set_fault(victim, gray.FAULTS[cause])
@@ -45,6 +50,8 @@ class GrayFailures(unittest.TestCase):
                 return {status["controlLeader"]} | {s[key] for s in status["shards"] for key in ("leader", "preferred")}
 
             wait_until(lambda: not leaders() & {0, number}, leaders)
+            # It routes by the new map, even if it cannot save it.
+            wait_until(lambda: len({node.metrics()["tide_cluster_map_version"] for node in cluster.ingesters}) == 1)
             gray.set_fault(victim, 0)
             wait_until(lambda: not gray.alarm(victim) and number in cluster.leaders().values())
             cluster.wait_ready().compare_digests()
@@ -60,6 +67,34 @@ class GrayFailures(unittest.TestCase):
 
     def test_stuck_thread(self):
         self.serves_through("thread_stuck")
+
+    @unittest.skipUnless(namespaces_allowed(), "needs network namespaces")
+    def test_partial_partitions(self):
+        manager, config = self.alerting()
+        with self.cluster(config, network=True) as cluster:
+            front = cluster.add("f1", "distributor,querier,ruler").start()
+            number = cluster.wait_settled()["controlLeader"]
+            victim = cluster.by_number(number)
+            peer, proxy = (node for node in cluster.ingesters if node is not victim)
+            for node in (front, peer):
+                cluster.network.cut(node.name, victim.name)
+            for node in (front, peer, victim):
+                gray.write(node, node.name)
+                self.assertEqual(gray.count(node, node.name), gray.SERIES)
+            gray.wait_for_alerts(manager, front.name)
+            for node in (front, peer):
+                route = f"node {number}: partial_partition (from {node.host}:"
+                wait_until(lambda: route in gray.alarm(front, "unreachable_node"), route)
+            cluster.wait_ready().wait_settled()  # All replicas keep up, too.
+
+            def proxied_bytes_of_a_write():
+                before = proxy.metrics()["tide_rpc_proxied_bytes_total"]
+                gray.write(front, "again")
+                return proxy.metrics()["tide_rpc_proxied_bytes_total"] - before
+
+            wait_until(proxied_bytes_of_a_write)
+            cluster.heal()
+            wait_until(lambda: not gray.alarm(front, "unreachable_node") and not proxied_bytes_of_a_write())
 
     def test_no_disk_is_blamed_if_all_are_slow(self):
         with self.cluster() as cluster:

@@ -66,9 +66,9 @@ class MissingShards(unittest.TestCase):
             self.assertIn(len(lost), (2, 3))
             self.assertTrue(0 < there < SERIES, there)
             victim.kill()
-            # Load balancers keep the querier, for partial responses.
-            for node, status in ((distributor, 503), (querier, 200)):
-                self.wait_readiness(node, status, "%d of 8 shards have no known leader" % len(lost))
+            # Load balancers keep them, for the other shards.
+            for node in (distributor, querier):
+                self.wait_readiness(node, 200, "%d of 8 shards have no known leader" % len(lost))
 
             wait_until(
                 lambda: self.names_a_shard_at_its_deadline(querier, lost), lambda: self.query(querier, 1, timeout="3s")
@@ -105,7 +105,8 @@ class MissingShards(unittest.TestCase):
             for node in cluster.ingesters:
                 node.kill()
             # As if it were cut off from the network.
-            self.wait_readiness(querier, 503, "8 of 8 shards have no known leader")
+            for node in (distributor, querier):
+                self.wait_readiness(node, 503, "8 of 8 shards have no known leader")
 
 
 if __name__ == "__main__":

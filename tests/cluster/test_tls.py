@@ -119,7 +119,7 @@ class Tls(unittest.TestCase):
             )
         names = "{ingester: [tidemark], %s}" % ", ".join("%s: [%s]" % (name, name) for name in roles)
         with Cluster(
-            ingesters=1, distributors=0, queriers=0, shards=1, replication=1, tls=dict(self.tls, client_names=names)
+            ingesters=2, distributors=0, queriers=0, shards=1, replication=1, tls=dict(self.tls, client_names=names)
         ) as cluster:
 
             def start(role, name, *more):
@@ -144,9 +144,13 @@ class Tls(unittest.TestCase):
                 self.assertEqual(answered(lambda: distributor.get("/api/v1/status/" + path)).status, 200, path)
             self.assertNotIn("unauthorized", ingester.log())
 
-            def may(name, method, request):
+            other = cluster.number_of(cluster.nodes["i2"])
+
+            def may(name, method, request, headers=None):
                 with Connection(ingester.rpc, self.context_of(name)) as connection:
-                    return "certificate" not in connection.result(connection.call("/tide." + method, request))[1]
+                    return (
+                        "certificate" not in connection.result(connection.call("/tide." + method, request, headers))[1]
+                    )
 
             for method, request, first in (
                 ("Shard/Ask", {1: 14}, 0),
@@ -163,6 +167,13 @@ class Tls(unittest.TestCase):
                     [may(name, method, message(request)) for name in roles],
                     [n >= first for n in range(3)],
                     (method, request),
+                )
+                # A proxy does not lend its own rights.
+                target = {"tide-target": "%d/tide.%s" % (other, method)}
+                wait_until(
+                    lambda: [may(name, "Proxy/Forward", message(request), target) for name in roles]
+                    == [n >= first for n in range(3)],
+                    method,
                 )
 
     def test_strangers_lack_the_join_token(self):

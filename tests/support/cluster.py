@@ -117,6 +117,11 @@ class Network:
             "permanent",
         )
 
+    def block_connections(self, caller, server):
+        """Stops the connections from caller to the RPC ports of server for good. Those in the other direction work."""
+        rule = ("to", self.addresses[server], "ipproto", "tcp", "dport", "9085-9095", "blackhole")
+        run("ip", "-n", self.namespace(caller), "rule", "add", *rule)
+
     def heal(self, sender, receiver):
         run("ip", "-n", self.namespace(sender), "neigh", "del", self.addresses[receiver], "dev", "eth0", check=False)
 

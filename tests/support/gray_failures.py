@@ -1,9 +1,10 @@
-"""Breaks the disks of running processes (slow_disk.c), and checks what a cluster serves meanwhile."""
+"""Breaks the disks (slow_disk.c) and names of running processes, and checks what a cluster serves meanwhile."""
 import os
+import pathlib
 import time
 
-from cluster import SLOW_DISK
-from tidemark import v1_series
+from cluster import SLOW_DISK, Cluster
+from tidemark import free_port, v1_series
 from waiting import answered, wait_until
 
 # The faults of slow_disk.c, by the cause that the alarm has for them.
@@ -16,6 +17,44 @@ RULES = "groups:\n" + "".join(
     f"- {{name: g{n}, interval: 1s, rules: [{{alert: A{n}, expr: count by (write) (probe) == {SERIES}}}]}}\n"
     for n in range(GROUPS)
 )
+
+
+class NamedCluster(Cluster):
+    """Its ingesters have names in a private /etc/hosts, and the same port at different loopback addresses."""
+
+    def __init__(self, *counts, **options):
+        self.port = free_port()
+        super().__init__(*counts, **options)
+        self.move(0)
+        self.publish(0)
+
+    def place(self, name):
+        script = 'mount --bind "$0/hosts" /etc/hosts && mount --bind /dev/null /etc/resolv.conf && exec "$@"'
+        return "127.0.0.1", f"{name}.test:{self.port}", ["unshare", "--mount", "sh", "-c", script, self.dir]
+
+    def make(self, name, role, host, rpc, prefix):
+        node = super().make(name, role, host, rpc, [])
+        node.prefix = prefix
+        if node in self.ingesters:
+            node.args += ["--advertise", rpc]
+        return node
+
+    def addresses(self, shift):
+        return {node: f"127.0.0.{2 + (n + shift) % len(self.ingesters)}" for n, node in enumerate(self.ingesters)}
+
+    def move(self, shift):
+        for node, address in self.addresses(shift).items():
+            node.args[node.args.index("--rpc-listen") + 1] = f"{address}:{self.port}"
+
+    def publish(self, shift, wrong=None):
+        """`wrong` has other addresses for some ingesters, or None for no address."""
+        path = pathlib.Path(self.dir, "hosts")
+        path.touch()
+        with path.open("r+") as hosts:  # It is never empty.
+            for node, address in {**self.addresses(shift), **(wrong or {})}.items():
+                if address:
+                    hosts.write(f"{address} {node.name}.test\n::ffff:{address} {node.name}.test\n")
+            hosts.truncate()
 
 
 def control_disk(node):
@@ -48,7 +87,7 @@ def wait_for_alerts(manager, name):
         wait_until(lambda: any(alert["labels"]["write"] == name for alert in manager.told(f"A{n}")), f"A{n} of {name}")
 
 
-def alarm(node):
-    """Returns the description of the alarm for unhealthy nodes, or an empty text."""
+def alarm(node, name="unhealthy_node"):
+    """Returns the description of an alarm, or an empty text."""
     alarms = answered(lambda: node.get("/api/v1/status/cluster")).json()["data"]["alarms"]
-    return "".join(each["description"] for each in alarms if each["alarm"] == "unhealthy_node")
+    return "".join(each["description"] for each in alarms if each["alarm"] == name)

@@ -320,7 +320,7 @@ class Tidemark(Client):
         return self.launch().wait_for("/-/healthy", timeout)
 
     def wait_for(self, path, timeout=TIMEOUT_S):
-        """Waits until a path returns 200. For /-/ready of a querier, also until it knows a leader of every shard."""
+        """Waits until a path returns 200. For /-/ready in a cluster, also until it knows a leader of every shard."""
         deadline = time.monotonic() + timeout
         answer = "nothing"
         while time.monotonic() < deadline:

@@ -66,7 +66,7 @@ static void changed(void *context)
 
     pthread_mutex_lock(&member->lock);
     end_if_excluded(member);
-    map = tide_cluster_view_map(member->view);
+    map = tide_cluster_view_saved_map(member->view);
     if (map != NULL)
         cluster_settings_apply_map(member->cluster_settings, map);
     tide_cluster_view_release(member->view, map);
@@ -194,7 +194,7 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
             tide_log(TIDE_LOG_WARN, "tidemark", "waiting for an ingester to send the cluster map",
                      "error=%s", why.text);
     }
-    map = tide_cluster_view_map(member->view);
+    map = tide_cluster_view_saved_map(member->view);
     member->identity_seed = map->identity_seed;
     member->shard_count = map->shard_count;
     cluster_settings_apply_map(member->cluster_settings,
@@ -353,8 +353,8 @@ uint32_t member_shard_count(const struct member *member)
     return member->shard_count;
 }
 
-/* Writes and rules need every shard. A querier also serves partial responses, the status and the
- * web UI. All queriers lack the same shards, so a load balancer would be left with none. */
+/* All processes lack the same shards, so a load balancer would be left with none for the tenants of
+ * the other shards. Without any shard, a querier still serves the status and the web UI. */
 static enum tide_err leaders_ready(const struct member *member, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(member->view);
@@ -371,7 +371,8 @@ static enum tide_err leaders_ready(const struct member *member, struct tide_diag
     tide_cluster_view_release(member->view, map);
     if (missing == 0)
         return TIDE_OK;
-    is_ready = (member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER)) == 0 &&
+    is_ready = (missing < shards ||
+                (member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER)) == 0) &&
                tide_cluster_view_connected(member->view);
     tide_diag_set(diag, "%s %u of %u shards have no known leader, the first is shard %u",
                   is_ready ? "is ready, but" : "is not ready:", missing, shards, first);

@@ -206,7 +206,7 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
     enum tide_err err = TIDE_OK;
 
     while (true) {
-        const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
+        const struct tide_cluster_map *map = tide_cluster_view_saved_map(self->view);
 
         *mark = map->store_mark;
         tide_cluster_view_release(self->view, map);
@@ -328,7 +328,7 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
 
 static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
 {
-    const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
+    const struct tide_cluster_map *map = tide_cluster_view_saved_map(self->view);
     const struct tide_ingester_cluster cluster = {
         .node = self->identity.node,
         .identity_seed = self->identity.seed,
@@ -505,7 +505,7 @@ const struct tide_node_identity *node_identity(const struct node *self)
 
 void node_map_changed(struct node *self)
 {
-    const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
+    const struct tide_cluster_map *map = tide_cluster_view_saved_map(self->view);
 
     if (map == NULL)
         return;
@@ -576,6 +576,9 @@ enum tide_err node_ready(struct node *self, struct tide_diag *diag)
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "answers queries but refuses writes: %s",
                              tide_err_text(err));
+    /* All replicas are busy with the same entry, and their state cannot be read meanwhile. */
+    if (fault == TIDE_RAFT_FAULT_APPLY_SLOW && atomic_load(&self->was_complete))
+        return TIDE_OK;
     cluster__report__init(&here);
     arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY : tide_ingester_report(self->ingester, arena, &here);

@@ -50,6 +50,12 @@ static enum tide_err ask(struct tide_cluster_view *view, const char *method,
         struct tide_diag why = {""};
 
         tide_cluster_view_release(view, map);
+        /* A seed may respond even if no node is at its address. */
+        if (!tide_cluster_view_is_reachable(view, node)) {
+            struct tide_rpc_channel *contact = tide__cluster_view_contact(view);
+
+            channel = contact != NULL ? contact : channel;
+        }
         err = TIDE_ERR_UNAVAILABLE;
         if (channel != NULL && left_ms > 0) {
             tide_buf_slice(&copy, request);

@@ -17,12 +17,21 @@
 #define TIDE__CLUSTER_GATHER "/tide.Cluster/Gather"
 #define TIDE__CLUSTER_ANSWER "/tide.Cluster/Answer"
 
+/* The text with which an ingester refuses a watcher of another cluster. */
+#define TIDE__OTHER_CLUSTER "this node belongs to another cluster"
+/* A process names at most so many ingesters that it cannot reach. */
+#define TIDE__UNREACHABLE_MAX 8u
+
 /* The description that a process gives of itself. The texts of message point to the arrays below
  * it. */
 struct tide__process {
     Cluster__Process message;
     char roles[64], address[TIDE_CLUSTER_ADDRESS_BYTES], program[TIDE_CLUSTER_PROGRAM_BYTES];
+    Cluster__Unreachable unreachable[TIDE__UNREACHABLE_MAX],
+        *unreachable_list[TIDE__UNREACHABLE_MAX];
 };
+/* Adds a copy of an item, if there is room. */
+void tide__process_add_unreachable(struct tide__process *process, const Cluster__Unreachable *item);
 /* Returns false if a text of from is too long, or not valid text. */
 bool tide__process_copy(const Cluster__Process *from, struct tide__process *out);
 

@@ -73,6 +73,7 @@ enum tide_err tide__report_check(const Cluster__Report *report, struct tide_diag
                              report->n_shards);
     if (!tide_slice_is_utf8(tide_slice_str(report->write_failure)) ||
         !tide_slice_is_utf8(tide_slice_str(report->fault)) ||
+        !tide_slice_is_utf8(tide_slice_str(report->foreign_caller)) ||
         !tide_slice_is_utf8(tide_slice_str(report->store_failure)) ||
         !tide_slice_is_utf8(tide_slice_str(report->copy_failure)))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: a failure text is not UTF-8");

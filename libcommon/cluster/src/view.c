@@ -1,11 +1,10 @@
-/* Each view has one thread, which opens streams again, saves maps and notifies listeners of
+/* Each view has one thread, which opens streams again and notifies listeners of
  * changes. Messages are read on the threads of the RPC library, which hold the lock only briefly. A
- * new map is passed to the thread of the view, since saving it waits for the disk. */
+ * new map is passed to a second thread, since saving it waits for the disk. */
 #include "tide/cluster/view.h"
 
 #include "map_private.h"
-#include "messages_private.h"
-#include "view_private.h"
+#include "view_state_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
@@ -45,86 +44,16 @@
 #define LOST_TICKS (10000 / TICK_MS)
 /* How long to wait before a map that could not be saved is saved again. */
 #define SAVE_RETRY_MS 1000
-/* A node that hangs delays reads by a quarter of a second once in this time. */
-#define SUSPECT_MS 5000
-#define PATH_BYTES 4096
-#define LEADERS (TIDE_SHARDS_MAX + 1u)
+/* A map that is not saved after this time is used all the same, to route requests. */
+#define SAVE_LATE_MS 1000
+/* An election, or the search for a proxy, takes less than this. */
+#define LEADERLESS_MS 3000
 
 TIDE_GAUGE(map_version, "tide_cluster_map_version", "", "Version of the cluster map in use.");
 TIDE_GAUGE(leaderless, "tide_cluster_leaderless_shards", "",
            "Shards without a known leader. They are unavailable for writes and queries.");
 TIDE_GAUGE(watched, "tide_cluster_watched_nodes", "",
            "Ingesters from which this process receives cluster updates.");
-
-/* A stream from a seed or a node. */
-struct watch {
-    struct watch *next;
-    struct tide_cluster_view *view;
-    uint32_t node;       /* 0: a seed. */
-    const char *address; /* The address of a seed. */
-    struct tide_rpc_channel *channel;
-    struct tide_rpc_link link;
-    bool registered;    /* The ingester has heard the newest about this process. */
-    int64_t heard_ms;   /* When the last message came, or the stream was opened. */
-    int64_t told_ms;    /* When the last message came, or the watch became wanted. */
-    int64_t relayed_ms; /* When a control leader last relayed the node, or the watch was made. */
-    uint32_t unreachable_ticks; /* Ticks since the last message. */
-    bool heard;                 /* This stream has brought a message. */
-    bool connected;             /* A message has come since it became wanted, or was lost. */
-    bool lost;                  /* The node is silent, and what it leads is forgotten. */
-    bool wanted;                /* It should have a stream. */
-    bool obsolete;              /* It will be freed once it has no stream. */
-};
-
-struct leader {
-    uint32_t node;
-    uint32_t former; /* If node is 0: the node that has said that it leads no longer, or 0. */
-    uint64_t term;
-    uint64_t change; /* leader_changes after the last change of this one. */
-};
-
-struct tide_cluster_view {
-    struct tide_rpc_channels *channels;
-    void (*changed)(void *context);
-    void *context;
-    char **seeds;
-    uint32_t seed_count;
-    struct tide__process process; /* This one. Without differing and has_rules. */
-    char zone[TIDE_CLUSTER_ZONE_BYTES];
-    /* Until when the nodes with this remainder of their id are suspect. Relaxed: only a hint. */
-    _Atomic int64_t suspect_until_ms[TIDE_CLUSTER_NODES_MAX];
-    struct tide__request_handler answerer;
-    struct tide_worker *worker;
-    int64_t tick_at_ms; /* Used by the worker only: when it may look after the streams again. */
-
-    pthread_mutex_t lock; /* Guards all fields below. */
-    pthread_cond_t published;
-    const struct tide_cluster_map *map;
-    const struct tide_cluster_map *pending; /* A newer map that is not saved yet. */
-    int64_t save_at_ms;
-    struct tide_split_table *splits;
-    struct tide_routing routing; /* As it was returned last. */
-    int64_t connected_ms;        /* When a node was last connected. */
-    struct watch *watches;
-    void (*hook)(void *context);
-    void *hook_context;
-    struct leader leaders[LEADERS]; /* One for each shard; the last one is the control leader. */
-    uint64_t leader_changes;
-    int64_t relay_ms; /* When a control leader last relayed anything; 0: its stream has ended. */
-    uint32_t self;
-    uint32_t differing; /* How many settings of this process differ from those of the cluster. */
-    _Atomic bool has_rules; /* Changed under the lock. */
-    int64_t distributor_ms; /* When an ingester last said that it has a distributor; 0: never. */
-    int64_t outage_start_ms, outage_end_ms; /* The last time in which none said so. */
-    bool map_is_old; /* The map was read from dir, and no ingester has confirmed its cluster yet. */
-    bool pinned;
-    bool dirty; /* changed() must be called. */
-    bool hook_runs;
-    uint8_t pin[16];
-    struct tide_diag last_error;
-    struct tide_diag excluded; /* Why this process can no longer take part; "": it can. */
-    char dir[PATH_BYTES];      /* "": maps are not kept. */
-};
 
 /* ---- Maps ---- */
 
@@ -156,9 +85,11 @@ static void offer_owned(struct tide_cluster_view *view, struct tide_cluster_map 
         pthread_cond_broadcast(&view->published);
     }
     if (take) {
+        if (view->pending == NULL)
+            view->pending_ms = tide_clock_mono_ms();
         map_unref(view->pending);
         view->pending = map;
-        view->save_at_ms = 0;
+        tide_worker_wake(view->saver);
         tide_worker_wake(view->worker);
     }
     pthread_mutex_unlock(&view->lock);
@@ -177,54 +108,67 @@ void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_c
                  "version=%llu", (unsigned long long)map->version);
 }
 
-/* Saves the pending map, then makes it the current one. */
-static void publish(struct tide_cluster_view *view)
+/* Makes the pending map the current one. */
+static void publish_locked(struct tide_cluster_view *view)
 {
-    const struct tide_cluster_map *map, *before;
+    const struct tide_cluster_map *map = tide__cluster_map_ref(view->pending), *before = view->map;
+
+    if (before != NULL && memcmp(before->cluster_id, map->cluster_id, sizeof(map->cluster_id)) != 0)
+        memset(view->leaders, 0, sizeof(view->leaders));
+    view->map = map;
+    map_unref(before);
+    tide_metric_set(&map_version, (int64_t)map->version);
+    view->map_is_old = false;
+    view->dirty = true;
+    pthread_cond_broadcast(&view->published);
+    tide_worker_wake(view->worker);
+}
+
+/* Saves the pending map and publishes it. Returns as a tide_worker_fn does. */
+static int64_t save(void *context)
+{
+    struct tide_cluster_view *view = context;
+    const struct tide_cluster_map *map;
     struct tide_diag diag = {""};
     char path[PATH_BYTES + 16];
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&view->lock);
-    map = view->pending;
-    if (map == NULL || tide_clock_mono_ms() < view->save_at_ms) {
-        pthread_mutex_unlock(&view->lock);
-        return;
-    }
-    tide__cluster_map_ref(map);
+    map = view->pending == NULL ? NULL : tide__cluster_map_ref(view->pending);
     snprintf(path, sizeof(path), "%s%s", view->dir, view->dir[0] == 0 ? "" : "/cluster.map");
     pthread_mutex_unlock(&view->lock);
+    if (map == NULL)
+        return TIDE_WORKER_IDLE;
     if (path[0] != 0)
         err = tide__cluster_map_save(path, map, &diag);
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "cluster", "cannot save the cluster map", "version=%llu error=%s",
                  (unsigned long long)map->version, diag.text);
     pthread_mutex_lock(&view->lock);
-    if (view->pending != map) {
-        /* A newer one has come in the meantime. It is next. */
-        pthread_mutex_unlock(&view->lock);
-        map_unref(map);
-        return;
+    /* If a newer one has come in the meantime, it is next. */
+    if (view->pending == map && (err == TIDE_OK || view->self == 0)) {
+        tide_format_set(map->format.level);
+        publish_locked(view);
+        map_unref(view->pending);
+        map_unref(view->saved);
+        view->pending = view->saved = NULL;
     }
-    if (err != TIDE_OK && view->self != 0) {
-        view->save_at_ms = tide_clock_mono_ms() + SAVE_RETRY_MS;
-        pthread_mutex_unlock(&view->lock);
-        map_unref(map);
-        return;
-    }
-    before = view->map;
-    if (before != NULL && memcmp(before->cluster_id, map->cluster_id, sizeof(map->cluster_id)) != 0)
-        memset(view->leaders, 0, sizeof(view->leaders));
-    view->map = map;
-    view->pending = NULL;
-    tide_format_set(map->format.level);
-    tide_metric_set(&map_version, (int64_t)map->version);
-    view->map_is_old = false;
-    view->dirty = true;
-    pthread_cond_broadcast(&view->published);
     pthread_mutex_unlock(&view->lock);
-    map_unref(map); /* The map was held twice: as pending, and by this function. */
-    map_unref(before);
+    map_unref(map);
+    return err == TIDE_OK ? TIDE_WORKER_IDLE : SAVE_RETRY_MS;
+}
+
+/* Keeps the other roles of a process working while its disk is stalled or failing. */
+static void publish_unsaved(struct tide_cluster_view *view)
+{
+    pthread_mutex_lock(&view->lock);
+    if (view->pending != NULL && view->map != NULL && view->map != view->pending &&
+        !view->map_is_old && tide_clock_mono_ms() - view->pending_ms >= SAVE_LATE_MS) {
+        if (view->saved == NULL)
+            view->saved = tide__cluster_map_ref(view->map);
+        publish_locked(view);
+    }
+    pthread_mutex_unlock(&view->lock);
 }
 
 /* Calls the hook and changed() if the view has changed. Returns whether it has. */
@@ -265,6 +209,21 @@ const struct tide_cluster_map *tide_cluster_view_map(struct tide_cluster_view *v
     return map;
 }
 
+static const struct tide_cluster_map *saved_locked(const struct tide_cluster_view *view)
+{
+    return view->saved != NULL ? view->saved : view->map;
+}
+
+const struct tide_cluster_map *tide_cluster_view_saved_map(struct tide_cluster_view *view)
+{
+    const struct tide_cluster_map *map;
+
+    pthread_mutex_lock(&view->lock);
+    map = view->map == NULL ? NULL : tide__cluster_map_ref(saved_locked(view));
+    pthread_mutex_unlock(&view->lock);
+    return map;
+}
+
 void tide_cluster_view_release(struct tide_cluster_view *view, const struct tide_cluster_map *map)
 {
     (void)view;
@@ -276,7 +235,7 @@ void tide_cluster_view_release(struct tide_cluster_view *view, const struct tide
  * would be permanently wrong. */
 static bool is_there_locked(const struct tide_cluster_view *view, uint64_t version)
 {
-    if (view->map == NULL || view->map->version < version)
+    if (view->map == NULL || saved_locked(view)->version < version)
         return false;
     return version > 0 || view->pinned || !view->map_is_old;
 }
@@ -396,6 +355,9 @@ static void set_leadership(struct tide_cluster_view *view, uint32_t shard, uint3
              (leader->node == node ? term >= leader->term : is_relayed && term > leader->term))
         next = (struct leader){.former = node, .term = term};
     if (next.node != leader->node || next.term != leader->term) {
+        if (next.node != 0)
+            atomic_store_explicit(&view->is_leaderless[leader_slot(shard)], false,
+                                  memory_order_relaxed);
         *leader = next;
         leader->change = ++view->leader_changes;
         view->dirty = true;
@@ -410,12 +372,16 @@ void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t s
     set_leadership(view, shard, node, term, leads, false);
 }
 
+bool tide_cluster_view_is_leaderless(struct tide_cluster_view *view, uint32_t shard)
+{
+    return shard < TIDE_SHARDS_MAX &&
+           atomic_load_explicit(&view->is_leaderless[shard], memory_order_relaxed);
+}
+
 static bool is_unreachable_locked(const struct tide_cluster_view *view, uint32_t node)
 {
-    const struct watch *watch = view->watches;
+    const struct watch *watch = tide__view_watch_of(view, node);
 
-    while (watch != NULL && (watch->node != node || watch->obsolete))
-        watch = watch->next;
     return watch != NULL && watch->unreachable_ticks >= LOST_TICKS;
 }
 
@@ -474,7 +440,7 @@ static bool needs_watch_locked(const struct tide_cluster_view *view, const struc
 
     /* A relay would not repeat what this process has forgotten about a lost node. */
     if (leads_control_locked(view) || watch->node == relay || watch->lost ||
-        now_ms - watch->relayed_ms > RELAY_LOST_MS)
+        now_ms < watch->probe_until_ms || now_ms - watch->relayed_ms > RELAY_LOST_MS)
         return true;
     return (relay == 0 || now_ms - view->relay_ms > RELAY_LATE_MS) &&
            tide_cluster_shard_replica_on(&view->map->control, watch->node) != NULL;
@@ -543,58 +509,6 @@ void tide__cluster_view_relay(struct tide_cluster_view *view, uint64_t *relayed,
                 out->relayed_nodes[out->n_relayed_nodes++] = watch->node;
     }
     pthread_mutex_unlock(&view->lock);
-}
-
-/* ---- Connections ---- */
-
-static struct tide_rpc_channel *channel_locked(struct tide_cluster_view *view, uint32_t node)
-{
-    const struct tide_cluster_node *in_map =
-        view->map == NULL ? NULL : tide_cluster_map_node(view->map, node);
-
-    return in_map == NULL ? NULL : tide_rpc_channels_get(view->channels, in_map->address, node);
-}
-
-struct tide_rpc_channel *tide_cluster_view_channel(struct tide_cluster_view *view, uint32_t node)
-{
-    struct tide_rpc_channel *channel;
-
-    pthread_mutex_lock(&view->lock);
-    channel = channel_locked(view, node);
-    pthread_mutex_unlock(&view->lock);
-    return channel;
-}
-
-void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node)
-{
-    atomic_store_explicit(&view->suspect_until_ms[node % TIDE_CLUSTER_NODES_MAX],
-                          tide_clock_mono_ms() + SUSPECT_MS, memory_order_relaxed);
-}
-
-bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
-{
-    const int64_t until_ms = atomic_load_explicit(
-        &view->suspect_until_ms[node % TIDE_CLUSTER_NODES_MAX], memory_order_relaxed);
-
-    return until_ms != 0 && tide_clock_mono_ms() < until_ms;
-}
-
-const char *tide_cluster_view_zone(const struct tide_cluster_view *view)
-{
-    return view->zone;
-}
-
-bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
-                               char out[TIDE_CLUSTER_ADDRESS_BYTES])
-{
-    const struct tide_cluster_node *in_map;
-
-    pthread_mutex_lock(&view->lock);
-    in_map = view->map == NULL ? NULL : tide_cluster_map_node(view->map, node);
-    if (in_map != NULL)
-        memcpy(out, in_map->address, TIDE_CLUSTER_ADDRESS_BYTES);
-    pthread_mutex_unlock(&view->lock);
-    return in_map != NULL;
 }
 
 /* ---- Streams ---- */
@@ -667,6 +581,7 @@ static void watch_closed(void *context, enum tide_err err, const char *detail)
     tide_diag_set(&diag, "%s: %s", watch->address != NULL ? watch->address : "ingester",
                   detail[0] != 0 ? detail : tide_err_text(err));
     watch->heard = false;
+    watch->cause = tide__unreachable_cause(detail);
     if (watch->node != 0 && watch->node == view->leaders[LEADERS - 1].node)
         view->relay_ms = 0;
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
@@ -682,7 +597,7 @@ static void watch_request(void *context, struct tide_buf *out)
     const uint8_t *cluster = view->pinned                             ? view->pin
                              : view->map != NULL && !view->map_is_old ? view->map->cluster_id
                                                                       : NULL;
-    Cluster__Process process = tide__cluster_view_process(view);
+    struct tide__process process;
     Cluster__WatchRequest request;
 
     if (watch->registered)
@@ -690,10 +605,11 @@ static void watch_request(void *context, struct tide_buf *out)
     cluster__watch_request__init(&request);
     if (cluster != NULL)
         request.cluster_id = tide_proto_bytes((struct tide_slice){cluster, sizeof(view->pin)});
+    tide__view_describe(view, &process);
     /* An ingester includes this in its reports. */
-    process.differing = view->self == 0 ? view->differing : 0;
-    if (process.id != 0)
-        request.process = &process;
+    process.message.differing = view->self == 0 ? view->differing : 0;
+    if (process.message.id != 0)
+        request.process = &process.message;
     tide_proto_write(&request, out);
     watch->registered = true;
 }
@@ -719,8 +635,10 @@ static const struct tide_rpc_link_owner watch_owner = {.method = TIDE__CLUSTER_W
 static void send_process_locked(struct tide_cluster_view *view)
 {
     for (struct watch *watch = view->watches; watch != NULL; watch = watch->next) {
-        watch->registered = false;
-        tide_rpc_link_flush(&watch->link);
+        for (struct watch *each = watch; each != NULL; each = each->proxied) {
+            each->registered = false;
+            tide_rpc_link_flush(&each->link);
+        }
     }
 }
 
@@ -786,7 +704,7 @@ static struct watch *watch_new_locked(struct tide_cluster_view *view, uint32_t n
     watch->node = node;
     watch->address = address;
     watch->relayed_ms = tide_clock_mono_ms();
-    watch->channel = address == NULL ? channel_locked(view, node)
+    watch->channel = address == NULL ? tide__view_channel(view, node)
                                      : tide_rpc_channels_get(view->channels, address, 0);
     if (watch->channel == NULL) {
         tide_mem_free(watch);
@@ -796,6 +714,47 @@ static struct watch *watch_new_locked(struct tide_cluster_view *view, uint32_t n
     watch->next = view->watches;
     view->watches = watch;
     return watch;
+}
+
+/* Releases the lock while it waits for streams to end. NULL is allowed. */
+static void watch_free_locked(struct watch *watch)
+{
+    while (watch != NULL) {
+        struct watch *proxied = watch->proxied;
+
+        tide_rpc_link_deinit(&watch->link);
+        tide_mem_free(watch);
+        watch = proxied;
+    }
+}
+
+/* Watches a lost node through a proxy, until it responds directly again. */
+static void keep_proxied_locked(struct watch *watch, int64_t now_ms)
+{
+    const bool is_needed = watch->lost && watch->wanted;
+    struct watch *proxied = watch->proxied;
+
+    if (proxied == NULL && is_needed && (proxied = tide_mem_new(sizeof(*proxied))) != NULL) {
+        *proxied = (struct watch){.view = watch->view, .node = watch->node};
+        tide_rpc_link_init(&proxied->link, &watch_owner, proxied, &watch->view->lock, 0);
+        watch->proxied = proxied;
+    }
+    if (proxied == NULL)
+        return;
+    if (is_needed && proxied->heard && watch->proxy_attempts > 0) {
+        tide_log(TIDE_LOG_INFO, "cluster", "reaching a node through another ingester", "node=%u",
+                 watch->node);
+        tide_rpc_channel_wake(watch->channel); /* It may only have restarted. */
+    }
+    if (!is_needed || proxied->heard)
+        watch->proxy_attempts = watch->unreachable_ticks = 0;
+    if (proxied->link.stream != NULL) {
+        if (!is_needed || now_ms - proxied->heard_ms > SILENCE_MS)
+            tide_rpc_link_cancel(&proxied->link);
+    } else if (is_needed && (proxied->channel = tide__view_next_proxy(watch, now_ms)) != NULL) {
+        tide_rpc_link_wake(&proxied->link); /* Its pause was meant for the last proxy. */
+        (void)tide_rpc_link_open(&proxied->link);
+    }
 }
 
 /* Gives each node of the map a watch, and drops those of nodes that have left or moved. */
@@ -808,18 +767,14 @@ static void follow_map_locked(struct tide_cluster_view *view)
 
         if (watch->node != 0 &&
             (node == NULL || node->state == TIDE_NODE_REMOVED || watch->node == view->self ||
-             channel_locked(view, watch->node) != watch->channel))
+             tide__view_channel(view, watch->node) != watch->channel))
             watch->obsolete = true;
     }
     for (uint32_t i = 0; i < map->node_count; i++) {
         const struct tide_cluster_node *node = &map->nodes[i];
-        struct watch *watch = view->watches;
 
-        if (node->state == TIDE_NODE_REMOVED || node->id == view->self)
-            continue;
-        while (watch != NULL && (watch->node != node->id || watch->obsolete))
-            watch = watch->next;
-        if (watch == NULL)
+        if (node->state != TIDE_NODE_REMOVED && node->id != view->self &&
+            tide__view_watch_of(view, node->id) == NULL)
             (void)watch_new_locked(view, node->id, NULL);
     }
 }
@@ -834,6 +789,8 @@ static void forget_silent_locked(struct tide_cluster_view *view, struct watch *w
         return;
     watch->connected = false;
     watch->lost = true;
+    if (tide__watch_is_proxied(watch))
+        return;
     for (uint32_t i = 0; i < LEADERS; i++) {
         if (view->leaders[i].node != watch->node)
             continue;
@@ -842,12 +799,21 @@ static void forget_silent_locked(struct tide_cluster_view *view, struct watch *w
     }
 }
 
-static void count_leaderless_locked(const struct tide_cluster_view *view)
+static void count_leaderless_locked(struct tide_cluster_view *view, int64_t now_ms)
 {
     int64_t count = 0;
 
-    for (uint32_t i = 0; view->map != NULL && i < tide_cluster_map_settled_count(view->map); i++)
-        count += view->leaders[i].node == 0;
+    for (uint32_t i = 0; view->map != NULL && i < tide_cluster_map_settled_count(view->map); i++) {
+        struct leader *leader = &view->leaders[i];
+
+        if (leader->node != 0)
+            continue;
+        count++;
+        if (leader->missing_ms == 0)
+            leader->missing_ms = now_ms;
+        if (now_ms - leader->missing_ms >= LEADERLESS_MS)
+            atomic_store_explicit(&view->is_leaderless[i], true, memory_order_relaxed);
+    }
     tide_metric_set(&leaderless, count);
 }
 
@@ -868,19 +834,22 @@ static bool seeds_removed_locked(const struct tide_cluster_view *view)
     return some;
 }
 
-/* Returns whether to contact the seeds: no node of the map has been connected for a while, or empty
+/* Returns whether to contact the seeds: no node of the map has been connected for a while, or
  * successors of the seeds have to learn that the cluster exists (control/join.c). */
 static bool seeds_wanted_locked(struct tide_cluster_view *view, int64_t now_ms)
 {
     int64_t connected = 0;
+    bool is_replaced = false;
 
-    for (struct watch *watch = view->watches; watch != NULL; watch = watch->next)
+    for (struct watch *watch = view->watches; watch != NULL; watch = watch->next) {
         connected += watch->node != 0 && watch->heard;
+        is_replaced |= watch->lost && watch->cause == CLUSTER__UNREACHABLE__CAUSE__ADDRESS_REUSED;
+    }
     tide_metric_set(&watched, connected);
     if (connected > 0)
         view->connected_ms = now_ms;
     return view->map == NULL || now_ms - view->connected_ms > SILENCE_MS ||
-           (view->self != 0 && seeds_removed_locked(view));
+           (view->self != 0 && (is_replaced || seeds_removed_locked(view)));
 }
 
 static void set_wanted_locked(struct watch *watch, bool wanted, int64_t now_ms)
@@ -914,20 +883,22 @@ static void keep_watches(struct tide_cluster_view *view)
             tide_rpc_channel_close_idle(watch->channel, IDLE_MS);
         watch->unreachable_ticks += wanted && !watch->heard;
         forget_silent_locked(view, watch, now_ms);
+        keep_proxied_locked(watch, now_ms);
         if (watch->link.stream != NULL) {
             if (!wanted || now_ms - watch->heard_ms > SILENCE_MS)
                 tide_rpc_link_cancel(&watch->link);
         } else if (watch->obsolete) {
             *at = watch->next;
-            tide_rpc_link_deinit(&watch->link);
-            tide_mem_free(watch);
+            watch_free_locked(watch);
             continue;
         } else if (wanted) {
             (void)tide_rpc_link_open(&watch->link);
         }
         at = &watch->next;
     }
-    count_leaderless_locked(view);
+    count_leaderless_locked(view, now_ms);
+    if (tide__view_list_unreachable(view, now_ms))
+        send_process_locked(view);
     pthread_mutex_unlock(&view->lock);
 }
 
@@ -959,7 +930,7 @@ static int64_t turn(void *context)
         keep_watches(view);
         view->tick_at_ms = tide_clock_mono_ms() + TICK_MS;
     }
-    publish(view);
+    publish_unsaved(view);
     /* After a change, a tick must follow soon: it opens streams, and counts shards. */
     return notify(view) || !ticks ? TICK_MS : next_tick_ms(view);
 }
@@ -1023,7 +994,8 @@ void tide__cluster_view_pin(struct tide_cluster_view *view, const uint8_t cluste
     memcpy(view->pin, cluster_id, sizeof(view->pin));
     if (view->map != NULL && memcmp(view->map->cluster_id, cluster_id, 16) != 0) {
         dropped[0] = view->map;
-        view->map = NULL;
+        map_unref(view->saved);
+        view->map = view->saved = NULL;
     }
     if (view->pending != NULL && memcmp(view->pending->cluster_id, cluster_id, 16) != 0) {
         dropped[1] = view->pending;
@@ -1079,19 +1051,19 @@ struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *vi
 {
     struct tide_rpc_channel *channel;
     int64_t heard_ms = 0;
+    uint32_t relay;
 
     pthread_mutex_lock(&view->lock);
-    channel = view->self == 0 ? NULL : channel_locked(view, view->self);
+    channel = view->self == 0 ? NULL : tide__view_channel(view, view->self);
     for (const struct watch *watch = view->watches; view->self == 0 && watch != NULL;
          watch = watch->next)
         if (watch->heard && watch->heard_ms > heard_ms) {
             heard_ms = watch->heard_ms;
             channel = watch->channel;
         }
-    if (view->leaders[LEADERS - 1].node != 0 && is_large_locked(view))
-        channel = channel_locked(view, view->leaders[LEADERS - 1].node);
+    relay = is_large_locked(view) ? view->leaders[LEADERS - 1].node : 0;
     pthread_mutex_unlock(&view->lock);
-    return channel;
+    return relay != 0 ? tide_cluster_view_channel(view, relay) : channel;
 }
 
 /* ---- Opening and closing ---- */
@@ -1166,6 +1138,8 @@ enum tide_err tide_cluster_view_new(const struct tide_cluster_view_options *opti
             tide_diag_set(diag, "%s: path is too long", options->dir);
     }
     if (err == TIDE_OK)
+        err = tide_worker_new(save, view, 1, &view->saver);
+    if (err == TIDE_OK)
         err = tide_worker_new(turn, view, 1, &view->worker);
     if (err != TIDE_OK) {
         tide_cluster_view_free(view);
@@ -1179,14 +1153,14 @@ void tide_cluster_view_free(struct tide_cluster_view *view)
 {
     if (view == NULL)
         return;
+    tide_worker_stop(view->saver);
     tide_worker_stop(view->worker);
     pthread_mutex_lock(&view->lock);
     while (view->watches != NULL) {
         struct watch *watch = view->watches;
 
         view->watches = watch->next;
-        tide_rpc_link_deinit(&watch->link);
-        tide_mem_free(watch);
+        watch_free_locked(watch);
     }
     pthread_mutex_unlock(&view->lock);
     tide_rpc_channels_free(view->channels);
@@ -1195,7 +1169,9 @@ void tide_cluster_view_free(struct tide_cluster_view *view)
     tide_mem_free(view->seeds);
     map_unref(view->map);
     map_unref(view->pending);
+    map_unref(view->saved);
     tide_split_table_free(view->splits);
+    tide_worker_free(view->saver);
     tide_worker_free(view->worker);
     pthread_cond_destroy(&view->published);
     pthread_mutex_destroy(&view->answerer.lock);

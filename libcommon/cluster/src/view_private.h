@@ -14,9 +14,9 @@ TIDE_CHECK_RESULT enum tide_err tide__cluster_view_dir(struct tide_cluster_view 
                                                        const char *dir);
 /* Accepts only maps of this cluster from now on, and drops that of another one. */
 void tide__cluster_view_pin(struct tide_cluster_view *view, const uint8_t cluster_id[16]);
-/* Sets which node this process is. It then does not watch this node, and publishes a map only when
- * it is durable. Otherwise a node could destroy a replica, crash, and open it again, empty, by an
- * older map. */
+/* Sets which node this process is. It then does not watch this node, and counts a map as saved only
+ * when it is durable. Otherwise a node could destroy a replica, crash, and open it again, empty, by
+ * an older map. */
 void tide__cluster_view_self(struct tide_cluster_view *view, uint32_t node);
 /* Notes that a node has said just now whether a distributor is connected to it. 0: a seed. */
 void tide__cluster_view_distributor(struct tide_cluster_view *view, uint32_t node,
@@ -24,6 +24,11 @@ void tide__cluster_view_distributor(struct tide_cluster_view *view, uint32_t nod
 /* Returns what this process reports about itself; its id is 0 if it takes no part in the
  * cluster. */
 Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view);
+/* Gets the same with the ingesters that it cannot reach. */
+struct tide__process;
+void tide__cluster_view_describe(struct tide_cluster_view *view, struct tide__process *out);
+/* Implements tide_rpc_resolver. The context is the view. */
+struct tide_rpc_channel *tide__cluster_view_resolve(void *context, uint32_t node);
 /* Registers fn to be called on the thread of the view after each new map or leader. NULL ends that,
  * and waits for a call that is under way. */
 void tide__cluster_view_hook(struct tide_cluster_view *view, void (*fn)(void *context),

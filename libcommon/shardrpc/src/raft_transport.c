@@ -155,9 +155,12 @@ static enum tide_err refuse_message(void *context, struct tide_buf *message)
 
 static void on_closed(void *context, enum tide_err err, const char *detail)
 {
-    (void)err;
+    struct peer *peer = context;
+
     (void)detail;
-    drop_all_locked(context);
+    if (err == TIDE_ERR_UNAVAILABLE)
+        tide_cluster_view_probe(peer->peers->view, peer->node);
+    drop_all_locked(peer);
 }
 
 static struct tide_rpc_channel *send_hello(void *context, struct tide_buf *hello)
@@ -165,12 +168,13 @@ static struct tide_rpc_channel *send_hello(void *context, struct tide_buf *hello
     const struct peer *peer = context;
     struct tide_raft_rpc *peers = peer->peers;
     const uint32_t from = (uint32_t)atomic_load_explicit(&peers->node, memory_order_relaxed);
+    struct tide_rpc_channel *proxied = tide_cluster_view_proxied_channel(peers->view, peer->node);
     char address[TIDE_CLUSTER_ADDRESS_BYTES];
 
     if (!tide_cluster_view_address(peers->view, peer->node, address) ||
         !tide__hello_write(peers->view, from, peer->node, hello))
         return NULL;
-    return tide_rpc_channels_get(peers->channels, address, peer->node);
+    return proxied != NULL ? proxied : tide_rpc_channels_get(peers->channels, address, peer->node);
 }
 
 static const struct tide_rpc_link_owner link_owner = {.method = METHOD,

@@ -138,6 +138,30 @@ bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shar
     return false;
 }
 
+bool tide_cluster_view_is_leaderless(struct tide_cluster_view *view, uint32_t shard)
+{
+    return shard < 32 && (atomic_load(&view->leaderless) >> shard & 1) != 0;
+}
+
+void tide_cluster_view_probe(struct tide_cluster_view *view, uint32_t node)
+{
+    (void)view;
+    (void)node;
+}
+
+bool tide_cluster_view_is_reachable(struct tide_cluster_view *view, uint32_t node)
+{
+    return tide_cluster_view_channel(view, node) != NULL;
+}
+
+struct tide_rpc_channel *tide_cluster_view_proxied_channel(struct tide_cluster_view *view,
+                                                           uint32_t node)
+{
+    (void)view;
+    (void)node;
+    return NULL;
+}
+
 void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node)
 {
     atomic_fetch_or(&view->suspects, 1u << node);

@@ -19,7 +19,8 @@ struct tide_cluster_view {
     uint32_t *leaders;                    /* The leading node of each shard; 0: none. */
     struct tide_split_table *splits;
     struct tide_routing routing;
-    _Atomic unsigned suspects; /* A bit for each node. It stays until the test clears it. */
+    _Atomic unsigned suspects;   /* A bit for each node. It stays until the test clears it. */
+    _Atomic uint32_t leaderless; /* A bit for each shard that has had no leader for long. */
     char addresses[NODES_MAX + 1][TIDE_CLUSTER_ADDRESS_BYTES];
     struct tide_rpc_channel *channels[NODES_MAX + 1];
 };

@@ -7,6 +7,7 @@
 #include "tide/base/worker.h"
 
 #include "cluster.pb-c.h"
+#include "cluster_status_private.h"
 
 #define CHECK_MS 2000
 /* The same for a cluster with many shards that is well, because a check then takes milliseconds. */
@@ -15,6 +16,8 @@
 /* An alarm is logged when this many checks in a row have found it, so that a restart causes none.
  */
 #define CHECKS_PENDING 3u
+/* Processes connect to a node that has come back within this time. */
+#define RECONNECT_MS 3000
 /* The alarm for a disk begins this long before it is full. */
 #define FILLING_DISK_MS ((int64_t)30 * 24 * 3600 * 1000)
 
@@ -30,6 +33,11 @@ static const struct {
     [TIDE_ALARM_DISK_FULL] = {"disk_full",
                               "ingesters rejecting writes because their disk is full or failing"},
     [TIDE_ALARM_UNHEALTHY_NODE] = {"unhealthy_node", "ingesters that avoid leadership"},
+    [TIDE_ALARM_UNREACHABLE_NODE] = {"unreachable_node",
+                                     "broken routes from processes to ingesters"},
+    [TIDE_ALARM_CLUSTER_ID_MISMATCH] = {"cluster_id_mismatch",
+                                        "ingesters whose address another cluster uses: this "
+                                        "cluster may have been created by accident"},
     [TIDE_ALARM_MISSING_BLOCKS] =
         {"missing_blocks",
          "blocks missing from the object store, or ingesters unable to access it"},
@@ -60,6 +68,8 @@ ALARM_GAUGE(under_replicated);
 ALARM_GAUGE(insufficient_capacity);
 ALARM_GAUGE(disk_full);
 ALARM_GAUGE(unhealthy_node);
+ALARM_GAUGE(unreachable_node);
+ALARM_GAUGE(cluster_id_mismatch);
 ALARM_GAUGE(missing_blocks);
 ALARM_GAUGE(memory_filling_up);
 ALARM_GAUGE(disk_filling_up);
@@ -75,6 +85,8 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_INSUFFICIENT_CAPACITY] = &insufficient_capacity,
     [TIDE_ALARM_DISK_FULL] = &disk_full,
     [TIDE_ALARM_UNHEALTHY_NODE] = &unhealthy_node,
+    [TIDE_ALARM_UNREACHABLE_NODE] = &unreachable_node,
+    [TIDE_ALARM_CLUSTER_ID_MISMATCH] = &cluster_id_mismatch,
     [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
     [TIDE_ALARM_MEMORY_FILLING_UP] = &memory_filling_up,
     [TIDE_ALARM_DISK_FILLING_UP] = &disk_filling_up,
@@ -96,12 +108,77 @@ const char *tide_alarm_name(enum tide_alarm alarm)
     return about[alarm].name;
 }
 
+/* Appends "; node N: CAUSE (from ADDRESS)", if all of it fits. */
+static void add_route(struct tide_diag *out, uint32_t node, const char *cause, const char *from)
+{
+    const size_t len = strlen(out->text), room = sizeof(out->text) - len;
+
+    if (snprintf(out->text + len, room, "; node %u: %s (from %s)", node, cause, from) >= (int)room)
+        out->text[len] = '\0';
+}
+
+/* Returns the cause of a broken route, or NULL if the node is just down. */
+static const char *route_fault(const struct tide_cluster_status *status,
+                               const Cluster__Unreachable *item)
+{
+    const Cluster__NodeStatus *node = tide__status_node(status, item->node);
+
+    if (item->cause == CLUSTER__UNREACHABLE__CAUSE__ADDRESS_REUSED)
+        return "address_reused";
+    if (item->cause == CLUSTER__UNREACHABLE__CAUSE__OTHER_CLUSTER)
+        return "other_cluster";
+    if (node == NULL || node->alive_ms < RECONNECT_MS)
+        return NULL;
+    return item->cause == CLUSTER__UNREACHABLE__CAUSE__NAME_NOT_RESOLVED ? "name_not_resolved"
+                                                                         : "partial_partition";
+}
+
+/* Returns the number of broken routes, and appends them to a description. */
+static uint64_t list_broken_routes(const struct tide_cluster_status *status, struct tide_diag *out)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < status->known->n_processes; i++) {
+        const Cluster__Process *process = status->known->processes[i];
+
+        for (size_t k = 0; process->silent_ms == 0 && k < process->n_unreachable; k++) {
+            const char *cause = route_fault(status, process->unreachable[k]);
+
+            if (cause != NULL)
+                add_route(out, process->unreachable[k]->node, cause, process->address);
+            count += cause != NULL;
+        }
+    }
+    return count;
+}
+
+/* Does the same for the nodes that ingesters of another cluster call. */
+static uint64_t list_foreign_callers(const struct tide_cluster_status *status,
+                                     struct tide_diag *out)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < status->known->n_nodes; i++) {
+        const Cluster__NodeStatus *node = status->known->nodes[i];
+
+        if (!node->alive || node->report == NULL || node->report->foreign_caller[0] == 0)
+            continue;
+        add_route(out, node->id, "refused calls", node->report->foreign_caller);
+        count++;
+    }
+    return count;
+}
+
 struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
                                      enum tide_alarm alarm)
 {
     struct tide_diag out = {""};
 
     tide_diag_set(&out, "%s", about[alarm].text);
+    if (alarm == TIDE_ALARM_UNREACHABLE_NODE)
+        (void)list_broken_routes(status, &out);
+    if (alarm == TIDE_ALARM_CLUSTER_ID_MISMATCH)
+        (void)list_foreign_callers(status, &out);
     for (size_t i = 0; alarm == TIDE_ALARM_UNHEALTHY_NODE && i < status->known->n_nodes; i++) {
         const Cluster__NodeStatus *node = status->known->nodes[i];
         const size_t len = strlen(out.text);
@@ -185,6 +262,8 @@ void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts
     counts[TIDE_ALARM_INSUFFICIENT_CAPACITY] =
         (uint64_t)status->known->unplaced_for_disk + status->known->unplaced_for_memory;
     count_nodes(status, counts);
+    counts[TIDE_ALARM_UNREACHABLE_NODE] = list_broken_routes(status, &(struct tide_diag){""});
+    counts[TIDE_ALARM_CLUSTER_ID_MISMATCH] = list_foreign_callers(status, &(struct tide_diag){""});
     counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);
 }
 

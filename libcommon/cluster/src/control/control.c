@@ -6,6 +6,7 @@
 #include "tide/base/random.h"
 #include "tide/base/text.h"
 #include "tide/proto/proto.h"
+#include "tide/rpc/proxy.h"
 
 #include <stdlib.h>
 
@@ -152,6 +153,8 @@ enum tide_err tide_control_register(struct tide_control *control, struct tide_rp
         err = tide__join_register(control, server);
     if (err == TIDE_OK)
         err = tide__services_register(control, server);
+    if (err == TIDE_OK)
+        err = tide_rpc_server_proxy(server, tide__cluster_view_resolve, control->view);
     return err;
 }
 

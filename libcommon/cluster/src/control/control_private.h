@@ -47,7 +47,8 @@ const Cluster__Hello *tide__ask_hello(struct tide_rpc_channel *channel, const ch
 /* The state of a node, as the control leader knows it. */
 struct tide__node_liveness {
     bool alive;
-    bool dead; /* As in tide_placement_node. */
+    bool dead;        /* As in tide_placement_node. */
+    int64_t alive_ms; /* For how long it has been alive. */
 };
 typedef struct tide__node_liveness (*tide__node_liveness_fn)(void *context, uint32_t node);
 
@@ -107,6 +108,7 @@ struct tide__shared_report {
 struct tide__node_report {
     uint32_t node; /* 0: a free slot. */
     int64_t received_ms;
+    int64_t alive_since_ms; /* When its reports last began after a break. */
     struct tide__shared_report *kept;
     /* For how long its reports have shown a fault, and memory pressure. */
     int64_t fault_ms, memory_pressure_ms;
@@ -182,9 +184,11 @@ struct tide_control {
     struct tide_rpc_call *
         bootstrap_call; /* The first map that a seed has sent for this one to keep: proposed_map. */
     struct tide_cluster_map *proposed_map;
-    /* The last ingester of a cluster that has contacted this node before it had a map, and when. */
+    /* The last ingester of a cluster that has contacted this node before it had a map, or while it
+     * is in another cluster, and when. */
     char caller[TIDE_CLUSTER_ADDRESS_BYTES];
     int64_t called_ms;
+    bool caller_is_foreign;
     struct tide__job *first_job, *last_job;
     uint32_t job_count;
     struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];

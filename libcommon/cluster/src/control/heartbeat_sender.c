@@ -20,6 +20,8 @@
  * the pings of watchers. */
 #define RETRY_MS 800
 #define CALL_MS 1000
+/* An ingester that is refused calls again within this time. */
+#define FOREIGN_MS 5000
 #define LOG_INTERVAL_MS 10000
 
 static void log_failure(struct tide__reporter *reporter, const char *what, enum tide_err err,
@@ -130,6 +132,19 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
     tide_buf_deinit(&response);
 }
 
+static void add_foreign_caller(struct tide_control *control, struct tide_arena *arena,
+                               Cluster__Report *out)
+{
+    const char *address = NULL;
+
+    pthread_mutex_lock(&control->lock);
+    if (control->caller_is_foreign && tide_clock_mono_ms() < control->called_ms + FOREIGN_MS)
+        address = tide_arena_printf(arena, "%s", control->caller);
+    pthread_mutex_unlock(&control->lock);
+    if (address != NULL)
+        out->foreign_caller = (char *)(uintptr_t)address;
+}
+
 /* Fills a report. It leaves out the shards if the leader knows them and they have not changed. */
 static enum tide_err fill(struct tide__reporter *reporter, struct tide_arena *arena,
                           Cluster__Report *out)
@@ -142,7 +157,7 @@ static enum tide_err fill(struct tide__reporter *reporter, struct tide_arena *ar
 
     atomic_store(&control->is_deposed,
                  leader != control->identity.node &&
-                     tide_raft_node_fault(control->node) == TIDE_RAFT_FAULT_THREAD_STUCK);
+                     tide_raft_fault_blocks_loop(tide_raft_node_fault(control->node)));
     cluster__report__init(out);
     out->number = ++reporter->number;
     if (leader == reporter->known_to && group0_state == reporter->group0_state)
@@ -150,6 +165,7 @@ static enum tide_err fill(struct tide__reporter *reporter, struct tide_arena *ar
     reporter->known_to = leader;
     err = control->report(control->context, arena, out);
     out->node = control->identity.node;
+    add_foreign_caller(control, arena, out);
     if (err == TIDE_OK && out->shards_unchanged_since != 0)
         return TIDE_OK;
     reporter->known = 0; /* Until this report has arrived. */

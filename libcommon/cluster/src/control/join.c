@@ -494,7 +494,7 @@ static enum tide_err join_caller(struct joiner *joiner, struct tide_diag *diag)
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
     pthread_mutex_lock(&control->lock);
-    if (tide_clock_mono_ms() < control->called_ms + CALLER_MS)
+    if (!control->caller_is_foreign && tide_clock_mono_ms() < control->called_ms + CALLER_MS)
         memcpy(address, control->caller, sizeof(address));
     pthread_mutex_unlock(&control->lock);
     if (address[0] == 0)

@@ -101,15 +101,19 @@ static void send_keepalive_locked(struct tide__watcher *watcher, bool has_distri
     tide_arena_free(arena);
 }
 
-/* Tells the joining thread that a cluster exists. Other roles prove nothing: they may have outlived
- * all ingesters. */
-static void note_caller(struct tide_control *control, const Cluster__WatchRequest *request)
+/* Notes that a cluster expects one of its nodes here. Other roles prove nothing: they may have
+ * outlived all ingesters. */
+static void note_caller(struct tide_control *control, const Cluster__WatchRequest *request,
+                        bool is_foreign)
 {
     if (request->cluster_id.len == 0 || request->process == NULL ||
-        !tide__has_role(request->process->roles, "ingester"))
+        !tide__has_role(request->process->roles, "ingester") ||
+        strlen(request->process->address) >= sizeof(control->caller) ||
+        !tide_slice_is_utf8(tide_slice_str(request->process->address)))
         return;
     pthread_mutex_lock(&control->lock);
     snprintf(control->caller, sizeof(control->caller), "%s", request->process->address);
+    control->caller_is_foreign = is_foreign;
     control->called_ms = tide_clock_mono_ms();
     pthread_mutex_unlock(&control->lock);
 }
@@ -129,12 +133,13 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
     } else if (map != NULL && request->cluster_id.len > 0 &&
                !tide_slice_eq(tide_proto_slice(request->cluster_id),
                               (struct tide_slice){map->cluster_id, sizeof(map->cluster_id)})) {
-        tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, "this node belongs to another cluster");
+        note_caller(control, request, true);
+        tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, TIDE__OTHER_CLUSTER);
     } else {
         struct tide_buf update = {0};
 
         if (map == NULL)
-            note_caller(control, request);
+            note_caller(control, request, false);
         map_update(map, &update);
         pthread_mutex_lock(&control->watch_lock);
         tide__process_register_locked(watcher, request->process);

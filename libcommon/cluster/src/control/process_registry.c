@@ -15,6 +15,19 @@ static bool text_copy(const char *text, char *out, size_t room)
     return tide_slice_is_utf8(tide_slice_str(text)) && snprintf(out, room, "%s", text) < (int)room;
 }
 
+void tide__process_add_unreachable(struct tide__process *process, const Cluster__Unreachable *item)
+{
+    Cluster__Unreachable *copy;
+
+    if (process->message.n_unreachable == TIDE__UNREACHABLE_MAX)
+        return;
+    copy = &process->unreachable[process->message.n_unreachable];
+    cluster__unreachable__init(copy);
+    copy->node = item->node;
+    copy->cause = item->cause;
+    process->unreachable_list[process->message.n_unreachable++] = copy;
+}
+
 bool tide__process_copy(const Cluster__Process *from, struct tide__process *out)
 {
     if (!text_copy(from->roles, out->roles, sizeof(out->roles)) ||
@@ -27,6 +40,10 @@ bool tide__process_copy(const Cluster__Process *from, struct tide__process *out)
     out->message.roles = out->roles;
     out->message.address = out->address;
     out->message.program = out->program;
+    out->message.unreachable = out->unreachable_list;
+    out->message.n_unreachable = 0;
+    for (size_t i = 0; i < from->n_unreachable; i++)
+        tide__process_add_unreachable(out, from->unreachable[i]);
     return true;
 }
 
@@ -89,7 +106,8 @@ static void add(struct list *list, const Cluster__Process *process, int64_t sile
         if (process->id != 0 ? listed->message.id != process->id
                              : strcmp(listed->address, process->address) != 0)
             continue;
-        if (listed->message.silent_ms > (uint64_t)silent_ms)
+        if (listed->message.silent_ms > (uint64_t)silent_ms &&
+            (process->id == 0 || tide__process_copy(process, listed)))
             listed->message.silent_ms = (uint64_t)silent_ms;
         return;
     }
@@ -100,18 +118,19 @@ static void add(struct list *list, const Cluster__Process *process, int64_t sile
 enum tide_err tide__processes(struct tide_control *control, const struct tide_cluster_map *map,
                               struct tide__process **out, size_t *count)
 {
-    const Cluster__Process own = tide__cluster_view_process(control->view);
     const int64_t now_ms = tide_clock_mono_ms();
     size_t room = 1 + map->node_count;
     struct list list = {0};
+    struct tide__process own;
 
+    tide__cluster_view_describe(control->view, &own);
     pthread_mutex_lock(&control->watch_lock);
     for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
         room++;
     list.items = tide_mem_array(room, sizeof(*list.items));
     if (list.items != NULL) {
-        if (own.id != 0)
-            add(&list, &own, 0); /* It does not watch itself. */
+        if (own.message.id != 0)
+            add(&list, &own.message, 0); /* It does not watch itself. */
         for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
             if (w->process.message.id != 0)
                 add(&list, &w->process.message, w->stream != NULL ? 0 : now_ms - w->gone_ms);

@@ -332,7 +332,7 @@ static void detect_pause(struct tide_control *control)
 /* Looks after the replica of group 0. Returns the milliseconds until that is due again. */
 static int64_t maintain(struct tide_control *control)
 {
-    const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
+    const struct tide_cluster_map *map = tide_cluster_view_saved_map(control->view);
     const bool is_quiet = tide__group0_maintain(control->group0, map);
 
     tide_cluster_view_release(control->view, map);

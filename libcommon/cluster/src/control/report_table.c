@@ -97,10 +97,13 @@ uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *repo
             slot = at;
     }
     if (complete_locked(kept, report, slot->node == report->node ? slot->kept : NULL)) {
-        const struct tide__node_report entry = entry_after(slot, kept);
+        struct tide__node_report entry = entry_after(slot, kept);
+        const bool was_alive =
+            slot->node == report->node && entry.received_ms - slot->received_ms < TIDE__ALIVE_MS;
 
         number = report->number;
         reports_unref_locked(slot->kept);
+        entry.alive_since_ms = was_alive ? slot->alive_since_ms : entry.received_ms;
         *slot = entry;
     } else {
         reports_unref_locked(kept);
@@ -130,6 +133,7 @@ static struct tide__node_liveness state_locked(const struct tide_control *contro
     if (report != NULL && report->received_ms > heard_ms)
         heard_ms = report->received_ms;
     out.alive = report != NULL && now_ms - report->received_ms < TIDE__ALIVE_MS;
+    out.alive_ms = out.alive ? now_ms - report->alive_since_ms : 0;
     out.dead =
         !out.alive && control->dead_after_ms > 0 && now_ms - heard_ms >= control->dead_after_ms;
     return out;

@@ -254,6 +254,7 @@ static void status_write(struct tide_control *control, const struct tide_cluster
         cluster__node_status__init(node);
         node->id = known[i].id;
         node->alive = known[i].alive;
+        node->alive_ms = (uint64_t)tide__control_node_liveness(control, node->id).alive_ms;
         node->report = (Cluster__Report *)(uintptr_t)known[i].report;
         node->reported_ms_ago = ms_ago[i] > 0 ? (uint64_t)ms_ago[i] : 0;
     }

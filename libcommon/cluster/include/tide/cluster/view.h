@@ -46,9 +46,12 @@ bool tide_cluster_view_excluded(struct tide_cluster_view *view, struct tide_diag
 
 /* Returns the newest map, or NULL. Release it with tide_cluster_view_release(). */
 const struct tide_cluster_map *tide_cluster_view_map(struct tide_cluster_view *view);
+/* Does the same for the newest map that a restart would find. It is an older one only while the
+ * disk is stalled or failing. Whatever changes the data directory must follow this map. */
+const struct tide_cluster_map *tide_cluster_view_saved_map(struct tide_cluster_view *view);
 void tide_cluster_view_release(struct tide_cluster_view *view, const struct tide_cluster_map *map);
 /* Gives the view a map from elsewhere, such as group 0, and copies it. The map is published once it
- * is saved in dir. An older one than the newest is ignored. */
+ * is saved in dir, or after a second. An older one than the newest is ignored. */
 void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_cluster_map *map);
 
 /* Returns the routing for writes and reads, which is valid as long as the view. It has a shard that
@@ -64,12 +67,19 @@ uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard
 void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
                                       uint64_t term, bool leads);
 
+/* Returns whether the shard has had no known leader for longer than an election takes. Requests
+ * that wait for it must then hold nothing that other tenants need. It takes no lock. */
+bool tide_cluster_view_is_leaderless(struct tide_cluster_view *view, uint32_t shard);
 /* Returns whether the shard has no known leader and this process has not heard from most of its
  * voters for ten seconds. It cannot have a leader until one of them is back. */
 bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard);
 /* Returns whether this process has heard from any ingester within the last few seconds. */
 bool tide_cluster_view_connected(struct tide_cluster_view *view);
 
+/* Makes the view check its route to a node, because a call has failed. */
+void tide_cluster_view_probe(struct tide_cluster_view *view, uint32_t node);
+/* Returns false if the node is known to respond neither directly nor through a proxy. */
+bool tide_cluster_view_is_reachable(struct tide_cluster_view *view, uint32_t node);
 /* Records that a node has failed to serve a read. It is suspect for the next seconds, in which
  * reads prefer other replicas. */
 void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node);
@@ -90,8 +100,12 @@ void tide_cluster_view_set_mismatched_settings(struct tide_cluster_view *view, u
 void tide_cluster_view_set_has_rules(struct tide_cluster_view *view, bool has_rules);
 
 /* Returns the connection to a node, which is opened at the first call and lives as long as the
- * view. NULL: the map does not have the node, or there is no memory. */
+ * view. It goes through another ingester while only that reaches the node, so get it again for each
+ * call. NULL: the map does not have the node, or there is no memory. */
 struct tide_rpc_channel *tide_cluster_view_channel(struct tide_cluster_view *view, uint32_t node);
+/* Returns that connection only if it goes through another ingester, otherwise NULL. */
+struct tide_rpc_channel *tide_cluster_view_proxied_channel(struct tide_cluster_view *view,
+                                                           uint32_t node);
 /* Copies the address of a node. Returns false if the map does not have it. */
 bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
                                char out[TIDE_CLUSTER_ADDRESS_BYTES]);
