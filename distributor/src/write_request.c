@@ -256,6 +256,20 @@ static void count_samples(struct write_request *request)
 static void push_done(void *context, const struct tide_push_result *result);
 static void finish(struct write_request *request);
 
+/* Returns whether cached references have led to a shard that the tenant has left in a split. The
+ * shard would say so itself, but the tenant must not depend on it any more. */
+static bool has_left(const struct write_request *request, uint32_t shard)
+{
+    const struct tide_routing *routing = &request->body.routing;
+    struct tide_shard_range range;
+
+    if (routing->shard_count == routing->initial_count)
+        return false;
+    range = tide_routing_range(routing, shard);
+    return tide_keys_count(tide_shard_range_keys(&range, tide_tenant_hash(request->body.tenant))) ==
+           0;
+}
+
 /* Sends the pushes that have their bytes, which are count: all, or those that came back. */
 static void send_pushes(struct write_request *request, uint32_t count)
 {
@@ -276,7 +290,12 @@ static void send_pushes(struct write_request *request, uint32_t count)
         push->bytes = (struct tide_buf){0};
         tide_trace_begin(&push->span, &request->base.span.trace);
         tide_metric_add(&new_series, push->series_count);
-        sink->push(sink->context, push->shard, &bytes, push_done, push);
+        if (has_left(request, push->shard)) {
+            tide_buf_deinit(&bytes);
+            push_done(push, &(struct tide_push_result){.err = TIDE_ERR_STALE_ROUTING});
+        } else {
+            sink->push(sink->context, push->shard, &bytes, push_done, push);
+        }
     }
     if (sink->flush != NULL)
         sink->flush(sink->context);

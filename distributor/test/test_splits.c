@@ -282,7 +282,7 @@ static void test_splits__a_tenant_that_has_moved_needs_no_newer_routing(void **s
     split(1, 0);
     w.known = w.truth;
     write_samples();
-    assert_int_equal(w.stale, 1);
+    assert_int_equal(w.stale, 0); /* That shard may be down. */
     expect_token("0:3,2:1");
 }
 

@@ -1,6 +1,6 @@
 /* Counts how much of their limits tenants use. In a cluster, each process reports that to the
- * leader of shard 0 every second. It learns how much other processes receive from the same tenants,
- * and thus its share of their ingestion rate limits. */
+ * leader of the first available shard every second. It learns how much other processes receive from
+ * the same tenants, and thus its share of their ingestion rate limits. */
 #include "process.h"
 
 #include "tide/base/clock.h"
@@ -93,20 +93,25 @@ static enum tide_err gather_all(const struct process *process, struct tide_slice
     return out->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-/* Sends a report to the leader of shard 0. With id 0, it only requests the usage of the tenants. */
+/* Sends a report to the leader of the first available shard. With id 0, it only requests the usage
+ * of the tenants. */
 static enum tide_err ask(const struct process *process, uint64_t id, Shard__Usage **list,
                          size_t count, struct tide_arena *arena, Shard__Response **out,
                          struct tide_diag *diag)
 {
+    struct tide_cluster_view *view = member_view(process->member);
+    const uint32_t shards = tide_cluster_view_routing(view).shard_count;
     Shard__Request request;
 
     shard__request__init(&request);
+    while (request.shard + 1 < shards && tide_cluster_view_is_leaderless(view, request.shard))
+        request.shard++;
     request.ask = SHARD__REQUEST__METHOD__USAGE;
     request.process = id;
     request.usage = list;
     request.n_usage = count;
-    return tide_shard_call_leader(member_view(process->member), &request, 0,
-                                  tide_clock_mono_ms() + ANSWER_MS, arena, out, diag);
+    return tide_shard_call_leader(view, &request, 0, tide_clock_mono_ms() + ANSWER_MS, arena, out,
+                                  diag);
 }
 
 /* ---- The thread ---- */

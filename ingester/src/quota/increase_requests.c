@@ -1,5 +1,5 @@
 /* Collects which shards of this node have exceeded a quota, and requests more from the leader of
- * shard 0. */
+ * the first available shard. */
 #include "quota_private.h"
 
 #include "tide/base/clock.h"

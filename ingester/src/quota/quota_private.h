@@ -4,8 +4,8 @@
  * A limit is divided among the shards that own keys of its tenant. At first the part of each, which
  * is its quota, follows from the number of these keys. Series are spread evenly over the keys, so
  * nothing else happens until a tenant is close to its limit. Then a shard exceeds its quota. It
- * rejects the series for now, and reports its demand to the leader of shard 0, which rebalances the
- * quotas of the tenant's shards in a round of two steps:
+ * rejects the series for now, and reports its demand to the leader of the first available shard,
+ * which rebalances the quotas of the tenant's shards in a round of two steps:
  *
  *   TAKE  Each shard lowers its quota to the series that it has, and reports their number.
  *   GIVE  The rest of the limit goes to the shards that need it.

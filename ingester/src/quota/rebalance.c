@@ -1,5 +1,5 @@
-/* Divides series limits into quotas for the shards. The node that leads shard 0 does it;
- * quota_private.h says why it is safe if two nodes do. */
+/* Divides series limits into quotas for the shards. The leader of the first available shard does
+ * it; quota_private.h says why it is safe if two nodes do. */
 #include "quota_private.h"
 
 #include "tide/base/assert.h"
@@ -149,13 +149,9 @@ enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
                                           const struct tide_quotas *request)
 {
     struct quota_rounds *rounds = ingester->quota_rounds;
-    struct tide_shard *first = tide__shard_use(ingester, 0);
     const struct tide_routing routing = routing_of(ingester);
-    const bool leads = first != NULL && tide__shard_proposes(first);
-    enum tide_err err = leads ? TIDE_OK : TIDE_ERR_NOT_LEADER;
+    enum tide_err err = TIDE_OK;
 
-    if (first != NULL)
-        tide__shard_release(first);
     pthread_mutex_lock(&rounds->lock);
     for (size_t s = 0; err == TIDE_OK && s < request->count; s++) {
         const Store__Quotas *quotas = request->list[s];

@@ -1,22 +1,26 @@
-/* The quota worker: sends the demand of this node's shards, and rebalances if it leads shard 0. */
+/* The quota worker: sends the demand of this node's shards, and rebalances for the demand that it
+ * gets. */
 #include "quota_private.h"
 
+/* Sends demand to the leader of the first shard that has one. If that node fails, this one
+ * rebalances: concurrent rounds are safe, and only have to be repeated more often. */
 static enum tide_err send_demand(struct tide_ingester *ingester, const struct tide_quotas *demand,
                                  struct tide_arena *arena)
 {
     const struct replicas *replicas = ingester->replicas;
-    const uint32_t node = tide__quotas_leader(ingester, 0);
     struct tide_diag diag = {{0}};
     struct tide_quotas nothing;
+    uint32_t node = 0;
 
-    if (node == 0)
-        return TIDE_ERR_UNAVAILABLE;
-    return replicas == NULL ? tide_ingester_quotas_demand(ingester, demand)
-                            : replicas->cluster.quotas(replicas->cluster.context, node, true,
-                                                       demand, arena, &nothing, &diag);
+    for (uint32_t s = 0; replicas != NULL && node == 0 && s < ingester->shard_count; s++)
+        node = tide__quotas_leader(ingester, s);
+    if (node != 0 && replicas->cluster.quotas(replicas->cluster.context, node, true, demand, arena,
+                                              &nothing, &diag) == TIDE_OK)
+        return TIDE_OK;
+    return tide_ingester_quotas_demand(ingester, demand);
 }
 
-/* Requests quota for the shards of this node, and rebalances if this node leads shard 0. */
+/* Requests quota for the shards of this node, and rebalances. */
 static int64_t turn(void *context)
 {
     struct tide_ingester *ingester = context;

@@ -1,4 +1,4 @@
-/* Requests to the KV stores of the shards that this node leads. */
+/* Requests to the KV stores of the shards on this node. */
 #include "service_private.h"
 
 #include "tide/ingester/kv.h"
@@ -28,16 +28,26 @@ enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t id,
                                           tide_err_text(err));
 }
 
+/* After a restart without a quorum, a replica has only the state of its last checkpoint. */
+static bool was_current(struct tide_shard *shard)
+{
+    struct tide_raft_group_stats stats;
+
+    tide_raft_group_stats(shard->group, &stats);
+    return stats.complete_ms != 0;
+}
+
 enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
                                     struct tide_slice prefix, struct tide_slice after,
-                                    struct tide_arena *arena, Store__KvEntry ***out, size_t *count)
+                                    bool allows_stale, struct tide_arena *arena,
+                                    Store__KvEntry ***out, size_t *count)
 {
     struct tide_shard *shard = tide__shard_use(ingester, id);
     enum tide_err err = TIDE_ERR_NOT_LEADER;
 
     if (shard == NULL)
         return err;
-    if (tide__shard_proposes(shard)) {
+    if (tide__shard_proposes(shard) || (allows_stale && was_current(shard))) {
         struct shard_state *state = tide__shard_state(shard);
 
         pthread_rwlock_rdlock(&state->lock);

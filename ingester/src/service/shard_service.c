@@ -140,8 +140,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         return tide_ingester_kv_put(ingester, request->shard, request->put, &response->index, diag);
     case SHARD__REQUEST__METHOD__KV_LIST:
         return tide_ingester_kv_list(ingester, request->shard, tide_proto_slice(request->prefix),
-                                     tide_proto_slice(request->after), arena, &response->kv_entries,
-                                     &response->n_kv_entries);
+                                     tide_proto_slice(request->after), request->allows_stale, arena,
+                                     &response->kv_entries, &response->n_kv_entries);
     case SHARD__REQUEST__METHOD__SERIES_STATES:
         return tide__series_states_list(ingester, request, arena, response);
     case SHARD__REQUEST__METHOD__QUOTAS:

@@ -1,4 +1,5 @@
-/* Adds up how much of their limits tenants use in all processes. Runs on the leader of shard 0. */
+/* Adds up how much of their limits tenants use in all processes. Runs on the leader of the first
+ * available shard. */
 #ifndef TIDE_INGESTER_USAGE_TOTALS_PRIVATE_H
 #define TIDE_INGESTER_USAGE_TOTALS_PRIVATE_H
 

@@ -28,9 +28,15 @@
 /* If a push has no response after this time, the sink checks whether its shard has another leader.
  */
 #define SUSPECT_MS 250
+/* After this time, it also has the route to the leader checked. */
+#define PROBE_MS 1000
 /* Pause of a push whose old samples have to wait until its shard has written blocks, which takes
  * seconds. */
 #define OVERLOADED_MS 500
+/* The bulkhead for unavailable shards: together they get so many pushes, and this part of the bytes
+ * in flight. Each push that waits holds the memory and the connection of its request. */
+#define BULKHEAD_PUSHES_MAX 32u
+#define BULKHEAD_BYTES_PART 64u
 
 TIDE_COUNTER(sent_pushes, "tide_shardrpc_pushes_sent_total", "",
              "Pushes sent to shards of other processes, including retries.");
@@ -57,6 +63,7 @@ struct push {
     struct link *link; /* WAITING, SENT. */
     uint64_t id;       /* SENT: number of this attempt. */
     uint32_t shard;
+    bool in_bulkhead;  /* Its shard was unavailable when it came. */
     enum tide_err why; /* Result of the last attempt. */
     int64_t linked_ms; /* Unless PARKED: when it was routed. */
     int64_t deadline_ms;
@@ -75,6 +82,8 @@ struct shard_state {
     struct push_list parked;
     int64_t next_try_ms;
     uint32_t failures; /* Consecutive. */
+    uint32_t pushes;
+    bool timed_out; /* A push has reached its deadline, and none was stored since. */
 };
 
 /* The link to one node. Lives as long as the sink. */
@@ -103,6 +112,7 @@ struct tide_push_client {
     struct shard_state *shards; /* TIDE_SHARDS_MAX of them. */
     uint32_t shard_count;       /* The shards of the routing when a push last needed more. */
     uint64_t bytes;
+    uint64_t bulkhead_pushes, bulkhead_bytes;
     uint64_t local_out;
     int64_t local_looked_ms; /* When requeue_local() last ran. */
     struct tide__push_batch batch;
@@ -150,6 +160,9 @@ static void all_add(struct tide_push_client *sink, struct push *push)
         sink->all_first = push;
     sink->all_last = push;
     sink->bytes += push->bytes.len;
+    sink->shards[push->shard].pushes++;
+    sink->bulkhead_pushes += push->in_bulkhead;
+    sink->bulkhead_bytes += push->in_bulkhead ? push->bytes.len : 0;
     tide_metric_add(&in_flight, (int64_t)push->bytes.len);
 }
 
@@ -166,6 +179,9 @@ static void all_remove(struct push *push)
     else
         sink->all_last = push->all_before;
     sink->bytes -= push->bytes.len;
+    sink->shards[push->shard].pushes--;
+    sink->bulkhead_pushes -= push->in_bulkhead;
+    sink->bulkhead_bytes -= push->in_bulkhead ? push->bytes.len : 0;
     tide_metric_add(&in_flight, -(int64_t)push->bytes.len);
 }
 
@@ -273,8 +289,10 @@ static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
 {
     struct tide_push_client *sink = push->sink;
 
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
         sink->shards[push->shard].failures = 0;
+        sink->shards[push->shard].timed_out = false;
+    }
     if (tide__push_is_full(err) && push->full_since_ms == 0)
         push->full_since_ms = now_ms;
     if (!sink->stopping && now_ms < push->deadline_ms &&
@@ -353,8 +371,9 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     const int64_t now_ms = tide_clock_mono_ms();
     struct push *push;
 
-    (void)err;
     (void)detail;
+    if (err == TIDE_ERR_UNAVAILABLE)
+        tide_cluster_view_probe(link->sink->options.view, link->node);
     while ((push = link->sent.first != NULL ? link->sent.first : link->waiting.first) != NULL) {
         leave(push);
         if (answered(push, TIDE_ERR_UNAVAILABLE, now_ms))
@@ -521,6 +540,8 @@ static void expire(struct tide_push_client *sink, int64_t now_ms)
     for (struct push *push = sink->all_first; push != NULL && push->deadline_ms <= now_ms;
          push = next) {
         next = push->all_next;
+        if (push->why != TIDE_ERR_OVERLOADED)
+            sink->shards[push->shard].timed_out = true;
         if (push->place == LOCAL)
             continue;
         leave(push);
@@ -597,6 +618,7 @@ static void requeue_local(struct push *push, int64_t now_ms)
                           .all_before = push->all_before,
                           .all_next = push->all_next,
                           .shard = push->shard,
+                          .in_bulkhead = push->in_bulkhead,
                           .deadline_ms = push->deadline_ms,
                           .done = push->done,
                           .done_context = push->done_context};
@@ -620,6 +642,8 @@ static void check_stalled_leaders(struct tide_push_client *sink, int64_t now_ms)
         if (now_ms - link->looked_ms < SUSPECT_MS / 2)
             continue;
         link->looked_ms = now_ms;
+        if (link->sent.first != NULL && now_ms - link->sent.first->linked_ms >= PROBE_MS)
+            tide_cluster_view_probe(sink->options.view, link->node);
         requeue(link, &link->sent, now_ms);
         requeue(link, &link->waiting, now_ms);
     }
@@ -663,6 +687,22 @@ static struct tide_routing sink_routing(void *context)
     return tide_cluster_view_routing(((const struct tide_push_client *)context)->options.view);
 }
 
+/* Returns whether there is room for a new push. The lock is held. */
+static bool admit(const struct tide_push_client *sink, struct push *push)
+{
+    const struct shard_state *shard = &sink->shards[push->shard];
+    const uint64_t bytes_max = sink->options.in_flight_bytes_max;
+    const bool is_leaderless = tide_cluster_view_is_leaderless(sink->options.view, push->shard);
+
+    if (sink->bytes >= bytes_max || push->bytes.len > bytes_max - sink->bytes ||
+        (is_leaderless && shard->timed_out))
+        return false;
+    /* One push always finds out whether a leader responds again. */
+    push->in_bulkhead = is_leaderless || (shard->timed_out && shard->pushes > 0);
+    return !push->in_bulkhead || (sink->bulkhead_pushes < BULKHEAD_PUSHES_MAX &&
+                                  sink->bulkhead_bytes < bytes_max / BULKHEAD_BYTES_PART);
+}
+
 static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                       void *done_context)
 {
@@ -692,8 +732,7 @@ static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
         sink->shard_count = sink_routing(sink).shard_count;
     if (shard >= sink->shard_count)
         err = TIDE_ERR_INVALID;
-    else if (sink->stopping || sink->bytes >= sink->options.in_flight_bytes_max ||
-             push->bytes.len > sink->options.in_flight_bytes_max - sink->bytes)
+    else if (sink->stopping || !admit(sink, push))
         err = TIDE_ERR_UNAVAILABLE;
     if (err == TIDE_OK) {
         all_add(sink, push);

@@ -365,6 +365,8 @@ static enum tide_err take_responses(struct tide__read_round *round)
         enum tide_err call_err;
         const bool ok = has_answered(call, &call_err);
 
+        if (!ok && call_err == TIDE_ERR_UNAVAILABLE)
+            tide_cluster_view_probe(fan->view, call->node);
         if (!ok && retry_sequentially(round, call_err))
             call_err = TIDE_ERR_UNAVAILABLE;
         if (ok && err == TIDE_OK)
@@ -401,6 +403,36 @@ static size_t unanswered(const struct tide__read_round *round)
     return count;
 }
 
+/* Asks the query to make way for others. Returns whether it does. */
+static bool yields(const struct tide_query_limits *limits)
+{
+    while (limits != NULL && limits->stalled == NULL)
+        limits = limits->whole;
+    return limits != NULL && limits->stalled(limits->stalled_context);
+}
+
+/* Returns a wanted shard that has had no leader for a while, unless the read may wait for it. Only
+ * one that makes way for other queries may. Others would hold threads that all tenants need. */
+static struct tide__read_shard *find_unavailable(const struct tide__read_round *round)
+{
+    for (size_t i = 0; i < round->wanted_count; i++) {
+        struct tide__read_shard *wanted = &round->wanted[i];
+
+        if (wanted->answered || !tide_cluster_view_is_leaderless(round->fan->view, wanted->shard))
+            continue;
+        return yields(round->fan->limits) ? NULL : wanted;
+    }
+    return NULL;
+}
+
+/* Returns whether a read fails unless each of its shards has a quorum. */
+static bool needs_quorums(const struct tide_query_limits *limits)
+{
+    return limits == NULL || (limits->missing == NULL &&
+                              (limits->read_consistency == NULL ||
+                               limits->read_consistency->consistency == TIDE_CONSISTENCY_STRONG));
+}
+
 /* If a node has reported that the object store has stalled, the query waits for it by repeating its
  * request. Tells the query so, which may make way for others. Returns whether it keeps waiting. */
 static bool keeps_waiting(const struct tide__read_round *round)
@@ -420,7 +452,7 @@ static bool pause_before_next(const struct tide__read_round *round, uint32_t rou
     const struct tide_read_fanout *fan = round->fan;
     const int64_t end_ms = tide_clock_mono_ms() + tide__retry_delay_ms(rounds);
 
-    if (!keeps_waiting(round) || end_ms > round->until_ms)
+    if (!keeps_waiting(round) || find_unavailable(round) != NULL || end_ms > round->until_ms)
         return false;
     pthread_mutex_lock(&fan->session->lock);
     while (*err == TIDE_OK && tide_clock_mono_ms() < end_ms) {
@@ -460,6 +492,8 @@ static enum tide_err fail_for(const struct tide__read_round *round,
             "shard %u: it has no leader, because a quorum of its ingesters is unreachable",
             wanted->shard);
     }
+    if (round->waited_long) /* A retry may take as long again. */
+        (void)yields(fan->limits);
     return tide_diag_err(fan->diag,
                          wanted->why == TIDE_ERR_STALE_ROUTING || wanted->why == TIDE_ERR_OVERLOADED
                              ? TIDE_ERR_UNAVAILABLE
@@ -487,8 +521,12 @@ static enum tide_err report_missing(const struct tide__read_round *round)
 
 static enum tide_err run_rounds(struct tide__read_round *round)
 {
+    const struct tide__read_shard *unavailable = find_unavailable(round);
     enum tide_err err = TIDE_OK;
 
+    if (unavailable != NULL && needs_quorums(round->fan->limits))
+        return tide_diag_err(round->fan->diag, TIDE_ERR_UNAVAILABLE, "shard %u: it has no leader",
+                             unavailable->shard);
     set_retry_deadline(round);
     for (uint32_t rounds = 1;; rounds++) {
         err = rounds > 1 ? tide__read_reroute(round) : TIDE_OK;

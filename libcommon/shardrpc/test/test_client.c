@@ -8,6 +8,7 @@
 
 #include "support_view.h"
 
+#include "tide/base/clock.h"
 #include "tide/shardrpc/client.h"
 
 #include "shard.pb-c.h"
@@ -52,10 +53,49 @@ static void test_client__tells_a_conflict_from_a_busy_catalog(void **state)
     fake_view_free(view);
 }
 
+static struct tide_rpc_call *_Atomic held;
+
+/* Keeps the first call, and lets node 2 take over. */
+static void hang_once(void *view, struct tide_rpc_call *call, struct tide_buf *request)
+{
+    (void)request;
+    if (held != NULL) {
+        tide_rpc_reply(call, TIDE_OK, NULL, NULL);
+        return;
+    }
+    held = call;
+    fake_view_lead(view, 0, 2);
+}
+
+static void test_client__a_kv_write_follows_the_successor_of_a_stuck_leader(void **state)
+{
+    struct tide_cluster_view *view = fake_view_new(1);
+    const struct tide_rpc_unary method = {
+        .method = TIDE_SHARD_METHOD, .handle = hang_once, .context = view};
+    Shard__Request request = SHARD__REQUEST__INIT;
+    struct tide_rpc_server *server;
+
+    (void)state;
+    assert_int_equal(tide_rpc_server_new(view->env, &server), TIDE_OK);
+    assert_int_equal(tide_rpc_server_unary(server, &method), TIDE_OK);
+    assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
+    fake_view_address(view, 1, tide_rpc_server_port(server));
+    fake_view_address(view, 2, tide_rpc_server_port(server));
+    fake_view_lead(view, 0, 1);
+    request.ask = SHARD__REQUEST__METHOD__KV_PUT;
+    assert_int_equal(tide_shard_call_leader(view, &request, INT64_MAX, tide_clock_mono_ms() + 60000,
+                                            NULL, NULL, NULL),
+                     TIDE_OK);
+    tide_rpc_reply(held, TIDE_ERR_NOT_LEADER, NULL, NULL);
+    tide_rpc_server_stop(server, 0);
+    fake_view_free(view);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_client__tells_a_conflict_from_a_busy_catalog),
+        cmocka_unit_test(test_client__a_kv_write_follows_the_successor_of_a_stuck_leader),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

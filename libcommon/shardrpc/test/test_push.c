@@ -567,10 +567,41 @@ static void test_push__another_cluster_is_refused(void **state)
     fake_view_free(other);
 }
 
+static void test_push__a_shard_without_a_leader_leaves_room_for_others(void **state)
+{
+    static const uint8_t bytes[1024];
+    static struct outcome waiting[100];
+    struct tide_cluster_view *view = fake_view_new(SHARDS);
+    const struct tide_push_client_options options = {
+        .view = view, .timeout_ms = 600000, .in_flight_bytes_max = 64 * sizeof(bytes)};
+    struct tide_push_client *remote;
+    struct outcome outcome;
+    struct node node;
+
+    (void)state;
+    assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
+    node_start(&node, view, 1);
+    fake_view_lead(view, 1, 1);
+    view->leaderless = 1;
+    for (size_t i = 0; i < 100; i++)
+        send_push(remote, 0, (struct tide_slice){bytes, sizeof(bytes)}, &waiting[i]);
+    assert_int_equal(waiting[99].err, TIDE_ERR_UNAVAILABLE);
+    send_push(remote, 1, (struct tide_slice){bytes, sizeof(bytes)}, &outcome);
+    wait_count(&outcome.times, 1);
+    assert_int_equal(outcome.err, TIDE_OK);
+    fake_view_lead(view, 0, 1);
+    wait_count(&waiting[0].times, 1);
+    assert_int_equal(waiting[0].err, TIDE_OK);
+    tide_push_client_free(remote);
+    node_stop(&node);
+    fake_view_free(view);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_push__results_come_back_from_the_leader),
+        cmocka_unit_test(test_push__a_shard_without_a_leader_leaves_room_for_others),
         cmocka_unit_test(test_push__many_at_once_are_each_answered_once),
         cmocka_unit_test(test_push__follows_the_leader),
         cmocka_unit_test(test_push__a_leader_that_dies_is_left),

@@ -22,8 +22,8 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_update(struct tide_ingester
                                                             struct tide_arena *arena,
                                                             struct tide_quotas *answer,
                                                             struct tide_diag *diag);
-/* Reports that shards need larger quotas. Only for the node that leads shard 0. Errors:
- * TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY. */
+/* Reports that shards need larger quotas. This node then rebalances them. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
                                                             const struct tide_quotas *request);
 

@@ -25,7 +25,8 @@ TIDE_CHECK_RESULT enum tide_err tide_shard_call_node(struct tide_cluster_view *v
                                                      struct Shard__Response **out,
                                                      struct tide_diag *diag);
 /* Sends a request to the leader of its shard. It is retried while there is no leader or the leader
- * does not respond, even if it may have been executed.
+ * does not respond, even if it may have been executed. A KV request also follows a new leader
+ * while the old one hangs, and does not wait for a shard that has been leaderless for long.
  * retry_for_ms  How long to retry. INT64_MAX: until the deadline.
  * deadline_ms   When to give up (tide_clock_mono_ms()), even if a leader is working on it. */
 TIDE_CHECK_RESULT enum tide_err
@@ -41,6 +42,7 @@ struct tide_shard_client {
     /* Executes a request, and appends the encoded response. */
     enum tide_err (*handle)(void *context, const struct Shard__Request *request,
                             struct tide_buf *response, struct tide_diag *diag);
+    bool allows_stale; /* In a cluster, KV reads go to any replica if the leader is unavailable. */
 };
 
 /* Returns the newest routing. It has no shards if the cluster map is not known yet. */

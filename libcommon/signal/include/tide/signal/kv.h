@@ -9,6 +9,8 @@
 
 #define TIDE_KV_KEY_BYTES_MAX 1024u
 #define TIDE_KV_VALUE_BYTES_MAX (16u << 20)
+/* A version with this bit is that of an entry in a standby (tide/shardrpc/kv_failover.h). */
+#define TIDE_KV_STANDBY ((uint64_t)1 << 63)
 
 struct tide_kv_entry {
     struct tide_slice key;
