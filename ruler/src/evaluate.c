@@ -504,15 +504,25 @@ bool tide__rule_error_is_transient(enum tide_err err)
 static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
 {
     struct tide__outputs *list[WAITING_RULES_MAX] = {NULL};
+    bool may_drop = e->env->drops_alert_series;
     uint64_t refused = 0;
     enum tide_err err;
 
-    for (size_t i = 0; i < e->waiting_count; i++)
+    for (size_t i = 0; i < e->waiting_count; i++) {
         list[i] = &e->waiting[i]->outputs;
+        may_drop = may_drop && e->group->rules[e->waiting[i] - e->group_state->rules].alerts;
+    }
     err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant, e->data_ms,
                               true, &refused, diag);
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
         e->waiting[i]->stored_ns = e->eval_time_ns;
+    /* Otherwise the group would stay at this evaluation time, and never find new alerts. */
+    if (err != TIDE_OK && may_drop) {
+        for (size_t i = 0; i < e->waiting_count; i++)
+            tide__outputs_abort(list[i]);
+        refused += e->waiting_series;
+        err = TIDE_OK;
+    }
     e->waiting_count = e->waiting_series = 0;
     tide_metric_add(&refused_samples, (int64_t)refused);
     return err;

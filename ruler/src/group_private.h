@@ -37,6 +37,8 @@ struct tide__eval_context {
     /* Queries that lack memory because other rules use it fail with TIDE_ERR_MEMORY_SHORT, so that
      * they are retried. */
     bool waits_for_memory;
+    /* The evaluation succeeds even if the series ALERTS cannot be stored, as in Prometheus. */
+    bool drops_alert_series;
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
     _Atomic uint32_t *queries_begun;       /* Counts them. May be NULL. */
     bool is_incomplete;       /* Samples usually arrive later than this evaluation has waited. */

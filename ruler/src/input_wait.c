@@ -86,6 +86,7 @@ static void take_progress(void *context, const struct tide_kv_entry *kv_entry)
 
     if (stored != NULL && !stored->is_retired)
         *(struct tide__group_progress *)context = (struct tide__group_progress){
+            .version = kv_entry->version,
             .last_ns = stored->eval_time_ns,
             .next_ns = stored->eval_time_ns + stored->interval_ms * 1000000,
             .is_backfilled = stored->backfill_from_ms >= stored->backfill_to_ms};

@@ -85,7 +85,7 @@ static enum tide_err add_removed(const struct tide_ruler *ruler, const char *key
     const struct tide_kv *kv = ruler->options.kv;
     struct tide_buf value = {0};
     struct tide__kv_copy old;
-    enum tide_err err = tide__kv_read(ruler, key, &old, NULL);
+    enum tide_err err = tide__kv_read(ruler->options.kv, key, &old, NULL);
 
     tide_buf_bytes(&value, message);
     for (struct tide_reader r = tide_reader(tide_buf_view(&old.value)); r.rest.len > 0;) {
@@ -116,7 +116,7 @@ void tide__moved_alerts_keep(const struct tide_ruler *ruler, const Ruler__Manage
     struct tide__kv_copy state;
 
     tide__state_key(&names, key);
-    if (tide__kv_read(ruler, key, &state, NULL) == TIDE_OK)
+    if (tide__kv_read(ruler->options.kv, key, &state, NULL) == TIDE_OK)
         write_lost(tide_buf_view(&state.value), replacement, &lost);
     tide_buf_deinit(&state.value);
     removed_key(names.tenant, key);
@@ -223,7 +223,7 @@ enum tide_err tide__moved_alerts_adopt(struct tide_ruler *ruler, struct tide__ru
         }
     tide__ruler_read_end(ruler);
     for (size_t i = 0; i < sources.count && err == TIDE_OK; i++) {
-        err = tide__kv_read(ruler, sources.keys[i], &entry, diag);
+        err = tide__kv_read(ruler->options.kv, sources.keys[i], &entry, diag);
         if (err == TIDE_OK)
             err = adopt_from(run, tide_buf_view(&entry.value), adopted);
         tide_buf_deinit(&entry.value);
@@ -232,7 +232,7 @@ enum tide_err tide__moved_alerts_adopt(struct tide_ruler *ruler, struct tide__ru
         return err;
     /* This comes last, because one of those groups may have been removed meanwhile. */
     removed_key(group->tenant, key);
-    err = tide__kv_read(ruler, key, &entry, diag);
+    err = tide__kv_read(ruler->options.kv, key, &entry, diag);
     for (struct tide_reader r = tide_reader(tide_buf_view(&entry.value));
          err == TIDE_OK && r.rest.len > 0;)
         err = adopt_from(run, tide_get_bytes(&r), adopted);

@@ -32,11 +32,13 @@
 struct tide__managed {
     struct tide_ruler *ruler;
     struct tide_worker *worker;
+    struct tide__rule_cache *cache; /* May be NULL. */
     _Atomic bool read_again;
 
     /* For the worker alone. */
     uint64_t version; /* Version of the KV entry CHANGES_KEY when the groups were read; 0: none. */
     int64_t applied_ms; /* Monotonic clock. */
+    bool has_groups;    /* Some version of them is in effect. */
 };
 
 /* ---- KV entries ---- */
@@ -67,7 +69,7 @@ static void take_version(void *context, const struct tide_kv_entry *kv_entry)
 /* Notifies all processes that groups have changed. */
 static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *diag)
 {
-    const struct tide_kv *kv = ruler->options.kv;
+    const struct tide_kv *kv = ruler->options.rules_kv;
     const struct tide_slice key = TIDE_SLICE(CHANGES_KEY);
     uint64_t version = 0;
     enum tide_err err = kv->get(kv->context, key, take_version, &version, diag);
@@ -129,11 +131,10 @@ static int compare_groups(const void *a, const void *b)
 
 /* Gets the groups of a tenant in arena, or those of all for NULL. With NULL for names, those of
  * both APIs. */
-static enum tide_err list_groups(struct tide_ruler *ruler, const struct tide_slice *tenant,
+static enum tide_err list_groups(const struct tide_kv *kv, const struct tide_slice *tenant,
                                  const struct tide__managed_names *names, struct tide_arena *arena,
                                  struct tide__managed_groups *out, struct tide_diag *diag)
 {
-    const struct tide_kv *kv = ruler->options.kv;
     const char *prefix =
         tenant == NULL ? GROUPS_PREFIX
                        : tide_arena_printf(arena, GROUPS_PREFIX "%.*s/", TIDE_SLICE_ARGS(*tenant));
@@ -159,7 +160,7 @@ enum tide_err tide__managed_list(struct tide_ruler *ruler, const struct tide__ma
                                  struct tide_arena *arena, struct tide__managed_groups *out,
                                  struct tide_diag *diag)
 {
-    return list_groups(ruler, &names->tenant, names, arena, out, diag);
+    return list_groups(ruler->options.rules_kv, &names->tenant, names, arena, out, diag);
 }
 
 /* ---- Changes ---- */
@@ -173,8 +174,9 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
     struct tide__managed_groups others;
     uint64_t bytes = group->text.len, memory_bytes = group->memory_bytes;
     size_t count = 1, evaluated;
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                      : list_groups(ruler, &tenant, NULL, arena, &others, diag);
+    enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY
+                      : list_groups(ruler->options.rules_kv, &tenant, NULL, arena, &others, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < others.count; i++) {
         if (compare_groups(&others.list[i], &group) == 0)
@@ -234,7 +236,7 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
     if (err == TIDE_OK) {
         const struct tide_slice bytes = tide_buf_view(&value);
 
-        err = tide_kv_replace(ruler->options.kv, tide_buf_view(&key), &bytes, diag);
+        err = tide_kv_replace(ruler->options.rules_kv, tide_buf_view(&key), &bytes, diag);
     }
     tide_buf_deinit(&key);
     tide_buf_deinit(&value);
@@ -289,7 +291,7 @@ enum tide_err tide__managed_remove(struct tide_ruler *ruler,
         write_key(groups.list[i], &key);
         err = tide_buf_ok(&key);
         if (err == TIDE_OK)
-            err = tide_kv_replace(ruler->options.kv, tide_buf_view(&key), NULL, diag);
+            err = tide_kv_replace(ruler->options.rules_kv, tide_buf_view(&key), NULL, diag);
         removed = removed || err == TIDE_OK;
         if (err == TIDE_ERR_NOT_FOUND) /* Another client was quicker. */
             err = TIDE_OK;
@@ -304,24 +306,52 @@ enum tide_err tide__managed_remove(struct tide_ruler *ruler,
 /* ---- The groups that are in effect ---- */
 
 /* Reads all groups and puts them into effect. */
-static enum tide_err apply(struct tide__managed *managed)
+static enum tide_err apply(struct tide__managed *managed, const struct tide_kv *kv,
+                           uint64_t version)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide__managed_groups groups;
-    enum tide_err err = arena == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : list_groups(managed->ruler, NULL, NULL, arena, &groups, NULL);
+    enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY : list_groups(kv, NULL, NULL, arena, &groups, NULL);
 
     if (err == TIDE_OK)
         err = tide__ruler_apply(managed->ruler, NULL, &groups, NULL, NULL);
+    if (err == TIDE_OK) {
+        managed->has_groups = true;
+        tide__rule_cache_save(managed->cache, version, &groups);
+    }
     tide_arena_free(arena);
     return err;
+}
+
+/* Begins with the groups of a surviving replica or of the local copy, whichever are newer. */
+static void apply_stale(struct tide__managed *managed)
+{
+    const struct tide_kv *kv = managed->ruler->options.stale_rules_kv;
+    struct tide_arena *arena = tide_arena_new(0);
+    const Ruler__ManagedCache *cached =
+        arena == NULL ? NULL : tide__rule_cache_load(managed->cache, arena);
+    uint64_t version = 0;
+
+    if (kv != NULL &&
+        kv->get(kv->context, TIDE_SLICE(CHANGES_KEY), take_version, &version, NULL) == TIDE_OK &&
+        (cached == NULL || version > cached->version))
+        (void)apply(managed, kv, version);
+    if (!managed->has_groups && cached != NULL)
+        managed->has_groups =
+            tide__ruler_apply(managed->ruler, NULL,
+                              &(struct tide__managed_groups){cached->groups, cached->n_groups},
+                              NULL, NULL) == TIDE_OK;
+    if (managed->has_groups)
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "the shard with the rule groups is unavailable; using the last known ones", NULL);
+    tide_arena_free(arena);
 }
 
 static int64_t turn(void *context)
 {
     struct tide__managed *managed = context;
-    const struct tide_kv *kv = managed->ruler->options.kv;
+    const struct tide_kv *kv = managed->ruler->options.rules_kv;
     const int64_t wait_ms = managed->ruler->options.is_shared ? PERIOD_MS : TIDE_WORKER_IDLE;
     const int64_t passed_ms = tide_clock_mono_ms() - managed->applied_ms;
     bool read_again = passed_ms >= RESYNC_MS;
@@ -337,8 +367,10 @@ static int64_t turn(void *context)
     if (err == TIDE_OK && version == managed->version && !read_again)
         return wait_ms;
     if (err == TIDE_OK)
-        err = apply(managed);
+        err = apply(managed, kv, version);
     if (err != TIDE_OK) {
+        if (!managed->has_groups)
+            apply_stale(managed);
         atomic_store(&managed->read_again, true);
         return REST_MS;
     }
@@ -357,6 +389,10 @@ enum tide_err tide__managed_new(struct tide_ruler *ruler, struct tide__managed *
     managed->read_again = true;
     managed->applied_ms = -REST_MS;
     *out = managed;
+    if (ruler->options.cache_path != NULL &&
+        tide__rule_cache_new(ruler->options.cache_path, ruler->options.identity_seed,
+                             &managed->cache) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
     return tide_worker_new(turn, managed, 1, &managed->worker);
 }
 
@@ -371,6 +407,7 @@ void tide__managed_free(struct tide__managed *managed)
     if (managed == NULL)
         return;
     tide_worker_free(managed->worker);
+    tide__rule_cache_free(managed->cache);
     tide_mem_free(managed);
 }
 

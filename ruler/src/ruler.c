@@ -27,9 +27,9 @@
 #define TENANT_BYTES_MAX ((uint64_t)64 << 20)
 /* and the size of those that always have room: there are at most 2000. */
 #define SMALL_BYTES_MAX ((size_t)16 << 10)
-/* After this many failures in a row, Alertmanagers are notified of alerts that could not be
- * stored. */
-#define FAILURES_MAX 3u
+/* If an evaluation has been failing for this long, Alertmanagers are notified of the alerts that it
+ * has. */
+#define FAILING_NS_MAX (1500 * NS_MS)
 /* If other rules use the memory for queries, a group is retried this many times, which takes
  * about ten seconds. */
 #define MEMORY_FAILURES_MAX 20u
@@ -84,10 +84,9 @@ static void take_copy(void *context, const struct tide_kv_entry *kv_entry)
     copy->version = kv_entry->version;
 }
 
-enum tide_err tide__kv_read(const struct tide_ruler *ruler, const char *key,
-                            struct tide__kv_copy *out, struct tide_diag *diag)
+enum tide_err tide__kv_read(const struct tide_kv *kv, const char *key, struct tide__kv_copy *out,
+                            struct tide_diag *diag)
 {
-    const struct tide_kv *kv = ruler->options.kv;
     enum tide_err err;
 
     *out = (struct tide__kv_copy){.version = 0};
@@ -140,7 +139,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     if (err != TIDE_OK)
         return err;
     tide__state_key(group, key);
-    err = tide__kv_read(ruler, key, &entry, diag);
+    err = tide__kv_read(ruler->options.kv, key, &entry, diag);
     run->state.version = entry.version;
     atomic_store_explicit(&run->stored_bytes, entry.value.len, memory_order_relaxed);
     if (err == TIDE_OK && entry.version != 0)
@@ -212,12 +211,33 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
     return sum <= TENANT_BYTES_MAX;
 }
 
+/* Writes the KV entry of a run. After an outage of the store, a conflict need not come from another
+ * ruler. An older state is then replaced, because continuing from it would repeat notifications. */
+static enum tide_err put_state(const struct tide_ruler *ruler, struct tide__run *run,
+                               struct tide_slice bytes, struct tide_diag *diag)
+{
+    const struct tide_kv *kv = ruler->options.kv;
+    struct tide__group_state *state = &run->state;
+    struct tide__group_progress stored;
+    char key[TIDE__STATE_KEY_BYTES];
+    enum tide_err err;
+
+    tide__state_key(state->group, key);
+    err = kv->put(kv->context, tide_slice_str(key), bytes, state->version, &state->version, diag);
+    if (err == TIDE_ERR_CONFLICT &&
+        tide__group_progress_read(ruler, key, &stored, NULL) == TIDE_OK &&
+        (run->has_missed_save || ((state->version | stored.version) & TIDE_KV_STANDBY) != 0) &&
+        stored.last_ns < state->eval_time_ns)
+        err =
+            kv->put(kv->context, tide_slice_str(key), bytes, stored.version, &state->version, diag);
+    run->has_missed_save = err != TIDE_OK && err != TIDE_ERR_CONFLICT;
+    return err;
+}
+
 enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
                              struct tide_diag *diag)
 {
-    const struct tide_kv *kv = ruler->options.kv;
     struct tide_buf bytes = {0};
-    char key[TIDE__STATE_KEY_BYTES];
     enum tide_err err = tide__rule_group_write(&run->state, true, &bytes);
 
     if (err == TIDE_OK && !tide__state_fits(ruler, run, bytes.len)) {
@@ -226,10 +246,8 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
         if (err == TIDE_OK && !tide__state_fits(ruler, run, bytes.len))
             err = tide_diag_err(diag, TIDE_ERR_LIMIT, "the tenant has too many alerts");
     }
-    tide__state_key(run->state.group, key);
     if (err == TIDE_OK)
-        err = kv->put(kv->context, tide_slice_str(key), tide_buf_view(&bytes), run->state.version,
-                      &run->state.version, diag);
+        err = put_state(ruler, run, tide_buf_view(&bytes), diag);
     if (err == TIDE_OK)
         atomic_store_explicit(&run->stored_bytes, bytes.len, memory_order_relaxed);
     tide_buf_deinit(&bytes);
@@ -331,18 +349,20 @@ struct tide__eval_context tide__run_eval_context(struct tide_ruler *ruler, struc
     env.queries_begun = &run->progress.steps;
     env.is_incomplete = run->is_incomplete;
     env.ruler = ruler;
+    env.drops_alert_series = run->failures > 0;
     env.waits_for_memory = run->failures < MEMORY_FAILURES_MAX;
     return env;
 }
 
 /* Evaluates the group, stores its state, and notifies Alertmanagers, in this order. So the next
- * ruler knows every alert that was sent. If the state cannot be stored for a while, alerts are sent
+ * ruler knows every alert that was sent. If the state cannot be stored, alerts are sent
  * anyway, because they may be about that failure. */
 static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
                               struct tide_diag *diag)
 {
     struct tide__eval_context env = tide__run_eval_context(ruler, run);
     enum tide_err err = TIDE_OK;
+    bool sends;
 
     /* Evaluations of a group run one at a time, in the order of their times, on its stored state.
      */
@@ -359,12 +379,12 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     tide__quarantine_end(ruler, run);
     if (err != TIDE_ERR_CANCELED)
         choose_outgoing(ruler, &run->state, eval_time_ns);
+    sends = err == TIDE_OK || tide_clock_mono_ns() - run->tried_ns >= FAILING_NS_MAX;
     if (err == TIDE_OK)
         err = tide__run_save(ruler, run, diag);
     if (err == TIDE_ERR_CONFLICT)
         run->loaded = false; /* The KV entry says where to continue. */
-    end_outgoing(ruler, &run->state,
-                 err == TIDE_OK || (err != TIDE_ERR_CONFLICT && run->failures >= FAILURES_MAX));
+    end_outgoing(ruler, &run->state, sends && err != TIDE_ERR_CONFLICT);
     return err;
 }
 
@@ -677,6 +697,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     if (ruler == NULL)
         return TIDE_ERR_NO_MEMORY;
     ruler->options = *options;
+    if (options->rules_kv == NULL)
+        ruler->options.rules_kv = options->kv;
     if (options->tenant_memory_bytes_max < TENANT_MEMORY_BYTES_MIN)
         ruler->options.tenant_memory_bytes_max = TENANT_MEMORY_BYTES_MIN;
     ruler->api_budget.memory_bytes_max = options->query_memory_bytes_max;

@@ -40,7 +40,7 @@ struct tide__kv_copy {
     uint64_t version; /* 0: there is no such entry. */
 };
 /* Reads a KV entry. The caller frees out->value, also after an error. */
-TIDE_CHECK_RESULT enum tide_err tide__kv_read(const struct tide_ruler *ruler, const char *key,
+TIDE_CHECK_RESULT enum tide_err tide__kv_read(const struct tide_kv *kv, const char *key,
                                               struct tide__kv_copy *out, struct tide_diag *diag);
 
 /* What a run knows of unfinished evaluations of its group: see crash_quarantine.c. */
@@ -92,14 +92,15 @@ struct tide__run {
     int64_t due_ns; /* Wall clock: when a thread should look at it next. */
     /* Wall clock: when it is evaluated next. Until then, it can only backfill. */
     int64_t next_ns;
-    size_t block;       /* Index of the first run in its block (scheduler.c). */
-    int64_t quiet_ns;   /* In the first run of a block: wall clock; none of them is due before. */
-    uint64_t failures;  /* Consecutive ones. */
-    int64_t tried_ns;   /* Monotonic clock: the first attempt at the current evaluation time. */
-    uint64_t slow;      /* Consecutive evaluations that took longer than the interval. */
-    uint64_t stalls;    /* Consecutive evaluation times after which it stood still, */
-    int64_t stalled_ns; /* and the last of them. */
-    bool is_unsaved;    /* Its state is too large to be stored. */
+    size_t block;         /* Index of the first run in its block (scheduler.c). */
+    int64_t quiet_ns;     /* In the first run of a block: wall clock; none of them is due before. */
+    uint64_t failures;    /* Consecutive ones. */
+    int64_t tried_ns;     /* Monotonic clock: the first attempt at the current evaluation time. */
+    uint64_t slow;        /* Consecutive evaluations that took longer than the interval. */
+    uint64_t stalls;      /* Consecutive evaluation times after which it stood still, */
+    int64_t stalled_ns;   /* and the last of them. */
+    bool has_missed_save; /* The last attempt to store its state has had no response. */
+    bool is_unsaved;      /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
     bool hands_over;       /* It has another owner, but its alerts are still sent from here. */
     bool is_incomplete;    /* See struct tide__eval_context. */
@@ -228,6 +229,7 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
 struct tide__group_progress {
     int64_t last_ns, next_ns; /* Evaluation times. Without a state: 0 and INT64_MAX. */
     bool is_backfilled;       /* It has a state, and no backfill is pending. */
+    uint64_t version;         /* Of that state; 0: there is none, or it is retired. */
 };
 /* Sets *out also after an error. Errors with diag: those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__group_progress_read(const struct tide_ruler *ruler,
@@ -365,6 +367,21 @@ TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
                                                    struct tide_arena *arena,
                                                    struct tide__managed_groups *out,
                                                    struct tide_diag *diag);
+
+/* ---- rule_cache.c: a copy of these groups on the disk. `cache` may be NULL. ---- */
+
+struct tide__rule_cache;
+
+/* Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_cache_new(const char *path, uint64_t identity_seed,
+                                                     struct tide__rule_cache **out);
+void tide__rule_cache_free(struct tide__rule_cache *cache);
+/* Copies the groups, and writes them in the background. */
+void tide__rule_cache_save(struct tide__rule_cache *cache, uint64_t version,
+                           const struct tide__managed_groups *groups);
+/* Returns the content in arena, or NULL if the file is missing, damaged or of another cluster. */
+const Ruler__ManagedCache *tide__rule_cache_load(const struct tide__rule_cache *cache,
+                                                 struct tide_arena *arena);
 
 /* ---- notifier/alert_json.c ---- */
 

@@ -46,6 +46,8 @@ struct tide__sharding {
     char own_key[sizeof(MEMBERS_PREFIX) + 16];
     uint64_t own_version;
     uint64_t files_version;
+    bool in_standby;    /* The last list of members came from a standby of the KV store. */
+    int64_t settled_ms; /* Monotonic clock: by then, all rulers are in the same list. */
     struct tide__time_range available; /* Becomes that of the ruler. */
 };
 
@@ -162,6 +164,10 @@ static void see_member(void *context, const struct tide_kv_entry *kv_entry)
         member = tide_map_add(&sharding->members, kv_entry->key, sizeof(*member));
     if (member == NULL)
         return;
+    if (sharding->in_standby != ((kv_entry->version & TIDE_KV_STANDBY) != 0)) {
+        sharding->in_standby = !sharding->in_standby;
+        sharding->settled_ms = tide_clock_mono_ms() + TIDE__RULER_GONE_MS;
+    }
     member->id = id;
     if (member->version != kv_entry->version)
         member->renewed_ms = tide_clock_mono_ms();
@@ -178,7 +184,9 @@ static void clean_members(struct tide__sharding *sharding)
     const int64_t since_ms = tide_clock_mono_ms() - FORGET_MS;
 
     TIDE_MAP_EACH (struct member, member, &sharding->members)
-        if (!member->listed) {
+        if (!member->listed && tide_clock_mono_ms() < sharding->settled_ms) {
+            member->renewed_ms = tide_clock_mono_ms(); /* It may not have failed over yet. */
+        } else if (!member->listed) {
             tide_map_remove(&sharding->members, &member->node);
             tide_mem_free(member);
         } else if (member->renewed_ms < since_ms) {
@@ -236,7 +244,7 @@ static enum tide_err sync_members(struct tide__sharding *sharding)
 /* Writes the files that this process wants, unless the cluster has them already. */
 static enum tide_err publish(struct tide__sharding *sharding, struct tide__kv_copy *current)
 {
-    const struct tide_kv *kv = sharding->ruler->options.kv;
+    const struct tide_kv *kv = sharding->ruler->options.rules_kv;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&sharding->lock);
@@ -284,10 +292,20 @@ static void apply_files(struct tide__sharding *sharding, const struct tide__kv_c
 
 static void sync_files(struct tide__sharding *sharding)
 {
+    const struct tide_ruler_options *options = &sharding->ruler->options;
     struct tide__kv_copy current;
-    enum tide_err err = tide__kv_read(sharding->ruler, FILES_KEY, &current, NULL);
+    bool lacks_files;
+    enum tide_err err;
 
-    if (err == TIDE_OK)
+    pthread_mutex_lock(&sharding->lock);
+    lacks_files = !sharding->publishes && sharding->files_version == 0;
+    pthread_mutex_unlock(&sharding->lock);
+    /* A wait for the failed shard would delay the next renewal. */
+    if (sharding->in_standby && !lacks_files)
+        return;
+    /* Stale files are better than none, but must not replace newer ones. */
+    err = tide__kv_read(lacks_files ? options->kv : options->rules_kv, FILES_KEY, &current, NULL);
+    if (err == TIDE_OK && !lacks_files)
         err = publish(sharding, &current);
     if (err == TIDE_OK && current.version != 0 && current.version != sharding->files_version)
         apply_files(sharding, &current);
@@ -314,6 +332,7 @@ static int64_t turn(void *context)
         return TIDE_WORKER_IDLE;
     if (!has_rules(sharding->ruler)) {
         sharding->ruler->missing_ms = 0; /* Rulers without rules do not report. */
+        sharding->in_standby = false;
         sync_files(sharding);
         return has_rules(sharding->ruler) ? 0 : IDLE_MS;
     }

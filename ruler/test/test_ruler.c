@@ -36,10 +36,11 @@ struct world {
     struct kv_entry kv[DOCUMENTS_MAX];
     size_t document_count;
     uint64_t versions;
-    int slow, quick; /* Queries of each tenant that have begun. */
-    bool released;   /* The slow ones may end. */
-    int failures;    /* States that are not stored yet because a shard is away. */
-    int told;        /* Requests to the Alertmanager. */
+    int slow, quick;        /* Queries of each tenant that have begun. */
+    bool released;          /* The slow ones may end. */
+    int failures;           /* States that are not stored yet because a shard is away. */
+    int told;               /* Requests to the Alertmanager. */
+    enum tide_err push_err; /* Constant. */
 };
 
 /* ---- A KV store in memory ---- */
@@ -167,9 +168,8 @@ static struct tide_routing routing(void *context)
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
-    const struct tide_push_result result = {.err = TIDE_OK};
+    const struct tide_push_result result = {.err = ((const struct world *)context)->push_err};
 
-    (void)context;
     (void)shard;
     tide_buf_deinit(bytes);
     done(done_context, &result);
@@ -209,7 +209,7 @@ static void run(struct world *w, const char *text,
                 void (*test)(struct world *w, struct tide_ruler *ruler))
 {
     const struct tide_source source = {.context = w, .select = query, .request = ask};
-    const struct tide_push_sink sink = {.routing = routing, .push = push};
+    const struct tide_push_sink sink = {.context = w, .routing = routing, .push = push};
     const struct tide_kv kv = {
         .context = w, .put = put, .remove = remove_document, .get = get, .list = list};
     struct tide_ruler_options options = {.source = &source,
@@ -344,15 +344,17 @@ static bool take_alerts(void *context, const char *body)
 
 static void alert(struct world *w, struct tide_ruler *ruler)
 {
-    add_group(ruler, "t", 0, "alert: A, expr: vector(1)");
-    wait_for(w, &w->told, 1);
+    add_group(ruler, "t", 0, "alert: A, expr: vector(time()), labels: {at: '{{ $value }}'}");
+    wait_for(w, &w->told, 2);
 }
 
-/* The Alertmanager hears of an alert once its state is stored, not only after the resend delay. */
-static void test_ruler__tells_of_alerts_when_a_shard_is_back(void **state)
+/* Each evaluation has a new alert, so the second request shows that the group goes on. */
+static void test_ruler__sends_alerts_while_nothing_can_be_stored(void **state)
 {
-    static struct world w = {
-        .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER, .failures = 1};
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER,
+                             .failures = 1000000,
+                             .push_err = TIDE_ERR_DISK_FULL};
     struct support_server server = {.take = take_alerts, .context = &w};
     char text[128];
 
@@ -698,7 +700,7 @@ int main(void)
         cmocka_unit_test(test_ruler__slow_groups_leave_a_thread_to_other_tenants),
         cmocka_unit_test(test_ruler__an_unreadable_group_stops_no_others),
         cmocka_unit_test(test_ruler__a_group_goes_on_without_an_unreadable_state),
-        cmocka_unit_test(test_ruler__tells_of_alerts_when_a_shard_is_back),
+        cmocka_unit_test(test_ruler__sends_alerts_while_nothing_can_be_stored),
         cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
         cmocka_unit_test(test_ruler__a_group_that_has_crashed_is_quarantined_at_once),
         cmocka_unit_test(test_ruler__more_slow_tenants_than_threads_stop_no_others),

@@ -17,6 +17,7 @@
 #include "tide/ruler/ruler.h"
 #include "tide/ruler/self_scrape.h"
 #include "tide/shardrpc/client.h"
+#include "tide/shardrpc/kv_failover.h"
 #include "tide/source/storage.h"
 #include "tide/tenant/usage.h"
 
@@ -52,6 +53,9 @@ struct process {
     struct tide_querier *querier;
     struct tide_shard_client kv_client;
     struct tide_kv kv;
+    struct tide_shard_client stale_kv_client;
+    struct tide_kv stale_kv; /* The same store, which can also be read without a quorum. */
+    struct tide_kv_failover *kv_failover; /* NULL without a cluster. */
     struct tide_metric_usage *usage;
     struct tide_ruler *ruler;          /* NULL: this process has no rules. */
     struct tide_backup_api *backup;    /* NULL without the role of a querier. */

@@ -291,6 +291,9 @@ static void make_kv(struct process *process)
                              ? tide_ingester_shard_client(process->ingester)
                              : (struct tide_shard_client){.view = member_view(process->member)};
     process->kv = tide_shard_client_kv(&process->kv_client);
+    process->stale_kv_client = process->kv_client;
+    process->stale_kv_client.allows_stale = true;
+    process->stale_kv = tide_shard_client_kv(&process->stale_kv_client);
 }
 
 static enum tide_err make_engine(struct process *process)
@@ -357,7 +360,7 @@ static enum tide_err make_querier(struct process *process)
         .others = process_peers(process)};
 
     process->dashboards =
-        (struct tide_dashboards){&process->kv, c->dashboards_directory, c->dashboards_tenant};
+        (struct tide_dashboards){&process->stale_kv, c->dashboards_directory, c->dashboards_tenant};
     return tide_querier_new(&options, &process->querier);
 }
 

@@ -22,7 +22,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     const struct config *c = process->config;
     const bool is_shared = process->member != NULL;
     const bool has_tls = process->auth != NULL && tide_auth_has_tls(process->auth);
-    char address[TIDE_CLUSTER_ADDRESS_BYTES], crash_path[4200];
+    char address[TIDE_CLUSTER_ADDRESS_BYTES], crash_path[4200], cache_path[4200];
     struct tide_ruler_settings *settings = NULL;
     struct tide_ruler_options options = {
         .engine = process->engine,
@@ -31,6 +31,9 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .sink = process->sink,
         .identity_seed = process->identity_seed,
         .kv = &process->kv,
+        .rules_kv = &process->kv,
+        .stale_rules_kv = is_shared ? &process->stale_kv : NULL,
+        .cache_path = is_shared && (c->roles & CONFIG_ROLE_RULER) != 0 ? cache_path : NULL,
         .is_shared = is_shared,
         .evaluates = (c->roles & CONFIG_ROLE_RULER) != 0,
         /* In a cluster, evaluations mostly wait for others. One more is kept for other tenants. */
@@ -48,10 +51,16 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     if (err != TIDE_OK)
         return err;
     (void)snprintf(crash_path, sizeof(crash_path), "%s/ruler-crash", c->data_dir);
+    (void)snprintf(cache_path, sizeof(cache_path), "%s/ruler-groups", c->data_dir);
     member_address_write(c->http_listen, address);
     (void)snprintf(options.url, sizeof(options.url), "%s://%s", has_tls ? "https" : "http",
                    address);
-    err = tide_ruler_new(&options, settings, &process->ruler, diag);
+    if (is_shared)
+        err = tide_kv_failover_new(member_view(process->member), &process->kv_failover);
+    if (process->kv_failover != NULL)
+        options.kv = tide_kv_failover_kv(process->kv_failover);
+    if (err == TIDE_OK)
+        err = tide_ruler_new(&options, settings, &process->ruler, diag);
     if (err != TIDE_OK)
         tide_ruler_settings_free(settings);
     return err;

@@ -209,6 +209,7 @@ static void stop_all(struct process *process)
     tide_traces_engine_free(process->traces_engine);
     tide_logs_engine_free(process->logs_engine);
     tide_engine_free(process->engine);
+    tide_kv_failover_free(process->kv_failover);
     tide_metric_usage_free(process->usage);
     tide_admin_free(process->admin);
     tide_storage_free(process->storage);

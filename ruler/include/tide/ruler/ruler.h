@@ -74,9 +74,15 @@ struct tide_ruler_options {
     const struct tide_source *source; /* Heads and blocks. */
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
-    const struct tide_kv *kv; /* Stores the state of the groups. */
-    bool is_shared;           /* Other processes have rulers, too: they share the groups. */
-    bool evaluates;           /* If not, the ruler only serves the API. */
+    const struct tide_kv *kv; /* Stores the state of groups and rulers. It may have a standby. */
+    const struct tide_kv *rules_kv; /* The same store without a standby, for rules. NULL: kv. */
+    /* If rules_kv is unavailable at the start, the rules come from stale reads of it, or from a
+     * file in which the ruler keeps a copy. Either may be NULL. The path is only borrowed by
+     * tide_ruler_new(). */
+    const struct tide_kv *stale_rules_kv;
+    const char *cache_path;
+    bool is_shared; /* Other processes have rulers, too: they share the groups. */
+    bool evaluates; /* If not, the ruler only serves the API. */
     uint32_t
         threads; /* At least 2. One tenant never has all of them. Spare threads are additional. */
     int64_t query_timeout_ms;
