@@ -107,7 +107,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Shards without a leader are unavailable for writes and queries", runbook: "docs/alerts.md#tidemarknoleader"}
       - alert: TidemarkNodeUnhealthy
-        expr: tide_raft_node_fault{cause!="recovering"} > 0
+        expr: tide_raft_node_fault{cause!~"recovering|apply_slow"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The ingester {{ $labels.instance }} avoids leadership: {{ $labels.cause }}", runbook: "docs/alerts.md#tidemarknodeunhealthy"}
@@ -116,8 +116,18 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "No ingester has room for the replicas of {{ $value }} shards", runbook: "docs/alerts.md#tidemarkinsufficientcapacity"}
+      - alert: TidemarkNodeUnreachable
+        expr: max(tide_cluster_alarm{alarm="unreachable_node"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Processes cannot connect to a running ingester", runbook: "docs/alerts.md#tidemarknodeunreachable"}
+      - alert: TidemarkClusterIDMismatch
+        expr: tide_cluster_alarm{alarm="cluster_id_mismatch"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} may have created a second cluster", runbook: "docs/alerts.md#tidemarkclusteridmismatch"}
       - alert: TidemarkClusterAlarm
-        expr: max by (alarm) (tide_cluster_alarm{alarm!="deleted_samples"}) > 0
+        expr: max by (alarm) (tide_cluster_alarm{alarm!~"deleted_samples|unreachable_node|cluster_id_mismatch"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The cluster reports {{ $labels.alarm }}", runbook: "docs/alerts.md#tidemarkclusteralarm"}

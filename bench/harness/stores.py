@@ -34,6 +34,7 @@ class Setup:
     env: dict = dataclasses.field(default_factory=dict)  # Further environment variables of Tidemark.
     rule_files: tuple = ()
     scrape_configs: tuple = ()  # Of Prometheus.
+    make_cluster: object = cluster.Cluster  # Takes the numbers of processes.
     sparse: bool = False  # Series have at most a sample a day.
 
 
@@ -216,7 +217,7 @@ class TidemarkCluster(Tidemark):
     def make_nodes(self, setup, options):
         nodes, ingesters = int(options.pop("nodes", 0)), int(options.pop("ingesters", 3))
         counts = (0, 0, 0, nodes) if nodes else (ingesters, 1, 1)
-        self.cluster = cluster.Cluster(*counts)
+        self.cluster = setup.make_cluster(*counts)
         self.setup, self.options = setup, options
         ordered = sorted(self.cluster.nodes.values(), key=lambda node: node.role != "distributor")
         return [self.configure(node, setup, options) for node in ordered]

@@ -3,7 +3,10 @@
 The samples are those of an hour, and their series are new. The dashboard has four graphs over that hour. The counts
 hardly depend on the load of the machine, so they show small differences between two programs:
 
-  bench/run.py instructions --store tidemark:program=OLD,tidemark:program=NEW"""
+  bench/run.py instructions --store tidemark:program=OLD,tidemark:program=NEW
+  bench/run.py instructions --store cluster:nodes=3:shards=3:program=OLD,cluster:nodes=3:shards=3:program=NEW
+
+A cluster counts all its processes, with their heartbeats. These grow with the time, so use an idle machine."""
 import pathlib
 import re
 import tempfile

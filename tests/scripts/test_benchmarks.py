@@ -18,7 +18,7 @@ ARGUMENTS = {
     "cluster_overhead": f"--store tidemark,{CLUSTER}",
     "cluster_scaling": "--store cluster",
     "compaction": "--loads tenants daily-dense churn",
-    "gray_failure": f"--store {CLUSTER}:nodes=3",
+    "gray_failure": f"--store {CLUSTER}:nodes=3 --faults disk_stalled",
     "idle": f"--store {CLUSTER}",
     "ingester_replacement": f"--store {CLUSTER}",
     "ingester_restart": f"--store {CLUSTER}",
