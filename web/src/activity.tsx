@@ -54,6 +54,10 @@ interface Sender {
   requestsFailed: number;
   samplesStored: number;
   samplesRefused: number;
+  entriesStored: number;
+  entriesRefused: number;
+  spansStored: number;
+  spansRefused: number;
   bytes: number;
   last: number;
   lastError?: string;
@@ -186,6 +190,8 @@ const PAST: Column<Past>[] = [
   { title: "memory", number: true, by: (one) => one.memoryPeakBytes, cell: (one) => bytesText(one.memoryPeakBytes) },
   { title: "last", number: true, by: (one) => one.last, cell: (one) => timeText(one.last).slice(5) },
 ];
+const itemsStored = (one: Sender) => one.samplesStored + one.entriesStored + one.spansStored;
+const itemsRefused = (one: Sender) => one.samplesRefused + one.entriesRefused + one.spansRefused;
 const SENDERS: Column<Sender>[] = [
   {
     title: "sender",
@@ -208,13 +214,8 @@ const SENDERS: Column<Sender>[] = [
     by: (one) => one.requestsRefused + one.requestsFailed,
     cell: (one) => countText(one.requestsRefused + one.requestsFailed),
   },
-  {
-    title: "samples stored",
-    number: true,
-    by: (one) => one.samplesStored,
-    cell: (one) => numberText(one.samplesStored),
-  },
-  { title: "refused", number: true, by: (one) => one.samplesRefused, cell: (one) => numberText(one.samplesRefused) },
+  { title: "items stored", number: true, by: itemsStored, cell: (one) => numberText(itemsStored(one)) },
+  { title: "refused", number: true, by: itemsRefused, cell: (one) => numberText(itemsRefused(one)) },
   { title: "size", number: true, by: (one) => one.bytes, cell: (one) => bytesText(one.bytes) },
   { title: "last", number: true, by: (one) => one.last, cell: (one) => timeText(one.last).slice(5) },
 ];
@@ -269,6 +270,10 @@ export function ActivityPage() {
     "requestsFailed",
     "samplesStored",
     "samplesRefused",
+    "entriesStored",
+    "entriesRefused",
+    "spansStored",
+    "spansRefused",
     "bytes",
   ]);
   return (
