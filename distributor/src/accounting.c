@@ -155,16 +155,34 @@ static void print(const struct family *family, const struct tenant *tenant,
     }
 }
 
+/* Copies the table, so that writes do not wait while it is printed. Returns false if there is no
+ * memory. */
+static bool snapshot(struct tide__accounting *accounting, struct tide_map *out)
+{
+    bool is_complete;
+
+    pthread_mutex_lock(&accounting->lock);
+    TIDE_MAP_EACH (const struct tenant, tenant, &accounting->tenants) {
+        struct tenant *copy = tide_map_add(out, tenant->node.key, sizeof(*copy));
+
+        if (copy != NULL)
+            memcpy(copy->counters, tenant->counters, sizeof(copy->counters));
+    }
+    is_complete = out->count == accounting->tenants.count;
+    pthread_mutex_unlock(&accounting->lock);
+    return is_complete;
+}
+
 void tide__accounting_collect(void *context, struct tide_buf *out)
 {
-    struct tide__accounting *accounting = context;
+    struct tide_map tenants = {0};
 
-    pthread_mutex_lock(&accounting->lock); /* For all families, so that each scrape adds up. */
+    out->failed |= !snapshot(context, &tenants);
     for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++) {
         tide_metrics_family(out, families[i].name, "counter", families[i].help);
-        TIDE_MAP_EACH (const struct tenant, tenant, &accounting->tenants)
+        TIDE_MAP_EACH (const struct tenant, tenant, &tenants)
             for (int signal = 0; signal <= TIDE_SIGNALS; signal++)
                 print(&families[i], tenant, (enum tide_signal_id)signal, out);
     }
-    pthread_mutex_unlock(&accounting->lock);
+    tide_map_clear(&tenants, tide_mem_free);
 }

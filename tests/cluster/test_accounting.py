@@ -22,6 +22,7 @@ NOW_MS, NOW_NS = NOW_S * 1000, NOW_S * 10**9
 DAY_MS, DAY_NS = 86400 * 1000, 86400 * 10**9
 JSON, PROTOBUF = "application/json", "application/x-protobuf"
 CONFIG = """write: {max_recv_msg_size: 16KiB}
+ha: {replica_label: replica, cluster_label: cluster}
 write_relabel_configs: [{source_labels: [__name__], regex: unwanted, action: drop}]
 limits: {tenants: [{name: slow, ingestion_rate: 1, ingestion_burst_size: 1}]}
 """
@@ -84,6 +85,11 @@ class Accounting:
         for fields_of_point in "a=1", "a=2,b=2,c=2":
             logs.post(self.first, "/write", "m %s %d" % (fields_of_point, NOW_NS), tenant="passes")
         self.assertEqual(self.counts("passes", "metrics"), dict(received=4, stored=4))
+
+    def test_the_samples_of_a_second_ha_replica_are_duplicates(self):
+        for n, node in enumerate((self.first, self.second)):
+            node.write(v1_series({"__name__": "a", "cluster": "c", "replica": str(n)}, [(NOW_MS + n, 1.0)]), tenant="h")
+        self.assertEqual(self.counts("h", "metrics"), dict(received=2, stored=1, duplicate=1))
 
     def test_log_entries(self):
         entries = [(NOW_NS, "a"), (NOW_NS, "a"), (NOW_NS, "b"), (NOW_NS + DAY_NS, "c")]
@@ -188,8 +194,16 @@ class OneProcess(Accounting, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.grpc = "127.0.0.1:%d" % free_port()
-        tide = cls.enterClassContext(Tidemark(config=CONFIG + "otlp: {grpc_listen: '%s'}" % cls.grpc))
+        tide = cls.enterClassContext(
+            Tidemark(config=CONFIG + "otlp: {delta: cumulative, grpc_listen: '%s'}" % cls.grpc)
+        )
         cls.first = cls.second = cls.querier = tide
+
+    def test_a_retried_delta_is_a_duplicate(self):
+        delta = message({1: "orders", 7: message({1: message({3: Fixed64(NOW_NS), 6: Fixed64(1)}), 2: 1})})
+        for _ in range(2):
+            logs.post(self.first, "/v1/metrics", message({1: message({2: message({2: delta})})}), PROTOBUF, tenant="d")
+        self.assertEqual(self.counts("d", "metrics"), dict(received=2, stored=1, duplicate=1))
 
     def test_a_call_of_grpc_that_is_too_large(self):
         with Connection(self.grpc) as connection:
@@ -227,8 +241,33 @@ class InACluster(Accounting, unittest.TestCase):
         # Without replicas no leader changes, after which a distributor would repeat a push by itself.
         cluster = cls.enterClassContext(Cluster(ingesters=2, queriers=1, shards=4, replication=1, more=CONFIG))
         cluster.wait_settled()
+        cls.cluster, cls.ingester = cluster, cluster.ingesters[1]
         cls.first, cls.second = cluster.distributors
         (cls.querier,) = cluster.queriers
+
+    def test_writes_during_an_outage_count_as_stored_once(self):
+        def send_all():
+            writes = [
+                lambda: self.first.write(
+                    b"".join(v1_series({"__name__": "a%d" % n}, [(NOW_MS, 1.0)]) for n in range(50)), tenant="o"
+                ),
+                lambda: logs.push(self.first, [({"app": str(n)}, [(NOW_NS, "x")]) for n in range(50)], "o"),
+                lambda: traces.push(self.first, [traces.Span(n + 1, 1, NOW_NS) for n in range(50)], "o"),
+            ]
+            with concurrent.futures.ThreadPoolExecutor(3) as pool:
+                return list(pool.map(lambda write: write().status, writes))
+
+        self.ingester.kill()
+        self.assertEqual(send_all(), [503] * 3)
+        self.ingester.start()
+        self.cluster.wait_ready()
+        self.cluster.wait_settled()
+        wait_until(lambda: max(send_all()) < 300)
+        for signal in "metrics", "logs", "traces":
+            counts = self.counts("o", signal)
+            self.assertEqual((counts["stored"], counts["received"] % 50), (50, 0), counts)
+            self.assertEqual(counts["received"], 50 + counts.get("duplicate", 0) + counts["unavailable"])
+            self.assertIn("unavailable requests", counts)
 
 
 if __name__ == "__main__":
