@@ -101,6 +101,10 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "No ingester has an intact copy of some blocks", runbook: "docs/alerts.md#tidemarkblockslost"}
+      - alert: TidemarkSpanMetricsOverflow
+        expr: increase(tide_span_metrics_overflows_total[15m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Span metrics are at a limit, and lack the names of some operations", runbook: "docs/alerts.md#tidemarkspanmetricsoverflow"}
       - alert: TidemarkNoLeader
         expr: max(tide_cluster_leaderless_shards) > 0
         for: 1m

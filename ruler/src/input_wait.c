@@ -10,6 +10,8 @@
  * waits for the timeout. */
 #define DELAYS_EVERY_MS 10000
 #define DELAYS_TIMEOUT_MS 2000
+/* After the wait for spans, their counts take 2 s to be added up. The rest is for the write. */
+#define SPAN_METRICS_WRITE_MS 5000
 
 /* ---- Samples ---- */
 
@@ -57,10 +59,27 @@ static uint64_t delays_of(struct tide_ruler *ruler, struct tide_slice tenant)
     return delays;
 }
 
+/* Returns how long after their time the span metrics that a group reads are stored, or 0. They do
+ * not count in the usual delays, for which all groups of a tenant wait. */
+static int64_t span_metrics_delay_ms(const struct tide_ruler *ruler,
+                                     const struct tide__group *group)
+{
+    const int64_t interval_ms =
+        tide_limits_get(ruler->options.tenant_limits, group->tenant).span_metrics_interval_ms;
+
+    /* A search in the text also finds the names in regular expressions. */
+    for (size_t i = 0; interval_ms > 0 && i < group->rule_count; i++)
+        if (tide_slice_find(group->rules[i].expr, TIDE_SLICE("traces_span")) != SIZE_MAX ||
+            tide_slice_find(group->rules[i].expr, TIDE_SLICE("traces_service_graph")) != SIZE_MAX)
+            return tide_span_metrics_wait_ms(interval_ms) + SPAN_METRICS_WRITE_MS;
+    return 0;
+}
+
 int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__group *group,
                                 bool *is_incomplete)
 {
     const int64_t max_ms = ruler->settings->wait_ms;
+    const int64_t min_ms = max_ms > 0 ? span_metrics_delay_ms(ruler, group) : 0;
     /* Shards do not measure the delay of logs, which most senders batch for some seconds. */
     int64_t wait_ms = group->reads_logs ? max_ms : 0;
     uint64_t delays = wait_ms == max_ms ? 0 : delays_of(ruler, group->tenant);
@@ -72,6 +91,7 @@ int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__gro
         else if ((delays & 1) != 0) /* Waiting is of no use for samples that come later still. */
             *is_incomplete = delay_ms > group->offset_ms;
     }
+    wait_ms = wait_ms > min_ms ? wait_ms : min_ms;
     return wait_ms > group->offset_ms ? wait_ms - group->offset_ms : 0;
 }
 

@@ -192,6 +192,21 @@ static void test_input_wait__groups_wait_for_usual_delays_within_the_limit(void 
     assert_int_equal(tide__ingestion_wait_ms(&w->ruler, group, is_incomplete), 9000);
 }
 
+static void test_input_wait__groups_wait_for_the_span_metrics_that_they_read(void **state)
+{
+    const struct tide_limits_table table = {.others.span_metrics_interval_ms = 15000};
+    struct world *w = *state;
+    struct tide__group *group = w->file.groups;
+    bool is_incomplete;
+
+    assert_int_equal(tide_limits_new(&w->ruler.options.tenant_limits), TIDE_OK);
+    assert_int_equal(tide_limits_set(w->ruler.options.tenant_limits, &table), TIDE_OK);
+    assert_int_equal(tide__ingestion_wait_ms(&w->ruler, group, &is_incomplete), 0);
+    group->rules[0].expr = TIDE_SLICE("rate(traces_spanmetrics_calls_total[1m])");
+    assert_int_equal(tide__ingestion_wait_ms(&w->ruler, group, &is_incomplete), 15000);
+    tide_limits_free(w->ruler.options.tenant_limits);
+}
+
 static void test_input_wait__silent_shards_delay_one_group_only(void **state)
 {
     struct world *w = *state;
@@ -556,6 +571,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_input_wait__groups_wait_for_usual_delays_within_the_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_input_wait__groups_wait_for_the_span_metrics_that_they_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_input_wait__silent_shards_delay_one_group_only, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_outage__alerts_wait_for_a_sender_that_is_away, setup,

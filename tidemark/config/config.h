@@ -59,6 +59,7 @@ struct config_tenant {
     const struct config_value *retention_selectors, *logs_retention_selectors, *blocked_queries,
         *relabel_configs;
     const char *ha_replica_label, *ha_cluster_label;
+    struct config_strings span_metrics_dimensions;
 };
 
 /* A validated configuration. keys.c says what each member means; an unset string is NULL. */

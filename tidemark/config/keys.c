@@ -6,6 +6,7 @@
 
 #include "tide/cluster/map.h"
 #include "tide/compactor/compactor.h"
+#include "tide/tracemodel/span_metrics.h"
 
 #include <stddef.h>
 
@@ -481,13 +482,27 @@ static const struct config_key keys[] = {
     {"span_metrics.max_label_sets", CONFIG_INTEGER, LIMIT(span_metrics_label_sets_max), "5000",
      SHARED,
      .help = "The maximum number of label sets in the span metrics and the service graph of a "
-             "tenant. Each has 34 series. Further ones are counted in overflow series.",
+             "tenant. Each has 35 or 36 series, which count towards no other limit. Further ones "
+             "are counted in overflow series.",
      .tenant = "span_metrics_max_label_sets", .min = 1, .max = 20000,
      .also_known_as = "max_active_series aggregation_cardinality_limit"},
+    {"span_metrics.max_label_sets_per_service", CONFIG_INTEGER,
+     LIMIT(span_metrics_service_label_sets_max), "500", SHARED,
+     .help = "The maximum number of label sets for the operations of one service, and for its "
+             "calls. Further ones are counted in overflow series of that service.",
+     .tenant = "span_metrics_max_label_sets_per_service", .min = 1, .max = 20000},
+    {"span_metrics.dimensions", CONFIG_STRINGS, AT(defaults.span_metrics_dimensions), NULL, SHARED,
+     .help = "Attributes of spans or resources that become labels of span metrics, such as "
+             "`http.route`. A tenant's list replaces the global one.",
+     .tenant = "span_metrics_dimensions", .max = TIDE_SPAN_DIMENSIONS_MAX},
+    {"span_metrics.extrapolate", CONFIG_BOOL, LIMIT(span_metrics_extrapolates), "true", SHARED,
+     .help = "Counts a sampled span for all spans that it represents, by the sampling threshold "
+             "in its trace state.",
+     .tenant = "span_metrics_extrapolate", .also_known_as = "enable_tracestate_span_multiplier"},
     {"span_metrics.remembered_spans", CONFIG_INTEGER, LIMIT(span_metrics_spans_remembered),
      "1500000", SHARED,
      .help = "How many of a tenant's latest spans the shards remember together, to count a "
-             "retried span once and to pair the ends of a call. Each takes about 64 bytes.",
+             "retried span once and to pair the ends of a call. Each takes about 100 bytes.",
      .tenant = "span_metrics_remembered_spans", .min = 1000, .max = 100000000},
 
     /* ---- self_scrape, tracing ---- */
@@ -596,7 +611,8 @@ static const struct config_key keys[] = {
      .also_known_as = "rule_query_offset"},
     {"ruler.max_ingestion_wait", CONFIG_DURATION, NO_MEMBER, "10s", RULER,
      .help = "How long an evaluation may wait for samples that usually arrive late, at most 30s. "
-             "Groups that read logs always wait this long.",
+             "Groups that read logs always wait this long. Those that read span metrics wait until "
+             "these are written, unless this is 0.",
      .also_known_as = "wait_max"},
     {"ruler.backfill_window", CONFIG_DURATION, NO_MEMBER, "1d", RULER,
      .help = "How far back a new objective is backfilled.",

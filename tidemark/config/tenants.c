@@ -5,6 +5,7 @@
 #include "tide/base/regex.h"
 #include "tide/tenant/tenant.h"
 #include "tide/traceblock/sampling.h"
+#include "tide/tracemodel/span_metrics.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -225,6 +226,26 @@ static enum tide_err resolve_blocked(const struct config *c, const struct config
     return TIDE_OK;
 }
 
+/* name is that of the key in `values`. */
+static enum tide_err resolve_dimensions(struct config *c, const struct config_values *values,
+                                        const char *name, struct config_strings keys,
+                                        struct tide_slice *out, struct tide_diag *diag)
+{
+    struct tide_span_dimensions dimensions;
+    struct tide_diag cause = {{0}};
+    struct tide_buf packed = {0};
+    enum tide_err err;
+
+    for (size_t i = 0; i < keys.count; i++)
+        tide_buf_bytes(&packed, tide_slice_str(keys.items[i]));
+    *out = tide_arena_copy(c->arena, tide_buf_view(&packed));
+    err = out->ptr == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&packed);
+    tide_buf_deinit(&packed);
+    if (err == TIDE_OK && !tide_span_dimensions_read(*out, &dimensions, &cause))
+        return config_fail(values, name, diag, "%s", cause.text);
+    return err;
+}
+
 /* Tidemark's own metrics are exempt from the global series limits: no client writes to their
  * tenant, and alerts would be silent without some of them. */
 static struct tide_tenant_limits inherited_limits(const struct config *c, const char *tenant)
@@ -273,7 +294,8 @@ static enum tide_err resolve_tenant(struct config *c, const struct config_values
     const char *name = config_given(values, "name")->text;
     struct config_tenant tenant = {.limits = inherited_limits(c, name),
                                    .retention = c->defaults.retention,
-                                   .trace_sampling = c->defaults.trace_sampling};
+                                   .trace_sampling = c->defaults.trace_sampling,
+                                   .span_metrics_dimensions = c->defaults.span_metrics_dimensions};
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
@@ -283,6 +305,9 @@ static enum tide_err resolve_tenant(struct config *c, const struct config_values
     *limits = (struct tide_limits_override){
         .tenant = tide_slice_str(name), .limits = tenant.limits, .blocked = c->limits.blocked};
     err = resolve_blocked(c, tenant.blocked_queries, &limits->blocked, diag);
+    if (err == TIDE_OK)
+        err = resolve_dimensions(c, values, "span_metrics_dimensions",
+                                 tenant.span_metrics_dimensions, &limits->dimensions, diag);
     return err == TIDE_OK ? resolve_retention(c, values, &tenant, retention, diag) : err;
 }
 
@@ -316,6 +341,9 @@ enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
         err = resolve_sampling(c, c->values, &c->defaults, &c->selectors, diag);
     if (err == TIDE_OK)
         err = resolve_blocked(c, c->defaults.blocked_queries, &c->limits.blocked, diag);
+    if (err == TIDE_OK)
+        err = resolve_dimensions(c, c->values, "span_metrics.dimensions",
+                                 c->defaults.span_metrics_dimensions, &c->limits.dimensions, diag);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         err = resolve_tenant(c, &c->tenant_overrides->items[i], &c->tenants[i], &limits[i], diag);
         has_self = has_self || tide_slice_eq(limits[i].tenant, self);

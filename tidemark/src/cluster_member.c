@@ -227,7 +227,9 @@ static enum tide_err open_remote(struct member *member)
     if (err == TIDE_OK &&
         ((member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0 || member->config->tracing_store))
         err = tide_push_client_new(&sink, &member->bulk_sink);
-    if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
+    /* Ingesters look for the span metrics of Collectors. */
+    if (err == TIDE_OK && (member->config->roles &
+                           (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER | CONFIG_ROLE_INGESTER)) != 0)
         err = tide_cluster_source_new(&source, &member->source);
     return err;
 }

@@ -30,6 +30,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .source = process->source,
         .sink = process->sink,
         .identity_seed = process->identity_seed,
+        .tenant_limits = cluster_settings_limits(process->cluster_settings),
         .kv = &process->kv,
         .rules_kv = &process->kv,
         .stale_rules_kv = is_shared ? &process->stale_kv : NULL,

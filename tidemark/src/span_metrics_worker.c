@@ -43,6 +43,7 @@ enum tide_err process_span_metrics_start(struct process *process)
 {
     const struct tide_span_generator_options options = {
         .sink = process->sink,
+        .source = process->source,
         .identity_seed = process->identity_seed,
         .context = process->member == NULL ? process->ingester : member_ingester(process->member),
         .each_state = tide_traces_each_span_metrics};

@@ -54,9 +54,14 @@ static enum tide_err stage(struct tide_distributor *distributor, struct tide__bu
     struct tide__traces_batch *batch = (struct tide__traces_batch *)base;
     const struct tide_tenant_limits own =
         tide_limits_get(distributor->options.tenant_limits, body->tenant);
+    const struct tide_slice dimensions =
+        tide_limits_dimensions(distributor->options.tenant_limits, body->tenant, base->arena);
     enum tide_err err;
 
-    batch->span_metrics = tide_span_metrics_settings_of(&own, base->rules.routing->count);
+    if (dimensions.ptr == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    batch->span_metrics =
+        tide_span_metrics_settings_of(&own, dimensions, base->rules.routing->count);
     ((const struct tide__traces_body *)body)->decode(batch, bytes);
     err = base->err == TIDE_OK ? tide__traces_batch_encode(batch, sink, context) : base->err;
     tide__traces_batch_clear(batch);

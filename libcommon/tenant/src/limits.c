@@ -118,13 +118,15 @@ static enum tide_err copy(const struct tide_limits_table *table, struct content 
     if (out->arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     tenants = tide_arena_new_array(out->arena, table->count + 1, sizeof(*tenants));
-    if (tenants == NULL)
+    out->table.dimensions = tide_arena_copy(out->arena, table->dimensions);
+    if (tenants == NULL || out->table.dimensions.ptr == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = copy_blocked(out, &out->table.blocked);
     for (size_t i = 0; err == TIDE_OK && i < table->count; i++) {
         tenants[i] = table->tenants[i];
         tenants[i].tenant = tide_arena_copy(out->arena, table->tenants[i].tenant);
-        if (tenants[i].tenant.ptr == NULL)
+        tenants[i].dimensions = tide_arena_copy(out->arena, table->tenants[i].dimensions);
+        if (tenants[i].tenant.ptr == NULL || tenants[i].dimensions.ptr == NULL)
             err = TIDE_ERR_NO_MEMORY;
         else if (is_common(&tenants[i].blocked, table))
             tenants[i].blocked = out->table.blocked;
@@ -164,6 +166,22 @@ struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tid
     found = *tide_limits_find(&limits->content.table, tenant);
     pthread_rwlock_unlock(&limits->lock);
     return found;
+}
+
+struct tide_slice tide_limits_dimensions(struct tide_limits *limits, struct tide_slice tenant,
+                                         struct tide_arena *arena)
+{
+    const struct tide_limits_override *found;
+    struct tide_slice dimensions;
+
+    if (limits == NULL)
+        return TIDE_SLICE("");
+    pthread_rwlock_rdlock(&limits->lock);
+    found = find(&limits->content.table, tenant);
+    dimensions = tide_arena_copy(arena, found == NULL ? limits->content.table.dimensions
+                                                      : found->dimensions);
+    pthread_rwlock_unlock(&limits->lock);
+    return dimensions;
 }
 
 static const struct tide_blocked_queries *blocked_of(const struct tide_limits *limits,

@@ -101,9 +101,11 @@ static void count_span(struct traffic *t, const struct tide_simulated_span *span
 
     registry_add(&t->span_metrics, &span_calls, labels, 1);
     registry_observe(&t->span_metrics, &span_latency, labels, span);
-    if (!tide_span_kind_is_inbound(span->kind))
+    if (span->kind == TIDE_SPAN_KIND_CLIENT && span->operation->protocol == TIDE_CALL_DATABASE) {
+        call = (struct label_values){{service, "postgresql", "database"}};
+    } else if (!tide_span_kind_is_inbound(span->kind)) {
         return;
-    if (span->parent_id != 0) { /* The span of the caller is the one before. */
+    } else if (span->parent_id != 0) { /* The span of the caller is the one before. */
         call.items[0] = t->shop.services[span[-1].service];
         call.items[2] = span->kind == TIDE_SPAN_KIND_CONSUMER ? "messaging_system" : NULL;
     }

@@ -14,8 +14,9 @@ function requests(metric: string, by: string, window: number, service?: string):
 export const rateQuery = (window: number, service?: string, by = ""): string =>
   requests("traces_spanmetrics_calls_total", [by, "status_code"].filter(Boolean).join(", "), window, service);
 
-/** A quantile of the duration in seconds, by service and the labels in `by`. */
+/** A quantile of the duration in seconds, by service and the labels in `by`. Older data has no native histogram. */
 export const latencyQuery = (quantile: number, window: number, service?: string, by = ""): string =>
+  `histogram_quantile(${quantile}, ${requests("traces_spanmetrics_latency", by, window, service)}) >= 0 or ` +
   `histogram_quantile(${quantile}, ${requests("traces_spanmetrics_latency_bucket", [by, "le"].filter(Boolean).join(", "), window, service)})`;
 
 export const exemplarQuery = (service: string): string =>

@@ -9,6 +9,7 @@
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
 #include "tide/signal/kv.h"
+#include "tide/tenant/limits.h"
 
 /* The section `ruler` of a configuration file: docs/configuration-reference.md. */
 struct tide_ruler_settings;
@@ -81,6 +82,7 @@ struct tide_ruler_options {
      * tide_ruler_new(). */
     const struct tide_kv *stale_rules_kv;
     const char *cache_path;
+    struct tide_limits *tenant_limits; /* For the interval of span metrics. May be NULL. */
     bool is_shared; /* Other processes have rulers, too: they share the groups. */
     bool evaluates; /* If not, the ruler only serves the API. */
     uint32_t

@@ -6,8 +6,10 @@
 /* Bits that say which parts follow the samples. */
 #define PART_DEFERRED 1u
 #define PART_UNUSED 2u
-#define PART_TABLE(table) (4u << (table))
-#define PART_EVICTED PART_TABLE(TENANT_TABLES)
+#define PART_EVICTED 32u
+#define PART_TABLE(table)                                                                          \
+    (((table) <= TABLE_IDLE ? 4u : 8u) << (table)) /* Around PART_EVICTED.                         \
+                                                    */
 
 /* ---- Writing ---- */
 
@@ -133,7 +135,7 @@ static enum tide_err restore_deferred(struct tenant *tenant, struct tide_reader 
 static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
                                    struct tide_diag *diag)
 {
-    const uint8_t parts = tide_get_kind(r, 2 * PART_EVICTED - 1);
+    const uint8_t parts = tide_get_kind(r, PART_TABLE(TENANT_TABLES) - 1);
     const uint32_t refs = tide_head_ref_count(tenant->head);
     enum tide_err err = (parts & PART_UNUSED) != 0 ? TIDE_ERR_CORRUPT : tide_get_ok(r);
 
@@ -142,6 +144,7 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((parts & PART_TABLE(i)) != 0)
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r), refs);
+    tide__exempt_recount(tenant);
     if (err == TIDE_OK && (parts & PART_EVICTED) != 0)
         err = tide__evicted_restore(tenant, tide_get_bytes(r));
     return err;

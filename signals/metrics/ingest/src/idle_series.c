@@ -101,6 +101,7 @@ static void prune(struct tenant *tenant)
 {
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_prune(&tenant->tables[i], tenant->head);
+    tide__exempt_recount(tenant);
 }
 
 static enum tide_err truncate_head(struct tenant *tenant, int64_t before_ms)
@@ -125,9 +126,12 @@ enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
 
 enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        if (tide__series_table_find(&tenant->tables[TABLE_EXEMPT], refs[i]) != NULL)
+            atomic_fetch_sub_explicit(&tenant->exempt_count, 1, memory_order_relaxed);
         for (size_t k = 0; k < TENANT_TABLES; k++)
             tide__series_table_remove(&tenant->tables[k], refs[i]);
+    }
     return tide_head_remove(tenant->head, refs, count);
 }
 

@@ -57,6 +57,7 @@ enum tenant_table {
     TABLE_HA,     /* HA deduplication: ha_tracker.c. */
     TABLE_DELTAS, /* Sums of deltas: delta_to_cumulative.c. */
     TABLE_IDLE,   /* Series that stay without samples: idle_series.c. */
+    TABLE_EXEMPT, /* Series that count towards no limit: new_series.c. */
     TENANT_TABLES
 };
 
@@ -74,6 +75,8 @@ struct tenant {
     struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
     struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
+    /* The items of TABLE_EXEMPT. Relaxed: it orders nothing, and only the applier writes it. */
+    _Atomic uint32_t exempt_count;
 };
 
 /* ---- tenant_head.c, head_hash.c, head_metrics.c ---- */
@@ -104,6 +107,12 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
 
 /* ---- new_series.c ---- */
+
+extern const struct series_table_type tide__exempt_type;
+/* Sets exempt_count from the table. */
+void tide__exempt_recount(struct tenant *tenant);
+/* Returns the number of series that count towards the tenant's limit. Threads: any. */
+uint32_t tide__limited_series(const struct tenant *tenant);
 
 /* The two columns of a push with references of the head. */
 struct tide__resolved {

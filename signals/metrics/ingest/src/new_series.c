@@ -8,6 +8,66 @@ TIDE_COUNTER(labelled_series, "tide_ingester_series_with_labels_total", "",
 
 #define ALL_SERIES ((struct tide_label){{NULL, 0}, {NULL, 0}})
 
+/* ---- Series that are exempt from limits: those of pushes with `generated` ---- */
+
+static void write_exempt(const void *item, struct tide_buf *out)
+{
+    (void)item, (void)out;
+}
+
+static enum tide_err read_exempt(struct tide_reader *r, void *item)
+{
+    *(uint32_t *)item = 1;
+    return tide_get_ok(r);
+}
+
+const struct series_table_type tide__exempt_type = {sizeof(uint32_t), NULL, write_exempt,
+                                                    read_exempt};
+
+void tide__exempt_recount(struct tenant *tenant)
+{
+    uint32_t count = 0;
+
+    for (uint32_t ref = 0; tide__series_table_next(&tenant->tables[TABLE_EXEMPT], &ref) != NULL;
+         ref++)
+        count++;
+    atomic_store_explicit(&tenant->exempt_count, count, memory_order_relaxed);
+}
+
+uint32_t tide__limited_series(const struct tenant *tenant)
+{
+    const uint32_t all = tide_head_series_count(tenant->head);
+    const uint32_t exempt = atomic_load_explicit(&tenant->exempt_count, memory_order_relaxed);
+
+    return all > exempt ? all - exempt : 0; /* The applier may have been between the two. */
+}
+
+static enum tide_err exempt_add(struct tenant *tenant, uint32_t ref)
+{
+    void *item;
+    const enum tide_err err = tide__series_table_add(&tenant->tables[TABLE_EXEMPT], ref, &item);
+
+    if (err == TIDE_OK && *(uint32_t *)item == 0) {
+        *(uint32_t *)item = 1;
+        atomic_fetch_add_explicit(&tenant->exempt_count, 1, memory_order_relaxed);
+    }
+    return err;
+}
+
+static void set_limits(struct applier *applier, struct tenant *tenant, bool is_exempt)
+{
+    const uint64_t series_max =
+        (uint64_t)tide_shard_quota(applier->shard, tenant->name, ALL_SERIES) +
+        atomic_load_explicit(&tenant->exempt_count, memory_order_relaxed);
+
+    tide_head_series_max_set(
+        tenant->head, is_exempt || series_max > UINT32_MAX ? UINT32_MAX : (uint32_t)series_max);
+    applier->limits_metrics =
+        !is_exempt && tide_shard_limits(applier->shard, tenant->name)->series_per_metric_max != 0;
+}
+
+/* ---- References ---- */
+
 /* Converts a column of references to those of the head. References that an earlier life of the
  * tenant had become ones that the head does not know. */
 static void resolve_column(const struct tenant *tenant, const uint32_t *refs, uint32_t count,
@@ -71,6 +131,8 @@ static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
                     : tide_head_find(tenant->head, series->identity, series->labels, &new_refs[i]);
         if (whys[i] == TIDE_OK && tenant->evicted.count > 0)
             whys[i] = tide__evicted_resume(tenant, series->identity, new_refs[i]);
+        if (whys[i] == TIDE_OK && push->generated)
+            whys[i] = exempt_add(tenant, new_refs[i]);
         if (whys[i] == TIDE_ERR_NO_MEMORY)
             return whys[i];
         if (whys[i] == TIDE_OK && new_refs[i] >= TIDE_PUSH_NEW - tenant->ref_base)
@@ -106,12 +168,8 @@ enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
         ((size_t)push->sample_count + push->histogram_count) * sizeof(uint32_t) + 1);
     if (new_refs == NULL || whys == NULL || column == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (push->series_count > 0) {
-        tide_head_series_max_set(tenant->head,
-                                 tide_shard_quota(applier->shard, tenant->name, ALL_SERIES));
-        applier->limits_metrics =
-            tide_shard_limits(applier->shard, tenant->name)->series_per_metric_max != 0;
-    }
+    if (push->series_count > 0)
+        set_limits(applier, tenant, push->generated);
     err = resolve_new(applier, tenant, push, range, no_new_series, new_refs, whys);
     if (err != TIDE_OK)
         return err;

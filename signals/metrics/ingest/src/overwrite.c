@@ -69,32 +69,34 @@ static enum tide_err copy_samples(const struct tide_series_samples *from, struct
 static enum tide_err change_sample(struct samples *s, const struct tide_push *push,
                                    const struct change *change)
 {
-    struct tide_histogram *h;
-    struct tide_reader reader;
+    const bool is_float = change->index < push->sample_count;
+    const double value = is_float ? tide_value(push->bits[change->index]) : 0;
+    struct tide_histogram *h = NULL;
     size_t at = 0;
 
     while (at < s->count && s->times_ms[at] < change->ts_ms)
         at++;
     if (at == s->count || s->times_ms[at] != change->ts_ms)
         return TIDE_OK;
-    if (push->raises && (change->index >= push->sample_count ||
-                         !tide_sample_wins(tide_value(push->bits[change->index]), NULL,
-                                           s->values[at], s->histograms[at])))
+    if (!is_float) {
+        struct tide_reader reader =
+            tide_reader(push->histograms[change->index - push->sample_count]);
+        enum tide_err err;
+
+        if (push->raises && !push->generated)
+            return TIDE_OK;
+        h = tide_arena_new_array(s->arena, 1, sizeof(*h));
+        err = h == NULL ? TIDE_ERR_NO_MEMORY : tide_histogram_decode(&reader, s->arena, h);
+        if (err != TIDE_OK)
+            return err;
+    }
+    if (push->raises && !tide_sample_wins(value, h, s->values[at], s->histograms[at]))
         return TIDE_OK;
     if (s->starts_ms != NULL)
         s->starts_ms[at] = 0;
-    if (change->index < push->sample_count) {
-        s->values[at] = tide_value(push->bits[change->index]);
-        s->histograms[at] = NULL;
-        return TIDE_OK;
-    }
-    h = tide_arena_new_array(s->arena, 1, sizeof(*h));
-    if (h == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    reader = tide_reader(push->histograms[change->index - push->sample_count]);
-    s->values[at] = 0;
+    s->values[at] = value;
     s->histograms[at] = h;
-    return tide_histogram_decode(&reader, s->arena, h);
+    return TIDE_OK;
 }
 
 /* Writes one series again, with `count` changes that are sorted by time. */

@@ -97,7 +97,7 @@ static uint32_t count_series(void *head, struct tide_label label)
 {
     const struct tenant *tenant = head;
 
-    return label.name.len == 0 ? tide_head_series_count(tenant->head)
+    return label.name.len == 0 ? tide__limited_series(tenant)
                                : tide_head_pair_count(tenant->head, label.name, label.value);
 }
 

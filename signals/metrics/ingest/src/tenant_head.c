@@ -28,6 +28,7 @@ struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
     tenant->tables[TABLE_HA].type = &tide__ha_series_type;
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
+    tenant->tables[TABLE_EXEMPT].type = &tide__exempt_type;
     return tenant;
 }
 

@@ -274,6 +274,8 @@ static uint8_t kind_of(const struct tide_push_builder *b)
         return TIDE_PUSH_RULE_RANGE;
     if (b->deltas)
         return TIDE_PUSH_DELTAS;
+    if (b->generated)
+        return TIDE_PUSH_GENERATED;
     if (b->raises)
         return TIDE_PUSH_RAISES;
     if (b->replaces)
@@ -636,7 +638,8 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     if (err != TIDE_OK)
         return err;
     push.deltas = bytes.ptr[0] == TIDE_PUSH_DELTAS;
-    push.raises = bytes.ptr[0] == TIDE_PUSH_RAISES;
+    push.generated = bytes.ptr[0] == TIDE_PUSH_GENERATED;
+    push.raises = push.generated || bytes.ptr[0] == TIDE_PUSH_RAISES;
     push.replaces =
         push.raises || bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_RULE_RANGE;
     push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RULE_RESULTS;

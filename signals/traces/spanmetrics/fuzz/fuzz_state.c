@@ -1,6 +1,7 @@
 /* Property: a command or a checkpoint is rejected, or it gives a state from which a generator sends
  * only valid pushes, and whose checkpoint restores to the same bytes. */
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/model/push.h"
 #include "tide/spanmetrics/generator.h"
 
@@ -26,7 +27,7 @@ static void push(void *state, uint32_t shard, struct tide_buf *bytes, tide_push_
 
     (void)shard;
     if (err == TIDE_OK && is_command)
-        err = tide_span_metrics_apply(state, tide_buf_view(bytes));
+        err = tide_span_metrics_apply(state, tide_buf_view(bytes), 0);
     TIDE_ASSERT(err == TIDE_OK);
     for (size_t i = 0; i < samples.series_count; i++)
         TIDE_ASSERT(tide_push_labels_are_valid(samples.series[i].labels));
@@ -68,9 +69,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_span_metrics *state = tide_span_metrics_new(TIDE_SLICE("t"));
     struct tide_push_summary summary;
     const enum tide_err err = tide_span_command_check(bytes, 0, &summary) == TIDE_OK
-                                  ? tide_span_metrics_apply(state, bytes)
+                                  ? tide_span_metrics_apply(state, bytes, 0)
                                   : tide_span_metrics_read(state, bytes);
 
+    tide_format_set(TIDE_FORMAT_LAST);
     if (err == TIDE_OK)
         check(state);
     tide_span_metrics_free(state);

@@ -1,5 +1,5 @@
 /* The commands that move counts from their shard to the aggregating shard, exactly once. */
-#include "state_private.h"
+#include "counting_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/binary.h"
@@ -10,39 +10,56 @@
  * exemplars until they are flushed, and leave room for others. */
 #define EXEMPLAR_INTERVALS 4
 #define EXEMPLAR_TENANT_MS 500
+/* Native histograms need more cells: 64 MiB. From half as many on, the totals keep only the times
+ * of the last intervals. */
+#define TOTALS_CELLS_MAX (4 * TIDE__CELLS_MAX)
+#define UNFOLDED_INTERVALS 4
 
 /* ---- The encoded form ---- */
 
 void tide__span_command_write(const struct command *command, struct tide_buf *out)
 {
-    tide_buf_byte(out, TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS + TIDE_SPAN_COMMAND_KIND);
+    const bool is_extended = command->service_label_sets_max > 0 || command->kind == COMMAND_FORGET;
+
+    tide_buf_byte(
+        out, (uint8_t)(TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS +
+                       (is_extended ? TIDE_SPAN_COMMAND_KIND_EXTENDED : TIDE_SPAN_COMMAND_KIND)));
     tide_buf_u64(out, (uint64_t)command->clock_ms);
     tide_buf_bytes(out, command->tenant);
     tide_buf_byte(out, (uint8_t)command->kind);
     tide_buf_uvarint(out, (uint64_t)command->sequence);
+    if (command->kind == COMMAND_FORGET)
+        tide_buf_bytes(out, command->fingerprints);
     if (command->kind != COMMAND_ADD)
         return;
     tide_buf_uvarint(out, command->source);
     tide_buf_uvarint(out, command->interval_ms);
     tide_buf_uvarint(out, command->label_sets_max);
     tide_buf_bytes(out, command->batch);
+    if (is_extended)
+        tide_buf_uvarint(out, command->service_label_sets_max);
 }
 
 /* Reads a command without looking into its batch. Returns false if it is invalid. */
 static bool command_read(struct tide_slice push, struct command *out)
 {
     struct tide_reader r = tide_reader(push);
+    const bool is_extended = tide_get_byte(&r) % TIDE_PUSH_KINDS == TIDE_SPAN_COMMAND_KIND_EXTENDED;
 
-    (void)tide_get_byte(&r);
     *out = (struct command){.clock_ms = (int64_t)tide_get_u64(&r)};
     out->tenant = tide_get_bytes(&r);
-    out->kind = (enum command_kind)tide_get_kind(&r, COMMAND_ACKNOWLEDGE);
+    out->kind =
+        (enum command_kind)tide_get_kind(&r, is_extended ? COMMAND_FORGET : COMMAND_ACKNOWLEDGE);
     out->sequence = (int64_t)tide_get_uvarint_max(&r, TIDE__TIME_MS_MAX);
+    if (out->kind == COMMAND_FORGET)
+        out->fingerprints = tide_get_bytes(&r);
     if (out->kind == COMMAND_ADD) {
         out->source = (uint32_t)tide_get_uvarint_max(&r, TIDE_SHARDS_MAX - 1);
         out->interval_ms = (uint32_t)tide_get_uvarint_max(&r, TIDE__INTERVAL_MS_MAX);
         out->label_sets_max = (uint32_t)tide_get_uvarint_max(&r, TIDE__LABEL_SETS_MAX);
         out->batch = tide_get_bytes(&r);
+        if (is_extended)
+            out->service_label_sets_max = (uint32_t)tide_get_uvarint_max(&r, TIDE__LABEL_SETS_MAX);
         if (out->interval_ms == 0 || out->interval_ms % 1000 != 0)
             return false;
     }
@@ -85,13 +102,17 @@ enum tide_err tide_span_command_set_clock(struct tide_buf *push, int64_t clock_m
 
 /* ---- In the shard that has counted ---- */
 
-static enum tide_err seal_locked(struct tide_span_metrics *state, int64_t clock_ms)
+static enum tide_err seal_locked(struct tide_span_metrics *state, int64_t clock_ms,
+                                 uint64_t identity_seed)
 {
-    if (state->batch.len > 0 || state->pending.label_sets.count == 0)
+    const struct counting c = tide__counting(state, clock_ms, identity_seed);
+
+    if (state->batch.len > 0 || state->pending.label_sets.count + state->deferred.len == 0)
         return TIDE_OK;
+    if (tide__calls_resolve(&c, false) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
     tide__counts_write(&state->pending, &state->batch);
     tide__counts_clear(&state->pending);
-    TIDE_ASSERT(state->batch.len > 0 || state->batch.failed); /* Else the counts are lost. */
     state->sequence = clock_ms > state->sequence ? clock_ms : state->sequence + 1;
     return tide_buf_ok(&state->batch);
 }
@@ -113,14 +134,22 @@ static enum tide_err added_grow(struct tide_span_metrics *state, size_t count)
     return TIDE_OK;
 }
 
-static enum tide_err label_set_add(struct counts *totals, const struct command *command,
+static enum tide_err label_set_add(struct tide_span_metrics *state, const struct command *command,
                                    struct encoded_label_set *encoded)
 {
     const int64_t interval_ms = command->interval_ms;
-    const int64_t oldest_ms = tide__round_up(command->clock_ms - TIDE__DELAYED_MS, interval_ms);
+    const struct counts_limits limits = {command->label_sets_max, command->service_label_sets_max,
+                                         command->service_label_sets_max > 0 ? TOTALS_CELLS_MAX
+                                                                             : TIDE__CELLS_MAX};
+    struct counts *totals = &state->totals;
+    const int64_t delayed_ms = command->clock_ms - TIDE__DELAYED_MS;
+    /* A new series needs room for its 0 after the fold. */
+    const int64_t unfolded_ms = state->folded_ms + interval_ms;
+    const int64_t oldest_ms =
+        tide__round_up(delayed_ms > unfolded_ms ? delayed_ms : unfolded_ms, interval_ms);
     /* Only a clock that was set back gives later times. */
     const int64_t newest_ms = tide__round_up(command->clock_ms + TIDE__MINUTE_MS, interval_ms);
-    struct label_set *set = tide__counts_label_set(totals, encoded->key, command->label_sets_max);
+    struct label_set *set = tide__counts_label_set(totals, encoded->key, &limits);
     const int64_t share_ms = (int64_t)totals->label_sets.count * EXEMPLAR_TENANT_MS;
     const int64_t distance_ms =
         share_ms > EXEMPLAR_INTERVALS * interval_ms ? share_ms : EXEMPLAR_INTERVALS * interval_ms;
@@ -133,7 +162,7 @@ static enum tide_err label_set_add(struct counts *totals, const struct command *
         cell.time_ms = cell.time_ms < oldest_ms   ? oldest_ms
                        : cell.time_ms > newest_ms ? newest_ms
                                                   : cell.time_ms;
-        err = tide__counts_add(totals, set, cell);
+        err = tide__counts_add(totals, set, cell, limits.cells_max);
     }
     if (encoded->exemplar.time_ms >= set->exemplar.time_ms + distance_ms ||
         set->exemplar.time_ms > newest_ms)
@@ -141,10 +170,25 @@ static enum tide_err label_set_add(struct counts *totals, const struct command *
     return err;
 }
 
-static enum tide_err add_locked(struct tide_span_metrics *state, const struct command *command)
+static void compact_totals(struct tide_span_metrics *state, const struct command *command)
 {
     struct counts *totals = &state->totals;
     const bool is_full = totals->label_sets.count >= command->label_sets_max;
+    const int64_t clock_ms = command->clock_ms, fold_ms = clock_ms - TIDE__FOLDED_MS;
+
+    if (command->service_label_sets_max > 0) {
+        tide__counts_evict(totals, command->service_label_sets_max / 2,
+                           clock_ms - TIDE__EVICTED_MS);
+        /* A fold in the future is from a clock that was wrong. */
+        if (totals->cell_count >= TOTALS_CELLS_MAX / 2 || state->folded_ms > clock_ms)
+            state->folded_ms = clock_ms - UNFOLDED_INTERVALS * (int64_t)command->interval_ms;
+    }
+    tide__counts_compact(totals, fold_ms > state->folded_ms ? fold_ms : state->folded_ms,
+                         clock_ms - (is_full ? TIDE__EVICTED_MS : TIDE__FORGOTTEN_MS));
+}
+
+static enum tide_err add_locked(struct tide_span_metrics *state, const struct command *command)
+{
     struct tide_reader r = tide_reader(command->batch);
     struct encoded_label_set encoded;
     enum tide_err err = added_grow(state, (size_t)command->source + 1);
@@ -153,14 +197,14 @@ static enum tide_err add_locked(struct tide_span_metrics *state, const struct co
         return err;
     state->added[command->source] = command->sequence;
     state->totals_interval_ms = command->interval_ms;
-    tide__counts_compact(totals, command->clock_ms - TIDE__FOLDED_MS,
-                         command->clock_ms - (is_full ? TIDE__EVICTED_MS : TIDE__FORGOTTEN_MS));
+    compact_totals(state, command);
     while (err == TIDE_OK && tide__label_set_next(&r, &encoded))
-        err = label_set_add(totals, command, &encoded);
+        err = label_set_add(state, command, &encoded);
     return err;
 }
 
-enum tide_err tide_span_metrics_apply(struct tide_span_metrics *state, struct tide_slice push)
+enum tide_err tide_span_metrics_apply(struct tide_span_metrics *state, struct tide_slice push,
+                                      uint64_t identity_seed)
 {
     struct command command;
     const bool is_valid = command_read(push, &command);
@@ -170,9 +214,11 @@ enum tide_err tide_span_metrics_apply(struct tide_span_metrics *state, struct ti
     command.clock_ms = tide__clock_clamp(command.clock_ms);
     pthread_mutex_lock(&state->lock);
     if (command.kind == COMMAND_SEAL)
-        err = seal_locked(state, command.clock_ms);
+        err = seal_locked(state, command.clock_ms, identity_seed);
     else if (command.kind == COMMAND_ADD)
         err = add_locked(state, &command);
+    else if (command.kind == COMMAND_FORGET)
+        tide__forget_locked(state, (struct fingerprints){command.fingerprints, identity_seed});
     else if (command.sequence == state->sequence)
         tide_buf_deinit(&state->batch);
     pthread_mutex_unlock(&state->lock);

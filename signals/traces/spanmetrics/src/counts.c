@@ -4,9 +4,12 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* Beyond this many cells, 16 MiB, counts lose their times rather than take more memory. */
-#define CELLS_MAX ((size_t)1 << 19)
+#include <math.h>
+
+/* Longer keys count as a full table. This keeps a batch below TIDE_PUSH_BYTES_MAX. */
+#define KEYS_BYTES_MAX ((size_t)6 << 20)
 #define PREFETCH_CELLS 16u
+#define SLOT_MAX (TIDE__SLOTS * (1 + TIDE__NATIVE_BUCKETS) - 1)
 
 /* The default buckets of Prometheus' client libraries, and two shorter ones. */
 const int64_t tide__bounds_us[TIDE__BUCKETS - 1] = {1000,    2500,    5000,    10000,  25000,
@@ -22,50 +25,43 @@ uint8_t tide__bucket_of(int64_t duration_ns)
     return (uint8_t)bucket;
 }
 
-/* ---- Keys ---- */
-
-static size_t name_pack(struct tide_slice name, uint8_t *out)
+/* Returns the native bucket of a duration. It uses only operations that IEEE 754 defines exactly,
+ * so all replicas agree. */
+static unsigned native_bucket_of(uint64_t duration_us)
 {
-    if (name.len > TIDE__NAME_BYTES_MAX) {
-        const struct tide_slice cut = tide_slice_cut_utf8(name, TIDE__NAME_BYTES_MAX);
+    /* 2^(i/8 - 1) */
+    static const double bounds[] = {0.5,
+                                    0.5452538663326288,
+                                    0.5946035575013605,
+                                    0.6484197773255048,
+                                    0.7071067811865475,
+                                    0.7711054127039704,
+                                    0.8408964152537144,
+                                    0.9170040432046711};
+    int exponent = 0, bucket;
+    const double fraction = frexp((double)duration_us / 1e6, &exponent);
 
-        /* Of invalid UTF-8 nothing may be left, but an empty service would mean the overflow. */
-        name.len = cut.len > 0 ? cut.len : TIDE__NAME_BYTES_MAX;
-    }
-    tide_copy(out, name.ptr, name.len);
-    if (!tide_slice_is_utf8(name))
-        for (size_t i = 0; i < name.len; i++)
-            out[i] = out[i] < 0x80 ? out[i] : (uint8_t)'?';
-    return name.len;
+    if (duration_us == 0)
+        return 0;
+    bucket = TIDE__NATIVE_SECOND + (exponent - 1) * 8;
+    for (size_t i = 0; i < 8; i++)
+        bucket += fraction > bounds[i];
+    return (unsigned)bucket < TIDE__NATIVE_BUCKETS ? (unsigned)bucket : TIDE__NATIVE_BUCKETS - 1;
 }
 
-struct tide_slice tide__key_pack(const struct key *key, uint8_t room[TIDE__KEY_BYTES_MAX])
+uint16_t tide__slot_with_native(unsigned slot, uint64_t duration_us)
 {
-    size_t len = 4;
-
-    room[0] = key->type;
-    room[1] = key->kind;
-    room[2] = key->status;
-    room[3] = (uint8_t)name_pack(key->service, room + len);
-    len += room[3];
-    len += name_pack(key->name, room + len);
-    return (struct tide_slice){room, len};
+    return (uint16_t)(slot + TIDE__SLOTS * (1 + native_bucket_of(duration_us)));
 }
 
-bool tide__key_unpack(struct tide_slice packed, struct key *out)
+/* Returns one slot for all native buckets of a classic bucket: that of its upper bound. */
+static uint16_t slot_coarsen(uint16_t slot)
 {
-    struct tide_reader r = tide_reader(packed);
+    const unsigned classic = slot % TIDE__SLOTS, bucket = classic % TIDE__BUCKETS;
+    const int64_t bound_us =
+        bucket < TIDE__BUCKETS - 1 ? tide__bounds_us[bucket] : 2 * tide__bounds_us[bucket - 1];
 
-    out->type = tide_get_kind(&r, KEY_CALL);
-    out->kind = tide_get_kind(&r, out->type == KEY_CALL ? (uint8_t)CONNECTION_VIRTUAL
-                                                        : (uint8_t)TIDE_SPAN_KIND_CONSUMER);
-    out->status = tide_get_kind(&r, out->type == KEY_CALL ? 0 : TIDE_SPAN_STATUS_ERROR);
-    out->service = tide_get_slice(&r, tide_get_byte(&r));
-    out->name = r.rest;
-    if (out->service.len == 0 && (out->kind != 0 || out->status != 0 || out->name.len > 0))
-        return false;
-    return !r.failed && out->name.len <= TIDE__NAME_BYTES_MAX && tide_slice_is_utf8(out->service) &&
-           tide_slice_is_utf8(out->name);
+    return slot < TIDE__SLOTS ? slot : tide__slot_with_native(classic, (uint64_t)bound_us);
 }
 
 /* ---- The table ---- */
@@ -86,6 +82,7 @@ static void label_set_free(void *entry)
 void tide__counts_clear(struct counts *counts)
 {
     tide_map_clear(&counts->label_sets, label_set_free);
+    tide_map_clear(&counts->services, tide_mem_free);
     *counts = (struct counts){.cell_count = 0};
 }
 
@@ -98,24 +95,99 @@ struct label_set *tide__counts_prefetch(const struct counts *counts, struct tide
     return set;
 }
 
-struct label_set *tide__counts_label_set(struct counts *counts, struct tide_slice key,
-                                         size_t label_sets_max)
+static struct tide_slice usage_key(const struct key *key, uint8_t room[1 + TIDE__SERVICE_BYTES_MAX])
 {
-    const uint8_t overflow[4] = {key.ptr[0]};
-    struct label_set *set = tide__counts_prefetch(counts, key);
+    room[0] = key->type;
+    return (struct tide_slice){room, 1 + tide__service_pack(key->service, room + 1).len};
+}
 
-    if (set == NULL && counts->label_sets.count >= label_sets_max) {
-        key = TIDE_MAP_KEY(overflow);
-        set = tide_map_get(&counts->label_sets, key);
+static struct label_set *label_set_new(struct counts *counts, struct tide_slice packed,
+                                       const struct key *key)
+{
+    struct label_set *set = tide_map_add(&counts->label_sets, packed, sizeof(*set));
+    uint8_t room[1 + TIDE__SERVICE_BYTES_MAX];
+
+    if (set == NULL)
+        return NULL;
+    set->changed_ms = INT64_MAX;
+    counts->bytes += bytes_of(set);
+    counts->key_bytes += packed.len;
+    if (key->is_overflow)
+        return set;
+    set->usage = tide_map_get(&counts->services, usage_key(key, room));
+    if (set->usage == NULL)
+        set->usage = tide_map_add(&counts->services, usage_key(key, room), sizeof(*set->usage));
+    if (set->usage == NULL)
+        return NULL;
+    set->usage->label_set_count++;
+    return set;
+}
+
+void tide__counts_remove(struct counts *counts, struct label_set *set)
+{
+    if (set->usage != NULL && --set->usage->label_set_count == 0) {
+        tide_map_remove(&counts->services, &set->usage->node);
+        tide_mem_free(set->usage);
     }
+    counts->cell_count -= set->count;
+    counts->bytes -= bytes_of(set);
+    counts->key_bytes -= set->node.key.len;
+    tide_map_remove(&counts->label_sets, &set->node);
+    label_set_free(set);
+}
+
+/* The overflow label sets of services have a reserve beyond the limit. Half of it is only for
+ * services that have other label sets, so a flood of service names cannot hide their errors. */
+static bool admits(const struct counts *counts, const struct key *key,
+                   const struct counts_limits *limits)
+{
+    const size_t count = counts->label_sets.count, reserve = limits->label_sets_max / 20 + 20;
+    uint8_t room[1 + TIDE__SERVICE_BYTES_MAX];
+    const struct service_usage *usage;
+
+    if (key->service.name.len == 0)
+        return true;
+    if (limits->service_label_sets_max == 0)
+        return count < limits->label_sets_max;
+    usage = tide_map_get(&counts->services, usage_key(key, room));
+    if (key->is_overflow)
+        return count < limits->label_sets_max + (usage == NULL ? reserve : 2 * reserve) &&
+               counts->key_bytes < KEYS_BYTES_MAX + KEYS_BYTES_MAX / 4;
+    return count < limits->label_sets_max && counts->key_bytes < KEYS_BYTES_MAX &&
+           (usage == NULL || usage->label_set_count < limits->service_label_sets_max);
+}
+
+/* Returns the key for the counts of one that is not admitted: that of its service's overflow, and
+ * after that the one of the tenant's. */
+static struct key overflow_of(const struct key *key, const struct counts_limits *limits)
+{
+    struct key overflow = {.type = key->type, .is_overflow = true};
+
+    if (limits->service_label_sets_max == 0)
+        return overflow;
+    overflow.kind = key->kind;
+    overflow.status = key->status;
+    if (!key->is_overflow)
+        overflow.service = key->service;
+    return overflow;
+}
+
+struct label_set *tide__counts_label_set(struct counts *counts, struct tide_slice key,
+                                         const struct counts_limits *limits)
+{
+    struct label_set *set = tide__counts_prefetch(counts, key);
+    uint8_t room[TIDE__KEY_BYTES_MAX];
+    struct key values;
+
     if (set != NULL)
         return set;
-    set = tide_map_add(&counts->label_sets, key, sizeof(*set));
-    if (set != NULL) {
-        set->changed_ms = INT64_MAX;
-        counts->bytes += bytes_of(set);
+    (void)tide__key_unpack(key, &values);
+    while (set == NULL && !admits(counts, &values, limits)) {
+        values = overflow_of(&values, limits);
+        key = tide__key_pack(&values, room);
+        set = tide_map_get(&counts->label_sets, key);
     }
-    return set;
+    return set != NULL ? set : label_set_new(counts, key, &values);
 }
 
 static bool is_before(const struct cell *a, const struct cell *b)
@@ -135,7 +207,7 @@ static enum tide_err insert(struct counts *counts, struct label_set *set, const 
     const size_t capacity = set->capacity;
     size_t at = 0, high = set->count;
 
-    TIDE_ASSERT(cell->slot < TIDE__SLOTS);
+    TIDE_ASSERT(cell->slot <= SLOT_MAX);
     set->changed_ms = cell->time_ms < set->changed_ms ? cell->time_ms : set->changed_ms;
     TIDE_SEARCH(at, high, mid, is_before(&set->cells[mid], cell));
     if (at < set->count && !is_before(cell, &set->cells[at])) {
@@ -152,27 +224,37 @@ static enum tide_err insert(struct counts *counts, struct label_set *set, const 
     return TIDE_OK;
 }
 
-enum tide_err tide__counts_add(struct counts *counts, struct label_set *set, struct cell cell)
+enum tide_err tide__counts_add(struct counts *counts, struct label_set *set, struct cell cell,
+                               size_t cells_max)
 {
     set->last_ms = cell.time_ms > set->last_ms ? cell.time_ms : set->last_ms;
-    if (counts->cell_count >= CELLS_MAX && set->count > 0)
+    if (counts->cell_count >= cells_max / 4 * 3)
+        cell.slot = slot_coarsen(cell.slot);
+    if (counts->cell_count >= cells_max && set->count > 0)
         cell.time_ms = set->cells[set->count - 1].time_ms;
     return insert(counts, set, &cell);
 }
 
+static int by_slot(const void *a, const void *b)
+{
+    return ((const struct cell *)a)->slot - ((const struct cell *)b)->slot;
+}
+
 static void fold(struct counts *counts, struct label_set *set, int64_t fold_ms)
 {
-    struct cell sums[TIDE__SLOTS] = {{0}};
-    size_t old = 0, kept = 0;
+    size_t old = 0, high = set->count, kept = 0;
 
-    for (; old < set->count && set->cells[old].time_ms <= fold_ms; old++)
-        cell_merge(&sums[set->cells[old].slot], &set->cells[old]);
+    TIDE_SEARCH(old, high, mid, set->cells[mid].time_ms <= fold_ms);
     if (old == 0 || set->cells[old - 1].time_ms == 0)
         return;
-    for (size_t slot = 0; slot < TIDE__SLOTS; slot++)
-        if (sums[slot].count > 0)
-            set->cells[kept++] =
-                (struct cell){0, sums[slot].count, sums[slot].sum_us, (uint8_t)slot};
+    tide_sort(set->cells, old, sizeof(*set->cells), by_slot);
+    for (size_t i = 0; i < old; i++) {
+        set->cells[i].time_ms = 0;
+        if (kept > 0 && set->cells[kept - 1].slot == set->cells[i].slot)
+            cell_merge(&set->cells[kept - 1], &set->cells[i]);
+        else
+            set->cells[kept++] = set->cells[i];
+    }
     memmove(&set->cells[kept], &set->cells[old], (set->count - old) * sizeof(*set->cells));
     set->count -= old - kept;
     counts->cell_count -= old - kept;
@@ -191,15 +273,19 @@ static void fold(struct counts *counts, struct label_set *set, int64_t fold_ms)
 void tide__counts_compact(struct counts *counts, int64_t fold_ms, int64_t idle_ms)
 {
     TIDE_MAP_EACH (struct label_set, set, &counts->label_sets) {
-        if (set->last_ms >= idle_ms) {
+        if (set->last_ms >= idle_ms)
             fold(counts, set, fold_ms);
-            continue;
-        }
-        counts->cell_count -= set->count;
-        counts->bytes -= bytes_of(set);
-        tide_map_remove(&counts->label_sets, &set->node);
-        label_set_free(set);
+        else
+            tide__counts_remove(counts, set);
     }
+}
+
+void tide__counts_evict(struct counts *counts, size_t label_sets_max, int64_t idle_ms)
+{
+    TIDE_MAP_EACH (struct label_set, set, &counts->label_sets)
+        if (set->last_ms < idle_ms && set->usage != NULL &&
+            set->usage->label_set_count > label_sets_max)
+            tide__counts_remove(counts, set);
 }
 
 /* ---- The encoded form ---- */
@@ -222,7 +308,7 @@ void tide__label_set_write(const struct label_set *set, struct tide_buf *out)
         const struct cell *cell = &set->cells[i];
 
         tide_buf_uvarint(out, (uint64_t)(cell->time_ms - time_ms));
-        tide_buf_byte(out, cell->slot);
+        tide_buf_uvarint(out, cell->slot);
         tide_buf_uvarint(out, cell->count);
         tide_buf_uvarint(out, cell->sum_us);
         time_ms = cell->time_ms;
@@ -265,7 +351,7 @@ bool tide__cell_next(struct encoded_label_set *set, struct cell *out)
         return false;
     set->time_ms += (int64_t)tide_get_uvarint_max(r, (uint64_t)(TIDE__TIME_MS_MAX - set->time_ms));
     out->time_ms = set->time_ms;
-    out->slot = tide_get_kind(r, TIDE__SLOTS - 1);
+    out->slot = (uint16_t)tide_get_uvarint_max(r, SLOT_MAX);
     out->count = tide_get_uvarint(r);
     out->sum_us = tide_get_uvarint(r);
     if (out->count == 0)
@@ -296,7 +382,8 @@ enum tide_err tide__counts_read(struct counts *counts, struct tide_slice bytes)
     enum tide_err err = tide__counts_are_valid(bytes) ? TIDE_OK : TIDE_ERR_CORRUPT;
 
     while (err == TIDE_OK && tide__label_set_next(&r, &encoded)) {
-        struct label_set *set = tide__counts_label_set(counts, encoded.key, SIZE_MAX);
+        struct label_set *set = tide__counts_label_set(
+            counts, encoded.key, &(struct counts_limits){.label_sets_max = SIZE_MAX});
 
         if (set == NULL)
             return TIDE_ERR_NO_MEMORY;

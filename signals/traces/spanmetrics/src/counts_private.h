@@ -3,8 +3,9 @@
 #ifndef TIDE_SPANMETRICS_COUNTS_PRIVATE_H
 #define TIDE_SPANMETRICS_COUNTS_PRIVATE_H
 
+#include "key_private.h"
+
 #include "tide/base/map.h"
-#include "tide/tracemodel/span.h"
 
 #define TIDE__MINUTE_MS INT64_C(60000)
 /* All times are from 0 to this, so that no arithmetic with them overflows. */
@@ -12,36 +13,6 @@
 /* The upper limits of the settings. They keep a batch below TIDE_PUSH_BYTES_MAX. */
 #define TIDE__LABEL_SETS_MAX 20000u
 #define TIDE__INTERVAL_MS_MAX 60000u
-
-/* ---- Keys ---- */
-
-/* These numbers are stored. */
-enum key_type { KEY_OPERATION, KEY_CALL };
-enum connection { CONNECTION_DIRECT, CONNECTION_MESSAGING, CONNECTION_VIRTUAL };
-
-/* Longer names are truncated. */
-#define TIDE__NAME_BYTES_MAX 255u
-#define TIDE__KEY_BYTES_MAX (4u + 2 * TIDE__NAME_BYTES_MAX)
-
-/* The values of a label set. All but `type` are 0 in the overflow label set of a type. */
-struct key {
-    uint8_t type;
-    uint8_t kind;              /* enum tide_span_kind, or enum connection for a call. */
-    uint8_t status;            /* enum tide_span_status; 0 for a call. */
-    struct tide_slice service; /* The client of a call. */
-    struct tide_slice name;    /* The server of a call. */
-};
-
-/* Returns the packed form, which is in `room`. Names become valid UTF-8. */
-struct tide_slice tide__key_pack(const struct key *key, uint8_t room[TIDE__KEY_BYTES_MAX]);
-/* Returns false if the bytes are not a packed key. *out borrows from them. */
-bool tide__key_unpack(struct tide_slice packed, struct key *out);
-
-/* Returns the service of a packed key. */
-static inline struct tide_slice tide__key_service(struct tide_slice packed)
-{
-    return (struct tide_slice){packed.ptr + 4, packed.ptr[3]};
-}
 
 /* ---- Cells ---- */
 
@@ -55,11 +26,19 @@ uint8_t tide__bucket_of(int64_t duration_ns);
 #define TIDE__SLOT_FAILED (TIDE__SLOT_CLIENT + TIDE__BUCKETS) /* Failed calls. */
 #define TIDE__SLOTS (TIDE__SLOT_FAILED + 1)
 
+/* Native histograms have 8 buckets for each doubling, from 1 us to 12 days. Bucket 0 is the zero
+ * bucket, and TIDE__NATIVE_SECOND ends at 1 s. */
+#define TIDE__NATIVE_SCHEMA 3
+#define TIDE__NATIVE_SECOND 160
+#define TIDE__NATIVE_BUCKETS 321u
+/* Returns a slot that counts in both histograms: slot + TIDE__SLOTS * (1 + the native bucket). */
+uint16_t tide__slot_with_native(unsigned slot, uint64_t duration_us);
+
 /* What one slot has gained at one time. Both numbers saturate. */
 struct cell {
     int64_t time_ms; /* 0 for the sum of all cells that are too old to be revised. */
     uint64_t count, sum_us;
-    uint8_t slot;
+    uint16_t slot;
 };
 
 static inline uint64_t tide__add_saturating(uint64_t a, uint64_t b)
@@ -82,9 +61,25 @@ struct exemplar {
 
 /* ---- The table ---- */
 
+/* How much of its limit a service uses, for its operations or for its calls. */
+struct service_usage {
+    struct tide_map_node node; /* The key is the type and the packed service. */
+    size_t label_set_count;    /* Above 0. */
+};
+
+/* With a service_label_sets_max of 0, a table works as in 0.1.0. */
+struct counts_limits {
+    size_t label_sets_max, service_label_sets_max;
+    size_t cells_max;
+};
+
+/* 16 MiB. It keeps a batch below TIDE_PUSH_BYTES_MAX. */
+#define TIDE__CELLS_MAX ((size_t)1 << 19)
+
 struct label_set {
-    struct tide_map_node node; /* The key is a packed key. */
-    struct cell *cells;        /* Sorted by time and slot. */
+    struct tide_map_node node;   /* The key is a packed key. */
+    struct service_usage *usage; /* NULL for an overflow label set. */
+    struct cell *cells;          /* Sorted by time and slot. */
     size_t count, capacity;
     int64_t last_ms; /* The newest time at which it has gained something. */
     struct exemplar exemplar;
@@ -95,25 +90,31 @@ struct label_set {
 
 /* A zeroed table is empty. */
 struct counts {
-    struct tide_map label_sets;
-    size_t cell_count;
+    struct tide_map label_sets, services;
+    size_t cell_count, key_bytes;
     uint64_t bytes; /* Of the label sets and their cells. */
 };
 
 void tide__counts_clear(struct counts *counts);
-/* Returns the label set of a packed key, and adds it if it is new. If the table has label_sets_max,
- * a new key gets the overflow label set of its type instead. Returns NULL if there is no memory. */
+/* Returns the label set of a packed key, and adds it if it is new. Beyond a limit, a new key
+ * gets an overflow label set instead. Returns NULL if there is no memory. */
 struct label_set *tide__counts_label_set(struct counts *counts, struct tide_slice key,
-                                         size_t label_sets_max);
+                                         const struct counts_limits *limits);
+void tide__counts_remove(struct counts *counts, struct label_set *set);
 /* Returns the label set of a packed key, or NULL, and prefetches its newest cells. */
 struct label_set *tide__counts_prefetch(const struct counts *counts, struct tide_slice key);
-/* Adds a cell to a label set. If the table has too many cells, it is added at the newest time that
- * the label set has. Errors: TIDE_ERR_NO_MEMORY. */
+/* Adds a cell to a label set. From three quarters of cells_max on, its native bucket is only as
+ * precise as the classic one. From cells_max on, it is added at the newest time that the label set
+ * has. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__counts_add(struct counts *counts, struct label_set *set,
-                                                 struct cell cell);
+                                                 struct cell cell, size_t cells_max);
 /* Merges the cells up to fold_ms into those of the time 0, and removes the label sets that have
  * gained nothing since idle_ms. */
 void tide__counts_compact(struct counts *counts, int64_t fold_ms, int64_t idle_ms);
+
+/* Removes the label sets that have gained nothing since idle_ms, of the services that have more
+ * than label_sets_max. */
+void tide__counts_evict(struct counts *counts, size_t label_sets_max, int64_t idle_ms);
 
 /* ---- The encoded form: label sets, one after the other ---- */
 

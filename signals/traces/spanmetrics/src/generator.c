@@ -40,12 +40,6 @@ static void note(struct step *step, enum tide_err err)
     step->err = err != TIDE_OK && err != TIDE_ERR_STALE_ROUTING ? err : step->err;
 }
 
-/* Returns the end of the last interval whose counts are due to be sealed at a time. */
-static int64_t last_due(int64_t time_ms, int64_t interval_ms)
-{
-    return (time_ms - interval_ms * 2 / 3) / interval_ms * interval_ms;
-}
-
 /* ---- Batches ---- */
 
 /* Returns the queued command, or NULL if there is no memory. */
@@ -71,8 +65,9 @@ static void queue_seal(void *context, uint32_t shard, struct tide_span_metrics *
         .tenant = state->tenant, .clock_ms = step->now_ms, .kind = COMMAND_SEAL};
 
     pthread_mutex_lock(&state->lock);
-    if (state->batch.len == 0 && state->pending.label_sets.count > 0 &&
-        last_due(step->now_ms, state->interval_ms) != last_due(state->sequence, state->interval_ms))
+    if (state->batch.len == 0 && state->pending.label_sets.count + state->deferred.len > 0 &&
+        tide__last_due(step->now_ms, state->interval_ms) !=
+            tide__last_due(state->sequence, state->interval_ms))
         (void)enqueue(step, shard, &seal);
     pthread_mutex_unlock(&state->lock);
 }
@@ -107,6 +102,7 @@ static void queue_batch(void *context, uint32_t shard, struct tide_span_metrics 
     command.sequence = state->sequence;
     command.interval_ms = state->interval_ms;
     command.label_sets_max = state->label_sets_max;
+    command.service_label_sets_max = state->service_label_sets_max;
     command.batch = tide_buf_view(&state->batch);
     if (command.batch.len > 0) {
         command.source = source_of(&routing, tenant_hash, shard);
@@ -160,7 +156,8 @@ static void send_commands(struct step *step, tide_span_metrics_visit queue)
 static void take_totals_locked(struct step *step, struct tide_span_metrics *state)
 {
     struct tide_map *writers = &step->generator->writers;
-    const int64_t newest_ms = last_due(step->now_ms - WRITE_DELAY_MS, state->totals_interval_ms);
+    const int64_t newest_ms =
+        tide__last_due(step->now_ms - WRITE_DELAY_MS, state->totals_interval_ms);
     struct writer *writer = tide_map_get(writers, state->tenant);
 
     if (writer == NULL)

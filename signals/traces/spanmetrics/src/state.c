@@ -1,5 +1,5 @@
 /* The life of a state, and its checkpoints. */
-#include "state_private.h"
+#include "counting_private.h"
 
 #include "tide/base/mem.h"
 
@@ -24,6 +24,7 @@ void tide_span_metrics_free(struct tide_span_metrics *state)
     tide__counts_clear(&state->pending);
     tide__counts_clear(&state->totals);
     tide_buf_deinit(&state->batch);
+    tide_buf_deinit(&state->deferred);
     tide_mem_free(state->added);
     pthread_mutex_destroy(&state->lock);
     tide_mem_free(state);
@@ -35,7 +36,8 @@ bool tide_span_metrics_is_empty(struct tide_span_metrics *state)
 
     pthread_mutex_lock(&state->lock);
     count = state->spans.generations[0].count + state->spans.generations[1].count +
-            state->pending.label_sets.count + state->batch.len + state->totals.label_sets.count;
+            state->pending.label_sets.count + state->batch.len + state->totals.label_sets.count +
+            state->deferred.len;
     pthread_mutex_unlock(&state->lock);
     return count == 0;
 }
@@ -46,7 +48,8 @@ uint64_t tide_span_metrics_bytes(struct tide_span_metrics *state)
 
     pthread_mutex_lock(&state->lock);
     bytes = tide__window_bytes(&state->spans) + tide__window_bytes(&state->calls) +
-            state->pending.bytes + state->batch.capacity + state->totals.bytes;
+            state->pending.bytes + state->batch.capacity + state->totals.bytes +
+            state->deferred.capacity;
     pthread_mutex_unlock(&state->lock);
     return bytes;
 }
@@ -65,6 +68,7 @@ void tide_span_metrics_split(struct tide_span_metrics *state, uint64_t identity_
                              bool upper)
 {
     pthread_mutex_lock(&state->lock);
+    tide__calls_split(state, identity_seed, key, upper);
     if (upper) {
         tide__counts_clear(&state->pending);
         tide_buf_deinit(&state->batch);
@@ -72,6 +76,7 @@ void tide_span_metrics_split(struct tide_span_metrics *state, uint64_t identity_
     if ((tide__aggregating_key(state->tenant, identity_seed) >= key) != upper) {
         tide__counts_clear(&state->totals);
         state->totals_interval_ms = 0;
+        state->folded_ms = 0;
         tide_mem_free(state->added);
         state->added = NULL;
         state->added_count = 0;
@@ -106,6 +111,12 @@ void tide_span_metrics_write(struct tide_span_metrics *state, struct tide_buf *o
         tide_buf_uvarint(out, (uint64_t)state->added[i]);
     tide__window_write(&state->spans, out);
     tide__window_write(&state->calls, out);
+    if (state->service_label_sets_max > 0 || state->folded_ms > 0) {
+        tide_buf_uvarint(out, state->service_label_sets_max);
+        tide_buf_uvarint(out, state->spans_remembered);
+        tide_buf_uvarint(out, (uint64_t)state->folded_ms);
+        tide_buf_bytes(out, tide_buf_view(&state->deferred));
+    }
     pthread_mutex_unlock(&state->lock);
 }
 
@@ -120,6 +131,21 @@ static enum tide_err added_read(struct tide_span_metrics *state, struct tide_rea
     for (size_t i = 0; i < count; i++)
         state->added[i] = (int64_t)tide_get_uvarint_max(r, TIDE__TIME_MS_MAX);
     return TIDE_OK;
+}
+
+static enum tide_err extension_read(struct tide_span_metrics *state, struct tide_reader *r)
+{
+    struct tide_slice deferred;
+
+    state->service_label_sets_max = (uint32_t)tide_get_uvarint_max(r, TIDE__LABEL_SETS_MAX);
+    state->spans_remembered = (uint32_t)tide_get_uvarint_max(r, TIDE__SPANS_REMEMBERED_MAX);
+    state->folded_ms = (int64_t)tide_get_uvarint_max(r, TIDE__TIME_MS_MAX / 2);
+    deferred = tide_get_bytes(r);
+    if (deferred.len > 0 && (state->interval_ms == 0 || state->service_label_sets_max == 0 ||
+                             !tide__deferred_ends_are_valid(deferred)))
+        return TIDE_ERR_CORRUPT;
+    tide_buf_slice(&state->deferred, deferred);
+    return tide_buf_ok(&state->deferred);
 }
 
 enum tide_err tide_span_metrics_read(struct tide_span_metrics *state, struct tide_slice bytes)
@@ -143,6 +169,8 @@ enum tide_err tide_span_metrics_read(struct tide_span_metrics *state, struct tid
         err = tide__window_read(&state->spans, &r);
     if (err == TIDE_OK)
         err = tide__window_read(&state->calls, &r);
+    if (err == TIDE_OK && r.rest.len > 0)
+        err = extension_read(state, &r);
     if (err != TIDE_OK)
         return err;
     if (!tide__counts_are_valid(tide_buf_view(&state->batch)) || state->interval_ms % 1000 != 0 ||

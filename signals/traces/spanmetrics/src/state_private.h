@@ -16,6 +16,9 @@
 /* Older cells of the totals lose their times. */
 #define TIDE__FOLDED_MS (10 * TIDE__MINUTE_MS)
 
+/* Bounds the memory that a push can ask for. */
+#define TIDE__SPANS_REMEMBERED_MAX 100000000u
+
 /* What happens to a label set that gains nothing for so long: its series get no more samples; it
  * gives way to another one if the tenant is at its limit; it is forgotten. */
 #define TIDE__IDLE_MS (30 * TIDE__MINUTE_MS)
@@ -28,9 +31,12 @@ struct tide_span_metrics {
 
     /* In every shard. */
     uint32_t interval_ms, label_sets_max; /* Of the last push of spans. */
+    /* Of the last push that had extended settings. 0: there was none. */
+    uint32_t service_label_sets_max, spans_remembered;
     struct window spans, calls;
-    struct counts pending; /* Since the last batch was sealed. */
-    struct tide_buf batch; /* Encoded counts that wait for their acknowledgement, or empty. */
+    struct tide_buf deferred; /* Ends of calls that are paired later: calls.c. */
+    struct counts pending;    /* Since the last batch was sealed. */
+    struct tide_buf batch;    /* Encoded counts that wait for their acknowledgement, or empty. */
     /* The number of the last batch: the clock when it was sealed, or one more than the number
      * before. So numbers rise even if an idle head was removed in between. */
     int64_t sequence;
@@ -38,6 +44,8 @@ struct tide_span_metrics {
     /* Only in the tenant's aggregating shard. */
     uint32_t totals_interval_ms; /* Of the last batch. */
     struct counts totals;
+    /* Cells up to this time were folded early, for lack of memory. Older samples are final. */
+    int64_t folded_ms;
     int64_t *added; /* For each shard, the number of its last batch in the totals. */
     size_t added_count;
 };
@@ -56,13 +64,31 @@ static inline uint32_t tide__aggregating_key(struct tide_slice tenant, uint64_t 
     return (uint32_t)tide_hash64(tenant, identity_seed);
 }
 
+/* Returns the end of the last interval whose counts are due to be sealed at a time. */
+static inline int64_t tide__last_due(int64_t time_ms, int64_t interval_ms)
+{
+    return (time_ms - tide_span_metrics_wait_ms(interval_ms)) / interval_ms * interval_ms;
+}
+
+/* ---- deletion.c ---- */
+
+/* What a COMMAND_FORGET names. */
+struct fingerprints {
+    struct tide_slice sorted; /* Little-endian u64, of single labels or of whole series. */
+    uint64_t seed;
+};
+
+bool tide__fingerprints_have_label(struct fingerprints fingerprints, struct tide_label label);
+void tide__forget_locked(struct tide_span_metrics *state, struct fingerprints fingerprints);
+
 /* ---- commands.c ---- */
 
 /* These numbers are stored. */
 enum command_kind {
-    COMMAND_SEAL,       /* Makes the pending counts the next batch, unless one still waits. */
-    COMMAND_ADD,        /* Adds a batch to the totals, unless it has been added. */
-    COMMAND_ACKNOWLEDGE /* Drops the batch that has been added. */
+    COMMAND_SEAL,        /* Makes the pending counts the next batch, unless one still waits. */
+    COMMAND_ADD,         /* Adds a batch to the totals, unless it has been added. */
+    COMMAND_ACKNOWLEDGE, /* Drops the batch that has been added. */
+    COMMAND_FORGET       /* Drops label sets. From TIDE_FORMAT_0_2. */
 };
 
 struct command {
@@ -72,8 +98,9 @@ struct command {
     int64_t sequence; /* Of the batch. Not for COMMAND_SEAL. */
     /* Only for COMMAND_ADD: */
     uint32_t source; /* The shard that numbers the batch: source_of() in generator.c. */
-    uint32_t interval_ms, label_sets_max;
+    uint32_t interval_ms, label_sets_max, service_label_sets_max;
     struct tide_slice batch;
+    struct tide_slice fingerprints; /* Only for COMMAND_FORGET. */
 };
 
 void tide__span_command_write(const struct command *command, struct tide_buf *out);

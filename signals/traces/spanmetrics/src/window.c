@@ -148,13 +148,21 @@ enum tide_err tide__window_add(struct window *window, uint64_t key, int64_t now_
 /* ---- Checkpoints. Keys keep their slots, so that a restored replica writes the same bytes. ----
  */
 
-static void end_write(const struct call_end *end, struct tide_buf *out)
+/* Flags in the last byte of an end. With the second, its weight follows. */
+#define END_UNPAIRED 64
+#define END_WEIGHTED 128
+
+void tide__call_end_write(const struct call_end *end, struct tide_buf *out)
 {
     tide_buf_uvarint(out, (uint64_t)end->end_ms);
     tide_buf_uvarint(out, end->duration_us);
     tide_buf_uvarint(out, end->waiting);
     tide_buf_uvarint(out, end->service);
-    tide_buf_byte(out, (uint8_t)(end->bucket * 4 + end->is_failed * 2 + end->is_messaging));
+    tide_buf_byte(out,
+                  (uint8_t)(end->bucket * 4 + end->is_failed * 2 + end->is_messaging +
+                            end->is_unpaired * END_UNPAIRED + (end->weight > 1) * END_WEIGHTED));
+    if (end->weight > 1)
+        tide_buf_uvarint(out, end->weight - 1);
 }
 
 static void generation_write(const struct generation *generation, struct tide_buf *out)
@@ -176,7 +184,7 @@ static void generation_write(const struct generation *generation, struct tide_bu
         tide_buf_uvarint(out, slot - next);
         tide_buf_u64(out, generation->keys[slot]);
         if (generation->ends != NULL)
-            end_write(&generation->ends[slot], out);
+            tide__call_end_write(&generation->ends[slot], out);
         next = slot + 1;
     }
 }
@@ -187,20 +195,29 @@ void tide__window_write(const struct window *window, struct tide_buf *out)
     generation_write(&window->generations[1], out);
 }
 
-static void end_read(struct tide_reader *r, const struct generation *generation, size_t count,
-                     struct call_end *out)
+void tide__call_end_read(struct tide_reader *r, struct call_end *out)
 {
     uint8_t bits;
 
     out->end_ms = (int64_t)tide_get_uvarint_max(r, INT64_MAX / 1000000 + 1);
     out->duration_us = tide_get_uvarint_max(r, INT64_MAX / 1000);
-    out->waiting = (uint32_t)tide_get_uvarint_max(r, count);
+    out->waiting = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
     out->service = (uint16_t)tide_get_uvarint_max(r, UINT16_MAX);
-    bits = tide_get_kind(r, TIDE__BUCKETS * 4 - 1);
-    out->bucket = bits / 4;
+    bits = tide_get_byte(r);
+    out->bucket = bits % END_UNPAIRED / 4;
     out->is_failed = (bits & 2) != 0;
     out->is_messaging = (bits & 1) != 0;
-    if (out->service >= generation->services.count)
+    out->is_unpaired = (bits & END_UNPAIRED) != 0;
+    out->weight = 1 + (bits < END_WEIGHTED ? 0 : (uint32_t)tide_get_uvarint_max(r, UINT32_MAX - 1));
+    if (out->bucket >= TIDE__BUCKETS)
+        tide_get_fail(r);
+}
+
+static void end_read(struct tide_reader *r, const struct generation *generation, size_t count,
+                     struct call_end *out)
+{
+    tide__call_end_read(r, out);
+    if (out->waiting > count || out->service >= generation->services.count)
         tide_get_fail(r);
 }
 

@@ -13,10 +13,15 @@ struct call_end {
     /* 0 for a client. Otherwise this is a server that waits for its client, and the first one of a
      * client has the number of them in its generation. */
     uint32_t waiting;
+    uint32_t weight;  /* The number of spans that it represents, at least 1. */
     uint16_t service; /* In the services of its generation. */
     uint8_t bucket;
     bool is_failed : 1, is_messaging : 1;
+    bool is_unpaired : 1; /* A client that names its peer, and whose server has not arrived. */
 };
+
+void tide__call_end_write(const struct call_end *end, struct tide_buf *out);
+void tide__call_end_read(struct tide_reader *r, struct call_end *out);
 
 struct generation {
     uint64_t *keys;        /* Open addressing with linear probing; 0 is a free slot. */

@@ -1,7 +1,7 @@
 #include "writer_private.h"
 
-#include "series_private.h"
-
+#include "tide/base/format.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/model/push.h"
@@ -13,9 +13,15 @@
 /* Pushes are sent when they have this many samples together, or so many bytes of labels. */
 #define SAMPLES_AT_ONCE 100000u
 #define LABEL_BYTES_AT_ONCE ((size_t)4 << 20)
+/* The first write has the samples of minutes, so it is put off this often if it cannot find out
+ * which of them connectors have. */
+#define PROBE_FAILURES_MAX 10u
+#define LOG_INTERVAL_MS (10 * TIDE__MINUTE_MS)
 
 TIDE_COUNTER(rejected_samples, "tide_span_metrics_rejected_samples_total", "",
-             "Samples of span metrics that were rejected, such as by a limit on series.");
+             "Samples of span metrics that were rejected, such as for lack of memory.");
+TIDE_COUNTER(overflows, "tide_span_metrics_overflows_total", "",
+             "Writes of overflow series of span metrics that had new spans.");
 
 /* A label set that has been written. */
 struct written {
@@ -25,6 +31,8 @@ struct written {
     int64_t due_ms;                /* Samples from this time on have to be written. */
     int64_t exemplar_ms;           /* The time of the last exemplar that was sent. */
     uint64_t round;                /* The last write that had it. */
+    /* How many of its series have not ended, and how many will after the open pushes. */
+    size_t live_count, own_count;
 };
 
 /* The push for one shard. */
@@ -50,6 +58,7 @@ void tide__writer_free(void *entry)
     struct writer *writer = entry;
 
     tide_map_clear(&writer->written, tide_mem_free);
+    tide__connectors_deinit(&writer->connectors);
     tide_buf_deinit(&writer->snapshot);
     tide_mem_free(writer);
 }
@@ -57,6 +66,7 @@ void tide__writer_free(void *entry)
 void tide__writer_take(struct writer *writer, struct tide_span_metrics *state, int64_t newest_ms)
 {
     writer->interval_ms = state->totals_interval_ms;
+    writer->oldest_ms = state->folded_ms;
     writer->newest_ms = newest_ms;
     TIDE_MAP_EACH (struct label_set, set, &state->totals.label_sets) {
         struct written *written = tide_map_get(&writer->written, set->node.key);
@@ -109,6 +119,7 @@ static enum tide_err send_pushes(struct writing *w)
         if (tide_push_builder_empty(&push->builder))
             continue;
         push->builder.raises = true;
+        push->builder.generated = w->writer->is_extended;
         err = tide_buf_ok(&push->new_refs);
         if (err == TIDE_OK)
             err = tide_push_encode(&push->builder, w->writer->node.key, w->now_ms, &bytes);
@@ -130,10 +141,12 @@ static enum tide_err flush(struct writing *w)
     for (size_t i = 0; list != NULL && i < w->label_sets.len / sizeof(struct written *); i++) {
         if (w->has_stale_refs)
             refs_forget(list[i]);
-        if (err == TIDE_OK && !w->has_stale_refs)
+        if (err == TIDE_OK && !w->has_stale_refs) {
             list[i]->due_ms = w->writer->newest_ms + 1;
-        else
+            list[i]->live_count = list[i]->own_count;
+        } else {
             list[i]->exemplar_ms = 0;
+        }
     }
     for (uint32_t shard = 0; shard < w->routing.count; shard++) {
         tide_push_builder_reset(&w->pushes[shard].builder);
@@ -177,8 +190,8 @@ static void exemplars_add(struct writing *w, struct written *written, enum key_t
 
     snprintf(id, sizeof(id), "%016llx%016llx", (unsigned long long)exemplar->trace_id.hi,
              (unsigned long long)exemplar->trace_id.lo);
-    for (size_t i = 0; i < 2; i++) {
-        const size_t series = i * TIDE__HISTOGRAM_SERIES + exemplar->bucket;
+    for (size_t i = 0; i < written->own_count / TIDE__FAMILY_SERIES; i++) {
+        const size_t series = i * TIDE__FAMILY_SERIES + exemplar->bucket;
 
         if (tide__exemplar_value(type, i, exemplar, &value))
             tide_push_add_exemplar(
@@ -197,34 +210,83 @@ static int64_t first_time(const struct writing *w, const struct written *written
     int64_t from_ms = w->now_ms - TIDE__WRITTEN_MS;
 
     from_ms = first->time_ms - interval_ms > from_ms ? first->time_ms - interval_ms : from_ms;
+    from_ms = w->writer->oldest_ms > from_ms ? w->writer->oldest_ms : from_ms;
     /* A revision that has moved the first cell also moves the 0. */
     if (written->due_ms > first->time_ms && written->due_ms > from_ms)
         from_ms = written->due_ms;
     return tide__round_up(from_ms, interval_ms);
 }
 
+static bool has_series(const struct writing *w, enum key_type type, size_t series)
+{
+    return series % TIDE__FAMILY_SERIES != PART_NATIVE ||
+           (w->writer->is_extended && tide__span_series_metric(type, series) != NULL);
+}
+
+static void samples_add(struct writing *w, const struct written *written, enum key_type type,
+                        const uint32_t *refs, int64_t time_ms, const struct sums *sums)
+{
+    struct native_histogram native;
+    double values[TIDE__SERIES] = {0};
+
+    tide__span_series_values(type, sums, values);
+    for (size_t i = 0; i < written->own_count; i++) {
+        struct tide_push_builder *builder;
+
+        if (!has_series(w, type, i))
+            continue;
+        builder = &w->pushes[written->shards[i]].builder;
+        w->sample_count++;
+        if (i % TIDE__FAMILY_SERIES != PART_NATIVE) {
+            tide_push_add_sample(builder, refs[i], time_ms, tide_value_bits(values[i]));
+            continue;
+        }
+        tide__span_series_native(sums, i / TIDE__FAMILY_SERIES, &native);
+        tide_push_add_histogram(builder, refs[i], time_ms, &native.histogram);
+        w->sample_count += native.histogram.positive_count;
+    }
+}
+
+/* The log does not get the service, which is text that a client may want deleted. */
+static void report_overflow(const struct writing *w)
+{
+    tide_metric_add(&overflows, 1);
+    if (w->now_ms < w->writer->next_log_ms)
+        return;
+    w->writer->next_log_ms = w->now_ms + LOG_INTERVAL_MS;
+    tide_log(TIDE_LOG_WARN, "spanmetrics",
+             "span metrics are at a limit on label sets; the series with the label "
+             "otel_metric_overflow name the services",
+             "tenant=%.*s", TIDE_SLICE_ARGS(w->writer->node.key));
+}
+
 static void label_set_add(struct writing *w, struct written *written, struct encoded_label_set *set)
 {
+    const struct writer *writer = w->writer;
     struct sums sums = {.counts = {0}};
-    uint32_t refs[TIDE__SERIES];
-    double values[TIDE__SERIES];
+    uint32_t refs[TIDE__SERIES] = {0};
     struct key key;
     struct cell cell;
     bool has_cell = tide__cell_next(set, &cell);
     int64_t time_ms = has_cell ? first_time(w, written, &cell) : INT64_MAX;
 
-    if (time_ms > w->writer->newest_ms || !tide__key_unpack(set->key, &key))
+    if (time_ms > writer->newest_ms || !tide__key_unpack(set->key, &key))
         return;
-    for (size_t i = 0; i < TIDE__SERIES; i++)
+    if (key.is_overflow && set->last_ms >= time_ms)
+        report_overflow(w);
+    written->own_count = tide__connectors_own_series(&writer->connectors, &key);
+    for (size_t i = 0; i < written->own_count || i < written->live_count; i++) {
+        if (!has_series(w, key.type, i))
+            continue;
         refs[i] = series_ref(w, written, &key, i);
-    for (; time_ms <= w->writer->newest_ms; time_ms += w->writer->interval_ms) {
+        if (i >= written->own_count) /* A connector has taken over. */
+            tide_push_add_sample(&w->pushes[written->shards[i]].builder, refs[i], writer->newest_ms,
+                                 TIDE_STALE_BITS);
+    }
+    for (; time_ms <= writer->newest_ms; time_ms += writer->interval_ms) {
         for (; has_cell && cell.time_ms <= time_ms; has_cell = tide__cell_next(set, &cell))
             tide__sums_add(&sums, &cell);
-        tide__span_series_values(key.type, &sums, values);
-        for (size_t i = 0; i < TIDE__SERIES; i++)
-            tide_push_add_sample(&w->pushes[written->shards[i]].builder, refs[i], time_ms,
-                                 tide_value_bits(values[i]));
-        w->sample_count += TIDE__SERIES;
+        samples_add(w, written, key.type, refs, time_ms, &sums);
     }
     if (set->exemplar.time_ms != written->exemplar_ms)
         exemplars_add(w, written, key.type, refs, &set->exemplar);
@@ -258,17 +320,33 @@ static enum tide_err write_snapshot(struct writing *w)
     return err == TIDE_OK ? flush(w) : err;
 }
 
+static enum tide_err find_connectors(const struct writing *w)
+{
+    struct writer *writer = w->writer;
+    const enum tide_err err = tide__connectors_update(&writer->connectors, w->options->source,
+                                                      writer->node.key, w->now_ms);
+
+    if (err == TIDE_OK || writer->round > 0 || writer->probe_failures++ >= PROBE_FAILURES_MAX)
+        return TIDE_OK;
+    writer->newest_ms = 0; /* The next step tries again. */
+    return err;
+}
+
 enum tide_err tide__writer_write(struct writer *writer,
                                  const struct tide_span_generator_options *options, int64_t now_ms)
 {
+    const bool is_extended = tide_format() >= TIDE_FORMAT_0_2;
     struct writing w = {.writer = writer, .options = options, .now_ms = now_ms};
     enum tide_err err = tide_tenant_routing_init(options->sink->routing(options->sink->context),
                                                  writer->node.key, &w.routing);
 
-    if (w.routing.version != writer->routing_version)
+    if (w.routing.version != writer->routing_version || is_extended != writer->is_extended)
         TIDE_MAP_EACH (struct written, written, &writer->written)
             refs_forget(written);
     writer->routing_version = w.routing.version;
+    writer->is_extended = is_extended;
+    if (err == TIDE_OK && options->source != NULL && writer->snapshot.len > 0)
+        err = find_connectors(&w);
     if (err == TIDE_OK) {
         w.pushes = tide_mem_array(w.routing.count, sizeof(*w.pushes));
         err = w.pushes == NULL || writer->snapshot.failed ? TIDE_ERR_NO_MEMORY : write_snapshot(&w);

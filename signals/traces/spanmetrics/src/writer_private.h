@@ -2,6 +2,7 @@
 #ifndef TIDE_SPANMETRICS_WRITER_PRIVATE_H
 #define TIDE_SPANMETRICS_WRITER_PRIVATE_H
 
+#include "connectors_private.h"
 #include "state_private.h"
 
 #include "tide/spanmetrics/generator.h"
@@ -13,9 +14,13 @@ struct writer {
     struct tide_map written;   /* For each label set: its references, and what is due. */
     uint64_t round;            /* Counts the writes. */
     uint32_t routing_version;  /* That of the references. */
-    /* The totals that tide__writer_take() has copied, and the time of their newest sample. */
+    bool is_extended;          /* The references are from pushes of TIDE_FORMAT_0_2. */
+    struct connectors connectors;
+    unsigned probe_failures; /* Before the first write. */
+    int64_t next_log_ms;     /* The next overflow from this time on is logged. */
+    /* The totals that tide__writer_take() has copied, and the times that their samples may have. */
     struct tide_buf snapshot;
-    int64_t interval_ms, newest_ms;
+    int64_t interval_ms, oldest_ms, newest_ms;
     bool is_led, is_due; /* For the generator, during a step. */
 };
 

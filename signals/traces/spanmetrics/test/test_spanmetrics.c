@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "tide/base/format.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/model/push.h"
@@ -26,7 +27,7 @@
 #define INTERVAL_MS INT64_C(15000)
 #define BEGIN_MS INT64_C(1800000000000)
 #define STEPS 800 /* Of samples, from BEGIN_MS on. */
-#define SERIES_MAX 2000
+#define SERIES_MAX 4000
 
 /* ---- A store that loses, repeats and delays pushes ---- */
 
@@ -35,6 +36,7 @@ struct series {
     uint32_t ref;
     bool has[STEPS];
     double values[STEPS];
+    double highest;    /* Of a native histogram: the upper bound of its last bucket. */
     char exemplar[80]; /* The last one. */
 };
 
@@ -59,6 +61,8 @@ static struct world {
     int failure_percent;
     struct delayed delayed[8];
     uint64_t random;
+    /* What the next spans have besides, as "key=value key=value". NULL: nothing. */
+    const char *attributes, *resource, *trace_state;
 } world;
 
 static int64_t random_below(int64_t limit)
@@ -97,15 +101,31 @@ static struct series *series_of(uint32_t ref, const uint32_t *new_refs)
     return ref < world.ref_base ? NULL : world.by_ref[ref - world.ref_base];
 }
 
+static void sample_raise(struct series *series, int64_t time_ms, double value,
+                         struct tide_push_result *result)
+{
+    static const struct tide_push_reject unknown = {0, TIDE_ERR_NOT_FOUND};
+    const int64_t step = (time_ms - BEGIN_MS) / INTERVAL_MS;
+
+    assert_true(time_ms % INTERVAL_MS == 0 && step >= 0 && step < STEPS);
+    if (series == NULL) {
+        result->rejects = &unknown;
+        result->reject_count = 1;
+    } else if (!series->has[step] || series->values[step] < value) {
+        series->has[step] = true;
+        series->values[step] = value;
+    }
+}
+
+/* The value of a histogram is its count. */
 static void apply_samples(uint32_t shard, struct tide_slice bytes, struct tide_arena *arena,
                           struct tide_push_result *result)
 {
-    static const struct tide_push_reject unknown = {0, TIDE_ERR_NOT_FOUND};
     struct tide_push push;
     uint32_t *new_refs;
 
     assert_int_equal(tide_push_decode(bytes, arena, &push), TIDE_OK);
-    assert_true(push.raises);
+    assert_true(push.raises && push.generated == (tide_format() >= TIDE_FORMAT_0_2));
     result->new_refs = new_refs = tide_arena_new_array(arena, push.series_count, sizeof(*new_refs));
     result->new_ref_count = push.series_count;
     for (size_t i = 0; i < push.series_count; i++) {
@@ -117,18 +137,21 @@ static void apply_samples(uint32_t shard, struct tide_slice bytes, struct tide_a
                            tide_identity_key(tide_labels_identity(push.tenant, labels, SEED))));
         new_refs[i] = series_add(labels);
     }
-    for (size_t i = 0; i < push.sample_count; i++) {
-        struct series *series = series_of(push.refs[i], new_refs);
-        const int64_t step = (push.times_ms[i] - BEGIN_MS) / INTERVAL_MS;
+    for (size_t i = 0; i < push.sample_count; i++)
+        sample_raise(series_of(push.refs[i], new_refs), push.times_ms[i], tide_value(push.bits[i]),
+                     result);
+    for (size_t i = 0; i < push.histogram_count; i++) {
+        struct series *series = series_of(push.histogram_refs[i], new_refs);
+        struct tide_reader r = tide_reader(push.histograms[i]);
+        struct tide_histogram h;
+        int64_t end = 0;
 
-        assert_true(push.times_ms[i] % INTERVAL_MS == 0 && step >= 0 && step < STEPS);
-        if (series == NULL) {
-            result->rejects = &unknown;
-            result->reject_count = 1;
-        } else if (!series->has[step] || series->values[step] < tide_value(push.bits[i])) {
-            series->has[step] = true;
-            series->values[step] = tide_value(push.bits[i]);
-        }
+        assert_int_equal(tide_histogram_decode(&r, arena, &h), TIDE_OK);
+        sample_raise(series, push.histogram_times_ms[i], h.count, result);
+        for (size_t k = 0; k < h.positive_span_count; k++)
+            end += (int64_t)h.positive_spans[k].offset + h.positive_spans[k].length;
+        if (series != NULL)
+            series->highest = tide_histogram_bound(&h, end - 1);
     }
     for (size_t i = 0; i < push.exemplar_count; i++) {
         struct series *series = series_of(push.exemplars[i].ref, new_refs);
@@ -156,7 +179,7 @@ static void apply(uint32_t shard, struct tide_buf *bytes, struct tide_arena *are
     if (world.states[shard] == NULL || !tide_keys_contain(keys_of(shard), summary.keys))
         result->err = TIDE_ERR_STALE_ROUTING;
     else
-        assert_int_equal(tide_span_metrics_apply(world.states[shard], tide_buf_view(bytes)),
+        assert_int_equal(tide_span_metrics_apply(world.states[shard], tide_buf_view(bytes), SEED),
                          TIDE_OK);
 }
 
@@ -252,8 +275,9 @@ static void shard_split(uint32_t key, bool moves_whole)
 static int setup(void **state)
 {
     (void)state;
+    tide_format_set(TIDE_FORMAT_0_2);
     world = (struct world){.now_ms = BEGIN_MS + 10 * MINUTE_MS,
-                           .settings = {INTERVAL_MS, 100, 10000},
+                           .settings = {INTERVAL_MS, 100, 10000, 50, true, {NULL, 0}},
                            .sink = {.routing = routing, .push = push}};
     assert_int_equal(tide_split_table_new(&world.splits), TIDE_OK);
     world.routing = (struct tide_routing){world.splits, SHARDS, SHARDS};
@@ -318,32 +342,58 @@ struct span {
 };
 
 /* The initial shard of a trace is its number modulo SHARDS. */
+static struct tide_trace_id id_of(uint64_t trace)
+{
+    struct tide_trace_id id = {0, trace};
+
+    while (tide_key_shard(tide_trace_id_key(id, SEED), SHARDS) != trace % SHARDS)
+        id.hi++;
+    return id;
+}
+
 static uint32_t key_of(uint64_t trace)
 {
-    const struct tide_key_range keys =
-        tide_shard_range_initial((uint32_t)(trace % SHARDS), SHARDS).keys;
+    return tide_trace_id_key(id_of(trace), SEED);
+}
 
-    return keys.first + (uint32_t)(trace * 2654435761u % tide_keys_count(keys));
+static struct tide_buf pack(const char *text)
+{
+    struct tide_buf packed = {0};
+    char key[32], value[32];
+
+    for (int used = 0; text != NULL && sscanf(text, " %31[^=]=%31s%n", key, value, &used) == 2;
+         text += used)
+        tide_attribute_pack(
+            &packed, tide_slice_str(key),
+            &(struct tide_attribute_value){TIDE_ATTRIBUTE_STRING, .bytes = tide_slice_str(value)});
+    return packed;
 }
 
 static void send(struct span s)
 {
-    const struct tide_span_resource resource = {.service = tide_slice_str(s.service)};
-    const struct tide_span span = {.id = s.id,
-                                   .parent_id = s.parent_id,
-                                   .start_ns = (s.end_ms - s.duration_ms) * MS_NS,
-                                   .duration_ns = s.duration_ms * MS_NS,
-                                   .resource = &resource,
-                                   .name = tide_slice_str(s.name),
-                                   .kind = (uint8_t)s.kind,
-                                   .status = s.is_error ? TIDE_SPAN_STATUS_ERROR
-                                                        : TIDE_SPAN_STATUS_UNSET};
-    const struct tide_trace trace = {{0, s.trace}, &span, 1, false};
-    const struct tide_span_arrival arrival = {world.settings, world.now_ms, SEED};
+    struct tide_buf attributes = pack(world.attributes), of_resource = pack(world.resource);
+    const struct tide_span_resource resource = {.attributes = tide_buf_view(&of_resource),
+                                                .service = tide_slice_str(s.service)};
+    const struct tide_span span = {
+        .id = s.id,
+        .parent_id = s.parent_id,
+        .start_ns = (s.end_ms - s.duration_ms) * MS_NS,
+        .duration_ns = s.duration_ms * MS_NS,
+        .resource = &resource,
+        .name = tide_slice_str(s.name),
+        .attributes = tide_buf_view(&attributes),
+        .trace_state = tide_slice_str(world.trace_state != NULL ? world.trace_state : ""),
+        .kind = (uint8_t)s.kind,
+        .status = s.is_error ? TIDE_SPAN_STATUS_ERROR : TIDE_SPAN_STATUS_UNSET};
+    const struct tide_trace trace = {id_of(s.trace), &span, 1, false};
+    struct tide_span_arrival arrival;
     const uint32_t shard =
         tide_routing_shard(&world.routing, tide_tenant_hash(TENANT), key_of(s.trace));
 
+    tide_span_arrival_init(&arrival, &world.settings, world.now_ms, SEED);
     assert_int_equal(tide_span_metrics_add(world.states[shard], &arrival, &trace), TIDE_OK);
+    tide_buf_deinit(&attributes);
+    tide_buf_deinit(&of_resource);
 }
 
 static struct span internal(uint64_t trace, const char *name, int64_t end_ms)
@@ -354,6 +404,11 @@ static struct span internal(uint64_t trace, const char *name, int64_t end_ms)
 #define CALLS(name)                                                                                \
     "traces_spanmetrics_calls_total{service=\"a\", span_kind=\"SPAN_KIND_INTERNAL\", "             \
     "span_name=\"" name "\", status_code=\"STATUS_CODE_UNSET\"}"
+
+#define OVERFLOW(service, status)                                                                  \
+    "traces_spanmetrics_calls_total{otel_metric_overflow=\"true\", " service                       \
+    "span_kind=\"SPAN_KIND_INTERNAL\", status_code=\"STATUS_CODE_" status "\"}"
+#define GRAPH(labels) "traces_service_graph_request_total{" labels "}"
 
 /* ---- The model ---- */
 
@@ -376,7 +431,8 @@ static const char *const checked[] = {
     "traces_service_graph_request_total{" EDGE,
     "traces_service_graph_request_failed_total{" EDGE,
     "traces_service_graph_request_server_seconds_count{" EDGE,
-    "traces_service_graph_request_client_seconds_bucket{client=\"a\", le=\"0.1\", server=\"b\"}"};
+    "traces_service_graph_request_client_seconds_bucket{client=\"a\", le=\"0.1\", server=\"b\"}",
+    "traces_service_graph_request_client_seconds{" EDGE};
 
 /* Returns what a server adds to one of the checked series at a time. */
 static int64_t expected_of(size_t series, const struct call *call, size_t i, int64_t time_ms)
@@ -389,7 +445,8 @@ static int64_t expected_of(size_t series, const struct call *call, size_t i, int
                              1,
                              server->is_error || client->is_error,
                              1,
-                             client->duration_ms <= 100};
+                             client->duration_ms <= 100,
+                             1};
     int64_t arrival_ms = call->arrivals_ms[i];
 
     if (series >= 4 && call->arrivals_ms[0] > arrival_ms)
@@ -540,13 +597,13 @@ static void test_spanmetrics__are_written_within_30_seconds_with_an_exemplar(voi
     world.now_ms += 5 * SECOND_MS;
     send(internal(0xabc, "x", end_ms));
     run_for(22 * SECOND_MS);
-    assert_int_equal(world.series.count, 34);
+    assert_int_equal(world.series.count, 35);
     assert_int_equal(value_at(CALLS("x"), end_ms - 1), 0);
     assert_int_equal(value_at(CALLS("x"), end_ms - 1 + INTERVAL_MS), 1);
     bucket =
         series_find("traces_spanmetrics_latency_bucket{le=\"0.05\", service=\"a\", span_kind="
                     "\"SPAN_KIND_INTERNAL\", span_name=\"x\", status_code=\"STATUS_CODE_UNSET\"}");
-    assert_string_equal(bucket->exemplar, "00000000000000000000000000000abc 0.03 600001");
+    assert_string_equal(bucket->exemplar + 16, "0000000000000abc 0.03 600001");
 }
 
 static void test_spanmetrics__name_users_and_messaging_systems(void **state)
@@ -578,10 +635,9 @@ static void test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle(vo
         send(internal(trace, trace == 3 ? "x" : name, world.now_ms));
     }
     run_for(MINUTE_MS);
-    assert_int_equal(world.series.count, 3 * 34);
+    assert_int_equal(world.series.count, 3 * 35);
     assert_int_equal(value_now(CALLS("x")), 2);
-    assert_int_equal(value_now("traces_spanmetrics_calls_total{otel_metric_overflow=\"true\"}"),
-                     3999);
+    assert_int_equal(value_now(OVERFLOW("service=\"a\", ", "UNSET")), 3999);
 
     run_for(31 * MINUTE_MS);
     assert_int_equal(value_now(CALLS("x")), -1);
@@ -665,6 +721,175 @@ static void test_spanmetrics__keep_their_counts_through_a_long_outage(void **sta
     assert_int_equal(value_now(CALLS("x")), 1);
 }
 
+static void test_spanmetrics__keep_the_errors_of_a_service_beside_floods_of_names(void **state)
+{
+    struct span span = internal(1, "x", world.now_ms);
+    char name[24];
+
+    (void)state;
+    world.settings.label_sets_max = 10;
+    world.settings.service_label_sets_max = 3;
+    for (span.service = "noisy", span.name = name; span.trace < 100; span.trace++) {
+        snprintf(name, sizeof(name), "n%d", (int)span.trace);
+        send(span);
+    }
+    run_for(MINUTE_MS);
+    send(internal(100, "x", world.now_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), 1);
+    assert_int_equal(value_now(OVERFLOW("service=\"noisy\", ", "UNSET")), 96);
+
+    for (span.service = name; span.trace < 200; span.trace++) {
+        snprintf(name, sizeof(name), "s%d", (int)span.trace);
+        send(span);
+    }
+    run_for(MINUTE_MS);
+    span = internal(200, "x", world.now_ms);
+    span.is_error = true;
+    send(span);
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(OVERFLOW("", "UNSET")), 75);
+    assert_int_equal(value_now(OVERFLOW("service=\"a\", ", "ERROR")), 1);
+}
+
+static void test_spanmetrics__have_namespaces_dimensions_and_weights(void **state)
+{
+    (void)state;
+    world.settings.dimensions = TIDE_SLICE("\012http.route\003env\006absent");
+    world.resource = "service.namespace=shop env=prod http.route=hidden";
+    world.attributes = "http.route=/a";
+    world.trace_state = "not=th:8, ot=rv:1;th:c";
+    send((struct span){1, 2, 1, "b", "y", TIDE_SPAN_KIND_SERVER, false, world.now_ms, 1});
+    run_for(MINUTE_MS);
+    shard_restart(1);
+    world.resource = "service.namespace=web";
+    world.attributes = world.trace_state = NULL;
+    send((struct span){1, 1, 0, "a", "y", TIDE_SPAN_KIND_CLIENT, false, world.now_ms, 1});
+    world.resource = NULL;
+    world.trace_state = "ot=th:4"; /* Three quarters are kept. */
+    for (uint64_t trace = 2; trace < 3002; trace++)
+        send(internal(trace, "x", world.now_ms));
+    world.settings.extrapolates = false;
+    world.trace_state = "ot=th:c";
+    send(internal(1, "z", world.now_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(
+        value_now("traces_spanmetrics_calls_total{env=\"prod\", http_route=\"/a\", service=\"b\", "
+                  "service_namespace=\"shop\", span_kind=\"SPAN_KIND_SERVER\", span_name=\"y\", "
+                  "status_code=\"STATUS_CODE_UNSET\"}"),
+        4);
+    assert_int_equal(value_now(GRAPH("client=\"a\", client_service_namespace=\"web\", "
+                                     "server=\"b\", server_service_namespace=\"shop\"")),
+                     4);
+    assert_in_range(value_now(CALLS("x")), 3900, 4100);
+    assert_int_equal(value_now(CALLS("z")), 1);
+}
+
+#define NATIVE                                                                                     \
+    "traces_spanmetrics_latency{service=\"a\", span_kind=\"SPAN_KIND_INTERNAL\", "                 \
+    "span_name=\"x\", status_code=\"STATUS_CODE_UNSET\"}"
+
+static void test_spanmetrics__put_durations_into_their_native_buckets(void **state)
+{
+    static const int64_t durations_ms[] = {1, 270, 500, 1000, 1001, 90000, 24 * HOUR_MS};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(durations_ms) / sizeof(durations_ms[0]); i++) {
+        struct span span = internal(1 + i, "x", world.now_ms);
+        double ratio;
+
+        span.duration_ms = durations_ms[i];
+        send(span);
+        run_for(MINUTE_MS);
+        ratio = series_find(NATIVE)->highest * 1000 / (double)durations_ms[i];
+        assert_true(ratio >= 1 && ratio < 1.0905);
+    }
+}
+
+static void test_spanmetrics__name_databases_and_peers_without_a_server(void **state)
+{
+    const int64_t end_ms = world.now_ms;
+    struct span client = {1, 2, 1, "a", "", TIDE_SPAN_KIND_CLIENT, true, end_ms, 1};
+
+    (void)state;
+    world.attributes = "db.system=postgresql db.name=orders";
+    send(client);
+    world.attributes = "server.address=10.0.0.1 peer.service=bank";
+    for (client.trace = 2; client.trace < 22; client.trace++)
+        send(client);
+    run_for(11 * SECOND_MS);
+    shard_split(key_of(5), false);
+    world.known_count++;
+    send((struct span){2, 3, 2, "b", "", TIDE_SPAN_KIND_SERVER, false, end_ms, 1});
+    run_for(49 * SECOND_MS);
+    assert_int_equal(
+        value_now(GRAPH("client=\"a\", connection_type=\"database\", server=\"orders\"")), 1);
+    assert_int_equal(value_now("traces_service_graph_request_failed_total{client=\"a\", "
+                               "connection_type=\"virtual_node\", server=\"bank\"}"),
+                     19);
+    assert_int_equal(value_now(GRAPH("client=\"a\", server=\"b\"")), 1);
+}
+
+static void test_spanmetrics__defer_ends_in_bounded_memory(void **state)
+{
+    uint64_t bytes = 0;
+
+    (void)state;
+    world.settings.spans_remembered = 100;
+    world.attributes = "peer.service=bank";
+    for (uint64_t trace = 1; trace <= 9000; trace++) {
+        send((struct span){trace, 1, 0, "a", "", TIDE_SPAN_KIND_CLIENT, false, world.now_ms, 1});
+        bytes = trace == 900 ? all_bytes() : bytes;
+    }
+    assert_in_range(all_bytes(), 1, 2 * bytes);
+    run_for(MINUTE_MS);
+    assert_int_equal(
+        value_now(GRAPH("client=\"a\", connection_type=\"virtual_node\", server=\"bank\"")), 9000);
+}
+
+static void test_spanmetrics__pair_shared_ids_in_any_order(void **state)
+{
+    (void)state;
+    for (uint64_t trace = 1; trace <= 100; trace++) {
+        struct span spans[] = {
+            {trace, 2, 0, "a", "", TIDE_SPAN_KIND_CLIENT, false, world.now_ms, 1},
+            {trace, 2, 0, "b", "", TIDE_SPAN_KIND_SERVER, false, world.now_ms, 1},
+            {trace, 3, 2, "b", "", TIDE_SPAN_KIND_CLIENT, false, world.now_ms, 1},
+            {trace, 3, 2, "c", "", TIDE_SPAN_KIND_SERVER, false, world.now_ms, 1}};
+
+        for (int64_t left = 4; left > 0; left--) {
+            struct span *next = &spans[random_below(left)];
+
+            send(*next);
+            *next = spans[left - 1];
+            run_for(3 * SECOND_MS);
+        }
+    }
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(GRAPH("client=\"a\", server=\"b\"")), 100);
+    assert_int_equal(value_now(GRAPH("client=\"b\", server=\"c\"")), 100);
+    assert_int_equal(world.series.count, 4 * 35 + 2 * 36);
+}
+
+static void test_spanmetrics__continue_across_the_format_level(void **state)
+{
+    const int64_t end_ms = world.now_ms;
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_FIRST);
+    world.settings.service_label_sets_max = 0;
+    send(internal(1, "x", end_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(world.series.count, 34);
+    tide_format_set(TIDE_FORMAT_0_2);
+    world.settings.service_label_sets_max = 50;
+    send(internal(1, "x", end_ms));
+    send(internal(2, "x", world.now_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), 2);
+    assert_int_equal(value_now(NATIVE), 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -677,7 +902,14 @@ int main(void)
         TEST(test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle),
         TEST(test_spanmetrics__remember_the_latest_spans_in_bounded_memory),
         TEST(test_spanmetrics__give_back_the_memory_of_old_times),
-        TEST(test_spanmetrics__keep_their_counts_through_a_long_outage)};
+        TEST(test_spanmetrics__keep_their_counts_through_a_long_outage),
+        TEST(test_spanmetrics__keep_the_errors_of_a_service_beside_floods_of_names),
+        TEST(test_spanmetrics__have_namespaces_dimensions_and_weights),
+        TEST(test_spanmetrics__put_durations_into_their_native_buckets),
+        TEST(test_spanmetrics__name_databases_and_peers_without_a_server),
+        TEST(test_spanmetrics__defer_ends_in_bounded_memory),
+        TEST(test_spanmetrics__pair_shared_ids_in_any_order),
+        TEST(test_spanmetrics__continue_across_the_format_level)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,16 @@
 
 #include "tide/signal/push_start.h"
 
-static const struct tide_push_format format = {TIDE_SIGNAL_TRACES, TIDE_TRACES_PUSH_KIND};
+static struct tide_push_format format_of(bool is_extended)
+{
+    return (struct tide_push_format){
+        TIDE_SIGNAL_TRACES, is_extended ? TIDE_TRACES_PUSH_KIND_EXTENDED : TIDE_TRACES_PUSH_KIND};
+}
+
+static bool is_extended(struct tide_slice push)
+{
+    return push.len > 0 && push.ptr[0] % TIDE_PUSH_KINDS == TIDE_TRACES_PUSH_KIND_EXTENDED;
+}
 
 _Static_assert(TIDE_TRACES_PUSH_BYTES_TARGET + 2 * TIDE_SPAN_BYTES_MAX <
                    TIDE_TRACES_CHUNK_BYTES_MAX,
@@ -43,12 +52,18 @@ enum tide_err tide_traces_push_encode(struct tide_slice tenant, int64_t clock_ms
     if (err != TIDE_OK)
         return err;
     keys = keys_of(chunk.table, identity_seed);
-    tide_push_start_write(format, tenant, clock_ms, out);
+    tide_push_start_write(format_of(span_metrics.service_label_sets_max > 0), tenant, clock_ms,
+                          out);
     tide_buf_u32(out, keys.first);
     tide_buf_u32(out, keys.last);
     tide_buf_uvarint(out, span_metrics.interval_ms);
     tide_buf_uvarint(out, span_metrics.label_sets_max);
     tide_buf_uvarint(out, span_metrics.spans_remembered);
+    if (span_metrics.service_label_sets_max > 0) {
+        tide_buf_uvarint(out, span_metrics.service_label_sets_max);
+        tide_buf_byte(out, span_metrics.extrapolates);
+        tide_buf_bytes(out, span_metrics.dimensions);
+    }
     tide_buf_bytes(out, chunk.table);
     tide_buf_slice(out, chunk.columns);
     return tide_buf_ok(out);
@@ -56,27 +71,34 @@ enum tide_err tide_traces_push_encode(struct tide_slice tenant, int64_t clock_ms
 
 bool tide_traces_push_peek(struct tide_slice push, struct tide_slice *tenant)
 {
-    return tide_push_start_peek(format, push, tenant);
+    return tide_push_start_peek(format_of(is_extended(push)), push, tenant);
 }
 
 enum tide_err tide_traces_push_set_clock(struct tide_buf *push, int64_t clock_ms)
 {
-    return tide_push_start_set_clock(format, push, clock_ms);
+    return tide_push_start_set_clock(format_of(is_extended(tide_buf_view(push))), push, clock_ms);
 }
 
 enum tide_err tide_traces_push_read(struct tide_slice push, struct tide_traces_push *out,
                                     struct tide_diag *diag)
 {
     struct tide_reader r = tide_reader(push);
-    const enum tide_err err = tide_push_start_read(format, &r, &out->tenant, &out->clock_ms, diag);
+    const enum tide_err err =
+        tide_push_start_read(format_of(is_extended(push)), &r, &out->tenant, &out->clock_ms, diag);
 
     if (err != TIDE_OK)
         return err;
     out->keys.first = tide_get_u32(&r);
     out->keys.last = tide_get_u32(&r);
-    out->span_metrics.interval_ms = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX);
+    out->span_metrics = (struct tide_span_metrics_settings){
+        .interval_ms = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX)};
     out->span_metrics.label_sets_max = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX);
     out->span_metrics.spans_remembered = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX);
+    if (is_extended(push)) {
+        out->span_metrics.service_label_sets_max = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX);
+        out->span_metrics.extrapolates = tide_get_kind(&r, 1) != 0;
+        out->span_metrics.dimensions = tide_get_bytes(&r);
+    }
     out->chunk.table = tide_get_bytes(&r);
     out->chunk.columns = r.rest;
     if (!tide_traces_table_open(out->chunk.table, &out->table))

@@ -227,7 +227,8 @@ void span_model_assert_trace(const struct span_model *model, const struct tide_t
 void span_model_push(const struct span_model *model, size_t first, size_t count,
                      struct tide_buf *out)
 {
-    const struct tide_span_metrics_settings settings = {1, 2, 3};
+    const struct tide_span_metrics_settings settings = {
+        .interval_ms = 1, .label_sets_max = 2, .spans_remembered = 3};
     struct tide_traces_builder *builder = tide_traces_builder_new();
     struct tide_traces_encoder *encoder = tide_traces_encoder_new();
 

@@ -259,8 +259,8 @@ static enum tide_err round_trip(void)
         err = tide_traces_builder_add(builder, model.spans[i].trace, &model.spans[i].span);
     if (err == TIDE_OK)
         err = tide_traces_push_encode(TIDE_SLICE("team"), 0, 0,
-                                      (struct tide_span_metrics_settings){0, 0, 0}, builder,
-                                      encoder, &push);
+                                      (struct tide_span_metrics_settings){0}, builder, encoder,
+                                      &push);
     tide_traces_builder_free(builder);
     tide_traces_encoder_free(encoder);
     return err == TIDE_OK ? push_check() : err;

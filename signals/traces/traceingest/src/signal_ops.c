@@ -140,8 +140,9 @@ static void collect(void *context, struct tide_buf *out)
 
 static uint8_t push_kind_last(void)
 {
-    _Static_assert(TIDE_SPAN_COMMAND_KIND > TIDE_TRACES_PUSH_KIND, "return the newer one");
-    return TIDE_SPAN_COMMAND_KIND;
+    _Static_assert(TIDE_SPAN_COMMAND_KIND_EXTENDED > TIDE_TRACES_PUSH_KIND_EXTENDED,
+                   "return the newer one");
+    return TIDE_SPAN_COMMAND_KIND_EXTENDED;
 }
 
 static bool peek(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series)

@@ -58,16 +58,17 @@ enum tide_err tide__trace_decode(void *context, struct tide_apply *apply)
 static enum tide_err count_spans(struct applier *applier, struct tide_span_metrics *state,
                                  const struct tide_traces_push *push)
 {
-    const struct tide_span_arrival arrival = {
-        push->span_metrics, push->clock_ms, tide_ingester_identity_seed(applier->traces->ingester)};
+    struct tide_span_arrival arrival;
     struct tide_trace trace;
     enum tide_err err;
 
     if (applier->decoder == NULL && (applier->decoder = tide_traces_decoder_new()) == NULL)
         return TIDE_ERR_NO_MEMORY;
+    tide_span_arrival_init(&arrival, &push->span_metrics, push->clock_ms,
+                           tide_ingester_identity_seed(applier->traces->ingester));
     err = tide_traces_decoder_open(applier->decoder, push->chunk, NULL);
     for (size_t i = 0; err == TIDE_OK && i < push->table.fragment_count; i++) {
-        err = tide_traces_decoder_trace(applier->decoder, i, 0, &trace, NULL);
+        err = tide_traces_decoder_trace(applier->decoder, i, arrival.columns, &trace, NULL);
         if (err == TIDE_OK)
             err = tide_span_metrics_add(state, &arrival, &trace);
     }
@@ -86,7 +87,8 @@ enum tide_err tide__trace_apply(void *context, void *to, struct tide_apply *appl
     enum tide_err err;
 
     if (tide_span_command_is(apply->push))
-        return tide_span_metrics_apply(head->span_metrics, apply->push);
+        return tide_span_metrics_apply(head->span_metrics, apply->push,
+                                       tide_ingester_identity_seed(applier->traces->ingester));
     err = tide_traces_push_read(apply->push, &push, NULL);
     if (err == TIDE_OK && push.span_metrics.interval_ms > 0)
         err = count_spans(applier, head->span_metrics, &push);

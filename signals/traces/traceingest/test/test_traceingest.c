@@ -126,7 +126,7 @@ static void push_as(struct tide_slice tenant, size_t first)
             continue;
         assert_int_equal(tide_traces_push_encode(tenant, clock_ms,
                                                  tide_ingester_identity_seed(store.ingester),
-                                                 (struct tide_span_metrics_settings){0, 0, 0},
+                                                 (struct tide_span_metrics_settings){0},
                                                  store.builder, store.encoder, &bytes),
                          TIDE_OK);
         tide_push_group_send(&group, shard, &bytes, NULL, NULL);

@@ -135,3 +135,35 @@ int tide_span_compare(const struct tide_span *a, const struct tide_span *b)
     order = a->resource == b->resource ? 0 : tide_span_resource_compare(a->resource, b->resource);
     return order != 0 || a->scope == b->scope ? order : tide_span_scope_compare(a->scope, b->scope);
 }
+
+/* Returns the rest of the first item of a list that has a prefix, or an empty slice. */
+static struct tide_slice item_of(struct tide_slice list, uint8_t separator,
+                                 struct tide_slice prefix)
+{
+    for (size_t begin = 0, end = 0; begin < list.len; begin = ++end) {
+        struct tide_slice item;
+
+        while (end < list.len && list.ptr[end] != separator)
+            end++;
+        item = tide_slice_trim((struct tide_slice){list.ptr + begin, end - begin});
+        if (tide_slice_starts(item, prefix))
+            return (struct tide_slice){item.ptr + prefix.len, item.len - prefix.len};
+    }
+    return TIDE_SLICE("");
+}
+
+uint64_t tide_span_adjusted_count(struct tide_slice trace_state)
+{
+    /* The threshold is the fraction of spans that were dropped, in up to 14 hexadecimal digits. */
+    const struct tide_slice digits =
+        item_of(item_of(trace_state, ',', TIDE_SLICE("ot=")), ';', TIDE_SLICE("th:"));
+    struct tide_trace_id threshold = {0, 0};
+    uint64_t all;
+    double count;
+
+    if (digits.len == 0 || digits.len > 14 || !tide_trace_id_parse(digits, &threshold))
+        return TIDE_ADJUSTED_COUNT_ONE;
+    all = UINT64_C(1) << 4 * digits.len;
+    count = (double)all / (double)(all - threshold.lo);
+    return (uint64_t)((count < 0x1p20 ? count : 0x1p20) * (double)TIDE_ADJUSTED_COUNT_ONE);
+}

@@ -37,7 +37,15 @@ struct tide_tenant_limits {
 
     int64_t span_metrics_interval_ms; /* 0: there are no span metrics. */
     uint32_t span_metrics_label_sets_max, span_metrics_spans_remembered;
+    uint32_t span_metrics_service_label_sets_max;
+    bool span_metrics_extrapolates;
 };
+
+/* Returns how long after the end of an interval the shards wait for its spans. */
+static inline int64_t tide_span_metrics_wait_ms(int64_t interval_ms)
+{
+    return interval_ms * 2 / 3;
+}
 
 /* Blocked queries. */
 struct tide_blocked_query {
@@ -53,12 +61,14 @@ struct tide_limits_override {
     struct tide_slice tenant;
     struct tide_tenant_limits limits;
     struct tide_blocked_queries blocked;
+    struct tide_slice dimensions; /* Of span metrics: keys, each written by tide_buf_bytes(). */
 };
 struct tide_limits_table {
     struct tide_tenant_limits others;           /* For tenants that are not in the list. */
     struct tide_blocked_queries blocked;        /* The same. */
     const struct tide_limits_override *tenants; /* Sorted by name, without duplicates. */
     size_t count;
+    struct tide_slice dimensions; /* For tenants that are not in the list. */
 };
 /* Returns the limits of tenant, which live as long as the table. */
 const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table *table,
@@ -75,6 +85,9 @@ TIDE_CHECK_RESULT enum tide_err tide_limits_set(struct tide_limits *limits,
                                                 const struct tide_limits_table *table);
 /* Returns the limits of tenant. limits may be NULL: there are none. */
 struct tide_tenant_limits tide_limits_get(struct tide_limits *limits, struct tide_slice tenant);
+/* Returns the dimensions of tenant as tide_arena_copy() does. limits may be NULL. */
+struct tide_slice tide_limits_dimensions(struct tide_limits *limits, struct tide_slice tenant,
+                                         struct tide_arena *arena);
 /* Returns whether any queries of the tenant are blocked. limits may be NULL. */
 bool tide_limits_has_blocked_queries(struct tide_limits *limits, struct tide_slice tenant);
 /* Returns whether this query of the tenant is blocked, and writes the pattern to diag. */

@@ -26,8 +26,10 @@
 #define TIDE_PUSH_RAISES 10
 /* The kind of pushes that have only series, each with its state from a backup. */
 #define TIDE_PUSH_SERIES_STATES 11
+/* The kind of pushes with series that Tidemark generates. From TIDE_FORMAT_0_2. */
+#define TIDE_PUSH_GENERATED 12
 /* The newest kind. */
-#define TIDE_PUSH_KIND_LAST TIDE_PUSH_SERIES_STATES
+#define TIDE_PUSH_KIND_LAST TIDE_PUSH_GENERATED
 /* Returns the newest kind that this program reads: TIDE_PUSH_KIND_LAST, except in tests that
  * simulate a later version. */
 uint8_t tide_push_kind_last(void);
@@ -64,6 +66,9 @@ struct tide_push_builder {
     /* Works like `replaces`, but the higher value stays, as it does among blocks. So it does not
      * matter in which order the revisions of a counter arrive. Stays set after a reset. */
     bool raises;
+    /* Works like `raises`, also for histograms. The sender has a quota of its own, so the series
+     * with labels in this push are exempt from the tenant's limits. Stays set after a reset. */
+    bool generated;
     /* Borrowed; NULL: none. The samples replace all results of this range, also results in blocks.
      * If a sample is rejected, the results in blocks stay. Implies `replaces`. */
     const struct tide_push_rule_range *rule_range;
@@ -168,10 +173,11 @@ struct tide_push_ha_replica {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool deltas; /* See struct tide_push_builder for these five. */
+    bool deltas; /* See struct tide_push_builder for these six. */
     bool results;
     bool replaces;
     bool raises;
+    bool generated;
     const struct tide_push_rule_range *rule_range;
     int64_t now_ms;
     const struct tide_push_series *series;

@@ -11,6 +11,8 @@
 /* How often tide_span_generator_step() should be called. */
 #define TIDE_SPAN_GENERATOR_STEP_MS 1000
 
+struct tide_source;
+
 /* Receives a state, which is borrowed during the call. */
 typedef void (*tide_span_metrics_visit)(void *context, uint32_t shard,
                                         struct tide_span_metrics *state);
@@ -18,6 +20,8 @@ typedef void (*tide_span_metrics_visit)(void *context, uint32_t shard,
 /* Everything is borrowed until the generator is freed. */
 struct tide_span_generator_options {
     const struct tide_push_sink *sink; /* Reaches all shards, with pushes of metrics and traces. */
+    /* Reads all shards, to find the span metrics of Collectors. NULL: there are none. */
+    const struct tide_source *source;
     uint64_t identity_seed;
     void *context;
     /* Visits the states of all tenants in the shards that this node leads. */

@@ -38,23 +38,32 @@ struct tide_span_arrival {
     struct tide_span_metrics_settings settings; /* The interval is above 0. */
     int64_t clock_ms;                           /* The clock in the push. */
     uint64_t identity_seed;
+    struct tide_span_dimensions dimensions;
+    unsigned columns; /* The set of tide_span_column that the spans must have. */
 };
 
+/* The arrival borrows the dimensions of the settings. */
+void tide_span_arrival_init(struct tide_span_arrival *arrival,
+                            const struct tide_span_metrics_settings *settings, int64_t clock_ms,
+                            uint64_t identity_seed);
+
 /* Counts the spans of a trace that the state has not seen lately, and the calls that they complete.
- * They may be in any order, and need no tide_span_column. Errors: TIDE_ERR_NO_MEMORY. */
+ * They may be in any order. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_span_metrics_add(struct tide_span_metrics *state,
                                                       const struct tide_span_arrival *arrival,
                                                       const struct tide_trace *trace);
 
 /* ---- Commands ---- */
 
-/* Commands are the pushes of traces of this kind. */
+/* Commands are the pushes of traces of these kinds. The second begins with TIDE_FORMAT_0_2. */
 #define TIDE_SPAN_COMMAND_KIND 2u
+#define TIDE_SPAN_COMMAND_KIND_EXTENDED 4u
 
 static inline bool tide_span_command_is(struct tide_slice push)
 {
     return push.len > 0 &&
-           push.ptr[0] == TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS + TIDE_SPAN_COMMAND_KIND;
+           (push.ptr[0] == TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS + TIDE_SPAN_COMMAND_KIND ||
+            push.ptr[0] == TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS + TIDE_SPAN_COMMAND_KIND_EXTENDED);
 }
 
 /* Reads only the tenant, which borrows from the push. Returns false if it is unreadable. Threads:
@@ -71,7 +80,8 @@ TIDE_CHECK_RESULT enum tide_err tide_span_command_set_clock(struct tide_buf *pus
 /* Applies a command that has passed the check. Repeating it has no effect. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_span_metrics_apply(struct tide_span_metrics *state,
-                                                        struct tide_slice push);
+                                                        struct tide_slice push,
+                                                        uint64_t identity_seed);
 
 /* ---- Checkpoints ---- */
 

@@ -8,8 +8,9 @@
 #include "tide/tracechunk/builder.h"
 #include "tide/tracemodel/span_metrics.h"
 
-/* The kind of these pushes (TIDE_PUSH_KINDS). */
+/* The kinds of these pushes (TIDE_PUSH_KINDS). The second has more settings for span metrics. */
 #define TIDE_TRACES_PUSH_KIND 1u
+#define TIDE_TRACES_PUSH_KIND_EXTENDED 3u
 /* End a push when its builder has this size. One more span then always fits. */
 #define TIDE_TRACES_PUSH_BYTES_TARGET ((size_t)4 << 20)
 

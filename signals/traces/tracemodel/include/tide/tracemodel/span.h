@@ -90,6 +90,12 @@ struct tide_span {
     uint8_t status; /* enum tide_span_status */
 };
 
+/* An adjusted count of 1. Counts have a fixed point, so that their sums are exact in any order. */
+#define TIDE_ADJUSTED_COUNT_ONE (UINT64_C(1) << 16)
+/* Returns how many spans a sampled span represents: from 1 to 2^20 times TIDE_ADJUSTED_COUNT_ONE.
+ * It is 1 without a valid threshold. Source: OpenTelemetry, "TraceState: Probability Sampling". */
+uint64_t tide_span_adjusted_count(struct tide_slice trace_state);
+
 /* Returns the millisecond of a time that is not negative. */
 static inline int64_t tide_span_ms(int64_t time_ns)
 {
