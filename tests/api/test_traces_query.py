@@ -278,6 +278,23 @@ class Jaeger(Shared):
         self.refused(400, "required", "v3/traces")
         self.refused(400, "query.filter", "v3/traces", **self.V3, **{"query.filter": "{}"})
 
+    def test_arrays_are_found_as_they_are_shown(self):
+        for text, count in ('[1,"a",[]]', 1), ('[1,"a"]', 0):
+            params = dict(service="rich", start=1, end=T0 // US, tags=json.dumps({"list": text}))
+            self.assertEqual(len(self.ok("traces", **params)["data"]), count)
+
+    def test_a_server_with_the_id_of_its_client_is_its_child(self):
+        chain = [("a", 2, 0, CLIENT), ("b", 2, 0, SERVER), ("b", 3, 2, CLIENT), ("c", 3, 2, SERVER)]
+        sent = [
+            Span(5, id, T0 + n * US, MS, service, "", parent, kind)
+            for n, (service, id, parent, kind) in enumerate(chain)
+        ]
+        traces.store(tide, sent, tenant="b3")
+        spans = sorted(self.ok("traces/5", tenant="b3")["data"][0]["spans"], key=lambda span: span["startTime"])
+        shown = [span["spanID"] for span in spans]
+        self.assertEqual(len(set(shown)), 4)
+        self.assertEqual([parent["spanID"] for span in spans for parent in span["references"]], shown[:-1])
+
     def test_dependencies(self):
         self.assertEqual(
             self.ok("dependencies", endTs=(T0 + 10 * S) // MS, lookback=5000),
@@ -484,6 +501,37 @@ class Tempo(Shared):
         for text in ("a", 'a="b', "=b"):
             self.refused(400, "logfmt", "search", tags=text)
         self.refused(400, "combined", "search", q="{}", tags="a=b")
+
+    def test_a_query_with_durations(self):
+        for query in (
+            "{ status = error }",
+            "{ status = error } && {} | select(name) with(most_recent=true)",
+            "({ status = error } | count() > 0) || { .a = 1 }",
+        ):
+            self.assertEqual(self.found(q=query, minDuration="110ms", maxDuration="115ms"), ids([15, 10]))
+
+    def test_a_group_has_the_event_and_the_link_that_matched(self):
+        events = [Event(T0, "e", {"type": name}) for name in "ab"]
+        links = [Link(1, 1, {"type": name}) for name in "cd"]
+        traces.store(tide, [Span(6, 1, T0 + S, events=events, links=links)], tenant="events")
+        for condition, types in ("", "ac"), ('event.type = "b"', "bc"), ('link.type = "d"', "ad"):
+            query = "{%s} | rate() by (event.type, link.type)" % condition
+            [series] = self.ok("metrics/query", q=query, tenant="events")["series"]
+            self.assertEqual("".join(traces.attributes_of(series, "labels").values()), types)
+
+    def test_quantiles_and_extrapolation(self):
+        request = traces.export_request([Span(7, 1, T0 + S, 270 * MS), Span(7, 2, T0 + S, 20 * MS)])
+        request["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["traceState"] = "ot=th:c"
+        logs.post(tide, traces.PATH, json.dumps(request).encode(), traces.JSON, tenant="sampled")
+        for function, plain, weighted, error in [
+            ("count_over_time()", 2, 5, 0),
+            ("avg_over_time(duration)", 0.145, 0.22, 1e-9),
+            ("max_over_time(duration)", 0.27, 0.27, 0),
+            ("quantile_over_time(duration, .5)", 0.02, 0.27, 0.091),
+        ]:
+            for hint, expected in ("", plain), (" with(extrapolate=true)", weighted):
+                [series] = self.ok("metrics/query", q="{} | " + function + hint, tenant="sampled")["series"]
+                self.assertAlmostEqual(series["value"], expected, delta=expected * error)
 
     def test_tags_and_values(self):
         self.assertEqual(

@@ -8,6 +8,7 @@
 
 #define CALLS "traces_span_metrics_calls_total"
 #define DURATIONS "traces_span_metrics_duration_milliseconds_bucket"
+#define NATIVE_DURATIONS "traces_spanmetrics_latency" /* In seconds, with the label service. */
 /* Jaeger's defaults. */
 #define LOOKBACK_MS 3600000
 #define STEP_MS 5000
@@ -15,7 +16,8 @@
 
 /* What a request selects, and the query that is built for it. */
 struct monitor {
-    struct tide_buf matchers, expr;
+    struct tide_buf matchers; /* Without the name of the first label, which has the service. */
+    struct tide_buf expr;
     bool by_operation;
     int64_t rate_range_ns;
     struct tide_engine_params params;
@@ -34,7 +36,7 @@ static enum tide_err read_services(struct call *call, struct tide_buf *matchers)
         tide_buf_str(&regex, regex.len > 0 ? "|" : "");
         tide__regex_literal(name, &regex);
     }
-    tide_buf_str(matchers, "service_name=~");
+    tide_buf_str(matchers, "=~");
     tide_print_quoted(matchers, tide_buf_view(&regex));
     matchers->failed |= regex.failed;
     tide_buf_deinit(&regex);
@@ -94,8 +96,10 @@ static enum tide_err read_params(struct call *call, struct monitor *m)
 /* Appends the sum of the rates of a counter, with further labels to group by and matchers. */
 static void print_rate(struct monitor *m, const char *metric, const char *by, const char *matchers)
 {
-    tide_buf_printf(&m->expr, "sum by (service_name%s%s) (rate(%s{%.*s%s}[%lldms]))",
-                    m->by_operation ? ",span_name" : "", by, metric,
+    const char *service = strcmp(metric, NATIVE_DURATIONS) == 0 ? "service" : "service_name";
+
+    tide_buf_printf(&m->expr, "sum by (%s%s%s) (rate(%s{%s%.*s%s}[%lldms]))", service,
+                    m->by_operation ? ",span_name" : "", by, metric, service,
                     TIDE_SLICE_ARGS(tide_buf_view(&m->matchers)), matchers,
                     (long long)(m->rate_range_ns / TIDE_NS_PER_MS));
 }
@@ -117,9 +121,20 @@ static void print_errors(struct monitor *m, double quantile)
     print_calls(m, quantile);
 }
 
+/* A Collector's histogram comes first, because it may have seen spans that were not stored. The
+ * native one is more precise than the classic one, but 0.1.0 did not write it. */
 static void print_latencies(struct monitor *m, double quantile)
 {
     tide_buf_printf(&m->expr, "histogram_quantile(%.17g, ", quantile);
+    print_rate(m, DURATIONS, ",le", ",job!=\"\"");
+    tide_buf_printf(&m->expr,
+                    ") or sum without (service) (label_replace(1000 * histogram_quantile(%.17g, ",
+                    quantile);
+    print_rate(m, NATIVE_DURATIONS, "", "");
+    tide_buf_printf(
+        &m->expr,
+        ") >= 0, \"service_name\", \"$1\", \"service\", \"(.*)\")) or histogram_quantile(%.17g, ",
+        quantile);
     print_rate(m, DURATIONS, ",le", "");
     tide_buf_str(&m->expr, ")");
 }
@@ -155,7 +170,7 @@ static void write_series(struct tide_json *json, const struct tide_result_series
         tide_json_object_begin(json);
         tide_json_field_object(json, "gaugeValue");
         tide_json_key_str(json, "doubleValue");
-        tide__json_double(json, series->values[i]);
+        tide_attribute_json_double(json, series->values[i]);
         tide_json_object_end(json);
         tide_json_field_str(json, "timestamp",
                             tide_rfc3339_format(series->times_ms[i] * TIDE_NS_PER_MS, time));

@@ -3,6 +3,7 @@
 #include "jaeger_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/traceql/evaluator.h"
 
 #include <stdio.h>
 
@@ -24,7 +25,7 @@ static void write_tag(struct response *response, struct tide_slice key,
     tide_json_field_string(json, "key", key);
     tide_json_field_str(json, "type", types[value->type]);
     tide_json_key_str(json, "value");
-    tide__json_flat_value(json, value);
+    tide_attribute_json_flat(json, value);
     tide_json_object_end(json);
     tide__response_flush(response);
 }
@@ -98,14 +99,14 @@ static bool is_child_of(const struct tide_span_link *link)
 }
 
 static void write_references(struct response *response, struct tide_trace_id trace_id,
-                             const struct tide_span *span)
+                             const struct tide_span *span, uint64_t parent_id)
 {
     struct tide_reader links = tide_reader(span->links);
     struct tide_span_link link;
 
     tide_json_field_array(&response->json, "references");
-    if (span->parent_id != 0)
-        write_reference(response, true, trace_id, span->parent_id);
+    if (parent_id != 0)
+        write_reference(response, true, trace_id, parent_id);
     while (tide_span_link_next(&links, &link))
         if (!tide_trace_id_eq(link.trace_id, trace_id) || link.span_id != span->parent_id)
             write_reference(response, is_child_of(&link), link.trace_id, link.span_id);
@@ -141,16 +142,32 @@ static void write_warnings(struct tide_json *json, bool is_truncated)
     tide_json_array_end(json);
 }
 
-static void write_span(struct response *response, const struct tide_trace *trace,
-                       const struct tide_span *span, const char *process)
+/* Jaeger's page needs distinct ids, so a server that shares that of its client gets another. */
+static uint64_t shown_id(const struct tide_trace *trace, const uint32_t *parents, size_t index)
 {
+    const struct tide_span *span = &trace->spans[index];
+    const uint64_t identity[] = {span->id, (uint64_t)span->start_ns, (uint64_t)span->duration_ns};
+
+    if (span->kind != TIDE_SPAN_KIND_SERVER || parents[index] == TIDE_TRACEQL_NO_SPAN ||
+        trace->spans[parents[index]].id != span->id)
+        return span->id;
+    return tide_hash64(span->resource->service, tide_hash64(TIDE_MAP_KEY(identity), 0)) | 1;
+}
+
+static void write_span(struct response *response, const struct tide_trace *trace,
+                       const uint32_t *parents, const struct tide_span *span, const char *process)
+{
+    const size_t index = (size_t)(span - trace->spans);
     struct tide_json *json = &response->json;
 
     tide_json_object_begin(json);
     tide__json_trace_id(json, "traceID", trace->id, false);
-    tide__json_span_id(json, "spanID", span->id);
+    tide__json_span_id(json, "spanID", shown_id(trace, parents, index));
     tide_json_field_string(json, "operationName", span->name);
-    write_references(response, trace->id, span);
+    write_references(response, trace->id, span,
+                     parents[index] == TIDE_TRACEQL_NO_SPAN
+                         ? span->parent_id
+                         : shown_id(trace, parents, parents[index]));
     tide_json_field_i64(json, "startTime", span->start_ns / NS_PER_US);
     tide_json_field_i64(json, "duration", span->duration_ns / NS_PER_US);
     write_span_tags(response, span);
@@ -180,7 +197,8 @@ static bool next_process(const struct tide_span **spans, size_t i, struct proces
     return true;
 }
 
-void tide__jaeger_write_trace(struct response *response, const struct tide_trace *trace)
+static void write_trace(struct response *response, const struct tide_trace *trace,
+                        const uint32_t *parents)
 {
     const struct tide_span **spans = tide__spans_by_resource(response, trace);
     struct tide_json *json = &response->json;
@@ -193,7 +211,7 @@ void tide__jaeger_write_trace(struct response *response, const struct tide_trace
     tide_json_field_array(json, "spans");
     for (size_t i = 0; i < trace->span_count && response->err == TIDE_OK; i++) {
         (void)next_process(spans, i, &process);
-        write_span(response, trace, spans[i], process.id);
+        write_span(response, trace, parents, spans[i], process.id);
     }
     tide_json_array_end(json);
     tide_json_field_object(json, "processes");
@@ -211,4 +229,21 @@ void tide__jaeger_write_trace(struct response *response, const struct tide_trace
     write_warnings(json, trace->is_truncated);
     tide_json_object_end(json);
     tide_mem_free(spans);
+}
+
+void tide__jaeger_write_trace(struct response *response, const struct tide_trace *trace)
+{
+    struct tide_query_limits limits = {.deadline_mono_ms = 0}; /* The response has begun. */
+    struct tide_traceql_evaluator *evaluator = NULL;
+    const uint32_t *parents = NULL;
+
+    if (tide_traceql_evaluator_new(&limits, &evaluator) == TIDE_OK) {
+        tide_traceql_load(evaluator, trace);
+        parents = tide_traceql_parents(evaluator);
+    }
+    if (parents != NULL)
+        write_trace(response, trace, parents);
+    else
+        response->json.out->failed = true;
+    tide_traceql_evaluator_free(evaluator);
 }

@@ -8,7 +8,7 @@
 static void write_value(struct tide_json *json, double value)
 {
     tide_json_key_str(json, "value");
-    tide__json_double(json, value);
+    tide_attribute_json_double(json, value);
 }
 
 static void write_exemplar(struct tide_json *json, const struct tide_traces_exemplar *exemplar)

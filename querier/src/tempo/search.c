@@ -193,17 +193,22 @@ static enum tide_err search(struct call *call, struct tide_buf *translated,
         err = tide__tempo_count(call, "spss", &request.search.spans_per_set_max);
     if (request.search.spans_per_set_max == 0) /* As in Tempo, this means no limit. */
         request.search.spans_per_set_max = TIDE_TRACES_LIMIT_MAX;
+    if (err == TIDE_OK && request.params.expr.len > 0 && tide__blocks_some(call))
+        err = tide__blocked_check(call, request.params.expr); /* Before durations change it. */
     if (err == TIDE_OK)
         err = translate(call, translated);
     if (err != TIDE_OK)
         return err;
-    if (request.params.expr.len == 0)
-        request.params.expr = tide_buf_view(translated);
-    else if (translated->len > 0)
-        return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
-                             "the parameter q cannot be combined with tags, minDuration or "
-                             "maxDuration: put their conditions into the query");
-    return tide__traces_run(call, &request, out);
+    if (request.params.expr.len > 0 && tide__param_text(call, "tags").len > 0)
+        return tide_diag_err(
+            &call->diag, TIDE_ERR_INVALID,
+            "the parameter q cannot be combined with tags: put their conditions into the query");
+    /* A condition on the trace passes all of its spans to the query, or none. */
+    if (request.params.expr.len > 0 && translated->len > 0)
+        tide_buf_str(translated, " | ");
+    tide_buf_slice(translated, request.params.expr);
+    request.params.expr = tide_buf_view(translated);
+    return translated->failed ? TIDE_ERR_NO_MEMORY : tide__traces_run(call, &request, out);
 }
 
 enum tide_err tide__tempo_search(struct call *call)

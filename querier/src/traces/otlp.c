@@ -191,7 +191,7 @@ static void put_id(struct writer *w, uint32_t field, const char *key, const uint
         tide_json_field_str(w->json, key, tide_hex_encode(bytes, id.len, text));
     } else {
         tide_json_key_str(w->json, key);
-        tide__json_bytes(w->json, id);
+        tide_attribute_json_bytes(w->json, id);
     }
 }
 
@@ -219,9 +219,9 @@ static void put_scalar_json(struct tide_json *json, const struct tide_attribute_
         return;
     tide_json_key_str(json, keys[value->type]);
     if (value->type == TIDE_ATTRIBUTE_INT)
-        tide__json_int64(json, value->integer);
+        tide_attribute_json_int64(json, value->integer);
     else
-        tide__json_flat_value(json, value);
+        tide_attribute_json_flat(json, value);
 }
 
 static void put_scalar_protobuf(struct tide_buf *out, const struct tide_attribute_value *value)

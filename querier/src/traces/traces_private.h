@@ -6,6 +6,7 @@
 #include "querier_private.h"
 #include "tide/base/units.h"
 #include "tide/traceengine/engine.h"
+#include "tide/tracemodel/attribute_json.h"
 
 /* What responses say about a trace, and about other results, if a limit has cut a trace. */
 #define TIDE__TRACE_TRUNCATED "the trace is truncated: it exceeds " TIDE__TRACE_LIMITS
@@ -66,19 +67,11 @@ void tide__regex_literal(struct tide_slice text, struct tide_buf *out);
 void tide__json_trace_id(struct tide_json *json, const char *key, struct tide_trace_id id,
                          bool is_padded);
 void tide__json_span_id(struct tide_json *json, const char *key, uint64_t id);
-/* Write values as the JSON mapping of protobuf does: an integer of 64 bits as a string; a double as
- * a number, "NaN", "Infinity" or "-Infinity"; bytes in base64. */
-void tide__json_int64(struct tide_json *json, int64_t value);
-void tide__json_double(struct tide_json *json, double value);
-void tide__json_bytes(struct tide_json *json, struct tide_slice bytes);
 static inline void tide__json_field_int64(struct tide_json *json, const char *key, int64_t value)
 {
     tide_json_key_str(json, key);
-    tide__json_int64(json, value);
+    tide_attribute_json_int64(json, value);
 }
-/* Writes a value as plain JSON. Arrays and maps become a string, whose text is JSON. So do integers
- * that JavaScript would round. */
-void tide__json_flat_value(struct tide_json *json, const struct tide_attribute_value *value);
 /* Returns the name of a kind as Jaeger's API has it, such as "server", or as OTLP does. */
 const char *tide__span_kind_name(uint8_t kind);
 const char *tide__span_kind_otlp_name(uint8_t kind);

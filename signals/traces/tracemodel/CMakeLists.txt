@@ -1,1 +1,1 @@
-tide_library(tracemodel DEPS base labels signal tenant)
+tide_library(tracemodel DEPS base codec labels signal tenant)

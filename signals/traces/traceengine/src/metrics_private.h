@@ -11,8 +11,8 @@
 
 /* The spans of a row in one step. */
 struct tide__traces_cell {
-    uint64_t count;
-    double value; /* Their minimum, maximum or sum, if the count is above 0. */
+    uint64_t count; /* In the units of tide__count_of(). */
+    double value;   /* Their minimum, maximum or sum, if the count is above 0. */
 };
 
 struct tide__traces_row {
@@ -54,6 +54,18 @@ static inline size_t tide__step_count(const struct tide__traces_request *request
 static inline size_t tide__step_of(const struct tide__traces_request *request, int64_t time_ns)
 {
     return (size_t)((time_ns - request->start_ns) / request->step_ns);
+}
+
+/* Returns the number of spans that the count of a cell means. */
+static inline double tide__count_of(const struct tide__traces_request *request, uint64_t count)
+{
+    return (double)count / (request->extrapolates ? (double)TIDE_ADJUSTED_COUNT_ONE : 1);
+}
+
+/* Returns the number of buckets for each doubling. */
+static inline int tide__bucket_resolution(const struct tide__traces_rows *rows)
+{
+    return rows->function == TIDE_TRACEQL_QUANTILE && rows->request->fine_quantiles ? 8 : 1;
 }
 
 /* ---- metrics_rows.c ---- */

@@ -76,6 +76,7 @@ struct observer {
     struct tide__traces_rows rows;
     /* The current span. */
     size_t step;
+    uint64_t count;   /* As in a cell. */
     bool is_selected; /* By compare(). */
     enum tide_err err;
 };
@@ -104,13 +105,17 @@ static struct tide__traces_row *add(struct observer *observer, double value)
         observer->err = tide_query_check(observer->worker->memory.limits);
     if (observer->err == TIDE_OK)
         row = row_of(&observer->rows, tide_buf_view(labels), &observer->err);
+    if (observer->rows.function == TIDE_TRACEQL_SUM || observer->rows.function == TIDE_TRACEQL_AVG)
+        value *= tide__count_of(observer->rows.request, observer->count);
     if (row != NULL)
-        merge(&observer->rows, row, observer->step, (struct tide__traces_cell){1, value});
+        merge(&observer->rows, row, observer->step,
+              (struct tide__traces_cell){observer->count, value});
     return row;
 }
 
-/* Returns the upper bound of a value's bucket: a power of two, in nanoseconds for a duration. */
-static double bucket_of(struct tide_traceql_value value)
+/* Returns the upper bound of a value's bucket: a power of 2^(1/resolution), in nanoseconds for a
+ * duration. */
+static double bucket_of(struct tide_traceql_value value, int resolution)
 {
     const double number = value.type == TIDE_TRACEQL_FLOAT ? value.number : (double)value.integer;
     double bound;
@@ -119,6 +124,11 @@ static double bucket_of(struct tide_traceql_value value)
     if (number <= 0 || isinf(number))
         return number <= 0 ? 0 : number;
     bound = frexp(number, &exponent) == 0.5 ? number : ldexp(1, exponent);
+    /* A binary search within the doubling. Square roots are the same on all processors. */
+    for (double factor = 2; resolution > 1; resolution /= 2) {
+        factor = sqrt(factor);
+        bound = number <= bound / factor ? bound / factor : bound;
+    }
     return value.type == TIDE_TRACEQL_DURATION ? bound / 1e9 : bound;
 }
 
@@ -147,7 +157,8 @@ static void observe(struct observer *observer, const struct tide_trace *trace, u
         pack_label(labels, &metric->fields[0], (struct tide_traceql_value){0});
     if (has_buckets(metric->function)) {
         tide_buf_bytes(labels, TIDE_SLICE("__bucket"));
-        tide_traceql_value_pack(labels, tide_traceql_float(bucket_of(argument)));
+        tide_traceql_value_pack(labels, tide_traceql_float(bucket_of(
+                                            argument, tide__bucket_resolution(&observer->rows))));
     }
     row = add(observer, value);
     if (row != NULL && observer->rows.request->limit > 0)
@@ -177,8 +188,8 @@ static void pack_compare_labels(struct observer *observer, bool is_total,
 static bool compare_field(void *context, const struct tide_traceql_field *field,
                           struct tide_traceql_value value)
 {
-    const struct tide__traces_cell one = {1, 0};
     struct observer *observer = context;
+    const struct tide__traces_cell one = {observer->count, 0};
     struct tide__traces_row *row, *total;
 
     pack_compare_labels(observer, false, field, value);
@@ -238,6 +249,8 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
             if (!tide__starts_in(span, &job->select))
                 continue;
             observer->step = tide__step_of(job->request, span->start_ns);
+            observer->count =
+                job->request->extrapolates ? tide_span_adjusted_count(span->trace_state) : 1;
             if (observer->metric->function == TIDE_TRACEQL_COMPARE)
                 compare(observer, span, set->spans[i]);
             else
@@ -329,8 +342,12 @@ enum tide_err tide__traces_job_metric(struct tide__traces_job *job)
         worker->state = observer;
     }
     if (err == TIDE_OK)
-        err = tide__traces_scan(job, (struct tide__traces_consumer){
-                                         .take = take_trace, .context = job, .query = metric});
+        err = tide__traces_scan(
+            job, (struct tide__traces_consumer){
+                     .take = take_trace,
+                     .context = job,
+                     .query = metric,
+                     .columns = job->request->extrapolates ? TIDE_SPAN_COLUMN_REST : 0u});
     for (unsigned i = 0; err == TIDE_OK && i < job->threads; i++)
         err = send_rows(&((struct observer *)job->workers[i].state)->rows,
                         &job->workers[i].buffers[0], job->shared->sink);

@@ -66,17 +66,19 @@ static double *add_series(struct builder *b, struct tide_slice labels, struct ti
 
 static double cell_value(const struct builder *b, struct tide__traces_cell cell)
 {
+    const double count = tide__count_of(b->rows->request, cell.count);
+
     switch (b->metric->function) {
     case TIDE_TRACEQL_MIN:
     case TIDE_TRACEQL_MAX:
     case TIDE_TRACEQL_SUM:
         return cell.count == 0 ? (double)NAN : cell.value;
     case TIDE_TRACEQL_AVG:
-        return cell.count == 0 ? (double)NAN : cell.value / (double)cell.count;
+        return cell.count == 0 ? (double)NAN : cell.value / count;
     case TIDE_TRACEQL_RATE:
-        return (double)cell.count / tide_units_seconds(b->rows->request->step_ns);
+        return count / tide_units_seconds(b->rows->request->step_ns);
     default:
-        return (double)cell.count;
+        return count;
     }
 }
 
@@ -108,8 +110,8 @@ static double bound_of(const struct tide__traces_row *row)
 }
 
 /* Finds the bucket of the nearest rank, and interpolates exponentially within it. */
-static double quantile_of(struct tide__traces_row *const *rows, size_t count, size_t step,
-                          double quantile)
+static double quantile_of(const struct builder *b, struct tide__traces_row *const *rows,
+                          size_t count, size_t step, double quantile)
 {
     double rank = 0;
 
@@ -120,7 +122,7 @@ static double quantile_of(struct tide__traces_row *const *rows, size_t count, si
         const double own = (double)rows[i]->cells[step].count;
 
         if (rank <= own) /* libm's exp2() has other last bits on arm64 than on amd64. */
-            return bound_of(rows[i]) * pow(2, rank / own - 1);
+            return bound_of(rows[i]) * pow(2, (rank / own - 1) / tide__bucket_resolution(b->rows));
         rank -= own;
     }
     return NAN;
@@ -141,7 +143,7 @@ static void add_quantiles(struct builder *b, struct tide__traces_row *const *row
         b->err = tide_buf_ok(&label);
         values = add_series(b, group_of(rows[0]), tide_buf_view(&label));
         for (size_t step = 0; values != NULL && step < b->step_count; step++)
-            values[step] = quantile_of(rows, count, step, b->metric->quantiles[i]);
+            values[step] = quantile_of(b, rows, count, step, b->metric->quantiles[i]);
     }
     tide_buf_deinit(&label);
 }

@@ -61,6 +61,8 @@ enum tide_err tide__traces_request_write(const struct tide__traces_request *requ
     query.tags = tide_proto_bytes(request->tags);
     query.scopes = request->scopes;
     query.tag = tide_proto_bytes(request->tag);
+    query.fine_quantiles = request->fine_quantiles;
+    query.extrapolates = request->extrapolates;
     query.metric_index = request->metric_index;
     query.step_ns = request->step_ns;
     tide_proto_write(&query, out);
@@ -96,6 +98,8 @@ enum tide_err tide__traces_request_read(struct tide_slice message, struct tide_a
         .tags = tide_proto_slice(query->tags),
         .scopes = query->scopes,
         .tag = tide_proto_slice(query->tag),
+        .fine_quantiles = query->fine_quantiles != 0,
+        .extrapolates = query->extrapolates != 0,
         .metric_index = query->metric_index,
         .step_ns = query->step_ns};
     return tide__traces_request_check(out, NULL) == TIDE_OK ? TIDE_OK : TIDE_ERR_CORRUPT;

@@ -43,6 +43,7 @@ struct tide__traces_request {
     struct tide_slice tag;
     uint32_t metric_index;
     int64_t step_ns;
+    bool fine_quantiles, extrapolates;
 };
 
 /* Checks the numbers of a request. Errors: TIDE_ERR_INVALID, with diag. */

@@ -233,6 +233,9 @@ static void link_spans(struct trace *trace)
                 (span->parent < 0 ||
                  (trace->spans[i].kind == wanted && trace->spans[span->parent].kind != wanted)))
                 span->parent = i;
+        for (int i = trace->count; span->kind == TIDE_SPAN_KIND_SERVER && i-- > 0;)
+            if (trace->spans[i].id == span->id && trace->spans[i].kind == TIDE_SPAN_KIND_CLIENT)
+                span->parent = i;
     }
     for (int i = 0; i < trace->count; i++)
         is_on_cycle[i] = is_above(trace, i, i);
@@ -628,14 +631,29 @@ static struct value value_of(struct place at, const struct node *node)
     return strchr("+-*/%", op[0]) != NULL ? calculate(op[0], a, b) : number('b', holds(op, a, b));
 }
 
+/* For each span: the event and the link with which it has first passed a filter, or -1. */
+static int matched[PLAIN_SPANS_MAX][2];
+
+static bool names(const struct node *node, const char *scope)
+{
+    return node != NULL && ((node->op != NULL && strncmp(node->op, scope, strlen(scope)) == 0) ||
+                            names(node->left, scope) || names(node->right, scope));
+}
+
 static bool passes(const struct trace *trace, int index, const struct node *test)
 {
     const struct span *span = &trace->spans[index];
 
     for (int event = 0; event == 0 || event < span->part_counts[0]; event++)
         for (int link = 0; link == 0 || link < span->part_counts[1]; link++)
-            if (test == NULL || is_true(value_of((struct place){trace, span, {event, link}}, test)))
+            if (test == NULL ||
+                is_true(value_of((struct place){trace, span, {event, link}}, test))) {
+                if (matched[index][0] < 0 && names(test, "event"))
+                    matched[index][0] = event;
+                if (matched[index][1] < 0 && names(test, "link"))
+                    matched[index][1] = link;
                 return true;
+            }
     return false;
 }
 
@@ -644,8 +662,9 @@ static bool is_related(const struct trace *trace, const char *op, int left, int 
     const struct span *a = &trace->spans[left], *b = &trace->spans[right];
 
     if (op[0] == '~')
-        return a != b && ((a->parent >= 0 && a->parent == b->parent) ||
-                          (a->parent_id == 0 && b->parent_id == 0));
+        return a != b &&
+               ((a->parent >= 0 && a->parent == b->parent) ||
+                (a->parent_id == 0 && b->parent_id == 0 && a->parent < 0 && b->parent < 0));
     if (op[0] == '>')
         return op[1] == 0 ? b->parent == left : is_above(trace, left, right);
     return op[1] == 0 ? a->parent == right : is_above(trace, right, left);
@@ -665,9 +684,12 @@ static unsigned all_of(struct plain_sets in)
 
 static unsigned join(const struct trace *trace, const struct node *node, unsigned mask)
 {
-    const unsigned left = all_of(run(trace, node->left, (struct plain_sets){{mask}, 1}));
     const unsigned right = all_of(run(trace, node->right, (struct plain_sets){{mask}, 1}));
     const char *op = node->op;
+    /* The order decides which filter a span passes first. */
+    const unsigned left = right == 0 && !IS(op, "||")
+                              ? 0
+                              : all_of(run(trace, node->left, (struct plain_sets){{mask}, 1}));
     unsigned lefts = 0, rights = 0;
 
     if (IS(op, "&&") || IS(op, "||"))
@@ -684,7 +706,8 @@ static unsigned join(const struct trace *trace, const struct node *node, unsigne
 
 static struct value value_at(const struct trace *trace, int index, const struct node *node)
 {
-    return value_of((struct place){trace, &trace->spans[index], {-1, -1}}, node);
+    return value_of(
+        (struct place){trace, &trace->spans[index], {matched[index][0], matched[index][1]}}, node);
 }
 
 static bool aggregate_holds(const struct trace *trace, const struct node *node, unsigned mask)
@@ -761,5 +784,6 @@ static struct plain_sets run(const struct trace *trace, const struct node *node,
 
 struct plain_sets plain_evaluate(int trace)
 {
+    memset(matched, -1, sizeof(matched));
     return run(&traces[trace], root, (struct plain_sets){{(1u << traces[trace].count) - 1}, 1});
 }

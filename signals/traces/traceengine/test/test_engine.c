@@ -656,7 +656,9 @@ static void test_request__keeps_all_its_members(void **state)
                                               12,
                                               TIDE_SLICE("e"),
                                               13,
-                                              2};
+                                              2,
+                                              true,
+                                              true};
     struct tide__traces_request got;
     struct tide_buf message = {0};
 

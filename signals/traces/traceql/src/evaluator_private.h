@@ -11,6 +11,12 @@ struct tide__nested {
     uint32_t child_count;
 };
 
+/* The event and the link with which a span has first passed a filter, as the packed list from there
+ * on. Empty: none has. */
+struct tide__matched {
+    struct tide_slice events, links;
+};
+
 struct tide_traceql_evaluator {
     struct tide_query_memory memory; /* For the current trace. */
     enum tide_err err;
@@ -22,7 +28,8 @@ struct tide_traceql_evaluator {
         const uint32_t *parents;
         const struct tide__nested *nested;
         uint32_t *marks; /* For each span, and one for the parent of roots. All 0 between uses. */
-        bool has_totals; /* Of the next two. */
+        struct tide__matched *matched; /* For each span. NULL: none has any. */
+        bool has_totals;               /* Of the next two. */
         const struct tide_span *root;
         int64_t duration_ns;
     } known;

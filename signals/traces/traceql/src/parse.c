@@ -436,6 +436,7 @@ static void parse_hints(struct tide__parser *p)
     tide__traceql_expect(p, "(");
     do {
         const bool is_exemplars = tide__traceql_is(p, "exemplars");
+        const bool is_extrapolate = tide__traceql_is(p, "extrapolate");
         struct tide_traceql_value value;
 
         if (p->token.kind != TIDE__TOKEN_WORD || !isalpha(p->token.text.ptr[0]))
@@ -448,6 +449,8 @@ static void parse_hints(struct tide__parser *p)
         else if (is_exemplars && (value.type == TIDE_TRACEQL_INT ||
                                   (value.type == TIDE_TRACEQL_BOOL && value.integer == 0)))
             p->query.exemplars_max = value.integer;
+        else if (is_extrapolate && value.type == TIDE_TRACEQL_BOOL)
+            p->query.extrapolates = value.integer != 0;
         tide__traceql_next(p);
     } while (tide__traceql_take(p, ","));
     tide__traceql_expect(p, ")");

@@ -2,13 +2,14 @@
 #include "evaluator_private.h"
 
 #include "tide/base/regex.h"
+#include "tide/tracemodel/attribute_json.h"
 
 #define NIL ((struct tide_traceql_value){0})
 /* Reading this many bytes is one unit of work. */
 #define WORK_BYTES 16u
 
 /* A span, and perhaps one of its events and one of its links. Without them, a field has the value
- * of the first that has it. */
+ * of the one that has passed a filter, or else of the first that has it. */
 struct cursor {
     struct tide_traceql_evaluator *evaluator;
     uint32_t index;
@@ -133,6 +134,30 @@ static bool take_first(void *context, const struct tide_traceql_field *field,
     return false;
 }
 
+static struct tide_traceql_value item_field(struct cursor at,
+                                            const struct tide_traceql_field *field)
+{
+    const bool is_event = tide_traceql_sources[field->source].column == TIDE_SPAN_COLUMN_EVENTS;
+    const struct tide__matched *matched = at.evaluator->known.matched;
+    struct tide_reader in = tide_reader(matched == NULL ? TIDE_SLICE("")
+                                        : is_event      ? matched[at.index].events
+                                                        : matched[at.index].links);
+    struct tide_traceql_value value = NIL;
+    struct tide_span_event event;
+    struct tide_span_link link;
+
+    if (is_event && at.event == NULL && tide_span_event_next(&in, span_of(&at)->start_ns, &event))
+        at.event = &event;
+    if (!is_event && at.link == NULL && tide_span_link_next(&in, &link))
+        at.link = &link;
+    if (is_event && at.event != NULL)
+        return event_field(&at, field);
+    if (!is_event && at.link != NULL)
+        return link_field(&at, field);
+    tide_traceql_field_values(at.evaluator, field, at.index, take_first, &value);
+    return value;
+}
+
 static struct tide_traceql_value field_value(const struct cursor *at,
                                              const struct tide_traceql_field *field)
 {
@@ -181,14 +206,8 @@ static struct tide_traceql_value field_value(const struct cursor *at,
     case TIDE_TRACEQL_INSTRUMENTATION_VERSION:
         return tide_traceql_string(span->scope->version);
     default:
-        break;
+        return item_field(*at, field);
     }
-    if (at->event != NULL && tide_traceql_sources[field->source].column == TIDE_SPAN_COLUMN_EVENTS)
-        return event_field(at, field);
-    if (at->link != NULL && tide_traceql_sources[field->source].column == TIDE_SPAN_COLUMN_LINKS)
-        return link_field(at, field);
-    tide_traceql_field_values(at->evaluator, field, at->index, take_first, &value);
-    return value;
 }
 
 struct tide_traceql_value tide_traceql_field_value(struct tide_traceql_evaluator *evaluator,
@@ -275,7 +294,7 @@ void tide_traceql_attributes(struct tide_traceql_evaluator *evaluator, unsigned 
 
 struct tag_search {
     const struct tide_traceql_node *tag;
-    bool is_found;
+    bool is_found, has_failed;
 };
 
 static bool has_text(struct tide_traceql_value value, struct tide_slice text)
@@ -284,6 +303,23 @@ static bool has_text(struct tide_traceql_value value, struct tide_slice text)
 
     return value.type != TIDE_TRACEQL_ARRAY && value.type != TIDE_TRACEQL_NIL &&
            tide_slice_eq(tide_traceql_value_text(value, room), text);
+}
+
+/* Returns whether the tag has the text with which Jaeger's API shows an array. */
+static bool is_shown_as(struct tag_search *search, struct tide_slice array)
+{
+    const struct tide_slice text = search->tag->value.bytes;
+    struct tide_buf shown = {0};
+    bool is_equal;
+
+    if (!tide_slice_starts(text, TIDE_SLICE("[")))
+        return false;
+    tide_attribute_print(&(struct tide_attribute_value){TIDE_ATTRIBUTE_ARRAY, .bytes = array},
+                         &shown);
+    is_equal = tide_slice_eq(tide_buf_view(&shown), text);
+    search->has_failed |= shown.failed;
+    tide_buf_deinit(&shown);
+    return is_equal;
 }
 
 static bool find_tag(void *context, const struct tide_traceql_field *field,
@@ -298,6 +334,7 @@ static bool find_tag(void *context, const struct tide_traceql_field *field,
     if (value.type == TIDE_TRACEQL_ARRAY) {
         struct tide_reader in = tide_reader(value.bytes);
 
+        search->is_found = is_shown_as(search, value.bytes);
         for (struct tide_attribute_value item;
              !search->is_found && tide_attribute_value_next(&in, &item);)
             search->is_found = has_text(tide_traceql_value_of(&item), text);
@@ -312,6 +349,8 @@ static bool has_tag(const struct cursor *at, const struct tide_traceql_node *tag
     struct tag_search search = {.tag = tag};
 
     tide_traceql_attributes(at->evaluator, sources, at->index, find_tag, &search);
+    if (search.has_failed)
+        at->evaluator->err = TIDE_ERR_NO_MEMORY;
     return search.is_found;
 }
 
@@ -396,6 +435,23 @@ struct tide_traceql_value tide__traceql_span_value(struct tide_traceql_evaluator
 
 /* ---- Filters. All fields of events are those of one event, and likewise for links. ---- */
 
+/* Notes the event or the link with which a span has passed. Returns false after an error. */
+static bool note_match(const struct cursor *at, bool is_event, struct tide_slice from)
+{
+    struct tide_traceql_evaluator *evaluator = at->evaluator;
+    struct tide__matched *matched = evaluator->known.matched;
+    struct tide_slice *list;
+
+    if (matched == NULL)
+        matched = evaluator->known.matched =
+            tide_traceql_scratch(evaluator, evaluator->trace->span_count, sizeof(*matched));
+    if (matched == NULL)
+        return false;
+    list = is_event ? &matched[at->index].events : &matched[at->index].links;
+    *list = list->len > 0 ? *list : from;
+    return true;
+}
+
 static bool holds_for_a_link(struct cursor at, const struct tide_traceql_node *condition)
 {
     struct tide_reader in = tide_reader(span_of(&at)->links);
@@ -404,9 +460,10 @@ static bool holds_for_a_link(struct cursor at, const struct tide_traceql_node *c
     if (in.rest.len == 0 || !(condition->field_columns & TIDE_SPAN_COLUMN_LINKS))
         return is_true(value_of(&at, condition));
     at.link = &link;
-    while (at.evaluator->err == TIDE_OK && tide_span_link_next(&in, &link))
+    for (struct tide_slice from = in.rest;
+         at.evaluator->err == TIDE_OK && tide_span_link_next(&in, &link); from = in.rest)
         if (is_true(value_of(&at, condition)))
-            return true;
+            return note_match(&at, false, from);
     return false;
 }
 
@@ -423,8 +480,10 @@ bool tide_traceql_matches(struct tide_traceql_evaluator *evaluator,
     if (in.rest.len == 0 || !(filter->field_columns & TIDE_SPAN_COLUMN_EVENTS))
         return holds_for_a_link(at, filter->left);
     at.event = &event;
-    while (evaluator->err == TIDE_OK && tide_span_event_next(&in, stored->start_ns, &event))
+    for (struct tide_slice from = in.rest;
+         evaluator->err == TIDE_OK && tide_span_event_next(&in, stored->start_ns, &event);
+         from = in.rest)
         if (holds_for_a_link(at, filter->left))
-            return true;
+            return note_match(&at, true, from);
     return false;
 }

@@ -44,8 +44,14 @@ static void find_parents(const struct tide_trace *trace, struct slot *slots, siz
         const uint32_t preferred =
             span->kind == TIDE_SPAN_KIND_SERVER ? slot->first_client : slot->first_server;
         const uint32_t number = preferred != 0 ? preferred : slot->first;
+        const uint32_t own_client = span->kind == TIDE_SPAN_KIND_SERVER
+                                        ? slot_of(trace, slots, mask, span->id)->first_client
+                                        : 0;
 
-        parents[i] = span->parent_id == 0 || number == 0 ? NONE : number - 1;
+        if (own_client != 0)
+            parents[i] = own_client - 1;
+        else
+            parents[i] = span->parent_id == 0 || number == 0 ? NONE : number - 1;
     }
 }
 
@@ -136,7 +142,7 @@ const struct tide__nested *tide__traceql_nested(struct tide_traceql_evaluator *e
             nested[parents[i]].child_count++;
         }
     for (uint32_t i = 0; i < count; i++)
-        if (evaluator->trace->spans[i].parent_id == 0)
+        if (parents[i] == NONE && evaluator->trace->spans[i].parent_id == 0)
             number = number_tree(parents, children, nested, i, number);
     for (uint32_t i = 0; i < count; i++) /* Orphans. */
         if (parents[i] == NONE && nested[i].left == 0)
@@ -163,7 +169,8 @@ static uint32_t mark_of(const struct join *join, uint32_t span, bool is_left)
 
     if (join->relation == (is_left ? TIDE_TRACEQL_CHILD : TIDE_TRACEQL_PARENT))
         return span;
-    if (join->relation == TIDE_TRACEQL_SIBLING && trace->spans[span].parent_id == 0)
+    if (join->relation == TIDE_TRACEQL_SIBLING && trace->spans[span].parent_id == 0 &&
+        join->evaluator->known.parents[span] == NONE)
         return (uint32_t)trace->span_count;
     return join->evaluator->known.parents[span];
 }

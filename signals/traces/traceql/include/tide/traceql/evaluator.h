@@ -49,7 +49,8 @@ bool tide_traceql_matches(struct tide_traceql_evaluator *evaluator,
 
 /* ---- Fields ---- */
 
-/* Returns the value of a field. For events and links it is that of the first one that has it. */
+/* Returns the value of a field. For events and links it is that of the one with which the span has
+ * passed a filter, or else of the first one that has it. */
 struct tide_traceql_value tide_traceql_field_value(struct tide_traceql_evaluator *evaluator,
                                                    const struct tide_traceql_field *field,
                                                    uint32_t span);
@@ -70,8 +71,9 @@ void tide_traceql_attributes(struct tide_traceql_evaluator *evaluator, unsigned 
 #define TIDE_TRACEQL_NO_SPAN UINT32_MAX
 
 /* Returns the parent of each span, or NULL after an error. Spans that would be their own ancestors
- * have none. If spans share an id, as in Zipkin, a server's parent is the first client among them,
- * and that of other spans the first server; failing that, it is the first of them. */
+ * have none. A server with the id of a client, as in Zipkin, is its child. If several spans have
+ * the id of a parent, that of a server is the first client among them, and that of other spans the
+ * first server; failing that, it is the first of them. */
 const uint32_t *tide_traceql_parents(struct tide_traceql_evaluator *evaluator);
 
 #endif

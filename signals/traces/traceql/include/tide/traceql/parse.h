@@ -15,6 +15,7 @@ struct tide_traceql {
     const struct tide_traceql_node *metrics[TIDE_TRACEQL_METRICS_MAX];
     size_t metric_count;
     int64_t exemplars_max;                   /* From with(exemplars=…), or -1. */
+    bool extrapolates;                       /* From with(extrapolate=true). */
     struct tide_traceql_resource *resources; /* What tide_traceql_release() frees. */
 };
 
