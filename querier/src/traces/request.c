@@ -182,5 +182,11 @@ void tide__traces_response_end(struct response *response, const struct tide_trac
         is_truncated |= result->traces[i].is_truncated;
     for (size_t i = 0; i < result->summary_count; i++)
         is_truncated |= result->summaries[i].is_truncated;
-    tide__response_end(response, &TIDE_SLICE(TIDE__TRACES_TRUNCATED), is_truncated, NULL, 0);
+    if (result->stats.damaged_blocks > 0)
+        tide__response_end(
+            response,
+            &TIDE_SLICE("some blocks are damaged or lost: names that only they have are missing"),
+            1, NULL, 0);
+    else
+        tide__response_end(response, &TIDE_SLICE(TIDE__TRACES_TRUNCATED), is_truncated, NULL, 0);
 }

@@ -93,10 +93,12 @@ static enum tide_err count_operation(void *context, const struct tide_span_opera
 enum tide_err tide__traces_job_operations(struct tide__traces_job *job)
 {
     const struct tide_traces_source *source = job->local->source;
-    const enum tide_err err =
-        source->operations(source->context, &job->select, job->request->service, count_operation,
-                           &job->workers[0], job->shared->diag);
+    enum tide_err err;
 
+    /* The list covers all times, and clients need it before any search. */
+    job->select.damaged_blocks = &job->stats.damaged_blocks;
+    err = source->operations(source->context, &job->select, job->request->service, count_operation,
+                             &job->workers[0], job->shared->diag);
     return err == TIDE_OK ? tide__traces_counts_send(job) : err;
 }
 

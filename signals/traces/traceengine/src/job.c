@@ -32,6 +32,7 @@ static enum tide_err send_stats(const struct tide__traces_job *job)
     tide_buf_uvarint(record, job->stats.bytes);
     tide_buf_uvarint(record, job->stats.truncated);
     tide_buf_byte(record, job->is_partial);
+    tide_buf_uvarint(record, job->stats.damaged_blocks);
     return tide_record_send(job->shared->sink, record);
 }
 

@@ -9,9 +9,6 @@
  * is decoded for each part that owns one of its traces. */
 #define FIRST_PART_SPANS 2048u
 #define PART_SPANS_MAX 32768u
-/* A block that cannot be indexed may have fragments of any trace. It fails only the scans that come
- * this close to it, so that one damaged block does not stop all searches. */
-#define NEAR_MS INT64_C(86400000)
 
 struct part {
     int64_t bound_ns;
@@ -109,8 +106,7 @@ static enum tide_err add_block(struct scan *scan, const struct shard_view *shard
                                (struct part){bound_of(shard, place, min_ns, max_ns, max_ns), shard,
                                              place, 1});
     if (tide__view_hides(shard, place, min_ns, max_ns) == HIDDEN_ALL ||
-        tide_span_ms(max_ns) + NEAR_MS < tide_span_ms(scan->view.select.start_ns) ||
-        tide_span_ms(min_ns) - NEAR_MS > tide_span_ms(scan->view.select.end_ns))
+        !tide__block_is_near(&block->entry, scan->view.select.start_ns, scan->view.select.end_ns))
         return TIDE_OK;
     return tide_block_failure(&block->entry, block->failure, "", scan->view.select.limits, diag);
 }

@@ -1,6 +1,7 @@
 /* The source of an ingester: scans, lookups by id, and operations. */
 #include "reader_private.h"
 
+#include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
 /* The operations of this many blocks are requested from a remote store at a time. */
@@ -58,13 +59,52 @@ static bool find_shard(struct tide_ingester *ingester, const struct tide_traces_
     return select->shards == NULL || routing.shard_count == 0;
 }
 
+struct found {
+    tide_trace_sink sink;
+    void *context;
+    int64_t min_ns, max_ns; /* The starts of the trace's spans; all times until it is found. */
+};
+
+static enum tide_err pass_trace(void *context, const struct tide_trace *trace)
+{
+    struct found *found = context;
+
+    found->min_ns = trace->spans[0].start_ns;
+    found->max_ns = trace->spans[trace->span_count - 1].start_ns;
+    return found->sink(found->context, trace);
+}
+
+/* Which damaged blocks matter is known only when the others have told the time of the trace. */
+static enum tide_err read_trace(struct view *view, struct tide_trace_id id, struct found *found,
+                                struct tide_diag *diag)
+{
+    const struct tide_traces_index_view *catalog = &view->shards[0].catalog;
+    enum tide_err *damages = view->damages = tide_mem_array(catalog->block_count, sizeof(*damages));
+    void *reader = NULL;
+    enum tide_err err;
+
+    if (damages == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide__reader_begin(&reader, &view->shards[0], pass_trace, found, diag);
+    if (err == TIDE_OK)
+        err = tide__reader_finish(reader, tide__plan_lookup(reader, id));
+    for (size_t i = 0; err == TIDE_OK && i < catalog->block_count; i++) {
+        const struct tide_block_entry *entry = &catalog->blocks[i].entry;
+
+        if (damages[i] != TIDE_OK && tide__block_is_near(entry, found->min_ns, found->max_ns))
+            err = tide_block_failure(entry, damages[i], "", view->select.limits, diag);
+    }
+    tide__reader_free(reader);
+    tide_mem_free(damages);
+    return err;
+}
+
 static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_traces_select select,
                                struct tide_trace_id id, tide_trace_sink sink, void *context,
                                struct tide_diag *diag)
 {
     const uint32_t key = tide_trace_id_key(id, tide_ingester_identity_seed(ingester));
     struct view view;
-    void *reader = NULL;
     uint32_t shard;
     enum tide_err err;
 
@@ -76,10 +116,8 @@ static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_trace
     select.end_ns = INT64_MAX;
     select.hints.condition_count = 0;
     err = tide__view_open(ingester, &select, TIDE_TRACES_INDEX_AS_IT_IS, &view, diag);
-    if (err == TIDE_OK && view.pinned.count > 0 &&
-        (err = tide__reader_begin(&reader, &view.shards[0], sink, context, diag)) == TIDE_OK)
-        err = tide__reader_finish(reader, tide__plan_lookup(reader, id));
-    tide__reader_free(reader);
+    if (err == TIDE_OK && view.pinned.count > 0)
+        err = read_trace(&view, id, &(struct found){sink, context, 0, INT64_MAX}, diag);
     tide__view_close(&view);
     return err;
 }
@@ -104,6 +142,7 @@ struct listing {
     void *context;
     enum tide_err sink_err; /* So that it is not taken for a failure of a block. */
     struct tide_diag *diag;
+    uint64_t *damaged_blocks; /* As in tide_traces_select. */
 };
 
 static enum tide_err pass_operation(void *context, const struct tide_span_operation *operation)
@@ -154,6 +193,10 @@ static enum tide_err list_block(const struct shard_view *shard, uint32_t block,
     if (err == TIDE_OK)
         err = tide_traces_block_operations(&reader, listing->service, pass_operation, listing);
     tide_blockfile_unref(reader.block);
+    if (listing->sink_err == TIDE_OK && listing->damaged_blocks != NULL && tide__is_damage(err)) {
+        ++*listing->damaged_blocks;
+        return TIDE_OK;
+    }
     return listing->sink_err != TIDE_OK
                ? listing->sink_err
                : tide__view_failure(shard, block, err, &cause, listing->diag);
@@ -177,10 +220,13 @@ static void prefetch_block(void *context, size_t i)
 {
     const struct prefetch *prefetch = context;
     const uint32_t block = prefetch->first + (uint32_t)i;
+    uint64_t damaged = 0;
 
     if (tide__view_scans_block(prefetch->shard, block))
         (void)list_block(prefetch->shard, block,
-                         &(struct listing){.service = prefetch->service, .sink = skip_operation});
+                         &(struct listing){.service = prefetch->service,
+                                           .sink = skip_operation,
+                                           .damaged_blocks = &damaged});
 }
 
 static enum tide_err list_shard(const struct shard_view *shard, struct listing *listing)
@@ -206,7 +252,7 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
                                 struct tide_slice service, tide_span_operation_sink sink,
                                 void *sink_context, struct tide_diag *diag)
 {
-    struct listing listing = {service, sink, sink_context, TIDE_OK, diag};
+    struct listing listing = {service, sink, sink_context, TIDE_OK, diag, select->damaged_blocks};
     struct tide_ingester *ingester;
     struct tide_waiter outer;
     struct view view;

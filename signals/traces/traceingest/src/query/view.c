@@ -193,6 +193,11 @@ enum tide_err tide__view_failure(const struct shard_view *shard, uint32_t block,
         return TIDE_OK;
     if (block == IN_HEAD)
         return cause->text[0] == '\0' ? err : tide_diag_err(diag, err, "%s", cause->text);
+    if (shard->view->damages != NULL && shard->catalog.blocks[block].number == 0 &&
+        tide__is_damage(err)) {
+        shard->view->damages[block] = err;
+        return TIDE_OK;
+    }
     return tide_block_failure(&shard->catalog.blocks[block].entry, err, cause->text,
                               shard->view->select.limits, diag);
 }

@@ -180,8 +180,9 @@ struct tide_traces_series {
 struct tide_traces_stats {
     uint64_t parts; /* Parts of scans that were read. */
     uint64_t traces, spans;
-    uint64_t bytes;     /* Of the names, attributes, events and links of these spans. */
-    uint64_t truncated; /* Traces that were cut by a limit. */
+    uint64_t bytes;          /* Of the names, attributes, events and links of these spans. */
+    uint64_t truncated;      /* Traces that were cut by a limit. */
+    uint64_t damaged_blocks; /* Those that tide_traces_operations() has skipped. */
 };
 
 /* Each function says which arrays it sets. The others are empty. */

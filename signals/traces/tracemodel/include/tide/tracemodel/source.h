@@ -54,6 +54,9 @@ struct tide_traces_select {
     struct tide_traces_hints hints;
     struct tide_trace_limits per_trace; /* Both are above 0. */
     struct tide_query_limits *limits;   /* May be NULL. */
+    /* If this is not NULL, `operations` skips blocks that are damaged or lost, and counts them
+     * here. */
+    uint64_t *damaged_blocks;
 };
 
 /* A part of a scan that is read at once: some thousand spans. */
