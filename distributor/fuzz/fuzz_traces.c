@@ -24,10 +24,10 @@ static enum tide_err check_push(void *context, uint32_t shard, struct tide_buf *
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const tide__traces_decoder decoders[] = {tide__traces_decode_otlp_json,
-                                                    tide__traces_decode_otlp_protobuf,
-                                                    tide__traces_decode_jaeger};
-    const tide__traces_decoder decode = decoders[size > 0 ? data[0] % 3 : 0];
+    static const tide__traces_decoder decoders[] = {
+        tide__traces_decode_otlp_json, tide__traces_decode_otlp_protobuf,
+        tide__traces_decode_jaeger, tide__traces_decode_zipkin};
+    const tide__traces_decoder decode = decoders[size > 0 ? data[0] % 4 : 0];
     struct tide_tenant_routing routing;
     const struct tide__bulk_rules rules = {.tenant = TIDE_SLICE("t"),
                                            .routing = &routing,

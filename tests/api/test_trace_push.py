@@ -2,6 +2,7 @@
 distributor/test/test_traces.c has the details of OTLP."""
 import dataclasses
 import gzip
+import json
 import socket
 import subprocess
 import time
@@ -128,6 +129,52 @@ class TracePush(unittest.TestCase):
         self.assertEqual(len(traces.trace(self.tide, 4, "slow")), 1)
         traces.store(self.tide, more)
 
+    def test_zipkin(self):
+        def post(spans, content_type=JSON):
+            return traces.post(self.tide, "/api/v2/spans", json.dumps(spans).encode(), content_type, tenant="zipkin")
+
+        least = {"traceId": "%016x" % 7, "id": "%016x" % 1, "timestamp": NOW // US}
+        full = {
+            **least,
+            "id": "2",
+            "parentId": "1",
+            "name": "get",
+            "kind": "CLIENT",
+            "duration": 5,
+            "localEndpoint": {"serviceName": "a"},
+            "remoteEndpoint": {"serviceName": "b", "ipv6": "::1", "port": 80},
+            "annotations": [{"timestamp": NOW // US + 1, "value": "ws"}],
+            "tags": {"error": "refused", "k": "v", "otel.scope.name": "s"},
+        }
+        self.assertEqual(post([full]).status, 202)
+        attributes = {"k": "v", "peer.service": "b", "network.peer.address": "::1", "network.peer.port": 80}
+        self.assertEqual(
+            traces.trace(self.tide, 7, "zipkin"),
+            [
+                Span(
+                    7,
+                    2,
+                    NOW,
+                    5 * US,
+                    "a",
+                    "get",
+                    1,
+                    CLIENT,
+                    ERROR,
+                    "refused",
+                    attributes,
+                    {},
+                    "s",
+                    [Event(NOW + US, "ws", {})],
+                )
+            ],
+        )
+        for wrong in {"id": "x"}, {"duration": "5"}, {"timestamp": None}, {"timestamp": 2**62}, {"tags": []}:
+            reply = post([{**full, "id": "3"}, {**least, **wrong}])
+            self.assertEqual((reply.status, b"span 2" in reply.body), (400, True), reply)
+        self.assertEqual([span.span_id for span in traces.trace(self.tide, 7, "zipkin")], [2, 3])
+        self.assertEqual([post(least).status, post([1]).status, post([least], PROTOBUF).status], [400, 400, 415])
+
     def test_thrift_is_mapped_as_by_the_collector(self):
         typed = {"text": "ü", "double": 0.5, "yes": True, "no": False, "long": -(2**63), "binary": b"\0\xff"}
         cases = [
@@ -153,6 +200,7 @@ class TracePush(unittest.TestCase):
             low = 2**63 + 5
             references = [{1: I32(0), 2: low, 3: high, 4: 77}, {1: I32(1), 2: 8, 3: 0, 4: 9}]
             log = {1: NOW // US + 1, 2: thrift.tags({"event": "retry", "attempt": 2})}
+            python_log = {1: NOW // US + 2, 2: thrift.tags({"message": "exception"})}
             spans = [
                 {
                     1: low,
@@ -165,7 +213,7 @@ class TracePush(unittest.TestCase):
                     8: NOW // US,
                     9: 3000,
                     10: thrift.tags(tags),
-                    11: [log],
+                    11: [log, python_log],
                     99: {1: "unknown"},
                 }
                 for i, (tags, _) in enumerate(cases)
@@ -183,7 +231,10 @@ class TracePush(unittest.TestCase):
                 "pay",
                 77,
                 resource={"host.name": "h"},
-                events=[Event(NOW + US, "retry", {"attempt": 2})],
+                events=[
+                    Event(NOW + US, "retry", {"attempt": 2}),
+                    Event(NOW + 2 * US, "exception", {"message": "exception"}),
+                ],
                 links=[Link(8, 9, {"opentracing.ref_type": "follows_from"})],
             )
             self.assertEqual(

@@ -61,3 +61,12 @@ enum tide_err tide__bulk_negotiate_otlp(const struct tide_http_exchange *x,
     *out = is_json ? json : &protobuf;
     return err == TIDE_OK ? tide__reject_extra_label(x, diag) : err;
 }
+
+const char *tide__bulk_respond_text(int status, const char *text,
+                                    const struct tide__bulk_outcome *outcome, struct tide_buf *body)
+{
+    (void)status, (void)outcome;
+    if (text != NULL)
+        tide_buf_printf(body, "%s\n", text);
+    return "text/plain; charset=utf-8";
+}

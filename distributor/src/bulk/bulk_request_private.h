@@ -17,6 +17,11 @@ struct tide__bulk_protocol {
     int status_ok, status_partial, status_rate_limited;
 };
 
+/* Implements tide__bulk_protocol.respond with plain text. */
+const char *tide__bulk_respond_text(int status, const char *text,
+                                    const struct tide__bulk_outcome *outcome,
+                                    struct tide_buf *body);
+
 /* The first member of the body of a signal. Everything is borrowed until the response. */
 struct tide__bulk_body {
     const struct tide__bulk_protocol *protocol;

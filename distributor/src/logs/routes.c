@@ -64,16 +64,7 @@ void tide__logs_take_documents(void *context, struct tide_http_exchange *x,
 
 /* ---- Loki, and plain lines ---- */
 
-static const char *respond_text(int status, const char *text,
-                                const struct tide__bulk_outcome *outcome, struct tide_buf *body)
-{
-    (void)status, (void)outcome;
-    if (text != NULL)
-        tide_buf_printf(body, "%s\n", text);
-    return "text/plain; charset=utf-8";
-}
-
-static const struct tide__bulk_protocol text_protocol = {respond_text, 204, 400, 429};
+static const struct tide__bulk_protocol text_protocol = {tide__bulk_respond_text, 204, 400, 429};
 
 static void handle_loki(void *context, struct tide_http_exchange *x)
 {

@@ -68,8 +68,15 @@ typedef void (*tide__traces_decoder)(struct tide__traces_batch *batch, struct ti
 /* These fail the batch if the body is malformed. */
 void tide__traces_decode_otlp_protobuf(struct tide__traces_batch *batch, struct tide_slice body);
 void tide__traces_decode_otlp_json(struct tide__traces_batch *batch, struct tide_slice body);
+void tide__traces_decode_zipkin(struct tide__traces_batch *batch, struct tide_slice body);
 /* Decodes datagrams for Jaeger's agent, each written by tide_buf_bytes(). A malformed one counts as
  * one rejected span. */
 void tide__traces_decode_jaeger(struct tide__traces_batch *batch, struct tide_slice body);
+/* Sets the field of a span or its scope that a tag of Jaeger or Zipkin stands for. Returns false if
+ * there is none. */
+bool tide__traces_set_field(const struct tide_attribute *tag, struct tide_span *span,
+                            struct tide_span_scope *scope);
+/* Converts their microseconds. If these are out of range, the next span is invalid. */
+int64_t tide__traces_nanoseconds(struct tide__traces_batch *batch, int64_t us);
 
 #endif

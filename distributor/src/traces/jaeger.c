@@ -77,6 +77,16 @@ static bool is_key(const struct tide_attribute *tag, const char *key)
     return tide_slice_eq(tag->key, tide_slice_str(key));
 }
 
+static bool has_tag(struct tide__thrift_value tags, const char *key)
+{
+    struct tide_attribute tag;
+
+    while (next_tag(&tags, &tag))
+        if (is_key(&tag, key))
+            return true;
+    return false;
+}
+
 /* Gets the value of a tag that has this key and is a string. Returns false for other tags. */
 static bool get_string(const struct tide_attribute *tag, const char *key, struct tide_slice *out)
 {
@@ -121,9 +131,8 @@ static bool get_choice(const struct tide_attribute *tag, const char *key, const 
     return false;
 }
 
-/* Sets the field of a span or its scope that a tag stands for. Returns false if there is none. */
-static bool set_field(const struct tide_attribute *tag, struct tide_span *span,
-                      struct tide_span_scope *scope)
+bool tide__traces_set_field(const struct tide_attribute *tag, struct tide_span *span,
+                            struct tide_span_scope *scope)
 {
     static const char *const kinds[] = {"internal", "server",   "client",
                                         "producer", "consumer", NULL};
@@ -153,7 +162,7 @@ static void read_tags(struct tide__traces_batch *batch, struct tide__thrift_valu
         (void)get_count(&tag, "http.status_code", &http_status);
         if (tag.value.type == TIDE_ATTRIBUTE_BOOL && tag.value.boolean && is_key(&tag, "error"))
             is_error = true;
-        else if (!set_field(&tag, span, scope))
+        else if (!tide__traces_set_field(&tag, span, scope))
             tide_attribute_pack(&batch->buffers[TIDE__SPAN_ATTRIBUTES], tag.key, &tag.value);
     }
     /* A 4xx is not the fault of the server. */
@@ -164,7 +173,7 @@ static void read_tags(struct tide__traces_batch *batch, struct tide__thrift_valu
 
 /* ---- Spans ---- */
 
-static int64_t nanoseconds_of(struct tide__traces_batch *batch, int64_t us)
+int64_t tide__traces_nanoseconds(struct tide__traces_batch *batch, int64_t us)
 {
     if (us >= 0 && us <= INT64_MAX / 1000)
         return us * 1000;
@@ -172,7 +181,8 @@ static int64_t nanoseconds_of(struct tide__traces_batch *batch, int64_t us)
     return 0;
 }
 
-/* A log becomes an event, whose name is the field `event`. */
+/* A log becomes an event, whose name is the field `event`. OpenTelemetry's exporter for Python
+ * calls that field `message`. */
 static void read_logs(struct tide__traces_batch *batch, struct tide__thrift_value logs,
                       int64_t start_ns)
 {
@@ -180,13 +190,18 @@ static void read_logs(struct tide__traces_batch *batch, struct tide__thrift_valu
     struct tide__thrift_value log[LOG_FIELDS];
 
     while (tide__thrift_next(&logs, log, LOG_FIELDS)) {
-        struct tide_span_event event = {.time_ns = nanoseconds_of(batch, log[LOG_TIME_US].integer)};
+        const bool has_event = has_tag(log[LOG_TAGS], "event");
+        struct tide_span_event event = {
+            .time_ns = tide__traces_nanoseconds(batch, log[LOG_TIME_US].integer)};
         struct tide_attribute tag;
 
-        while (next_tag(&log[LOG_TAGS], &tag))
+        while (next_tag(&log[LOG_TAGS], &tag)) {
+            if (!has_event) /* It also stays an attribute, which is how other clients mean it. */
+                (void)get_string(&tag, "message", &event.name);
             if ((event.name.len > 0 || !get_string(&tag, "event", &event.name)) &&
                 !get_count(&tag, "otel.event.dropped_attributes_count", &event.dropped_attributes))
                 tide_attribute_pack(attributes, tag.key, &tag.value);
+        }
         event.attributes = tide__bulk_take(&batch->base, attributes);
         tide_span_event_pack(&batch->buffers[TIDE__SPAN_EVENTS], start_ns, &event);
     }
@@ -225,7 +240,7 @@ static void read_span(struct tide__traces_batch *batch, const struct tide__thrif
     struct tide_span_scope *scope = tide__bulk_alloc(&batch->base, sizeof(*scope));
     struct tide_span span = {.id = (uint64_t)fields[SPAN_ID].integer,
                              .parent_id = (uint64_t)fields[PARENT_ID].integer,
-                             .start_ns = nanoseconds_of(batch, fields[START_US].integer),
+                             .start_ns = tide__traces_nanoseconds(batch, fields[START_US].integer),
                              .resource = resource,
                              .scope = scope,
                              .name = fields[NAME].text};
@@ -234,7 +249,7 @@ static void read_span(struct tide__traces_batch *batch, const struct tide__thrif
         return;
     *scope = (struct tide_span_scope){.dropped_attributes = 0};
     if (fields[DURATION_US].integer > 0)
-        span.duration_ns = nanoseconds_of(batch, fields[DURATION_US].integer);
+        span.duration_ns = tide__traces_nanoseconds(batch, fields[DURATION_US].integer);
     read_tags(batch, fields[TAGS], &span, scope);
     read_logs(batch, fields[LOGS], span.start_ns);
     read_references(batch, fields[REFERENCES], trace_id, &span);
@@ -242,16 +257,6 @@ static void read_span(struct tide__traces_batch *batch, const struct tide__thrif
 }
 
 /* ---- Datagrams ---- */
-
-static bool has_tag(struct tide__thrift_value tags, const char *key)
-{
-    struct tide_attribute tag;
-
-    while (next_tag(&tags, &tag))
-        if (is_key(&tag, key))
-            return true;
-    return false;
-}
 
 static const struct tide_span_resource *read_process(struct tide__traces_batch *batch,
                                                      struct tide__thrift_value process)

@@ -1,7 +1,8 @@
-/* The HTTP and gRPC side of OTLP for traces. */
+/* The HTTP and gRPC side of OTLP for traces, and the HTTP side of Zipkin. */
 #include "tide/distributor/traces.h"
 
 #include "otlp/response_private.h"
+#include "prometheus/content_negotiation_private.h"
 #include "trace_request_private.h"
 
 static void take(void *context, struct tide_http_exchange *x, struct tide__traces_body *body,
@@ -41,11 +42,25 @@ static void handle_grpc(void *context, struct tide_http_exchange *x)
     take(context, x, &body, TIDE_OK, &diag);
 }
 
+static void handle_zipkin(void *context, struct tide_http_exchange *x)
+{
+    static const struct tide__bulk_protocol protocol = {tide__bulk_respond_text, 202, 400, 429};
+    struct tide__traces_body body = {.base.protocol = &protocol,
+                                     .decode = tide__traces_decode_zipkin};
+    struct tide_diag diag = {{0}};
+    const enum tide_err err =
+        tide__is_media_type(tide_http_header(x, "Content-Type"), "application/x-protobuf")
+            ? tide_diag_err(&diag, TIDE_ERR_MEDIA_TYPE, "Zipkin's spans must be in JSON")
+            : TIDE_OK;
+
+    take(context, x, &body, err, &diag);
+}
+
 size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
                                      bool with_grpc, struct tide_http_route *routes)
 {
     /* The default of SDKs, and the paths beside those for metrics and logs. */
-    static const char *const paths[TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX - 1] = {
+    static const char *const paths[TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX - 2] = {
         "/v1/traces", "/otlp/v1/traces", "/api/v1/otlp/v1/traces"};
     struct tide_http_route route = {
         "POST",         NULL,        TIDE_HTTP_WRITE, TIDE_HTTP_POOL_LOGS,
@@ -56,6 +71,9 @@ size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_
         route.path = paths[count];
         routes[count] = route;
     }
+    route.path = "/api/v2/spans";
+    route.handler = handle_zipkin;
+    routes[count++] = route;
     route.methods = TIDE_HTTP_GRPC;
     route.path = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
     route.handler = handle_grpc;

@@ -4,9 +4,9 @@
 
 #include "tide/distributor/distributor.h"
 
-/* Writes the routes of OTLP, and returns how many there are. with_grpc: the server has a port for
- * gRPC. */
-#define TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX 4u
+/* Writes the routes of OTLP and Zipkin, and returns how many there are. with_grpc: the server has a
+ * port for gRPC. */
+#define TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX 5u
 size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
                                      bool with_grpc, struct tide_http_route *routes);
 
