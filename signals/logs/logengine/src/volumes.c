@@ -1,4 +1,4 @@
-/* Queries that read only indexes: volumes, which include series and statistics, and labels.
+/* Queries that mostly read indexes: volumes, which include series and statistics, and labels.
  * Ingesters add up their streams by key, and the querier adds up their records in the same way. */
 #include "engine_private.h"
 
@@ -226,6 +226,10 @@ enum tide_err tide__job_volumes(struct tide__job *job)
         .scratch = tide_arena_new(0)};
     enum tide_err err = summary.scratch == NULL ? TIDE_ERR_NO_MEMORY : sort_names(&summary);
 
+    if (job->request->step_count > 0)
+        job->select.step_ns = job->request->step_ns;
+    else if (job->request->key != TIDE_LOGS_BY_STREAM) /* A list of series needs no numbers. */
+        job->select.step_ns = INT64_MAX;
     if (err == TIDE_OK)
         err = source->streams(source->context, &job->select, take_stream, &summary, job->diag);
     if (err == TIDE_OK)

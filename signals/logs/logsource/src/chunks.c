@@ -290,6 +290,7 @@ static enum tide_err chunk_new(const struct tide__read *read, size_t count, size
         .refs = 1, .span = TIDE__SPAN_EMPTY, .memory = memory, .run_count = count};
     for (size_t i = 0; i < count; i++) {
         chunk->runs[i] = read->runs[i];
+        chunk->runs[i].whole = read->runs[i].span;
         chunk->runs[i].span = tide__span_intersect(read->runs[i].span, span);
         chunk->span = tide__span_join(chunk->span, read->runs[i].span);
     }

@@ -332,6 +332,19 @@ static bool has_line_filters(const struct tide_logs_view *view)
     return false;
 }
 
+/* Returns TIDE_END if the sink does not take a run of the current chunk without its entries. */
+static enum tide_err run_offer(struct reading *r, const struct tide__run *run)
+{
+    struct tide_labels labels;
+    enum tide_err err = tide__stream_reader_get(&r->streams, run, &labels);
+
+    if (err != TIDE_OK)
+        return err;
+    err = r->sink->run(r->sink->context, r->chunk, run, labels);
+    r->sink_failed = err != TIDE_OK && err != TIDE_END;
+    return err;
+}
+
 /* Reads the current chunk, whose overlapping runs are those from `first` to before `end`. */
 static enum tide_err chunk_read(struct reading *r, size_t first, size_t end)
 {
@@ -359,6 +372,9 @@ static enum tide_err chunk_read(struct reading *r, size_t first, size_t end)
         struct tide_logs_batch batch;
         const bool *kept;
 
+        if (r->sink->run != NULL && !collides && !has_deletions &&
+            (err = run_offer(r, run)) != TIDE_END)
+            continue;
         err =
             run_read(r, run, overlap != NULL && overlap->collides ? overlap : NULL, &batch, &kept);
         if (err == TIDE_OK && kept != NULL)

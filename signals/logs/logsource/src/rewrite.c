@@ -89,7 +89,7 @@ static enum tide_err histogram_compute(struct tide_logs_view *view, struct tide_
                                        struct histogram *out, struct tide_diag *diag)
 {
     const struct tide_logs_hints lengths_only = {.needs_lines = false};
-    const struct tide__part_sink sink = {out, batch_count, chunk_count, true};
+    const struct tide__part_sink sink = {out, batch_count, chunk_count, NULL, true};
     const enum tide_err err = tide_days_init(&out->days, span.min_ns, span.max_ns);
 
     out->entries = 0;
@@ -131,7 +131,7 @@ static enum tide_err chunk_copy(void *context, const struct tide__chunk *chunk,
 /* Writes the entries of a time range into one block, if there are any. */
 static enum tide_err block_write(struct rewrite *r, struct tide__time_span span)
 {
-    const struct tide__part_sink sink = {r, batch_write, chunk_copy, false};
+    const struct tide__part_sink sink = {r, batch_write, chunk_copy, NULL, false};
     char numbered[TIDE__PATH_BYTES];
     const char *path = r->flush != NULL ? r->flush->path : numbered;
     struct tide_block_entry entry;

@@ -99,6 +99,10 @@ struct tide__part_sink {
     /* May take a chunk whose entries are all part of the result, so that it is not decoded. Returns
      * TIDE_END if it does not. Its errors count as those of the chunk's block. May be NULL. */
     enum tide_err (*whole)(void *context, const struct tide__chunk *chunk, struct tide_diag *why);
+    /* Does the same for a run without duplicates and deleted entries, which may be cut. Its errors
+     * are those of the sink. May be NULL. */
+    enum tide_err (*run)(void *context, const struct tide__chunk *chunk,
+                         const struct tide__run *run, struct tide_labels stream);
     bool takes_most_whole; /* Then chunks are not prefetched. */
 };
 
@@ -110,5 +114,12 @@ TIDE_CHECK_RESULT enum tide_err
 tide__part_read(const struct tide__read *read, struct tide__part *part,
                 const struct tide_logs_hints *hints, struct tide__part_reader **reader,
                 const struct tide__part_sink *sink, struct tide_diag *diag);
+
+/* ---- statistics.c ---- */
+
+/* Implements tide_logs_view_streams() for a selection with a step. */
+TIDE_CHECK_RESULT enum tide_err tide__view_statistics(struct tide_logs_view *view,
+                                                      tide_logs_stream_sink sink, void *context,
+                                                      struct tide_diag *diag);
 
 #endif

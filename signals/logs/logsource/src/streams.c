@@ -1,6 +1,6 @@
 /* Lists the streams of a view and their labels, from the indexes of blocks and the headers of
  * pushes. */
-#include "view_private.h"
+#include "scan_private.h"
 
 /* The selected runs of a stream in a block. */
 struct totals {
@@ -78,11 +78,11 @@ static enum tide_err runs_list(struct listing *l, const struct tide__chunk *chun
                                                    TIDE__DELETES_ALL))
             continue;
         if (chunk->block == NULL) {
-            err = stream_emit(l, labels, &(struct totals){run->span, 1, run->count, run->bytes});
+            err = stream_emit(l, labels, &(struct totals){run->whole, 1, run->count, run->bytes});
             continue;
         }
         sum = &l->totals[run->stream - l->first];
-        *sum = (struct totals){sum->runs == 0 ? run->span : tide__span_join(sum->span, run->span),
+        *sum = (struct totals){sum->runs == 0 ? run->whole : tide__span_join(sum->span, run->whole),
                                sum->runs + 1, sum->entries + run->count, sum->bytes + run->bytes};
     }
     return err;
@@ -242,7 +242,8 @@ enum tide_err tide_logs_view_streams(struct tide_logs_view *view, tide_logs_stre
 {
     struct listing l = {.diag = diag, .stream_sink = sink, .context = context};
 
-    return view_list(view, &l);
+    return view->select.step_ns > 0 ? tide__view_statistics(view, sink, context, diag)
+                                    : view_list(view, &l);
 }
 
 enum tide_err tide_logs_view_labels(struct tide_logs_view *view, struct tide_slice name,

@@ -84,7 +84,8 @@ struct tide__read_block {
 
 /* A selected run. */
 struct tide__run {
-    struct tide__time_span span; /* Cut to the time range of the read. */
+    struct tide__time_span span;  /* Cut to the time range of the read. */
+    struct tide__time_span whole; /* Not cut: that of `count` and `bytes`. */
     uint64_t sequence;
     uint32_t index;  /* In its chunk. */
     uint32_t stream; /* In its block. */

@@ -138,8 +138,11 @@ static enum tide_err stream_take(void *context, const struct tide_logs_stream_st
     struct listed *l = context;
 
     assert_true(tide_matchers_match(l->select->matchers, l->select->matcher_count, stats->stream));
-    assert_true(stats->min_ns >= l->select->start_ns && stats->max_ns < l->select->end_ns);
-    assert_true(stats->chunks > 0 && stats->entries >= stats->chunks);
+    assert_true(stats->max_ns >= l->select->start_ns && stats->min_ns < l->select->end_ns);
+    assert_true((stats->chunks > 0 || l->select->step_ns > 0) && stats->entries >= stats->chunks);
+    if (l->select->step_ns > 0)
+        assert_int_equal((stats->min_ns - l->select->start_ns) / l->select->step_ns,
+                         (stats->max_ns - l->select->start_ns) / l->select->step_ns);
     l->entries[pod_number(tide_labels_get(stats->stream, TIDE_SLICE("pod")))] += stats->entries;
     return TIDE_OK;
 }
@@ -150,8 +153,9 @@ static bool value_take(void *context, struct tide_slice value)
     return true;
 }
 
-/* Both lists have the same streams, among them all with entries. */
-static void lists_expect(struct world *world, struct tide_logs_select select)
+/* Both lists have the same streams, among them all with entries. With a step, the counts are exact.
+ */
+static void lists_expect(struct world *world, struct tide_logs_select select, int64_t step_ns)
 {
     struct tide_query_limits limits = {.memory_bytes_max = 0};
     struct listed listed = {.select = &select};
@@ -170,6 +174,16 @@ static void lists_expect(struct world *world, struct tide_logs_select select)
         assert_int_equal(listed.has_value[i], listed.entries[i] > 0);
     for (size_t i = 0; i < got.count; i++)
         assert_true(listed.entries[got.of[i].stream]-- > 0);
+
+    listed = (struct listed){.select = &select};
+    select.step_ns = step_ns;
+    assert_int_equal(tide_logs_view_streams(world_view(world, &select), stream_take, &listed, NULL),
+                     TIDE_OK);
+    assert_int_equal(limits.memory_bytes, 0);
+    for (size_t i = 0; i < got.count; i++)
+        listed.entries[got.of[i].stream]--;
+    for (size_t i = 0; i < STREAMS; i++)
+        assert_int_equal(listed.entries[i], 0);
     records_deinit(&got);
 }
 
@@ -197,7 +211,7 @@ static void query(struct run *r)
     }
     (void)world_expect(r->world, select);
     if (below(r, 3) == 0)
-        lists_expect(r->world, select);
+        lists_expect(r->world, select, select.backward ? INT64_MAX : 7 * r->tick_ns);
 }
 
 /* Splits a shard in the middle of its keys. */

@@ -19,6 +19,9 @@ struct tide_logs_select {
     /* Scans for live tail; 0 otherwise. Heads leave out the entries that they received before this
      * time of their wall clock. Blocks leave out the entries with an earlier timestamp. */
     int64_t received_from_ms;
+    /* For `streams`: the numbers are needed for each step of this length from start_ns on. 0: they
+     * are not needed. */
+    int64_t step_ns;
     struct tide_logs_hints hints;
     struct tide_query_limits *limits; /* May be NULL. */
 };
@@ -48,8 +51,8 @@ struct tide_logs_scan {
     void (*close)(void *state);
 };
 
-/* Some entries of a stream, from an index. The numbers include duplicates, and may include entries
- * that are just outside of the selected time range. */
+/* Some entries of a stream, and the times of the first and the last. These may be outside of the
+ * selected time range. */
 struct tide_logs_stream_stats {
     struct tide_labels stream;
     int64_t min_ns, max_ns;
@@ -67,7 +70,9 @@ struct tide_logs_source {
     void *context;
     enum tide_err (*scan)(void *context, const struct tide_logs_select *select,
                           struct tide_logs_scan *out, struct tide_diag *diag);
-    /* Reads only indexes. It may pass a stream several times; the numbers then add up. */
+    /* It may pass a stream several times; the numbers then add up. Without a step it reads only
+     * indexes, and counts duplicates and deleted entries. With one it does not count them, and
+     * decodes a bounded amount of entries, so that each of the statistics is within one step. */
     enum tide_err (*streams)(void *context, const struct tide_logs_select *select,
                              tide_logs_stream_sink sink, void *sink_context,
                              struct tide_diag *diag);
