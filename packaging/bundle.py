@@ -31,6 +31,7 @@ SETTINGS = dict(
 )
 USER = int(SETTINGS["USER"].split(":")[0])
 DATA = json.loads(SETTINGS["VOLUME"])[0][1:]
+ZONES = pathlib.Path("/usr/share/zoneinfo")  # For templates of LogQL.
 IMAGE_FILES = {
     "etc/passwd": "root:x:0:0::/:/sbin/nologin\ntidemark:x:%d:%d::/%s:/sbin/nologin\n" % (USER, USER, DATA),
     "etc/group": "root:x:0:\ntidemark:x:%d:\n" % USER,
@@ -83,10 +84,13 @@ def make_image_root(package, sysroot, root):
     program = package / "usr/bin/tidemark"
     libraries = shared_libraries(program, sysroot)
     copy(program, root / "usr/bin/tidemark")
-    for file in ["/etc/ssl/certs/ca-certificates.crt", *libraries]:
+    zones = [str(path) for path in sorted(ZONES.glob("[A-Z]*")) + sorted(ZONES.glob("[A-Z]*/**/*")) if path.is_file()]
+    for file in ["/etc/ssl/certs/ca-certificates.crt", *zones, *libraries]:
         copy(file, root / file.removeprefix(sysroot)[1:])
     # The file with the certificates is generated, and so of no package.
-    copy_licences(package, ["/usr/sbin/update-ca-certificates", *libraries], sysroot, root / "usr/share/doc/tidemark")
+    copy_licences(
+        package, ["/usr/sbin/update-ca-certificates", zones[0], *libraries], sysroot, root / "usr/share/doc/tidemark"
+    )
     for name, text in IMAGE_FILES.items():
         (root / name).write_text(text, encoding="ascii")
     (root / DATA).mkdir(parents=True)

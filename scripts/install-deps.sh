@@ -27,7 +27,7 @@ libraries="
     echo "$libraries"
     exit 0
 }
-packages="cmake ninja-build gcc g++ pkg-config git python3 ca-certificates protobuf-c-compiler $libraries"
+packages="cmake ninja-build gcc g++ pkg-config git python3 ca-certificates tzdata protobuf-c-compiler $libraries"
 # Some machines have Node.js from another source, which conflicts with Debian's npm.
 command -v npm >/dev/null || packages="$packages nodejs npm"
 for group in "$@"; do

@@ -19,6 +19,7 @@ struct tide_template_runner {
     } regexes[TIDE__REGEX_CACHE_COUNT];
     size_t regexes_compiled;
     struct tide_json_reader *json; /* NULL until it is needed. */
+    struct tide_map zones;         /* For tide__zone_load(). */
 };
 
 struct tide__run {

@@ -140,6 +140,8 @@ static enum tide_err parse_word(struct parser *p, struct tide__operand *out)
         out->function = p->out->is_for_logs ? tide__loki_function(p->token.text)
                                             : tide__template_function(p->token.text);
     p->out->inputs.line = p->out->inputs.line || is_word(p, "__line__");
+    /* `date` takes a value that is no time for the present. */
+    p->out->inputs.clock = p->out->inputs.clock || is_word(p, "now") || is_word(p, "date");
     if (out->function == NULL)
         return tide__template_fail(&p->lexer, "function \"%.*s\" not defined",
                                    TIDE_SLICE_ARGS(p->token.text));

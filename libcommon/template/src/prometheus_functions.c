@@ -354,7 +354,7 @@ static enum tide_err call_to_time(struct tide__run *run, const struct tide__valu
                               "overflows int64",
                               v);
     ms = (int64_t)(v * 1e9) / 1000000;
-    *out = (struct tide__value){.kind = TIDE__VALUE_TIME};
+    *out = (struct tide__value){.kind = TIDE__VALUE_TIME, .u.time.zone = NULL};
     out->u.time.s = ms / 1000 - (ms % 1000 < 0);
     out->u.time.ns = (ms - out->u.time.s * 1000) * 1000000;
     return TIDE_OK;

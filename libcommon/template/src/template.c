@@ -71,6 +71,7 @@ void tide_template_runner_free(struct tide_template_runner *runner)
         tide_buf_deinit(&runner->regexes[i].pattern);
         tide_regex_free(runner->regexes[i].regex);
     }
+    tide__zone_cache_clear(&runner->zones);
     tide_json_reader_free(runner->json);
     tide_buf_deinit(&runner->spare);
     tide_arena_free(runner->arena);

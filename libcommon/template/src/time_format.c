@@ -118,7 +118,22 @@ static const struct piece pieces[] = {
     {"-07", ZONE_OFFSET},
 };
 
-static void put_piece(const struct piece *piece, const struct tm *tm, struct tide_buf *out)
+/* Appends an offset in the form of a piece such as "-07:00". */
+static void put_offset(int64_t offset_s, const char *form, struct tide_buf *out)
+{
+    const int size = (int)llabs(offset_s), parts[] = {size / 3600, size / 60 % 60, size % 60};
+
+    tide_buf_byte(out, offset_s < 0 ? '-' : '+');
+    form++;
+    for (size_t i = 0; i < 3 && *form != '\0'; i++, form += 2) {
+        if (*form == ':')
+            tide_buf_byte(out, (uint8_t)*form++);
+        tide_buf_printf(out, "%02d", parts[i]);
+    }
+}
+
+static void put_piece(const struct piece *piece, const struct tm *tm,
+                      const struct tide__local_time_type *local, struct tide_buf *out)
 {
     const int hour = tm->tm_hour % 12 == 0 ? 12 : tm->tm_hour % 12;
 
@@ -177,13 +192,17 @@ static void put_piece(const struct piece *piece, const struct tm *tm, struct tid
         tide_buf_str(out, tm->tm_hour < 12 ? "am" : "pm");
         break;
     case ZONE_NAME:
-        tide_buf_str(out, "UTC");
+        if (local->abbreviation.len > 0)
+            tide_buf_slice(out, local->abbreviation);
+        else
+            put_offset(local->offset_s, "-0700", out);
         break;
     case ZONE_Z:
-        tide_buf_str(out, "Z");
-        break;
     case ZONE_OFFSET:
-        tide_buf_printf(out, "+00%s", piece->text + strlen("-07"));
+        if (piece->kind == ZONE_Z && local->offset_s == 0)
+            tide_buf_str(out, "Z");
+        else
+            put_offset(local->offset_s, piece->text, out);
         break;
     }
 }
@@ -209,7 +228,8 @@ static const struct piece *piece_at(struct tide_slice layout)
 
 void tide__time_format(struct tide__time time, struct tide_slice layout, struct tide_buf *out)
 {
-    const time_t seconds = (time_t)time.s;
+    const struct tide__local_time_type local = tide__zone_at(time.zone, time.s);
+    const time_t seconds = (time_t)(time.s + local.offset_s);
     struct tm tm = {0};
 
     (void)gmtime_r(&seconds, &tm);
@@ -220,7 +240,7 @@ void tide__time_format(struct tide__time time, struct tide_slice layout, struct 
         if (used > 0) {
             put_decimals(time.ns, (struct tide_slice){layout.ptr, used}, out);
         } else if (piece != NULL) {
-            put_piece(piece, &tm, out);
+            put_piece(piece, &tm, &local, out);
             used = strlen(piece->text);
         } else {
             tide_buf_byte(out, layout.ptr[0]);
@@ -236,6 +256,8 @@ struct reading {
     struct tide_reader text;
     int64_t year, month, day, year_day, hour, minute, second, ns, offset_s;
     int noon; /* 1 for AM, 2 for PM, 0 if the time has neither. */
+    bool has_offset;
+    struct tide_slice abbreviation;
 };
 
 static bool next_is(const struct reading *r, uint8_t low, uint8_t high)
@@ -301,6 +323,7 @@ static void read_offset(struct reading *r, const char *form)
 
     expect(r, negative || take(r, '+'));
     r->offset_s = 0;
+    r->has_offset = true;
     for (form++; *form != '\0'; form += 2, unit_s /= 60) {
         if (*form == ':')
             expect(r, take(r, (uint8_t)*form++));
@@ -364,22 +387,53 @@ static void read_piece(struct reading *r, const struct piece *piece)
     case NOON_SMALL:
         r->noon = 1 + (int)read_name(r, halves, 2, false);
         break;
-    case ZONE_NAME: /* An abbreviation does not determine the offset. Go takes it as 0, too. */
+    case ZONE_NAME:
         expect(r, next_is(r, 'A', 'Z'));
-        while (next_is(r, 'A', 'Z'))
+        r->abbreviation = (struct tide_slice){r->text.rest.ptr, 0};
+        for (; next_is(r, 'A', 'Z'); r->abbreviation.len++)
             (void)tide_get_byte(&r->text);
         break;
     case ZONE_Z:
     case ZONE_OFFSET:
         if (piece->kind == ZONE_OFFSET || !take(r, 'Z'))
             read_offset(r, piece->text);
+        else
+            r->abbreviation = TIDE_SLICE("UTC");
         break;
     }
 }
 
-bool tide__time_parse(struct tide_slice layout, struct tide_slice text, struct tide__time *out)
+/* Returns the time at which clocks show local_s, by what the text says about its zone. */
+static struct tide__time locate(const struct reading *r, int64_t local_s,
+                                const struct tide__zone *zone, struct tide__zone *fixed)
 {
-    struct reading r = {.text = tide_reader(text), .month = 1, .day = 1};
+    /* An abbreviation may be that of the season before or after. */
+    static const int64_t distances_s[] = {0, -86400, 86400, -15768000, 15768000};
+    const struct tide_slice name = r->abbreviation;
+    const struct tide__local_time_type local = tide__zone_at(zone, local_s - r->offset_s);
+
+    if (!r->has_offset && name.len == 0)
+        return (struct tide__time){tide__zone_to_utc(zone, local_s), r->ns, zone};
+    if (r->has_offset && local.offset_s == r->offset_s &&
+        (name.len == 0 || tide_slice_eq(name, local.abbreviation)))
+        return (struct tide__time){local_s - r->offset_s, r->ns, zone};
+    for (size_t i = 0; !r->has_offset && i < sizeof(distances_s) / sizeof(distances_s[0]); i++) {
+        const struct tide__local_time_type near = tide__zone_at(zone, local_s + distances_s[i]);
+
+        if (tide_slice_eq(name, near.abbreviation))
+            return (struct tide__time){local_s - near.offset_s, r->ns, zone};
+    }
+    /* Another abbreviation does not determine the offset. Go takes it as 0, too. */
+    *fixed = (struct tide__zone){.name = name, .standard = {r->offset_s, false, name}};
+    return (struct tide__time){local_s - r->offset_s, r->ns, fixed};
+}
+
+bool tide__time_parse(struct tide_slice layout, struct tide_slice text,
+                      const struct tide__zone *zone, struct tide__zone *fixed,
+                      struct tide__time *out)
+{
+    struct reading r = {
+        .text = tide_reader(text), .abbreviation = TIDE_SLICE(""), .month = 1, .day = 1};
     int64_t month, day;
 
     while (layout.len > 0 && !r.text.failed) {
@@ -408,8 +462,7 @@ bool tide__time_parse(struct tide_slice layout, struct tide_slice text, struct t
         return false;
     if (r.noon != 0)
         r.hour = r.hour % 12 + (r.noon == 2 ? 12 : 0);
-    *out = (struct tide__time){day * 86400 + r.hour * 3600 + r.minute * 60 + r.second - r.offset_s,
-                               r.ns};
+    *out = locate(&r, day * 86400 + r.hour * 3600 + r.minute * 60 + r.second, zone, fixed);
     return true;
 }
 

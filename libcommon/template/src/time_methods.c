@@ -1,4 +1,4 @@
-/* The methods of Go's time.Time and time.Duration. All times are UTC. Source: Go documentation of
+/* The methods of Go's time.Time and time.Duration. Source: Go documentation of
  * package time. */
 #include "exec_private.h"
 
@@ -38,8 +38,9 @@ static enum tide_err return_time(const struct call *c, wide ns)
 
     if (s < -TIME_S_MAX || s > TIME_S_MAX)
         return tide__run_fail(c->run, "the time is out of range");
-    *c->out = (struct tide__value){.kind = TIDE__VALUE_TIME,
-                                   .u.time = {(int64_t)s, (int64_t)modulo(ns, NS_S)}};
+    *c->out = (struct tide__value){
+        .kind = TIDE__VALUE_TIME,
+        .u.time = {(int64_t)s, (int64_t)modulo(ns, NS_S), c->self.u.time.zone}};
     return TIDE_OK;
 }
 
@@ -52,9 +53,14 @@ static enum tide_err return_duration(const struct call *c, wide ns)
     return TIDE_OK;
 }
 
+static struct tide__local_time_type local_of(const struct tide__value *time)
+{
+    return tide__zone_at(time->u.time.zone, time->u.time.s);
+}
+
 static struct tm calendar_of(const struct tide__value *time)
 {
-    const time_t seconds = (time_t)time->u.time.s;
+    const time_t seconds = (time_t)(time->u.time.s + local_of(time).offset_s);
     struct tm tm = {0};
 
     (void)gmtime_r(&seconds, &tm);
@@ -91,7 +97,7 @@ static enum tide_err time_part(const struct call *c)
         [SECOND] = tide__int(TIDE__INT, tm.tm_sec),
         [NANOSECOND] = tide__int(TIDE__INT, c->self.u.time.ns),
         [IS_ZERO] = tide__bool(ns_of(&c->self) == (wide)TIDE__YEAR_1_S * NS_S),
-        [IS_DST] = tide__bool(false),
+        [IS_DST] = tide__bool(local_of(&c->self).is_dst),
     };
 
     *c->out = parts[c->variant];
@@ -136,8 +142,12 @@ static enum tide_err time_add_date(const struct call *c)
     const wide from = ((wide)tm.tm_year + 1900) * 12 + tm.tm_mon;
     const wide to = from + (wide)c->args[0].u.integer * 12 + c->args[1].u.integer;
     const wide days = days_until(to) - days_until(from) + c->args[2].u.integer;
+    const enum tide_err err =
+        return_time(c, ns_of(&c->self) + (days * DAY_S + local_of(&c->self).offset_s) * NS_S);
 
-    return return_time(c, ns_of(&c->self) + days * DAY_S * NS_S);
+    if (err == TIDE_OK) /* The time of day stays, even if the offset changes. */
+        c->out->u.time.s = tide__zone_to_utc(c->self.u.time.zone, c->out->u.time.s);
+    return err;
 }
 
 static enum tide_err time_sub(const struct call *c)
@@ -195,21 +205,28 @@ static enum tide_err time_go_string(const struct call *c)
     const struct tm tm = calendar_of(&c->self);
     struct tide_buf text = {0};
 
-    tide_buf_printf(&text, "time.Date(%d, time.%s, %d, %d, %d, %d, %d, time.UTC)",
-                    tm.tm_year + 1900, tide__month_name(tm.tm_mon + 1), tm.tm_mday, tm.tm_hour,
-                    tm.tm_min, tm.tm_sec, (int)c->self.u.time.ns);
+    tide_buf_printf(&text, "time.Date(%d, time.%s, %d, %d, %d, %d, %d, ", tm.tm_year + 1900,
+                    tide__month_name(tm.tm_mon + 1), tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec,
+                    (int)c->self.u.time.ns);
+    if (c->self.u.time.zone == NULL)
+        tide_buf_str(&text, "time.UTC)");
+    else
+        tide_buf_printf(&text, "time.Location(\"%.*s\"))",
+                        TIDE_SLICE_ARGS(c->self.u.time.zone->name));
     return tide__run_text(c->run, &text, c->out);
 }
 
-static enum tide_err time_same(const struct call *c)
+/* The variant is the number of arguments. Without one, the zone is UTC. */
+static enum tide_err time_in(const struct call *c)
 {
     *c->out = c->self;
+    c->out->u.time.zone = c->variant == 1 ? c->args[0].u.time.zone : NULL;
     return TIDE_OK;
 }
 
 static enum tide_err time_location(const struct call *c)
 {
-    *c->out = (struct tide__value){.kind = TIDE__VALUE_LOCATION};
+    *c->out = (struct tide__value){.kind = TIDE__VALUE_LOCATION, .u.time = c->self.u.time};
     return TIDE_OK;
 }
 
@@ -264,10 +281,10 @@ static const struct method time_methods[] = {
     {"Format", "s", time_format, 0},
     {"GoString", "", time_go_string, 0},
     {"Hour", "", time_part, HOUR},
-    {"In", "l", time_same, 0},
+    {"In", "l", time_in, 1},
     {"IsDST", "", time_part, IS_DST},
     {"IsZero", "", time_part, IS_ZERO},
-    {"Local", "", time_same, 0},
+    {"Local", "", time_in, 0},
     {"Location", "", time_location, 0},
     {"Minute", "", time_part, MINUTE},
     {"Month", "", time_part, MONTH},
@@ -276,7 +293,7 @@ static const struct method time_methods[] = {
     {"Second", "", time_part, SECOND},
     {"Sub", "t", time_sub, 0},
     {"Truncate", "i", time_round, 0},
-    {"UTC", "", time_same, 0},
+    {"UTC", "", time_in, 0},
     {"Unix", "", time_unix, NS_S},
     {"UnixMicro", "", time_unix, 1000},
     {"UnixMilli", "", time_unix, 1000000},

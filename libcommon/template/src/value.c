@@ -293,7 +293,7 @@ bool tide__value_string(const struct tide__value *v, struct tide_buf *out)
     else if (v->kind == TIDE__VALUE_TIME)
         tide__time_format(v->u.time, TIDE_SLICE("2006-01-02 15:04:05.999999999 -0700 MST"), out);
     else if (v->kind == TIDE__VALUE_LOCATION)
-        tide_buf_str(out, "UTC");
+        tide_buf_slice(out, v->u.time.zone == NULL ? TIDE_SLICE("UTC") : v->u.time.zone->name);
     else if (v->int_type == TIDE__INT_DURATION)
         tide__duration_format(v->u.integer, out);
     else if (v->int_type == TIDE__INT_MONTH)

@@ -2,6 +2,8 @@
 #ifndef TIDE_TEMPLATE_VALUE_PRIVATE_H
 #define TIDE_TEMPLATE_VALUE_PRIVATE_H
 
+#include "time_zone_private.h"
+
 #include "tide/template/template.h"
 
 enum tide__value_kind {
@@ -21,7 +23,7 @@ enum tide__value_kind {
     TIDE__VALUE_SPAN,
     TIDE__VALUE_SPANS,
     TIDE__VALUE_TIME,
-    TIDE__VALUE_LOCATION, /* The time zone UTC. */
+    TIDE__VALUE_LOCATION, /* The zone of `time`. */
     TIDE__VALUE_DATA      /* The data of the template: `.` outside of blocks. */
 };
 
@@ -38,6 +40,7 @@ enum tide__int_type {
 struct tide__time {
     int64_t s;  /* Since 1970, in UTC. At most a million years from then. */
     int64_t ns; /* 0 to 999,999,999. */
+    const struct tide__zone *zone;
 };
 
 struct tide__member;
@@ -171,9 +174,12 @@ int64_t tide__days_until(int64_t month);
 
 /* Appends a time in a layout of Go's Time.Format(), such as "2006-01-02". */
 void tide__time_format(struct tide__time time, struct tide_slice layout, struct tide_buf *out);
-/* Reads a time in such a layout, as Go's time.Parse() does. A time without an offset is in UTC.
+/* Reads a time in such a layout, as Go's time.ParseInLocation() does. If the text has an offset or
+ * abbreviation that is not the zone's, the result is in `fixed`, which borrows from the text.
  * Returns false if the text does not fit the layout. */
-bool tide__time_parse(struct tide_slice layout, struct tide_slice text, struct tide__time *out);
+bool tide__time_parse(struct tide_slice layout, struct tide_slice text,
+                      const struct tide__zone *zone, struct tide__zone *fixed,
+                      struct tide__time *out);
 /* Appends a duration as Go's Duration.String() does: "1h2m3.5s", "1.5ms". */
 void tide__duration_format(int64_t ns, struct tide_buf *out);
 const char *tide__month_name(int64_t month);

@@ -56,7 +56,7 @@ static struct tide__time time_of(int64_t units, int64_t per_s)
 {
     const int64_t rest = (units % per_s + per_s) % per_s;
 
-    return (struct tide__time){(units - rest) / per_s, rest * (NS_S / per_s)};
+    return (struct tide__time){(units - rest) / per_s, rest * (NS_S / per_s), NULL};
 }
 
 static enum tide_err call_timestamp(const struct tide__call *c)
@@ -95,7 +95,7 @@ static enum tide_err call_unix_epoch(const struct tide__call *c)
     return tide__run_text(c->run, &text, c->out);
 }
 
-/* Formats a time, or seconds since 1970. Any other value stands for now. */
+/* Formats a time, or seconds since 1970, in UTC. Any other value stands for now. */
 static enum tide_err call_date(const struct tide__call *c)
 {
     const struct tide__value *v = &c->args[1];
@@ -105,7 +105,8 @@ static enum tide_err call_date(const struct tide__call *c)
         (v->u.integer < TIDE__YEAR_1_S || v->u.integer > INT64_C(1) << 45))
         return tide__run_fail(c->run, "the time is out of range");
     text = tide__run_buffer(c->run);
-    tide__time_format(v->kind == TIDE__VALUE_TIME  ? v->u.time
+    tide__time_format(v->kind == TIDE__VALUE_TIME
+                          ? (struct tide__time){v->u.time.s, v->u.time.ns, NULL}
                       : v->kind == TIDE__VALUE_INT ? time_of(v->u.integer, 1)
                                                    : time_of(tide_clock_wall_ns(), NS_S),
                       c->args[0].u.text, &text);
@@ -117,15 +118,19 @@ static enum tide_err call_date(const struct tide__call *c)
  * time. */
 static enum tide_err call_to_date(const struct tide__call *c)
 {
-    const struct tide_slice zone = c->count == 3 ? c->args[1].u.text : TIDE_SLICE("");
-    struct tide__time time = {TIDE__YEAR_1_S, 0};
+    const struct tide_slice name = c->count == 3 ? c->args[1].u.text : TIDE_SLICE("");
+    struct tide__zone *fixed = tide_arena_alloc(c->run->arena, sizeof(*fixed));
+    struct tide__time time = {TIDE__YEAR_1_S, 0, NULL};
+    const struct tide__zone *zone = NULL;
+    const enum tide_err err =
+        fixed == NULL ? TIDE_ERR_NO_MEMORY : tide__zone_load(&c->run->runner->zones, name, &zone);
 
-    if (zone.len > 0 && !tide_slice_eq(zone, TIDE_SLICE("UTC")) &&
-        !tide_slice_eq(zone, TIDE_SLICE("Local")))
-        return tide__run_fail(c->run, "the time zone %.*s is not supported, only UTC is",
-                              TIDE_SLICE_ARGS(zone));
+    if (err == TIDE_ERR_NOT_FOUND)
+        return tide__run_fail(c->run, "unknown time zone %.*s", TIDE_SLICE_ARGS(name));
+    if (err != TIDE_OK)
+        return err;
     c->run->steps += c->args[0].u.text.len;
-    (void)tide__time_parse(c->args[0].u.text, c->args[c->count - 1].u.text, &time);
+    (void)tide__time_parse(c->args[0].u.text, c->args[c->count - 1].u.text, zone, fixed, &time);
     return return_time(c, time);
 }
 

@@ -305,6 +305,27 @@ static void test_templates__have_the_functions_of_loki(void **state)
          "unixEpoch}}",
          "86462"},
         {"{{toDate \"2006 002\" \"1972 366\" | unixEpoch}}", "94608000"},
+        {"{{(toDateInZone \"2006-01-02 15:04\" \"Asia/Shanghai\" \"2024-01-01 00:00\") | "
+         "unixEpoch}}",
+         "1704038400"},
+        {"{{(toDateInZone \"2006-01-02 15:04\" \"Europe/Oslo\" \"2024-03-30 12:00\").AddDate 0 0 "
+         "1}}",
+         "2024-03-31 12:00:00 +0200 CEST"},
+        {"{{(toDateInZone \"2006-01-02 15:04\" \"America/New_York\" \"2024-03-10 02:30\")}}",
+         "2024-03-10 01:30:00 -0500 EST"},
+        {"{{(toDateInZone \"2006-01-02 15:04 MST\" \"America/New_York\" \"2024-11-03 01:30 "
+         "EST\").UTC}}",
+         "2024-11-03 06:30:00 +0000 UTC"},
+        {"{{(toDateInZone \"2006-01-02 15:04Z07\" \"Europe/Oslo\" \"2100-10-31 00:59Z\").Add "
+         "60e9}}",
+         "2100-10-31 01:00:00 +0000 UTC"},
+        {"{{(toDateInZone \"2006-01-02 15:04\" \"Europe/Oslo\" \"2100-03-28 01:59\").Add 60e9}}",
+         "2100-03-28 03:00:00 +0200 CEST"},
+        {"{{(toDateInZone \"2006-01-02 15:04\" \"Australia/Lord_Howe\" \"2100-01-01 00:00\")}}",
+         "2100-01-01 00:00:00 +1100 +11"},
+        {"{{$t := toDate \"15:04Z07:00\" \"23:30-09:30\"}}{{$t.Hour}} {{$t.Format \"Z07:00 MST\"}} "
+         "{{date \"15\" $t}}",
+         "23 -09:30 -0930 09"},
         {"{{toDate \"1/2/06\" \"1/1/69\" | unixEpoch}}", "-31536000"},
         {"{{(toDate \"2006-01-02\" \"2023-02-29\").IsZero}} {{now.IsZero}}", "true false"},
         {"{{$j := fromJson \"{\\\"b\\\":[1,{\\\"c\\\":null}],\\\"a\\\":0,\\\"a\\\":true}\"}}{{$j}} "
@@ -317,7 +338,7 @@ static void test_templates__have_the_functions_of_loki(void **state)
                                           "{{urldecode \"%\"}}",
                                           "{{duration \"1d\"}}",
                                           "{{repeat 2000 (repeat 1000 \"x\")}}",
-                                          "{{toDateInZone \"\" \"Europe/Oslo\" \"\"}}"};
+                                          "{{toDateInZone \"\" \"Europe/../UTC\" \"\"}}"};
     char query[512], result[256];
 
     (void)state;

@@ -15,6 +15,7 @@ TIDE_CHECK_RESULT enum tide_err tide_template_new_for_logs(struct tide_slice tex
 /* What a template may read of an entry. */
 struct tide_template_inputs {
     bool line;
+    bool clock; /* Its result may differ from one run to the next. */
     bool all_labels;
     struct tide_slice *labels; /* Their names, in any order and with duplicates. */
     size_t label_count;

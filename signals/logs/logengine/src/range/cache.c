@@ -36,7 +36,8 @@ bool tide__aggregation_is_cacheable(const struct tide__aggregation *aggregation)
     /* The source of a single process may leave out data, and tell only the querier. */
     if (job->request->shards == NULL && job->limits->missing != NULL)
         return false;
-    return !job->request->no_cache && job->local->source->changes != NULL &&
+    return !job->request->no_cache && !tide_logql_pipeline_reads_clock(job->pipeline) &&
+           job->local->source->changes != NULL &&
            tide_engine_cache_item_bytes_max(job->local->engine) > 0 && windows->count > 1 &&
            windows->count <= STEPS_MAX && windows->start_ns >= 0;
 }

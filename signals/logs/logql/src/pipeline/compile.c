@@ -92,6 +92,7 @@ static void need_for_template(struct tide_logql_pipeline *p, struct tide_buf *na
 {
     const struct tide_template_inputs *inputs = tide_template_inputs(t);
 
+    p->reads_clock = p->reads_clock || inputs->clock;
     p->needs_all = p->needs_all || inputs->all_labels;
     for (size_t i = 0; i < inputs->label_count; i++)
         need(names, inputs->labels[i]);
@@ -263,4 +264,9 @@ enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,
 struct tide_logs_hints tide_logql_pipeline_hints(const struct tide_logql_pipeline *pipeline)
 {
     return pipeline->hints;
+}
+
+bool tide_logql_pipeline_reads_clock(const struct tide_logql_pipeline *pipeline)
+{
+    return pipeline->reads_clock;
 }

@@ -24,6 +24,7 @@ struct tide_logql_pipeline {
     const struct tide_logql_stage **stages; /* All others, in their order. */
     size_t stage_count;
     struct tide_logql_grouping grouping; /* Of the output. Its labels are sorted and distinct. */
+    bool reads_clock;
 
     /* The labels that the output or a stage may read, sorted. No others are extracted. */
     bool needs_all;

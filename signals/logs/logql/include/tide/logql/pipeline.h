@@ -37,6 +37,8 @@ TIDE_CHECK_RESULT enum tide_err tide_logql_pipeline_new(const struct tide_logql_
                                                         const struct tide_logql_pipeline **out);
 /* Returns what the pipeline needs of the entries. Batches must have at least that. */
 struct tide_logs_hints tide_logql_pipeline_hints(const struct tide_logql_pipeline *pipeline);
+/* Returns whether a template may read the current time, so that results must not be cached. */
+bool tide_logql_pipeline_reads_clock(const struct tide_logql_pipeline *pipeline);
 
 /* The state of one thread that runs a pipeline. Its buffers grow with the longest line,
  * and are reused. Threads: one at a time. */
