@@ -552,13 +552,21 @@ OPERATIONS = {
             "loki-query! line_limit limit" + RANGE,
         ),
         Operation(
+            "/loki/api/v1/drilldown-limits",
+            "Limits and features for Logs Drilldown",
+            as_json(record(pattern_ingester_enabled=BOOLEAN)),
+        ),
+        Operation(
             "/loki/api/v1/tail",
             "Live tail, as a WebSocket or a response without an end",
             NDJSON,
             "loki-query! loki-start limit delay_for",
         ),
     ],
-    "send traces": [otlp("traces")],
+    "send traces": [
+        otlp("traces"),
+        Operation("/api/v2/spans", "Send spans in Zipkin's JSON", body=as_json(OBJECTS), status=202),
+    ],
     "tempo": [
         Operation(
             "/tempo/api/traces/{traceId}",

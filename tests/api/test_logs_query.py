@@ -226,6 +226,50 @@ class Queries(Shared):
         self.assertEqual([at - T0 // S for at, _ in series["values"]], [60, 120, 180, 240])
         self.assertAlmostEqual(sum(int(size) for _, size in series["values"]), stats["bytes"], delta=10)
 
+    def test_statistics_and_volumes_equal_the_entries(self):
+        tenant = {"X-Scope-OrgID": "volumes"}
+        entries = [(T0 + n * n * S // 100, "x" * n, {"k": "v"}) for n in range(1, 240)]
+        self.push("a", entries, tenant="volumes")
+        for _ in "head", "blocks":
+            for start, end in (T0, T0 + 600 * S), (T0 + 60 * S, T0 + 240 * S):
+                params = dict(query='{app="a"}', start=start, end=end, step=60)
+                sizes = [(at, len(line) + 4) for at, line, _ in entries if start <= at < end]
+                steps = [
+                    sum(size for at, size in sizes if 0 <= at - step < 60 * S) for step in range(start, end, 60 * S)
+                ]
+                stats = self.json("index/stats", tenant, **params)
+                self.assertEqual((stats["streams"], stats["entries"], stats["bytes"]), (1, len(sizes), sum(steps)))
+                (series,) = self.json("index/volume_range", tenant, **params)["data"]["result"]
+                self.assertEqual([int(size) for _, size in series["values"]], steps)
+            self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            self.push("a", entries[::2], tenant="volumes")
+
+    def test_what_logs_drilldown_needs(self):
+        line = {"a": {"b": 1, "c.d": {"\u00e9": 2}}, "a_c": 3, "1st": 4, "app": 5}
+        self.push("a", [(T0, json.dumps(line)), (T0, "plain=1")], tenant="small")
+        fields = self.json("detected_fields", {"X-Scope-OrgID": "small"}, query='{app="a"}', line_limit=5)["fields"]
+        self.assertEqual(
+            {field["label"]: field.get("jsonPath") for field in fields},
+            {
+                "a_b": ["a", "b"],
+                "a_c_d__": ["a", "c.d", "\u00e9"],
+                "a_c": ["a_c"],
+                "_1st": ["1st"],
+                "app_extracted": ["app"],
+                "plain": None,
+            },
+        )
+        limits = self.json("drilldown-limits", {"X-Scope-OrgID": "small"})["limits"]
+        self.assertEqual((limits["max_entries_limit_per_query"], limits["max_query_length"]), (10, "2h"))
+
+    def test_a_template_that_reads_the_clock_is_not_cached(self):
+        query = 'max_over_time({app="web"} | label_format n=`{{ unixEpochMillis now }}` | unwrap n [1m])'
+        for _ in range(4):
+            time.sleep(0.01)
+            before = time.time_ns() // 10**6
+            (series,) = self.json("query_range", query=query, step=60)["data"]["result"]
+            self.assertGreaterEqual(float(series["values"][0][1]), before)
+
     def test_detected_fields(self):
         fields = self.json("detected_fields", query='{app="api"}', line_limit=1000)["fields"]
         self.assertEqual(
@@ -241,7 +285,10 @@ class Queries(Shared):
         )
         self.assertEqual(
             self.json("detected_fields", query='{env="prod"}', limit=1),
-            {"fields": [{"label": "n", "type": "int", "cardinality": 100, "parsers": ["json"]}], "limit": 1},
+            {
+                "fields": [{"label": "n", "type": "int", "cardinality": 100, "parsers": ["json"], "jsonPath": ["n"]}],
+                "limit": 1,
+            },
         )
         self.assertEqual(
             self.json("detected_field/size/values", query='{app="api"} |= "size"')["values"], ["0kB", "1kB", "2kB"]

@@ -4,9 +4,14 @@
 
 #include "tide/base/number.h"
 #include "tide/base/units.h"
+#include "tide/codec/json_reader.h"
 #include "tide/logql/pipeline.h"
 
+#include <ctype.h>
+
 #define FIELDS_DEFAULT 1000
+/* Deeper fields get no path. */
+#define PATH_KEYS_MAX 32u
 
 /* In the order in which they are tried. */
 enum parser { JSON, LOGFMT, PARSERS, NO_PARSER = PARSERS };
@@ -15,13 +20,16 @@ static const char *const parser_names[PARSERS] = {"json", "logfmt"};
 struct field {
     struct tide_label pair;
     enum parser parser;
+    const struct tide_logs_hit *hit;
 };
 
 struct detector {
     struct list fields;
     struct tide_slice wanted; /* The name of the only field that is kept; empty: all. */
     struct tide_logql_runner *runners[PARSERS];
-    struct tide_buf line; /* As a batch has it. */
+    struct tide_buf line;            /* As a batch has it. */
+    const struct tide_logs_hit *hit; /* The current one. */
+    struct tide_json_reader *json;
 };
 
 /* ---- Finding fields ---- */
@@ -32,7 +40,7 @@ static enum tide_err start_runners(struct detector *d)
     static struct tide_logql_stage stages[PARSERS] = {{.kind = TIDE_LOGQL_JSON},
                                                       {.kind = TIDE_LOGQL_LOGFMT}};
     struct call *call = d->fields.call;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = (d->json = tide_json_reader_new()) == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (int p = 0; p < PARSERS && err == TIDE_OK; p++) {
         const struct tide_logql_log log = {.stages = &stages[p], .stage_count = 1};
@@ -52,7 +60,7 @@ static void add_field(struct detector *d, struct tide_label pair, enum parser pa
         return;
     pair.name = tide__list_text(&d->fields, pair.name);
     pair.value = tide__list_text(&d->fields, pair.value);
-    (void)tide__list_add(&d->fields, &(struct field){pair, parser});
+    (void)tide__list_add(&d->fields, &(struct field){pair, parser, d->hit});
 }
 
 /* Adds the fields that a parser finds in a batch of one line. Returns TIDE_END if the line has
@@ -84,6 +92,7 @@ static enum tide_err detect(struct detector *d, const struct tide_logs_hit *hit)
         .stream = hit->stream, .count = 1, .times_ns = &hit->time_ns, .line_offsets = offsets};
     enum tide_err err = TIDE_END;
 
+    d->hit = hit;
     for (size_t i = 0; i < hit->metadata.count; i++)
         add_field(d, hit->metadata.pairs[i], NO_PARSER);
     for (size_t i = 0; i < hit->parsed.count; i++)
@@ -107,6 +116,65 @@ static int compare_fields(const void *a, const void *b)
     return order != 0 ? order : tide_slice_cmp(x->pair.value, y->pair.value);
 }
 
+/* ---- Paths in JSON. Logs Drilldown builds its filters from them. ---- */
+
+/* Reads what the parser json makes of a key in a label name. The reader fails if the name differs.
+ */
+static void read_key(struct tide_reader *name, struct tide_slice key, bool is_first)
+{
+    key = tide_slice_trim(key);
+    if (key.len > 0 && (!is_first || isdigit(key.ptr[0])) && tide_get_byte(name) != '_')
+        tide_get_fail(name);
+    for (size_t i = 0; i < key.len && !name->failed; i++)
+        if ((key.ptr[i] & 0xc0) != 0x80 &&
+            tide_get_byte(name) != (isalnum(key.ptr[i]) ? key.ptr[i] : '_'))
+            tide_get_fail(name);
+}
+
+/* Continues a path of `depth` keys to the value for the rest of a name. Returns its length, or 0.
+ */
+static size_t find_path(const struct tide_json_value *object, struct tide_slice name, size_t depth,
+                        struct tide_slice path[PATH_KEYS_MAX])
+{
+    if (object->type != TIDE_JSON_OBJECT)
+        return object->type != TIDE_JSON_ARRAY && name.len == 0 ? depth : 0;
+    TIDE_JSON_EACH_KEY (key, object) {
+        struct tide_reader rest = tide_reader(name);
+        size_t count;
+
+        read_key(&rest, key->as.text, depth == 0);
+        if (rest.failed || depth == PATH_KEYS_MAX)
+            continue;
+        path[depth] = key->as.text;
+        count = find_path(key + 1, rest.rest, depth + 1, path);
+        if (count > 0)
+            return count;
+    }
+    return 0;
+}
+
+static void write_path(struct detector *d, struct tide_json *json, const struct field *field)
+{
+    const struct tide_slice name = field->pair.name, suffix = TIDE_SLICE("_extracted");
+    const struct tide_json_value *root = NULL;
+    struct tide_slice path[PATH_KEYS_MAX];
+    struct tide_diag ignored = {{0}};
+    size_t count;
+
+    if (tide_query_check(&d->fields.call->limits) != TIDE_OK ||
+        tide_json_read(d->json, field->hit->line, &root, &ignored) != TIDE_OK)
+        return;
+    count = find_path(root, name, 0, path);
+    if (count == 0 && tide_slice_ends(name, suffix))
+        count = find_path(root, (struct tide_slice){name.ptr, name.len - suffix.len}, 0, path);
+    if (count == 0)
+        return;
+    tide_json_field_array(json, "jsonPath");
+    for (size_t i = 0; i < count; i++)
+        tide_json_string(json, path[i]);
+    tide_json_array_end(json);
+}
+
 /* ---- The response ---- */
 
 /* Of the types that all values of a field have, the first counts. */
@@ -128,14 +196,18 @@ static unsigned types_of(struct tide_slice value)
 }
 
 /* Writes the first field of a sorted list, and returns how many items it has. */
-static size_t write_field(struct tide_json *json, const struct field *fields, size_t count)
+static size_t write_field(struct detector *d, struct tide_json *json, const struct field *fields,
+                          size_t count)
 {
+    const struct field *of_json = NULL; /* That of the first hit. */
     unsigned types = ~0u, parsers = 0;
     uint64_t cardinality = 0;
     size_t i = 0;
 
     for (; i < count && tide_slice_eq(fields[i].pair.name, fields[0].pair.name); i++) {
         parsers |= 1u << fields[i].parser;
+        if (fields[i].parser == JSON && (of_json == NULL || fields[i].hit < of_json->hit))
+            of_json = &fields[i];
         if (i == 0 || compare_fields(&fields[i - 1], &fields[i]) != 0) {
             types &= types_of(fields[i].pair.value);
             cardinality++;
@@ -155,6 +227,8 @@ static size_t write_field(struct tide_json *json, const struct field *fields, si
                 tide_json_str(json, parser_names[p]);
         tide_json_array_end(json);
     }
+    if (of_json != NULL)
+        write_path(d, json, of_json);
     tide_json_object_end(json);
     return i;
 }
@@ -172,7 +246,7 @@ static void respond(struct detector *d, uint32_t limit)
         if (lists_values)
             tide_json_string(&response.json, fields[i++].pair.value);
         else
-            i += write_field(&response.json, &fields[i], d->fields.count - i);
+            i += write_field(d, &response.json, &fields[i], d->fields.count - i);
         tide__response_flush(&response);
     }
     tide_json_array_end(&response.json);
@@ -207,6 +281,7 @@ enum tide_err tide__loki_detected_fields(struct call *call)
         respond(&d, limit);
     for (int p = 0; p < PARSERS; p++)
         tide_logql_runner_free(d.runners[p]);
+    tide_json_reader_free(d.json);
     tide_buf_deinit(&d.line);
     tide__list_deinit(&d.fields);
     tide_logs_result_free(result);

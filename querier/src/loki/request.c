@@ -1,6 +1,8 @@
 /* What all calls of Loki's API share: their routes, the limits of tenants, and retries. */
 #include "loki_private.h"
 
+#include "tide/base/number.h"
+
 /* ---- Limits ---- */
 
 /* Checks the time ranges that the leaves of an expression read. */
@@ -75,6 +77,35 @@ enum tide_err tide__loki_admit(struct call *call, const struct tide_logs_params 
     return err;
 }
 
+static void write_duration(struct tide_json *json, const char *key, int64_t ms)
+{
+    char text[64];
+
+    tide_json_field_string(
+        json, key, (struct tide_slice){(const uint8_t *)text, tide_duration_format(ms, text)});
+}
+
+/* Tells Logs Drilldown which of its features work. It compares the version with those of Loki. */
+static enum tide_err drilldown_limits(struct call *call)
+{
+    struct response response;
+    struct tide_json *json = &response.json;
+
+    tide__response_begin_bare(&response, call);
+    tide_json_field_object(json, "limits");
+    tide_json_field_u64(json, "max_entries_limit_per_query", call->bounds.entries_max);
+    tide_json_field_u64(json, "max_query_series", call->limits.series_max);
+    write_duration(json, "max_query_length", call->bounds.range_max_ms);
+    tide_json_field_bool(json, "metric_aggregation_enabled", false);
+    tide_json_field_bool(json, "pattern_persistence_enabled", false);
+    tide_json_field_bool(json, "volume_enabled", true);
+    tide_json_object_end(json);
+    tide_json_field_bool(json, "pattern_ingester_enabled", false);
+    tide_json_field_str(json, "version", "unknown");
+    tide__response_end(&response, NULL, 0, NULL, 0);
+    return TIDE_OK;
+}
+
 /* ---- Requests to the engine ---- */
 
 enum tide_err tide__loki_run_query(struct call *call, const struct loki_request *request,
@@ -118,6 +149,7 @@ const struct endpoint tide__loki_endpoints[] = {
     {"GET,POST", "/loki/api/v1/detected_fields", TIDE_HTTP_READ, tide__loki_detected_fields, NULL},
     {"GET,POST", "/loki/api/v1/detected_field/*/values", TIDE_HTTP_READ, tide__loki_detected_fields,
      NULL},
+    {"GET", "/loki/api/v1/drilldown-limits", TIDE_HTTP_READ, drilldown_limits, NULL},
     {"GET", "/loki/api/v1/tail", TIDE_HTTP_READ, tide__loki_tail, NULL},
     {"GET", "/loki/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, NULL, tide__handle_version},
     {NULL, NULL, TIDE_HTTP_UNDECLARED, NULL, NULL},
