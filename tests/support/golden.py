@@ -199,6 +199,11 @@ def ask(tide, request):
     return re.sub(r'"stats":\{"summary":\{[^}]*\}\}|"metrics":\{[^}]*\}|"version":\d+', "", reply.body.decode())
 
 
+def coarse_quantiles(response):
+    """Replaces durations by their buckets in 0.1.0, within which its quantiles of TraceQL could be anywhere."""
+    return re.sub(r'(?<="value":)[\d.e-]+', lambda n: str(math.ceil(math.log2(float(n[0]) * 1e9) - 1e-9)), response)
+
+
 def alerts(tide):
     """Returns the state and the start of each alert."""
     return {
@@ -240,7 +245,11 @@ def write(program, folder):
         post(tide, "/loki/api/v1/delete", query='{service="cart"}', **deleted)
         post(tide, "/api/v1/admin/traces/delete", **deleted)
         wait_until(lambda: len(alerts(tide)) == 2, tide.log)
-        answers = {"responses": {request: ask(tide, request) for request in requests()}, "alerts": alerts(tide)}
+        answers = {
+            "fine_quantiles": True,
+            "responses": {request: ask(tide, request) for request in requests()},
+            "alerts": alerts(tide),
+        }
         tide.kill()
     (folder / "answers.json").write_text(json.dumps(answers, indent=1), encoding="ascii")
     # A backup flushes the heads, so it is made of a copy.
@@ -258,8 +267,11 @@ def check(test, program, folder, env=None):
     def compare(tide, source):
         for request, expected in answers["responses"].items():
             with test.subTest(source=source, request=request):
+                found = ask(tide, request)
+                if re.match("/tempo/.*quantile_over_time", request) and "fine_quantiles" not in answers:
+                    found, expected = coarse_quantiles(found), coarse_quantiles(expected)
                 # In pieces, for a readable difference.
-                test.assertEqual(ask(tide, request).split("},"), expected.split("},"))
+                test.assertEqual(found.split("},"), expected.split("},"))
         eventually(lambda: test.assertEqual(alerts(tide), answers["alerts"], source))
 
     with running(program, folder, "data", env) as tide:
