@@ -11,6 +11,7 @@
 #   asan     the tests of `unit`, of the API and of the model of the whole program, with the address and undefined-behaviour sanitizers
 #   tsan     unit tests and a cluster with the thread sanitizer
 #   fuzz     each fuzzer for a few seconds
+#   sim      a minute of seeds of the cluster simulation
 #   upgrade  the previous release, built from the git history, in one cluster with this program
 #   tidy     clang-tidy on all sources of the program
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
@@ -148,6 +149,12 @@ step_fuzz() {
     run_tests fuzz "$cores" -L fuzz
 }
 
+step_sim() {
+    say "Simulated clusters"
+    build release sim_cluster
+    build/release/bin/sim_cluster --first "${TEST_SEED:-1}" --seeds 200
+}
+
 step_upgrade() {
     say "The previous release in one cluster with this program"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
@@ -233,7 +240,7 @@ packages=""
 for step in $steps; do
     case $step in
     format) packages="$packages format" ;;
-    unit | tsan) packages="$packages unit" ;;
+    unit | tsan | sim) packages="$packages unit" ;;
     asan) packages="$packages unit system quickstart" ;;
     coverage) packages="$packages unit system quickstart clang coverage" ;;
     system) packages="$packages unit system quickstart package" ;;

@@ -1,6 +1,6 @@
 # The simulator drives the production group of libcommon/raft, whose private headers it sees.
 set(sim_sources sim.c sim_check.c sim_disk.c sim_faults.c sim_net.c sim_node.c
-    sim_quiescence.c sim_split.c)
+    sim_quiescence.c)
 add_library(tide_sim STATIC ${sim_sources})
 target_include_directories(tide_sim PUBLIC . ${CMAKE_CURRENT_SOURCE_DIR}/../../libcommon/raft/src)
 target_link_libraries(tide_sim PUBLIC tide_raft)
@@ -20,9 +20,6 @@ set_tests_properties(sim/seeds PROPERTIES TIMEOUT 900 LABELS sim COST 1000) # Th
 
 add_test(NAME sim/stalls COMMAND sim_raft --seeds ${special_seeds} --stalls 1)
 set_tests_properties(sim/stalls PROPERTIES TIMEOUT 900 LABELS sim COST 1000)
-
-add_test(NAME sim/splits COMMAND sim_raft --first 350 --seeds ${special_seeds} --splits 1)
-set_tests_properties(sim/splits PROPERTIES TIMEOUT 900 LABELS sim)
 
 add_test(NAME sim/quiescence COMMAND sim_raft --seeds ${special_seeds} --quiesce 1)
 set_tests_properties(sim/quiescence PROPERTIES TIMEOUT 600 LABELS sim)
@@ -59,3 +56,5 @@ foreach(name IN ITEMS patches libraft)
     set_tests_properties(sim/${name} PROPERTIES TIMEOUT 600 LABELS unit)
 endforeach()
 target_link_options(sim_test_libraft PRIVATE LINKER:--wrap=raft_step)
+
+add_subdirectory(cluster)

@@ -130,8 +130,6 @@ static void start(struct sim *sim, uint64_t seed)
     sim->node_count = sim->options.members ? SIM_NODES_MAX : sim->options.voters;
     for (int i = 0; i < 20; i++)
         (void)sim_random(sim, 2);
-    if (sim->options.splits)
-        sim->split.due_ms = sim_random(sim, sim->options.heal_ms * 3 / 4);
     for (uint32_t number = 0; number < sim->node_count; number++) {
         struct sim_node *node = &sim->nodes[number];
 
@@ -163,7 +161,6 @@ static void tick(struct sim *sim, const struct sim_event *event)
     for (uint32_t group = 0; group < sim->options.groups; group++) {
         struct sim_replica *replica = &sim->replicas[event->node][group];
 
-        sim_open_child(replica);
         if (replica->core == NULL)
             continue;
         tide__group_tick(replica->core, sim->now_ms);
@@ -297,7 +294,6 @@ static void finish(struct sim *sim)
     }
     tide_mem_free(sim->events);
     tide_mem_free(sim->commands);
-    tide_mem_free(sim->split.values);
     for (uint32_t number = 0; number < sim->node_count; number++) {
         sim_net_lose(&sim->nodes[number]);
         sim_disk_lose(sim, number);

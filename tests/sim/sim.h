@@ -26,7 +26,6 @@ struct sim_options {
     bool disk_errors;
     bool stalls;    /* Applications that take nothing for a while. */
     bool quiescent; /* Nobody writes for some seconds now and then, so groups are quiescent. */
-    bool splits;    /* The last group is split from the first; there are at least two. */
     uint64_t heal_ms;
     uint64_t end_ms;
     bool verbose;
@@ -98,7 +97,6 @@ struct sim_node {
     struct sim_held *held, **held_end;
     uint32_t fsync_ms_max;
     uint64_t halted_until_ms; /* It gets no CPU time before. */
-    uint64_t first_state_ms;  /* From then on, this process has the first state of the new group. */
     struct tide__heartbeats heartbeats;
 };
 
@@ -138,14 +136,6 @@ struct sim_command {
     bool applied;
 };
 
-struct sim_split {
-    uint64_t due_ms;      /* The next command that is applied from then on is the split. */
-    uint64_t index;       /* Its index; 0: none yet. */
-    uint64_t complete_ms; /* When the cluster map says that it is complete; 0: not known yet. */
-    uint64_t *values;     /* The first state of the new group. */
-    size_t value_count;
-};
-
 struct sim {
     struct sim_options options;
     uint64_t random;
@@ -169,7 +159,6 @@ struct sim {
     size_t leader_capacity[SIM_GROUPS_MAX];
     struct sim_command *commands; /* By value - 1. */
     size_t command_count, command_capacity;
-    struct sim_split split;
     unsigned unsafe;
 
     uint64_t elections, crashes, installs, reopens, changes, transfers, log_failures, acks, loads;
@@ -208,8 +197,6 @@ void sim_boot(struct sim *sim, uint32_t node);
 void sim_crash(struct sim *sim, uint32_t node);
 void sim_log_fails(struct sim *sim, uint32_t node);
 void sim_log_opened(struct sim *sim, uint32_t node);
-/* Opens the replica of a group from a split, if it is still waiting and may begin now. */
-void sim_open_child(struct sim_replica *replica);
 void sim_reopen_later(struct sim_replica *replica);
 void sim_reopen(struct sim_replica *replica);
 void sim_maybe_snapshot(struct sim_replica *replica);
@@ -228,20 +215,6 @@ bool sim_is_quiet(const struct sim *sim);
 /* Kills the leader of groups that are quiescent, looks whether they have another one some seconds
  * later, and then starts it again. */
 void sim_last_fault(struct sim *sim, const struct sim_event *event);
-
-/* sim_split.c */
-bool sim_split_is_child(const struct sim_replica *replica);
-/* Return whether a split forbids changes of members, and snapshots. */
-bool sim_split_fixes_members(const struct sim *sim, uint32_t group);
-bool sim_split_holds_snapshot(const struct sim_replica *replica);
-void sim_split_applied(struct sim_replica *replica, uint64_t index, uint64_t value);
-/* Returns whether a replica of the new group may be opened, and gives it its first state if its
- * node has that. */
-bool sim_split_may_open(struct sim_replica *replica, const struct tide__members *voters,
-                        struct tide__stored *stored);
-/* Checks that a replica has what its group has inherited, and returns how many commands these are.
- */
-size_t sim_split_check_inherited(struct sim_replica *replica);
 
 /* sim_faults.c */
 void sim_fault(struct sim *sim);

@@ -35,8 +35,6 @@ void sim_check_applied(struct sim_replica *replica, uint64_t index, const struct
                   (unsigned long long)canon->value);
         sim_unsafe(sim, replica, "two replicas applied different entries at one index");
     }
-    if (index <= TIDE_RAFT_FIRST_CHECKPOINT && sim_split_is_child(replica))
-        sim_unsafe(sim, replica, "the new group began without its first state");
     if (value != 0 && value <= sim->command_count) {
         struct sim_command *command = &sim->commands[value - 1];
 
@@ -73,7 +71,7 @@ void sim_check_restored(struct sim_replica *replica, uint64_t index)
 {
     struct sim *sim = replica->sim;
     uint32_t group = replica->group;
-    size_t at = sim_split_check_inherited(replica);
+    size_t at = 0;
 
     for (uint64_t i = 1; i <= index && i < sim->canon_count[group]; i++) {
         uint64_t value = sim->canon[group][i].value;

@@ -118,8 +118,7 @@ void sim_members(struct sim *sim)
             struct sim_replica *replica = &sim->replicas[node][group];
             struct tide__group_status status;
 
-            if (replica->core == NULL || sim_is_halted(sim, node) ||
-                sim_split_fixes_members(sim, group))
+            if (replica->core == NULL || sim_is_halted(sim, node))
                 continue;
             tide__group_status(replica->core, &status);
             if (!status.dead && status.state == TIDE__LEADER)

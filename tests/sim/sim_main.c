@@ -26,7 +26,7 @@
 
 struct arguments {
     uint64_t first, count, find;
-    long patches, voters, groups, voters_min, reorder, members, disk_errors, stalls, splits,
+    long patches, voters, groups, voters_min, reorder, members, disk_errors, stalls,
         quiescent; /* -1: the seed's. */
     bool verbose;
 };
@@ -52,9 +52,6 @@ static void options_make(const struct arguments *arguments, uint64_t seed, struc
         out->stalls = arguments->stalls != 0;
     if (arguments->quiescent >= 0)
         out->quiescent = arguments->quiescent != 0;
-    out->splits = arguments->splits > 0;
-    if (out->splits && out->groups == 1)
-        out->groups = 2;
     out->verbose = arguments->verbose;
 }
 
@@ -95,7 +92,7 @@ static bool argument_take(struct arguments *arguments, const char *name, const c
         {"--groups", &arguments->groups},           {"--voters-min", &arguments->voters_min},
         {"--reorder", &arguments->reorder},         {"--members", &arguments->members},
         {"--disk-errors", &arguments->disk_errors}, {"--stalls", &arguments->stalls},
-        {"--quiesce", &arguments->quiescent},       {"--splits", &arguments->splits},
+        {"--quiesce", &arguments->quiescent},
     };
     char *end;
     long number = strtol(value, &end, 0);

@@ -87,7 +87,6 @@ static bool hook_apply(void *context, uint64_t index, const struct tide__entry *
                                    replica->value_count + 1, sizeof(uint64_t));
         replica->values[replica->value_count++] = value;
     }
-    sim_split_applied(replica, index, value);
     sim_check_applied(replica, index, entry, value);
     return true;
 }
@@ -193,12 +192,6 @@ static void replica_open(struct sim_replica *replica, bool keeps_state)
     for (uint32_t i = 0; i < members.count; i++)
         members.list[i] = (struct tide__member){i + 1, TIDE__ROLE_VOTER};
     sim_store_load(&replica->store, &stored);
-    if (sim_split_is_child(replica) && !sim_split_may_open(replica, &members, &stored)) {
-        tide__stored_deinit(&stored);
-        return;
-    }
-    if (sim_split_is_child(replica))
-        members.count = 0;
     if (!keeps_state) {
         replica->value_count = 0;
         replica->applied = 0;
@@ -216,13 +209,6 @@ static void replica_open(struct sim_replica *replica, bool keeps_state)
         sim_trace(sim, replica, "cannot be opened: %s", diag.text);
         sim_unsafe(sim, replica, "a replica cannot be opened");
     }
-}
-
-void sim_open_child(struct sim_replica *replica)
-{
-    if (sim_split_is_child(replica) && replica->core == NULL && !replica->reopening &&
-        !replica->sim->nodes[replica->node].broken)
-        replica_open(replica, false);
 }
 
 void sim_boot(struct sim *sim, uint32_t number)
@@ -261,7 +247,6 @@ void sim_crash(struct sim *sim, uint32_t number)
     sim->crashes++;
     sim_disk_lose(sim, number);
     node->alive = false;
-    node->first_state_ms = 0;
     node->broken = false;
     node->epoch++;
     node->log_generation++;
@@ -334,7 +319,7 @@ void sim_maybe_snapshot(struct sim_replica *replica)
     struct tide_slice manifest = {(const uint8_t *)replica->values,
                                   replica->value_count * sizeof(uint64_t)};
 
-    if (replica->core == NULL || replica->dead || sim_split_holds_snapshot(replica))
+    if (replica->core == NULL || replica->dead)
         return;
     tide__group_status(replica->core, &status);
     if (replica->applied <= status.snapshot_index + SNAPSHOT_EVERY)

@@ -1,0 +1,220 @@
+#include "faults.h"
+
+#include "cluster.h"
+#include "workload.h"
+
+#include <inttypes.h>
+
+/* A shard does not count a suspension of 20 minutes as time that has passed. */
+#define SUSPEND_US (18 * SIM_MINUTE)
+
+/* ---- Operations ---- */
+
+static int operations_running;
+
+static int64_t random_shard(void)
+{
+    const size_t count = json_array_size(json_object_get(cluster_status(), "shards"));
+
+    return count == 0 ? 0 : sim_between(0, (int64_t)count - 1);
+}
+
+void faults_split(void)
+{
+    const int64_t deadline_us = sim_now() + 5 * SIM_MINUTE;
+
+    while (cluster_command("split %" PRId64 " --wait", random_shard()) != 0) {
+        if (sim_now() > deadline_us)
+            sim_fail("no shard can be split");
+        sim_sleep(5 * SIM_SECOND);
+    }
+}
+
+/* The cluster may refuse an operation. */
+static void *operate(void *context)
+{
+    const int64_t shard = random_shard();
+    const char *node = cluster_random_ingester()->name, *other = cluster_random_ingester()->name;
+
+    switch (sim_between(0, 7)) {
+    case 0:
+        cluster_command("transfer-leader %" PRId64 " %s:9095", shard, node);
+        break;
+    case 1:
+        cluster_command("move %" PRId64 " %s:9095 %s:9095", shard, node, other);
+        break;
+    case 2:
+        if (ingester_count < INGESTERS_MAX)
+            cluster_start(&sim_machines[ingester_count++]);
+        break;
+    case 3:
+        cluster_command("drain %s:9095", node);
+        sim_sleep(sim_between(0, 10 * SIM_SECOND));
+        cluster_command("activate %s:9095", node);
+        break;
+    case 4:
+    case 5:
+        cluster_command("split %" PRId64, shard);
+        break;
+    default:
+        cluster_compact();
+    }
+    operations_running--;
+    return context;
+}
+
+/* Returns at a random moment of the operation, most often an early one. */
+static void start_operation(void)
+{
+    operations_running++;
+    sim_spawn(operate, NULL);
+    sim_sleep(sim_between(0, SIM_MS << sim_between(5, 11)));
+}
+
+/* ---- Faults ---- */
+
+static void kill_process(struct sim_machine *machine)
+{
+    cluster_stop(machine, sim_kill);
+}
+
+static void lose_power(struct sim_machine *machine)
+{
+    cluster_stop(machine, sim_power_off);
+}
+
+static void pause_process(struct sim_machine *machine)
+{
+    machine->is_paused = true;
+}
+
+static void block_threads(struct sim_machine *machine)
+{
+    machine->is_stuck = true;
+}
+
+static void isolate(struct sim_machine *machine)
+{
+    machine->cut_off = UINT32_MAX;
+}
+
+static void cut_from_ingesters(struct sim_machine *machine)
+{
+    machine->cut_off |= (uint32_t)sim_between(1, (1 << ingester_count) - 1);
+}
+
+static const struct fault {
+    const char *name;
+    void (*inject)(struct sim_machine *machine); /* NULL: it is a fault of the disk. */
+    enum sim_disk_fault disk;
+    const char *alarm; /* Raised in a cluster of three, in which each node takes part in writes. */
+} faults[] = {
+    {"kill -9", .inject = kill_process, .alarm = "under_replicated"},
+    {"power loss", .inject = lose_power, .alarm = "under_replicated"},
+    {"pause", .inject = pause_process, .alarm = "under_replicated"},
+    {"stuck thread", .inject = block_threads, .alarm = "unhealthy_node"},
+    {"isolation", .inject = isolate, .alarm = "under_replicated"},
+    {"partial partition", .inject = cut_from_ingesters},
+    {"connection resets", .inject = sim_reset_connections},
+    {"slow disk", .disk = SIM_DISK_SLOW},
+    {"stalled disk", .disk = SIM_DISK_STALLED},
+    {"frozen disk", .disk = SIM_DISK_FROZEN},
+    {"failing disk", .disk = SIM_DISK_FAILING, .alarm = "unhealthy_node"},
+    {"full disk", .disk = SIM_DISK_FULL, .alarm = "disk_full"},
+};
+
+static const struct fault *inject(struct sim_machine *machine)
+{
+    const struct fault *fault = &faults[sim_between(0, sizeof(faults) / sizeof(faults[0]) - 1)];
+
+    if (fault->inject != NULL)
+        fault->inject(machine);
+    else
+        machine->disk_fault = fault->disk;
+    sim_log("fault of %s: %s; cut off from %#x", machine->name, fault->name, machine->cut_off);
+    return fault;
+}
+
+static void heal(struct sim_machine *machine)
+{
+    sim_log("heal %s", machine->name);
+    machine->is_paused = machine->is_stuck = false;
+    machine->cut_off = 0;
+    machine->disk_fault = SIM_DISK_HEALTHY;
+    cluster_start(machine);
+}
+
+static void settle(void)
+{
+    while (operations_running > 0)
+        sim_sleep(100 * SIM_MS);
+    cluster_await_stable();
+}
+
+void faults_inject_one(void)
+{
+    struct sim_machine *machine = cluster_random_ingester();
+    const struct fault *fault;
+
+    if (!sim_one_in(3))
+        start_operation();
+    fault = inject(machine);
+    sim_sleep(sim_between(12 * SIM_SECOND, 20 * SIM_SECOND));
+    if (ingester_count == 3 && fault->alarm != NULL && !cluster_has_alarm(fault->alarm))
+        sim_fail("no alarm %s for the fault \"%s\"", fault->alarm, fault->name);
+    heal(machine);
+    if (sim_one_in(4)) {
+        cluster_stop(machine, sim_terminate);
+        cluster_start(machine);
+    }
+    settle();
+}
+
+void faults_inject_many(int64_t duration_us)
+{
+    workload_expect_service(false);
+    for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
+        if (operations_running < 2 && sim_one_in(2))
+            start_operation();
+        if (sim_one_in(8)) {
+            sim_log("all ingesters lose power");
+            for (int i = 0; i < ingester_count; i++)
+                lose_power(&sim_machines[i]);
+        } else {
+            inject(sim_one_in(10) ? GATEWAY : cluster_random_ingester());
+        }
+        sim_sleep(sim_between(0, 3 * SIM_SECOND));
+        for (int i = 0; i < ingester_count; i++)
+            if (!sim_one_in(3))
+                heal(&sim_machines[i]);
+        heal(GATEWAY);
+        sim_sleep(sim_between(0, 2 * SIM_SECOND));
+    }
+    for (int i = 0; i < ingester_count; i++)
+        heal(&sim_machines[i]);
+    settle();
+    workload_expect_service(true);
+}
+
+void faults_replace(struct sim_machine *machine)
+{
+    sim_log("replace %s", machine->name);
+    lose_power(machine);
+    sim_disk_replace(machine);
+    sim_sleep(sim_between(0, 5 * SIM_SECOND));
+    if (sim_one_in(2)) /* Otherwise the new node joins after cluster.dead_node_timeout. */
+        cluster_command("decommission %s:9095 --force", machine->name);
+    cluster_start(machine);
+    cluster_await_ready(machine);
+}
+
+void faults_fast_forward(int64_t duration_us)
+{
+    workload_expect_service(false);
+    for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
+        sim_suspend(SUSPEND_US);
+        sim_sleep(sim_between(2 * SIM_SECOND, 4 * SIM_SECOND));
+    }
+    cluster_await_stable();
+    workload_expect_service(true);
+}

@@ -1,0 +1,22 @@
+/* The only code that is added to the program. */
+#include "image.h"
+
+#include <raft.h>
+
+int main(int argc, char **argv);
+extern char image_data[], image_data_end[];
+extern void (*image_constructors[])(void), (*image_constructors_end[])(void);
+
+static const struct sim_image image = {main, image_data, image_data_end, image_constructors,
+                                       image_constructors_end};
+/* The linker collects these pointers in an array. */
+static const struct sim_image *const entry __attribute__((section("sim_images"), used)) = &image;
+
+int __real_raft_step(void *raft, struct raft_event *event, struct raft_update *update);
+int __wrap_raft_step(void *raft, struct raft_event *event, struct raft_update *update);
+
+int __wrap_raft_step(void *raft, struct raft_event *event, struct raft_update *update)
+{
+    sim_before_raft_step();
+    return __real_raft_step(raft, event, update);
+}

@@ -1,0 +1,18 @@
+#!/bin/sh
+# Usage: link.sh OUTPUT OS_ARCHIVE INPUT...
+# Links the program's objects and archives into an image without global symbols, and writes one copy of it for each simulated machine.
+# The image calls __wrap_NAME in place of NAME wherever OS_ARCHIVE or the first input defines that.
+set -eu
+output=$1
+os=$2
+shift 2
+copies=9 # SIM_MACHINES_MAX
+
+nm --defined-only "$os" "$1" | sed -n 's/.* T __wrap_/--wrap=/p' >"$output.options"
+ld.bfd -r --strip-debug --force-group-allocation -T "$(dirname "$0")/image.ld" "@$output.options" -o "$output.image" --start-group "$@" --end-group
+# Unique symbols of C++ can only become local after they have become weak.
+nm "$output.image" | sed -n 's/.* u /--weaken-symbol=/p' >"$output.options"
+objcopy "@$output.options" "$output.image"
+objcopy --wildcard --localize-symbol='*' "$output.image"
+# A linker reads a text file as a script.
+yes "INPUT(\"$PWD/$output.image\")" | head -n $copies >"$output"

@@ -1,0 +1,94 @@
+/* The simulated operating system, as scenarios see it. Everything runs on one real thread, and
+ * changes only while the caller sleeps or waits. Times are virtual, in microseconds. */
+#ifndef SIM_OS_H
+#define SIM_OS_H
+
+#include "tide/base/slice.h"
+
+#define SIM_MACHINES_MAX 9
+#define SIM_MS INT64_C(1000)
+#define SIM_SECOND (1000 * SIM_MS)
+#define SIM_MINUTE (60 * SIM_SECOND)
+#define SIM_HOUR (60 * SIM_MINUTE)
+#define SIM_DAY (24 * SIM_HOUR)
+#define SIM_NEVER INT64_MAX
+
+enum sim_disk_fault {
+    SIM_DISK_HEALTHY,
+    SIM_DISK_SLOW,    /* A sync takes one to two seconds. */
+    SIM_DISK_STALLED, /* Syncs wait. */
+    SIM_DISK_FROZEN,  /* All changes wait. */
+    SIM_DISK_FAILING, /* All changes fail with EIO. */
+    SIM_DISK_FULL
+};
+
+/* A machine has a disk and at most one process. */
+struct sim_machine {
+    char name[16];   /* Its host name. */
+    bool is_running; /* It has a process. */
+    int exit_status; /* Of the last process; 128 + SIGKILL after sim_kill(). */
+
+    /* Scenarios may change these at any time. */
+    bool is_paused;
+    bool is_stuck;    /* The threads of Raft groups block. */
+    uint32_t cut_off; /* Bit i: no packets pass between this machine and sim_machines[i]. */
+    enum sim_disk_fault disk_fault;
+    int64_t sync_us;         /* The longest sync of the healthy disk. */
+    int64_t latency_us;      /* The longest delay of a packet from here. */
+    int64_t ballast_bytes;   /* The process sees this as resident memory, besides its heap. */
+    int64_t clock_offset_us; /* Of the wall clock. */
+};
+extern struct sim_machine sim_machines[SIM_MACHINES_MAX];
+
+/* ---- The run ---- */
+
+/* Runs scenario as the first thread until it returns. Returns a hash of all context switches,
+ * messages, writes and log lines. Call it once in a real process. */
+uint64_t sim_run(uint64_t seed, void (*scenario)(void));
+/* Starts another thread that belongs to no machine. */
+void sim_spawn(void *(*function)(void *), void *argument);
+void sim_sleep(int64_t duration_us);
+/* Return the time since the start of the run, and the correct Unix time. */
+int64_t sim_now(void);
+int64_t sim_wall(void);
+/* Advances all clocks at once, as if all machines had been suspended. */
+void sim_suspend(int64_t duration_us);
+/* Returns a random number from min to max, inclusive. */
+int64_t sim_between(int64_t min, int64_t max);
+bool sim_one_in(int64_t count);
+/* Prints a line with the time to standard output. */
+void sim_log(const char *format, ...) TIDE_PRINTF(1, 2);
+/* Prints why the run has failed, and aborts. */
+_Noreturn void sim_fail(const char *format, ...) TIDE_PRINTF(1, 2);
+
+/* ---- Machines ---- */
+
+/* Starts the program. The arguments are separated by spaces, and are copied. */
+void sim_exec(struct sim_machine *machine, const char *arguments);
+/* Send SIGTERM and SIGKILL, if there is a process. */
+void sim_terminate(struct sim_machine *machine);
+void sim_kill(struct sim_machine *machine);
+/* Ends the process without telling its peers. The disk loses a part of what was not synced. */
+void sim_power_off(struct sim_machine *machine);
+/* Empties the disk of a machine without a process. */
+void sim_disk_replace(struct sim_machine *machine);
+/* Breaks about half of the streams and calls of a machine. */
+void sim_reset_connections(struct sim_machine *machine);
+
+enum sim_resource {
+    SIM_HEAP_BYTES,
+    SIM_THREADS,
+    SIM_DESCRIPTORS,
+    SIM_STREAMS,
+    SIM_DISK_BYTES, /* Both include deleted files that are open. */
+    SIM_INODES,
+    SIM_RESOURCES
+};
+int64_t sim_usage(const struct sim_machine *machine, enum sim_resource resource);
+
+/* Connects to the HTTP port, sends request, and appends what arrives to response. Returns whether
+ * the server has closed the connection in time. Partitions do not affect it. */
+bool sim_exchange(struct sim_machine *machine, struct tide_slice request, int64_t timeout_us,
+                  struct tide_buf *response);
+
+#endif

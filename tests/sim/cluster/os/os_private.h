@@ -1,0 +1,114 @@
+/* Shared by the parts of the simulated operating system. */
+#ifndef SIM_OS_PRIVATE_H
+#define SIM_OS_PRIVATE_H
+
+#include "os.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/list.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/uio.h>
+
+/* Makes the program call sim_NAME() in place of NAME(). The compiler compares their types. The
+ * simulator's own calls are not affected. */
+#define REPLACE(name) __typeof__(name) __wrap_##name __attribute__((alias("sim_" #name)))
+/* The same with a function that ignores its arguments and returns 0. */
+#define REPLACE_WITH_NOOP(name)                                                                    \
+    long __wrap_##name(void);                                                                      \
+    long __wrap_##name(void)                                                                       \
+    {                                                                                              \
+        return 0;                                                                                  \
+    }                                                                                              \
+    struct process /* Takes the semicolon. */
+
+/* Loops over a list whose elements begin with their node. The body may remove its element. */
+#define EACH(type, item, list)                                                                     \
+    for (struct type *item = (void *)(list).first, *item##_next;                                   \
+         item != NULL && (item##_next = (void *)item->node.next, true); item = item##_next)
+
+/* What waits for the end of a fault checks it at this interval. */
+#define FAULT_POLL_US (100 * SIM_MS)
+#define DESCRIPTORS_MAX 1024
+
+struct descriptor {
+    bool is_open;
+    struct inode *inode; /* Of a file or directory. */
+    size_t offset;
+    struct pipe *in, *out; /* Of a socket or pipe. The listening socket has neither. */
+};
+
+/* The process of a machine. It is zeroed at each start. */
+struct process {
+    struct sim_machine *machine;
+    size_t index; /* In sim_machines. */
+    int64_t usage[SIM_RESOURCES];
+    bool has_sigterm;
+    struct tide_list signal_waiters;
+    bool is_listening;
+    struct tide_list backlog, poll_waiters;
+    struct tide_list mappings;
+    struct descriptor descriptors[DESCRIPTORS_MAX];
+};
+
+/* The process of the running thread; NULL in the threads of the scenario. */
+extern struct process *os_process;
+
+static inline int os_error(int number)
+{
+    errno = number;
+    return -1;
+}
+
+/* ---- scheduler.c ---- */
+
+struct thread;
+extern struct thread *os_thread;
+
+/* Returns zeroed memory of the simulator, for free(). */
+void *os_new(size_t bytes);
+/* Adds bytes to the hash of the run. */
+void os_trace(const void *bytes, size_t len);
+/* Calls a function that does not wait, at a time. It cannot be canceled. */
+void os_at(int64_t time_us, void (*function)(void *), void *argument);
+struct thread *os_thread_new(struct process *process, void *(*function)(void *), void *argument);
+void *os_thread_join(struct thread *thread);
+/* Ends the threads of a process wherever they are. Does not return if the caller is one of them. */
+void os_threads_kill(struct process *process);
+/* Waits in a queue, which may be NULL. Returns false if the deadline has ended the wait. */
+bool os_wait(struct tide_list *queue, int64_t deadline_us);
+void os_wake_one(struct tide_list *queue);
+void os_wake_all(struct tide_list *queue);
+/* Sometimes lets other threads run. */
+void os_preempt(void);
+
+/* ---- process.c ---- */
+
+struct process *os_process_of(const struct sim_machine *machine);
+/* The monotonic clock of the running process is this much ahead of sim_now(). */
+int64_t os_uptime_offset(void);
+
+/* ---- heap.c: the heap of the running process ---- */
+
+void *sim_malloc(size_t bytes);
+void *sim_calloc(size_t count, size_t bytes_each);
+void sim_free(void *memory);
+void os_heap_release(struct process *process);
+
+/* ---- file.c, socket.c, rpc_stream.c ---- */
+
+int os_descriptor_new(struct descriptor descriptor);
+/* Fails the run if fd is not open. */
+struct descriptor *os_descriptor(int fd);
+void os_files_release(struct process *process);
+ssize_t sim_writev(int fd, const struct iovec *parts, int count);
+ssize_t os_pipe_read(struct pipe *pipe, void *to, size_t len);
+ssize_t os_pipe_write(struct pipe *pipe, const void *from, size_t len);
+void os_pipe_close(struct pipe *pipe); /* NULL is allowed. */
+void os_backlog_release(struct process *process);
+/* is_silent: peers only notice it by their keepalive. */
+void os_rpc_release(struct process *process, bool is_silent);
+
+#endif

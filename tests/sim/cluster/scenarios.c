@@ -1,0 +1,253 @@
+#include "scenarios.h"
+
+#include "cluster.h"
+#include "faults.h"
+#include "workload.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define KIB INT64_C(1024)
+#define MIB (1024 * KIB)
+
+/* ---- Resources ---- */
+
+static const struct {
+    const char *name;
+    int64_t max;   /* For one machine, in any scenario. */
+    int64_t noise; /* So much growth over a month is no sign of a leak. */
+} resources[SIM_RESOURCES] = {
+    [SIM_HEAP_BYTES] = {"bytes of memory", 128 * MIB, MIB},
+    [SIM_THREADS] = {"threads", 128, 4},
+    [SIM_DESCRIPTORS] = {"file descriptors", 256, 8},
+    [SIM_STREAMS] = {"RPC streams", 128, 8},
+    [SIM_DISK_BYTES] = {"bytes on disk", 128 * MIB, 16 * MIB}, /* A segment of the WAL. */
+    [SIM_INODES] = {"files", 1024, 16},
+};
+
+/* Checks the bounds, and raises peaks[] to the largest usage of a machine. */
+static void check_resources(int64_t peaks[SIM_RESOURCES])
+{
+    for (enum sim_resource resource = 0; resource < SIM_RESOURCES; resource++) {
+        int64_t largest = 0;
+
+        for (const struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++) {
+            const int64_t used = sim_usage(machine, resource);
+
+            if (used > resources[resource].max)
+                sim_fail("%s has %" PRId64 " %s", machine->name, used, resources[resource].name);
+            largest = used > largest ? used : largest;
+        }
+        sim_log("at most %" PRId64 " %s", largest, resources[resource].name);
+        if (largest > peaks[resource])
+            peaks[resource] = largest;
+    }
+}
+
+/* ---- Shared steps ---- */
+
+static void create_random_cluster(int ingesters)
+{
+    cluster_configure("shards=%" PRId64, sim_between(1, 3));
+    if (sim_one_in(2))
+        cluster_configure("storage.checkpoint_threshold=64KiB");
+    if (sim_one_in(2))
+        cluster_configure("cluster.dead_node_timeout=%" PRId64 "s", sim_between(5, 20));
+    if (sim_one_in(3))
+        cluster_configure("cluster.split_series=%" PRId64, sim_between(30, 100));
+    cluster_create(ingesters, sim_one_in(3));
+}
+
+static void add_random_clients(void)
+{
+    /* With long pauses, shards become quiescent. */
+    const int64_t interval_us = sim_one_in(4) ? 2 * SIM_SECOND : 700 * SIM_MS;
+
+    for (int i = 0; i < 3; i++) {
+        struct client client = {.is_logs = i == 2,
+                                .series = (int)sim_between(1, i == 0 ? 30 : 5),
+                                .padding_bytes = sim_one_in(3) ? 500 : 0,
+                                .lifetime_us = sim_one_in(2) ? SIM_MINUTE : 0,
+                                .interval_us = interval_us};
+
+        snprintf(client.tenant, sizeof(client.tenant), "tenant-%d", i % 2);
+        workload_add(client, sim_between(SIM_HOUR, 3 * SIM_DAY), 4);
+    }
+}
+
+static void check_all(void)
+{
+    const int64_t deadline_us = sim_now() + SIM_MINUTE;
+    int64_t peaks[SIM_RESOURCES] = {0};
+
+    workload_verify();
+    check_resources(peaks);
+    /* The command also fails if a replica moves meanwhile. Replicas that differ stay so. */
+    while (cluster_command("digest") != 0) {
+        if (sim_now() > deadline_us)
+            sim_fail("the replicas differ");
+        sim_sleep(5 * SIM_SECOND);
+    }
+}
+
+/* ---- Scenarios ---- */
+
+static void single_faults(void)
+{
+    create_random_cluster(sim_one_in(2) ? 3 : (int)sim_between(4, 6));
+    add_random_clients();
+    for (int i = 0; i < 3; i++)
+        faults_inject_one();
+    check_all();
+}
+
+static void many_faults(void)
+{
+    create_random_cluster((int)sim_between(3, 5));
+    add_random_clients();
+    faults_inject_many(45 * SIM_SECOND);
+    check_all();
+}
+
+/* The low rate of repair stands for a large disk. */
+static void rolling_replacement(void)
+{
+    const struct client archive = {"archive", .is_logs = true, .series = 4, .padding_bytes = 20000,
+                                   .interval_us = SIM_HOUR};
+
+    cluster_configure("storage.repair_rate_limit=64KiB");
+    cluster_configure("shards=%" PRId64, sim_between(1, 3));
+    cluster_configure("cluster.dead_node_timeout=5s");
+    cluster_create(3, sim_one_in(3));
+    add_random_clients();
+    workload_add(archive, 12 * SIM_DAY, 12);
+    cluster_compact();
+    cluster_await_stable();
+    for (int64_t i = 0, first = sim_between(0, 2); i < 3; i++)
+        faults_replace(&sim_machines[(first + i) % 3]);
+    cluster_await_stable();
+    check_all();
+}
+
+/* A tenant uses two thirds of its size, all in one stream, while its shards are split. */
+static void retention(void)
+{
+    const struct client lines = {"tenant-0", .is_logs = true, .series = 1, .padding_bytes = 20000,
+                                 .interval_us = 1000 * SIM_DAY};
+    const struct client samples = {"tenant-0", .series = 30, .interval_us = SIM_SECOND,
+                                   .retention_us = 2 * SIM_DAY};
+
+    cluster_configure("retention=2d");
+    cluster_configure("logs.retention_size=200KiB");
+    create_random_cluster((int)sim_between(3, 4));
+    workload_add(lines, 10 * SIM_DAY, 10);
+    workload_add(samples, 2 * SIM_DAY - SIM_HOUR, 24);
+    cluster_compact();
+    for (int64_t splits = sim_between(1, 3); splits > 0; splits--)
+        faults_split();
+    faults_fast_forward(2 * SIM_HOUR);
+    faults_inject_many(5 * SIM_SECOND);
+    faults_fast_forward(2 * SIM_HOUR);
+    check_all();
+}
+
+/* Six ingesters in three zones use 70 % of their memory, and one dies. The other one of its zone
+ * has no room for all its replicas. At 85 % an ingester begins to reject writes. */
+static void repair_without_memory(void)
+{
+    const int64_t limit_bytes = 64 * MIB;
+    int overloaded_seconds[6] = {0};
+    struct sim_machine *dead;
+
+    cluster_configure("storage.memory_limit=%" PRId64, limit_bytes);
+    cluster_configure("shards=8");
+    cluster_configure("cluster.split_series=0");
+    cluster_configure("cluster.dead_node_timeout=5s");
+    cluster_create(6, true);
+    for (int i = 0; i < 10; i++) {
+        struct client client = {.series = 500, .padding_bytes = 4000, .interval_us = SIM_HOUR};
+
+        snprintf(client.tenant, sizeof(client.tenant), "large-%d", i);
+        workload_add(client, 0, 1);
+    }
+    add_random_clients();
+    sim_sleep(3 * SIM_SECOND);
+    cluster_await_stable();
+    for (struct sim_machine *machine = sim_machines; machine < sim_machines + 6; machine++)
+        machine->ballast_bytes = limit_bytes * 70 / 100 - sim_usage(machine, SIM_HEAP_BYTES);
+    dead = cluster_random_ingester();
+    cluster_stop(dead, sim_power_off);
+    for (int second = 0; second < 30; second++) {
+        sim_sleep(SIM_SECOND);
+        for (int i = 0; i < 6; i++) {
+            const struct sim_machine *machine = &sim_machines[i];
+            const int64_t percent =
+                100 * (machine->ballast_bytes + sim_usage(machine, SIM_HEAP_BYTES)) / limit_bytes;
+
+            if (percent >= 85 && ++overloaded_seconds[i] >= 5)
+                sim_fail("repair has filled %" PRId64 " %% of the memory of %s", percent,
+                         machine->name);
+        }
+    }
+    workload_verify();
+}
+
+/* All data expires within 60 days, so the third month must need no more than the second. Machine 0
+ * has no faults after the first month, so that a leak can add up. */
+static void ninety_days(void)
+{
+    const struct client *samples, *lines;
+    int64_t peaks[3][SIM_RESOURCES] = {{0}};
+
+    cluster_configure("retention=30d");
+    cluster_configure("blocks.downsample=true");
+    cluster_configure("blocks.retention_5m=35d");
+    cluster_configure("blocks.retention_1h=46d");
+    cluster_configure("logs.retention=7d");
+    cluster_configure("storage.checkpoint_threshold=256KiB");
+    cluster_configure("cluster.dead_node_timeout=1m");
+    cluster_create(3, false);
+    samples =
+        workload_add((struct client){"tenant-0", .series = 20, .lifetime_us = 3 * SIM_DAY,
+                                     .interval_us = 15 * SIM_MINUTE, .retention_us = 30 * SIM_DAY},
+                     0, 1);
+    lines = workload_add((struct client){"tenant-1", .is_logs = true, .series = 3,
+                                         .lifetime_us = SIM_DAY, .interval_us = 30 * SIM_MINUTE,
+                                         .retention_us = 7 * SIM_DAY},
+                         0, 1);
+    for (int day = 0; day < 90; day++) {
+        int64_t hour_us;
+
+        faults_fast_forward((day + 1) * SIM_DAY - sim_now());
+        sim_log("day %d", day + 1);
+        check_resources(peaks[day / 30]);
+        workload_verify();
+        /* Downsampled sums are exact for whole hours. */
+        hour_us = sim_wall() / SIM_HOUR * SIM_HOUR;
+        workload_verify_range(samples, (hour_us - 46 * SIM_DAY + 2 * SIM_HOUR) / SIM_MS,
+                              (hour_us - SIM_DAY) / SIM_MS);
+        if (day == 10 || day == 25)
+            faults_split();
+        else if (sim_one_in(10))
+            faults_replace(&sim_machines[sim_between(day < 30 ? 0 : 1, 2)]);
+    }
+    /* A block covers up to 14 days, and is deleted as a whole. */
+    workload_verify_deleted(samples, (46 + 15) * SIM_DAY);
+    workload_verify_deleted(lines, (7 + 15) * SIM_DAY);
+    for (int i = 0; i < SIM_RESOURCES; i++)
+        if (peaks[2][i] > peaks[1][i] + peaks[1][i] / 10 + resources[i].noise)
+            sim_fail("the %s have grown from %" PRId64 " to %" PRId64 " in the third month",
+                     resources[i].name, peaks[1][i], peaks[2][i]);
+    faults_inject_many(SIM_MINUTE);
+    check_all();
+}
+
+const struct scenario scenarios[] = {
+    {"single-faults", single_faults, 18},
+    {"many-faults", many_faults, 14},
+    {"rolling-replacement", rolling_replacement, 3},
+    {"retention", retention, 4},
+    {"repair-without-memory", repair_without_memory, 0},
+    {"ninety-days", ninety_days, 0},
+    {0},
+};
