@@ -47,6 +47,16 @@ const made = (rows: Row[]) =>
   ])!;
 const ids = (spans: Span[]) => spans.map((span) => span.id).join(" ");
 
+test("a server with the id of its client is its child", () => {
+  const { spans } = made([
+    ["b", "a", 0, 5, { kind: 2 }],
+    ["a", "", 1, 8, { kind: 2 }],
+    ["a", "", 2, 9, { kind: 3 }],
+    ["b", "a", 3, 6, { kind: 3 }],
+  ]);
+  assert.equal(spans.map((span) => `${span.id}${span.otlp.kind}@${span.depth}`).join(" "), "a3@0 a2@1 b3@2 b2@3");
+});
+
 test("spans are in the order of the tree, whatever their parents are", () => {
   const trace = made([
     ["c", "a", 5, 6],

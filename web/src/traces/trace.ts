@@ -74,6 +74,8 @@ export interface Trace {
 
 export const KINDS = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 const CONSUMER = 5;
+const SERVER = 2;
+const CLIENT = 3;
 const STATUS_ERROR = 2;
 
 export function valueText(value: AnyValue = {}): string {
@@ -90,11 +92,15 @@ export const since = (start: bigint, nanoseconds: string | bigint = "0"): number
 
 /** Links the spans and returns them in depth-first order. A span whose parent is missing becomes a root, and so does one of each cycle. */
 function arrange(all: Span[]): Span[] {
-  const byId = new Map(all.map((span) => [span.id, span]));
+  /* As in Zipkin, a server may have the id of its client. It is then the client's child, and the parent of the others. */
+  const servers = all.filter((span) => span.otlp.kind === SERVER);
+  const clients = new Map(all.filter((span) => span.otlp.kind === CLIENT).map((span) => [span.id, span]));
+  const byId = new Map([...all, ...servers].map((span) => [span.id, span]));
   for (const span of all) span.parent = byId.get(span.otlp.parentSpanId ?? "");
+  for (const span of servers) span.parent = clients.get(span.id) ?? span.parent;
   for (const span of all) span.parent?.children.push(span);
   const ordered: Span[] = [];
-  const trueRoots = all.filter((span) => !span.otlp.parentSpanId);
+  const trueRoots = all.filter((span) => !span.parent && !span.otlp.parentSpanId);
   for (const root of [...trueRoots, ...all.filter((span) => !span.parent), ...all]) {
     if (root.index >= 0) continue;
     root.parent?.children.splice(root.parent.children.indexOf(root), 1);
