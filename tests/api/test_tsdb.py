@@ -301,6 +301,26 @@ class Import(unittest.TestCase):
             self.assertEqual(status, 1, said)
             self.assertIn(folder + "/meta.json: ", said)
 
+    def test_a_label_that_equals_the_external_one_stays_one_label(self):
+        with Tidemark() as tide:
+            self.assertEqual(move("import", url_of(tide), self.block_of_thanos("EU", {"job": "a b\n\u00fc"}))[0], 0)
+            self.assertEqual(
+                tide.get("/api/v1/series", match="plain").json()["data"], [{"__name__": "plain", "job": "a b\n\u00fc"}]
+            )
+
+    def test_damaged_blocks_cost_only_themselves(self):
+        names = {"A": "meta.json", "B": "index", "C": "chunks/000001"}
+        damaged = [self.block_of_thanos(ulid, {"cluster": ulid}) + "/" + name for ulid, name in names.items()]
+        self.block_of_thanos("D", {"cluster": "intact"})
+        for path in damaged:
+            os.truncate(path, 0)
+        with Tidemark() as tide:
+            status, said = move("import", url_of(tide), self.folder + "/bucket")
+            self.assertEqual(status, 3, said)
+            for words in damaged + ["sent 219 samples", "3 blocks could not be read"]:
+                self.assertIn(words, said)
+            self.assertEqual(tide.get("/api/v1/label/cluster/values").json()["data"], ["intact"])
+
     def test_damage_is_named(self):
         with Tidemark() as tide:
             for name, at in (("chunks/000001", 700), ("index", 100), ("meta.json", 0)):

@@ -60,7 +60,9 @@ struct import {
     size_t histogram_capacity;
 
     uint64_t sent, refused, deleted;
-    unsigned left_out; /* Blocks whose time is not there in another form. */
+    unsigned left_out;         /* Blocks whose time is not there in another form. */
+    unsigned read, unreadable; /* Blocks that could be read to their end, and the others. */
+    bool send_failed;
     unsigned refusals_printed;
     int64_t printed_ms; /* When progress was last printed. */
 };
@@ -74,6 +76,7 @@ static enum tide_err send_body(struct import *import, struct tide_diag *diag)
 
     if (err != TIDE_OK || import->body_samples == 0)
         return err;
+    import->send_failed = true;
     import->compressed.len = 0;
     err = tide_write_compress(tide_buf_view(&import->body), &import->compressed);
     if (err == TIDE_OK)
@@ -91,6 +94,7 @@ static enum tide_err send_body(struct import *import, struct tide_diag *diag)
         if (import->refusals_printed++ < REFUSALS_TOLD_MAX)
             fprintf(stderr, "tidemark import: refused: %s\n", answer.text);
     }
+    import->send_failed = false;
     import->sent += import->body_samples;
     import->body.len = 0;
     import->body_samples = 0;
@@ -184,8 +188,8 @@ static enum tide_err rename_own(struct import *import, struct tide_labels own,
 }
 
 /* Adds labels to those of a series. A label that Thanos keeps beside the block says where the
- * series is from. It wins over a label of the same name, which Thanos drops and we rename.
- * Any other label is added only if the series has none of its name. */
+ * series is from. It wins over a label of the same name, which Thanos drops and we rename if its
+ * value differs. Any other label is added only if the series has none of its name. */
 static enum tide_err add_labels(struct import *import, struct tide_labels *labels)
 {
     const struct tide_labels own = *labels;
@@ -204,7 +208,8 @@ static enum tide_err add_labels(struct import *import, struct tide_labels *label
 
         while (at < own.count && !tide_slice_eq(own.pairs[at].name, added->label.name))
             at++;
-        if (at < own.count && !added->from_block)
+        if (at < own.count &&
+            (!added->from_block || tide_slice_eq(own.pairs[at].value, added->label.value)))
             continue;
         if (at < own.count)
             err = rename_own(import, own, &import->pairs[at].name);
@@ -238,6 +243,12 @@ static enum tide_err import_series(struct import *import, struct tide_tsdb_reade
     return err == TIDE_END ? tide_buf_ok(&import->labels) : err;
 }
 
+static void report_unreadable(struct import *import, const char *why)
+{
+    import->unreadable++;
+    fprintf(stderr, "tidemark import: %s; continuing with the next block\n", why);
+}
+
 static enum tide_err import_block(struct import *import, const struct tide_tsdb_folder *folder,
                                   struct tide_diag *diag)
 {
@@ -258,9 +269,14 @@ static enum tide_err import_block(struct import *import, const struct tide_tsdb_
     }
     if (err == TIDE_END) {
         deleted = tide_tsdb_deleted_samples(reader);
+        import->read++;
         import->deleted += deleted;
         if (deleted > 0)
             printf("  %" PRIu64 " of them are deleted, and left out\n", deleted);
+        err = send_body(import, diag);
+    } else if (!import->send_failed && err != TIDE_ERR_NO_MEMORY) {
+        report_unreadable(import, diag->text);
+        diag->text[0] = '\0';
         err = send_body(import, diag);
     }
     tide_tsdb_close(reader);
@@ -306,6 +322,10 @@ static bool leave_out(struct import *import, const struct tide_tsdb_folders *fol
 {
     if (folder->is_deleted) {
         printf("%s: skipped: it is marked for deletion (deletion-mark.json)\n", folder->path);
+        return true;
+    }
+    if (folder->damage.text[0] != '\0') {
+        report_unreadable(import, folder->damage.text);
         return true;
     }
     if (folder->resolution_ms == 0)
@@ -379,6 +399,8 @@ static int run(struct flags *flags)
 
     for (int i = 0; err == TIDE_OK && i < flags->path_count; i++)
         err = import_path(&import, flags->paths[i], &diag);
+    if (err == TIDE_OK && import.read == 0 && import.unreadable > 0)
+        err = tide_diag_err(&diag, TIDE_ERR_CORRUPT, "no block could be read completely");
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark import: %s\n",
                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
@@ -388,6 +410,8 @@ static int run(struct flags *flags)
         printf("; %" PRIu64 " deleted ones were left out", import.deleted);
     if (import.left_out > 0)
         printf("; %u downsampled blocks were not imported", import.left_out);
+    if (import.unreadable > 0)
+        printf("; %u blocks could not be read completely", import.unreadable);
     putchar('\n');
     http_client_free(import.client);
     tide_buf_deinit(&import.labels);
@@ -400,7 +424,8 @@ static int run(struct flags *flags)
     tide_mem_free(import.histograms);
     if (err != TIDE_OK)
         return EXIT_FAILED;
-    return import.refused > 0 || import.left_out > 0 ? EXIT_REFUSALS : EXIT_DONE;
+    return import.refused > 0 || import.left_out > 0 || import.unreadable > 0 ? EXIT_REFUSALS
+                                                                              : EXIT_DONE;
 }
 
 static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,

@@ -154,7 +154,7 @@ static void folder_deinit(struct tide_tsdb_folder *folder)
 
 /* Adds dir if it is a block, and sets *found to whether it is. */
 static enum tide_err add_block(const char *dir, struct tide_tsdb_folders *folders, size_t *capacity,
-                               bool *found, struct tide_diag *diag)
+                               bool *found)
 {
     struct tide_tsdb_folder folder = {.path = NULL};
     char *path = tide__tsdb_path(dir, "meta.json");
@@ -163,9 +163,14 @@ static enum tide_err add_block(const char *dir, struct tide_tsdb_folders *folder
 
     if (err != TIDE_OK || !*found)
         goto done;
-    err = tide_file_read(path, META_BYTES_MAX, &text, diag);
+    err = tide_file_read(path, META_BYTES_MAX, &text, &folder.damage);
     if (err == TIDE_OK)
-        err = parse(path, tide_buf_view(&text), &folder, diag);
+        err = parse(path, tide_buf_view(&text), &folder, &folder.damage);
+    if (err != TIDE_OK && err != TIDE_ERR_NO_MEMORY) {
+        tide_diag_set(&folder.damage, "%s: %s", path, tide_err_text(err));
+        folder.meta = (struct tide_tsdb_meta){.series = 0};
+        err = TIDE_OK;
+    }
     if (err == TIDE_OK)
         err = has_file(dir, "deletion-mark.json", &folder.is_deleted);
     if (err == TIDE_OK)
@@ -213,8 +218,7 @@ static enum tide_err scan(const char *path, struct tide_tsdb_folders *folders, s
         if (strlen(entry->d_name) != TIDE_TSDB_ULID_LEN)
             continue;
         block = tide__tsdb_path(path, entry->d_name);
-        err =
-            block == NULL ? TIDE_ERR_NO_MEMORY : add_block(block, folders, capacity, &found, diag);
+        err = block == NULL ? TIDE_ERR_NO_MEMORY : add_block(block, folders, capacity, &found);
         tide_mem_free(block);
     }
     closedir(dir);
@@ -227,10 +231,12 @@ enum tide_err tide_tsdb_find(const char *path, struct tide_tsdb_folders *out,
     struct tide_tsdb_folders folders = {NULL, 0};
     size_t capacity = 0;
     bool is_block;
-    enum tide_err err = add_block(path, &folders, &capacity, &is_block, diag);
+    enum tide_err err = add_block(path, &folders, &capacity, &is_block);
 
     if (err == TIDE_OK && !is_block)
         err = scan(path, &folders, &capacity, diag);
+    else if (err == TIDE_OK && folders.items[0].damage.text[0] != '\0')
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s", folders.items[0].damage.text);
     if (err != TIDE_OK) {
         tide_tsdb_folders_deinit(&folders);
         return err;

@@ -20,6 +20,8 @@ struct tide_tsdb_meta {
 
 struct tide_tsdb_folder {
     char *path;
+    /* Why its meta.json cannot be read; then only the path is valid. Otherwise empty. */
+    struct tide_diag damage;
     struct tide_tsdb_meta meta;
     /* Additional properties from Thanos, Mimir and Cortex. `labels` are those of the Prometheus
      * that made the block, and belong to each of its series; names that begin with "__" are
@@ -39,8 +41,8 @@ struct tide_tsdb_folders {
 
 /* Finds the blocks in Prometheus' data folder, or the block at path itself. Finding none is not an
  * error. Folders without meta.json are ignored, because Prometheus writes that file last.
- * Errors: TIDE_ERR_NOT_FOUND, the folder does not exist; TIDE_ERR_CORRUPT; TIDE_ERR_UNSUPPORTED;
- * TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
+ * Errors: TIDE_ERR_NOT_FOUND, the folder does not exist; TIDE_ERR_CORRUPT, it is a block whose
+ * meta.json cannot be read; TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_find(const char *path, struct tide_tsdb_folders *out,
                                                struct tide_diag *diag);
 /* Zeroed folders are allowed. */
