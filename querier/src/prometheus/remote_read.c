@@ -111,6 +111,9 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     for (size_t i = 0; err == TIDE_OK && i < s->count; i++) {
         if (items != NULL && times_ms != NULL && s->histograms[i] != NULL) {
             items[histograms.count] = *s->histograms[i];
+            /* Prometheus would trust a hint that may be about another predecessor. */
+            if (items[histograms.count].reset != TIDE_RESET_GAUGE)
+                items[histograms.count].reset = TIDE_RESET_UNKNOWN;
             times_ms[histograms.count++] = s->times_ms[i];
         } else {
             r->samples[floats++] = (struct tide_sample){.ts_ms = s->times_ms[i],

@@ -51,8 +51,8 @@ static size_t round_trip(const struct tide_series_samples *samples)
             const bool shown = tide__histogram_shows_reset(before, &want);
 
             assert_true(i == 0 || want.reset != TIDE_RESET_YES); /* A reset begins a chunk. */
-            if (want.reset == (shown ? TIDE_RESET_YES : TIDE_RESET_NO))
-                want.reset = TIDE_RESET_UNKNOWN; /* The counts say as much. */
+            if (want.reset == TIDE_RESET_NO || (shown && want.reset == TIDE_RESET_YES))
+                want.reset = TIDE_RESET_UNKNOWN; /* The counts decide. */
             assert_true(tide_histogram_eq(out.histograms[i], &want));
             before = samples->histograms[at + i];
         }

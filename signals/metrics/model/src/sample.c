@@ -21,8 +21,8 @@ const char *tide_metric_kind_text(enum tide_metric_kind kind)
 
 bool tide_start_resets(int64_t start_before_ms, int64_t before_ms, int64_t start_ms, int64_t at_ms)
 {
-    /* No start timestamp, or an impossible one. */
-    if (start_ms == 0 || start_ms >= at_ms)
+    /* No start timestamp, an unchanged one, or an impossible one. */
+    if (start_ms == 0 || start_ms == start_before_ms || start_ms >= at_ms)
         return false;
     if (start_ms != before_ms)
         return start_ms > before_ms;

@@ -3,12 +3,14 @@
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
 
-/* Maps floats to integers with the same order. */
+/* Maps floats to integers with the same order. Every NaN is less than all numbers, as in max(). */
 static uint64_t rank(double value)
 {
     const uint64_t bits = tide_value_bits(value);
+    const uint64_t positive_nans = ((uint64_t)1 << 52) - 1;
 
-    return (bits >> 63) != 0 ? ~bits : bits | (uint64_t)1 << 63;
+    /* The addition wraps the NaNs above +Inf around to the lowest ranks. */
+    return ((bits >> 63) != 0 ? ~bits : bits | (uint64_t)1 << 63) + positive_nans;
 }
 
 static int compare_u64(uint64_t a, uint64_t b)
@@ -67,4 +69,15 @@ bool tide_sample_wins(double a, const struct tide_histogram *a_histogram, double
     if (a_histogram == NULL || b_histogram == NULL)
         return a_histogram != NULL;
     return !a_stale && compare_histograms(a_histogram, b_histogram) > 0;
+}
+
+int tide_exemplar_cmp(const void *a, const void *b)
+{
+    const struct tide_exemplar *x = a, *y = b;
+
+    if (x->ts_ms != y->ts_ms)
+        return x->ts_ms < y->ts_ms ? -1 : 1;
+    if (x->bits != y->bits)
+        return compare_u64(rank(tide_value(x->bits)), rank(tide_value(y->bits)));
+    return tide_labels_cmp(x->labels, y->labels);
 }

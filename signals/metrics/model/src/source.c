@@ -57,10 +57,13 @@ enum tide_err tide_batch_copy(struct tide_batch *batch, size_t at, const struct 
                                            .count = s->count};
         if (s->starts_ms != NULL)
             to->starts_ms = copy_column(batch->arena, s->starts_ms, s->count);
+        if (s->omitted != NULL)
+            to->omitted = copy_column(batch->arena, s->omitted, s->count);
         if (s->histograms != NULL)
             err = copy_histograms(batch->arena, s, &to->histograms);
         if (err != TIDE_OK || (s->count > 0 && to->times_ms == NULL) || to->values == NULL ||
-            (s->starts_ms != NULL && to->starts_ms == NULL))
+            (s->starts_ms != NULL && to->starts_ms == NULL) ||
+            (s->omitted != NULL && to->omitted == NULL))
             return TIDE_ERR_NO_MEMORY;
     }
     return TIDE_OK;

@@ -36,6 +36,7 @@ static void test_sample_conflict__is_a_total_order(void **state)
     /* From the one that loses against all to the one that wins. */
     const struct sample rising[] = {
         {tide_value(TIDE_STALE_BITS), NULL},
+        {tide_value(TIDE_NAN_BITS), NULL},
         {tide_value(UINT64_MAX), NULL},
         {-INFINITY, NULL},
         {-1.5, NULL},
@@ -44,7 +45,6 @@ static void test_sample_conflict__is_a_total_order(void **state)
         {1e-300, NULL},
         {7, NULL},
         {INFINITY, NULL},
-        {tide_value(TIDE_NAN_BITS), NULL},
         {0, &first},
         {0, &second},
         {0, &larger},

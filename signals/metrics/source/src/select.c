@@ -86,6 +86,9 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
     if (err != TIDE_OK)
         return err;
     out->by_labels = select->any_order;
+    if (resolution_ms > 0 && select->downsample.windows.count > 0)
+        return tide_downsampled_interpolated_set(set, resolution_ms, &select->downsample, a->limits,
+                                                 &out->set);
     if (resolution_ms > 0)
         return tide_downsampled_set(set, aggregate, &out->set);
     out->set = set;
@@ -126,23 +129,17 @@ static enum tide_err input_hashes(const struct tide__block_query *a, struct tide
 
 /* ---- Aggregates ---- */
 
-/* Returns the aggregates to read of a block. One with samples has one aggregate. */
+/* Returns the aggregates of a block that become inputs. Raw or interpolated samples are one. */
 static unsigned aggregates_of(const struct tide_select *select,
                               const struct tide_block_entry *entry)
 {
     const struct tide_downsample_hints *use = &select->downsample;
-    const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
-    unsigned aggregates = use->aggregates;
 
-    if (resolution_ms == 0 || select->present)
+    if (tide_level_resolution_ms(entry->level) == 0 || select->present || use->windows.count > 0)
         return 1;
-    if (aggregates == 0)
-        aggregates =
-            TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
-    if ((aggregates & TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS)) != 0 &&
-        resolution_ms > use->aligned_ms)
-        aggregates &= ~TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
-    return aggregates;
+    if (use->aggregates != 0)
+        return use->aggregates;
+    return TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_LAST) | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_FIRST);
 }
 
 /* Returns whether a finer resolution of the same samples is read, too: a restore lists them

@@ -351,8 +351,8 @@ stale:
     return TIDE_OK;
 }
 
-/* Returns the reset hint of a histogram. A stored hint is kept only if comparing the counts would
- * give a different result. */
+/* Returns the reset hint of a histogram. A stored reset is kept only if the counts do not show it.
+ */
 static enum tide_counter_reset hint(uint64_t stored, const struct tide_histogram *before,
                                     const struct tide_histogram *h)
 {
@@ -362,8 +362,7 @@ static enum tide_counter_reset hint(uint64_t stored, const struct tide_histogram
         return TIDE_RESET_GAUGE;
     if (stored == TSDB_RESET_YES)
         return tide__histogram_shows_reset(before, h) ? TIDE_RESET_UNKNOWN : TIDE_RESET_YES;
-    return stored == TSDB_RESET_NO && tide__histogram_shows_reset(before, h) ? TIDE_RESET_NO
-                                                                             : TIDE_RESET_UNKNOWN;
+    return TIDE_RESET_UNKNOWN;
 }
 
 static enum tide_err decode_histograms(struct histograms *h, size_t count,

@@ -308,7 +308,7 @@ static bool may_follow(const struct tide_histogram *before, const struct tide_hi
         (before->reset == TIDE_RESET_GAUGE) != (h->reset == TIDE_RESET_GAUGE) ||
         is_integer(h) != integers || h->reset == TIDE_RESET_YES)
         return false;
-    return h->reset != TIDE_RESET_UNKNOWN || !went_down(before, h);
+    return h->reset == TIDE_RESET_GAUGE || !went_down(before, h);
 }
 
 /* Returns the flags that say whether there was a reset before the chunk. */
@@ -321,7 +321,7 @@ static uint64_t flags_of(const struct tide_histogram *before, const struct tide_
 
     if (tide_histogram_is_stale(h))
         return 0;
-    if (h->reset == TIDE_RESET_UNKNOWN && tide__histogram_shows_reset(before, h))
+    if (h->reset != TIDE_RESET_GAUGE && tide__histogram_shows_reset(before, h))
         return TSDB_RESET_YES;
     return flags[h->reset];
 }

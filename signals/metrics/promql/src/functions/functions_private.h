@@ -60,7 +60,7 @@ struct tide__windows {
      * TIDE__FN_VALUES. */
     const int64_t *times_ms;
     /* NULL, or samples within the windows are omitted, and these are their indexes among all. Only
-     * `rate` and `increase` get this, for floats without start timestamps. */
+     * `rate`, `increase` and `delta` get this. */
     const uint32_t *places;
     size_t count;
     size_t first_step; /* The step of the grid that is step 0 here. */
@@ -89,7 +89,7 @@ struct tide__range_args {
     const struct tide__windows *windows;
     const double *values; /* windows->count values, in the order of times_ms. */
     /* One start timestamp for each sample, 0 if it has none. NULL if no sample has one, or if the
-     * selector is `anchored` or `smoothed`, which use values only. */
+     * query does not use them. */
     const int64_t *starts_ms;
     /* At least 32 * windows->count + 64 bytes, 16-byte aligned and uninitialised. */
     void *scratch;

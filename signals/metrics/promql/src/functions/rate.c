@@ -36,7 +36,7 @@ static void plan_windows(const struct tide__windows *w, const struct tide__rate_
         plan->sampled[s] = (double)(w->times_ms[last] - w->times_ms[first]);
         plan->to_start[s] = (double)(w->times_ms[first] - w->start_ms[s]);
         plan->to_end[s] = (double)(w->end_ms[s] - w->times_ms[last]);
-        plan->factor[s] = w->places == NULL ? last - first : w->places[last] - w->places[first];
+        plan->factor[s] = tide__intervals(w, first, last);
     }
 }
 

@@ -139,7 +139,7 @@ static double extrapolate(const struct tide__windows *w, size_t s, struct tide__
     uint32_t first = w->lo[s];
     uint32_t last = w->hi[s] - 1;
     double sampled = (double)(w->times_ms[last] - w->times_ms[first]) / 1000;
-    double between = sampled / (double)(last - first);
+    double between = sampled / fmax(tide__intervals(w, first, last), 1);
     double to_start = (double)(w->times_ms[first] - w->start_ms[s]) / 1000;
     double to_end = (double)(w->end_ms[s] - w->times_ms[last]) / 1000;
     double factor;

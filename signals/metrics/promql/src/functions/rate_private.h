@@ -24,6 +24,12 @@ struct tide__rate_plan {
     double *limit; /* A value slightly above to_start. */
 };
 
+/* Returns the number of scrape intervals between two samples, with those of omitted samples. */
+static inline double tide__intervals(const struct tide__windows *w, uint32_t first, uint32_t last)
+{
+    return w->places == NULL ? last - first : w->places[last] - w->places[first];
+}
+
 void *tide__rate_prepare(const struct tide__windows *w, struct tide_arena *arena);
 void *tide__increase_prepare(const struct tide__windows *w, struct tide_arena *arena);
 void tide__fn_rate(const struct tide__range_args *args);

@@ -35,9 +35,8 @@ double tide__factor_from_start(const struct tide__range_args *args, size_t s, bo
     const struct tide__windows *w = args->windows;
     uint32_t first = w->lo[s];
     uint32_t last = w->hi[s] - 1;
-    double between = last == first ? 0
-                                   : (double)(w->times_ms[last] - w->times_ms[first]) / 1000 /
-                                         (double)(last - first);
+    double between = (double)(w->times_ms[last] - w->times_ms[first]) / 1000 /
+                     fmax(tide__intervals(w, first, last), 1);
     double sampled = (double)(w->times_ms[last] - args->starts_ms[first]) / 1000;
     double to_end = (double)(w->end_ms[s] - w->times_ms[last]) / 1000;
     double factor;

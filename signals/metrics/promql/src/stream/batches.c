@@ -196,7 +196,7 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
 {
     size_t count = out->samples.count;
     int64_t *times;
-    int64_t *starts = NULL;
+    int64_t *starts = NULL, *omitted = NULL;
     uint32_t *places = NULL;
     double *values;
     size_t kept = 0;
@@ -217,7 +217,10 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
         starts = tide_arena_alloc(worker->private.arena, count * sizeof(*starts));
     if (out->samples.places != NULL)
         places = tide_arena_alloc(worker->private.arena, count * sizeof(*places));
+    if (out->samples.omitted != NULL)
+        omitted = tide_arena_alloc(worker->private.arena, count * sizeof(*omitted));
     if (times == NULL || values == NULL || (out->samples.starts_ms != NULL && starts == NULL) ||
+        (out->samples.omitted != NULL && omitted == NULL) ||
         (out->samples.places != NULL && places == NULL))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
@@ -225,6 +228,8 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
             continue;
         if (starts != NULL)
             starts[kept] = out->samples.starts_ms[i];
+        if (omitted != NULL)
+            omitted[kept] = out->samples.omitted[i];
         if (places != NULL) /* No markers are omitted, so i - kept of them came before. */
             places[kept] = out->samples.places[i] - (uint32_t)(i - kept);
         times[kept] = out->samples.times_ms[i];
@@ -234,6 +239,7 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
                                     .values = values,
                                     .count = kept,
                                     .starts_ms = starts,
+                                    .omitted = omitted,
                                     .places = places,
                                     .all_count = tide_samples_all(&out->samples) - (count - kept)},
                                    false};
@@ -340,7 +346,7 @@ static bool any_float(const uint64_t *present, const struct tide_histogram *cons
  * counters depend on the setting: in downsampled data, others find counts of samples there. */
 static bool sees_starts(const struct tide__stream *stream)
 {
-    if (stream->extended || stream->kind != TIDE__STREAM_RANGE)
+    if (stream->kind != TIDE__STREAM_RANGE)
         return !stream->extended;
     switch (stream->call.expr->u.call.fn) {
     case TIDE_FN_RATE:
@@ -385,7 +391,6 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
         .out = out, .out_present = out_present, .arena = worker->private.arena};
     const struct tide__mixed_options options = {
         .drop_stale = stream->kind == TIDE__STREAM_RANGE || stream->smoothed,
-        .of_subquery = stream->set == NULL,
         .finds_resets = stream->finds_resets,
     };
     bool dropped = false;
@@ -552,10 +557,12 @@ static enum tide_err sample_row(struct tide__batch_run *run, size_t k, struct ti
         err = read_more(run);
     if (err != TIDE_OK)
         return err;
-    if (stream->set != NULL)
-        s = (struct stream_samples){worker->batch.series[k - worker->read_from], true};
-    else
+    if (stream->set != NULL) {
+        s.samples = worker->batch.series[k - worker->read_from];
+        s.shared_times = s.samples.omitted == NULL; /* Windows depend on these numbers, too. */
+    } else {
         err = row_samples(stream, worker, run->first + k, &s);
+    }
     if (err == TIDE_OK && s.samples.histograms != NULL)
         return mixed_row(run, k, &s, row);
     if (err == TIDE_OK && (stream->kind == TIDE__STREAM_RANGE || stream->smoothed))

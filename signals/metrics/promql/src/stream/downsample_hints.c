@@ -7,17 +7,16 @@
 
 /* Minimum number of downsampling intervals in a window that is not aligned with them. */
 #define ROWS_MIN 100
-/* The same limit for functions that extrapolate to the window's borders. Downsampled data keeps the
- * times of the first and last sample, so a shorter window is enough. This allows
+/* The same limit for functions that get interpolated samples at the window's edges. This allows
  * rate(x[$__rate_interval]), whose range is a little more than a step. */
-#define ROWS_MIN_GUESSED 10
+#define ROWS_MIN_INTERPOLATED 10
 
 struct need {
     unsigned aggregates;
     /* Downsampled data gives the same result as raw samples. If false, it is used only where no raw
      * samples are left. */
     bool answered;
-    bool guesses;
+    bool interpolates; /* See tide_downsample_hints.windows. */
 };
 
 static struct need need_of(const struct tide__stream *stream)
@@ -69,6 +68,10 @@ struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *s
                                                          ? stream->range_ms
                                                          : stream->eval->lookback_ms};
 
+    if (need.interpolates)
+        use.windows = (struct tide_window_edges){.start_ms = stream->start_ms,
+                                                 .end_ms = stream->end_ms,
+                                                 .count = stream->grid->step_count};
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
         const int64_t resolution_ms = tide_resolutions_ms[i];
         const bool edges = all_multiples(stream->end_ms, stream->grid->step_count, resolution_ms);
@@ -78,12 +81,10 @@ struct tide_downsample_hints tide__downsample_hints(const struct tide__stream *s
 
         if (stream->kind != TIDE__STREAM_RANGE) /* Only the last sample before the end matters. */
             may = edges;
-        else if (need.guesses)
-            may = stream->range_ms / resolution_ms >= ROWS_MIN_GUESSED;
+        else if (need.interpolates)
+            may = stream->range_ms / resolution_ms >= ROWS_MIN_INTERPOLATED;
         else
             may = aligned || stream->range_ms / resolution_ms >= ROWS_MIN;
-        if (aligned)
-            use.aligned_ms = resolution_ms;
         if (may && need.answered && resolution_ms <= stream->eval->resolution_max_ms)
             use.resolution_max_ms = resolution_ms;
     }

@@ -3,6 +3,8 @@
 #include "binary/histograms_private.h"
 #include "functions/range_histograms_private.h"
 
+#include "tide/promql/histograms.h"
+
 /* ---- Samples ---- */
 
 static bool is_stale(const struct tide_series_samples *samples, size_t i)
@@ -19,7 +21,7 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
     int64_t *times;
     double *values;
     const struct tide_histogram **histograms;
-    int64_t *starts = NULL;
+    int64_t *starts = NULL, *omitted = NULL;
 
     while (kept < samples->count && !is_stale(samples, kept))
         kept++;
@@ -31,8 +33,11 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
     histograms = tide_arena_alloc(arena, samples->count * sizeof(struct tide_histogram *));
     if (samples->starts_ms != NULL)
         starts = tide_arena_alloc(arena, samples->count * sizeof(*starts));
+    if (samples->omitted != NULL)
+        omitted = tide_arena_alloc(arena, samples->count * sizeof(*omitted));
     if (times == NULL || values == NULL || histograms == NULL ||
-        (samples->starts_ms != NULL && starts == NULL))
+        (samples->starts_ms != NULL && starts == NULL) ||
+        (samples->omitted != NULL && omitted == NULL))
         return false;
     kept = 0;
     for (size_t i = 0; i < samples->count; i++) {
@@ -42,13 +47,16 @@ static bool without_stale(struct tide_series_samples *samples, struct tide_arena
         values[kept] = samples->values[i];
         if (starts != NULL)
             starts[kept] = samples->starts_ms[i];
+        if (omitted != NULL)
+            omitted[kept] = samples->omitted[i];
         histograms[kept++] = samples->histograms[i];
     }
     *samples = (struct tide_series_samples){.times_ms = times,
                                             .values = values,
                                             .histograms = histograms,
                                             .count = kept,
-                                            .starts_ms = starts};
+                                            .starts_ms = starts,
+                                            .omitted = omitted};
     return true;
 }
 
@@ -58,16 +66,11 @@ static enum tide_counter_reset hint(const struct tide_histogram *h,
                                     const struct tide__mixed_options *options,
                                     struct tide_arena *arena)
 {
-    struct tide_histogram plain = *h;
-
     if (h->reset == TIDE_RESET_GAUGE || tide__hist_is_stale(h))
-        return h->reset;
-    if (h->reset != TIDE_RESET_UNKNOWN && !options->of_subquery)
         return h->reset;
     if (before == NULL || tide__hist_is_stale(before))
         return TIDE_RESET_UNKNOWN;
-    plain.reset = TIDE_RESET_UNKNOWN;
-    if (!tide__hist_is_reset(&plain, before, arena))
+    if (!tide_histograms_is_reset(before, h, arena))
         return TIDE_RESET_NO;
     return options->finds_resets ? TIDE_RESET_YES : TIDE_RESET_UNKNOWN;
 }

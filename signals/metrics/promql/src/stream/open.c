@@ -41,8 +41,10 @@ int64_t tide__shifted(const struct tide_shift *shift, int64_t time_ms)
 
 static bool is_same_use(struct tide_downsample_hints a, struct tide_downsample_hints b)
 {
+    /* Steps are evenly spaced, so the first window and their number tell all windows in a range. */
     return a.aggregates == b.aggregates && a.resolution_max_ms == b.resolution_max_ms &&
-           a.aligned_ms == b.aligned_ms && a.window_ms == b.window_ms;
+           a.window_ms == b.window_ms && a.windows.count == b.windows.count &&
+           (a.windows.count == 0 || a.windows.end_ms[0] == b.windows.end_ms[0]);
 }
 
 /* Warns if some series have only rows that are longer than the window. */
@@ -59,8 +61,9 @@ static void warn_resolution(struct tide__eval *eval, const struct tide_expr *sel
         true; /* The warning belongs to no single step, so the result is not kept. */
     tide__annotate(eval, false, selector->pos,
                    "only downsampled data with a resolution of %s is available for part of this "
-                   "time range; the window of %s is shorter, so the result has gaps",
-                   row, window);
+                   "time range; the window of %s is shorter, so the result %s",
+                   row, window,
+                   entry->downsample.windows.count > 0 ? "is interpolated" : "has gaps");
 }
 
 enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr, int64_t mint_ms,

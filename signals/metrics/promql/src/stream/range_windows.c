@@ -83,6 +83,21 @@ static void places_of(const struct tide_series_samples *samples, uint32_t *index
                                                  : (uint32_t)samples->all_count;
 }
 
+/* Returns the index of each sample among the raw samples of a downsampled series, or NULL if there
+ * is no memory. */
+static const uint32_t *raw_places(const struct tide_series_samples *samples,
+                                  struct tide_arena *arena)
+{
+    uint32_t *places = tide_arena_alloc(arena, samples->count * sizeof(*places));
+    uint32_t omitted = 0;
+
+    for (size_t i = 0; places != NULL && i < samples->count; i++) {
+        omitted += (uint32_t)samples->omitted[i];
+        places[i] = (samples->places == NULL ? (uint32_t)i : samples->places[i]) + omitted;
+    }
+    return places;
+}
+
 /* Returns the steps whose windows may have samples. Of a series that lived for a short time, most
  * windows lie before or after all samples. */
 static struct tide__run steps_of(const struct tide__stream *stream,
@@ -150,6 +165,8 @@ struct tide__windows *tide__windows_make(const struct tide__stream *stream,
         .present1 = present,
         .present2 = present + words,
     };
+    if (samples->omitted != NULL && (w->places = raw_places(samples, arena)) == NULL)
+        return NULL;
     if (steps > 0 && stream->function != NULL && stream->function->prepare != NULL) {
         w->prepared = stream->function->prepare(w, arena);
         if (w->prepared == NULL)

@@ -8,17 +8,15 @@
 /* How tide__mixed_samples() prepares samples. */
 struct tide__mixed_options {
     bool drop_stale;
-    /* The samples come from a subquery. Some samples between them are missing, so their reset hints
-     * are invalid. */
-    bool of_subquery;
-    bool finds_resets; /* Detect resets that the client did not report. */
+    bool finds_resets; /* See struct tide__eval. */
 };
 
-/* Prepares the samples of a series. *dropped is set if staleness markers were removed. If a
- * histogram has no reset hint from the client, its counts are compared with those of the sample
- * before. The hint is set if there was no reset. If there was one, the hint is set only with
- * finds_resets; otherwise it stays unknown, as in Prometheus. Returns false if there is no
- * memory. */
+/* Prepares the samples of a series. *dropped is set if staleness markers were removed. The reset
+ * hint that a counter came with is not trusted: it describes the sample before it at its origin,
+ * and rules, subqueries, HA failovers, deletions and late samples give it another predecessor. So
+ * its counts are compared with those of the sample before. The hint is set if there was no reset.
+ * If there was one, the hint is set only with finds_resets; otherwise it is unknown, as in
+ * Prometheus. Returns false if there is no memory. */
 bool tide__mixed_samples(struct tide_series_samples *samples,
                          const struct tide__mixed_options *options, struct tide_arena *arena,
                          bool *dropped);

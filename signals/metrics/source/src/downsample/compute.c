@@ -17,7 +17,7 @@ struct maker {
     const struct tide_histogram **histograms; /* NULL: there are none. */
     int64_t *starts_ms;
     size_t count, capacity;
-    struct tide_arena *arena, *scratch; /* scratch is for sums of histograms. */
+    struct tide_arena *arena, *scratch; /* scratch is for the histograms of one interval. */
     enum tide_err err;
 };
 
@@ -101,8 +101,7 @@ static bool is_value_reset(const struct maker *m, size_t before, size_t i)
     if ((was == NULL) != (is == NULL))
         return false;
     if (is != NULL)
-        return is->reset != TIDE_RESET_GAUGE &&
-               (is->reset == TIDE_RESET_YES || is->count < was->count);
+        return tide_histograms_is_reset(was, is, m->scratch);
     return m->in->values[i] < m->in->values[before];
 }
 
@@ -197,7 +196,6 @@ static void put_histogram_sum(struct maker *m, size_t first, size_t end, int64_t
     const struct tide_histogram **list;
     size_t count = 0;
 
-    tide_arena_reset(m->scratch);
     list = tide_arena_alloc(m->scratch, (end - first) * sizeof(struct tide_histogram *));
     if (list == NULL) {
         m->err = TIDE_ERR_NO_MEMORY;
@@ -308,6 +306,8 @@ enum tide_err tide__downsample(const struct tide_series_samples *samples, int64_
                 tide_downsample_interval_end(samples->times_ms[first], resolution_ms);
 
             end = interval_end(samples, first, row_time_ms);
+            if (m.scratch != NULL)
+                tide_arena_reuse(m.scratch);
             put_aggregate[aggregate](&m, first, end, row_time_ms);
         }
     }

@@ -10,4 +10,21 @@ TIDE_CHECK_RESULT enum tide_err tide__downsample(const struct tide_series_sample
                                                  struct tide_arena *arena,
                                                  struct tide_series_samples *out);
 
+struct tide__interpolation {
+    const struct tide_window_edges *windows;
+    int64_t resolution_ms;
+    bool is_counter;
+    int64_t mint_ms, maxt_ms; /* The range of the result, both inclusive. */
+};
+
+/* Computes the samples of one series that tide_downsample_hints.windows describes.
+ * aggregates  LAST, FIRST, SUM and, for a counter, RESETS of the same whole intervals, with their
+ *             real timestamps. The others are empty.
+ * out         In arena. It borrows histograms from the aggregates.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__downsample_interpolate(
+    const struct tide_series_samples aggregates[TIDE_DOWNSAMPLE_AGGREGATES],
+    const struct tide__interpolation *options, struct tide_arena *arena,
+    struct tide_series_samples *out);
+
 #endif

@@ -1,7 +1,10 @@
-/* Series sets that present one aggregate of a downsampled block as samples. */
+/* Series sets that present a downsampled block as samples: one aggregate, or samples that are
+ * interpolated from several. */
 #include "downsample_private.h"
 
+#include "tide/base/arena.h"
 #include "tide/base/mem.h"
+#include "tide/signal/query_memory.h"
 
 /* Series that share timestamps are near each other. This many earlier series are searched for an
  * array that was shifted already. */
@@ -10,7 +13,11 @@
 struct view {
     struct tide_series_set base;
     struct tide_series_set *inner;
-    enum tide_downsample_aggregate aggregate;
+    unsigned aggregates; /* Those that are read, as TIDE_DOWNSAMPLE_BIT(). */
+    /* Only for interpolation: */
+    int64_t resolution_ms;
+    struct tide_window_edges windows;
+    struct tide_query_limits *limits;
 };
 
 static struct view *view_of(struct tide_series_set *set)
@@ -129,66 +136,217 @@ static enum tide_err times_shift(struct tide_batch *batch, int64_t by_ms)
     return TIDE_OK;
 }
 
-static enum tide_err aggregate_read(struct tide_series_set *set, size_t first, size_t count,
-                                    int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+static enum tide_err aggregate_read(const struct view *view,
+                                    enum tide_downsample_aggregate aggregate, size_t first,
+                                    size_t count, int64_t mint_ms, int64_t maxt_ms,
+                                    struct tide_batch *batch)
 {
-    const struct view *view = view_of(set);
     enum tide_err err;
 
     batch->edges = NULL; /* The aggregate has other timestamps. */
-    err = view->inner->ops->read(view->inner, first, count,
-                                 tide_downsampled_time(mint_ms, view->aggregate),
-                                 tide_downsampled_time(maxt_ms, view->aggregate), batch);
-
-    if (err != TIDE_OK || view->aggregate == 0)
+    err =
+        view->inner->ops->read(view->inner, first, count, tide_downsampled_time(mint_ms, aggregate),
+                               tide_downsampled_time(maxt_ms, aggregate), batch);
+    if (err != TIDE_OK || aggregate == 0)
         return err;
     batch->times_kept = false;
-    return times_shift(batch, (int64_t)view->aggregate * TIDE_DOWNSAMPLE_SHIFT_MS);
+    return times_shift(batch, (int64_t)aggregate * TIDE_DOWNSAMPLE_SHIFT_MS);
 }
 
-static enum tide_err aggregate_count(struct tide_series_set *set, size_t first, size_t count,
-                                     int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
-                                     struct tide_diag *diag)
+static bool reads(const struct view *view, enum tide_downsample_aggregate aggregate)
+{
+    return (view->aggregates & TIDE_DOWNSAMPLE_BIT(aggregate)) != 0;
+}
+
+/* Widens a range to what is read for it: interpolation needs whole intervals. */
+static void range_widen(const struct view *view, int64_t *mint_ms, int64_t *maxt_ms)
+{
+    if (view->windows.count == 0)
+        return;
+    *mint_ms = tide_downsample_interval_start(tide_downsampled_time(*mint_ms, TIDE_DOWNSAMPLE_LAST),
+                                              view->resolution_ms);
+    *maxt_ms = tide_downsample_interval_end(tide_downsampled_time(*maxt_ms, TIDE_DOWNSAMPLE_LAST),
+                                            view->resolution_ms);
+}
+
+/* ---- Interpolation ---- */
+
+/* The aggregates of the last read. They are kept with the caller's batch. */
+struct reader {
+    struct tide_batch batches[TIDE_DOWNSAMPLE_AGGREGATES];
+    struct tide_query_memory memory[TIDE_DOWNSAMPLE_AGGREGATES]; /* Each owns a batch's arena. */
+};
+
+static void reader_free(void *kept)
+{
+    struct reader *reader = kept;
+
+    for (size_t i = 0; i < TIDE_DOWNSAMPLE_AGGREGATES; i++) {
+        tide_batch_end(&reader->batches[i]);
+        tide_query_memory_deinit(&reader->memory[i]);
+    }
+    tide_mem_free(reader);
+}
+
+/* Reads all aggregates of a view into the reader of a batch. */
+static enum tide_err reader_fill(const struct view *view, size_t first, size_t count,
+                                 int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+{
+    struct reader *reader;
+    enum tide_err err = TIDE_OK;
+
+    if (batch->kept == NULL || batch->free_kept != reader_free) {
+        tide_batch_end(batch);
+        batch->kept = tide_mem_new(sizeof(*reader));
+        batch->free_kept = reader_free;
+    }
+    reader = batch->kept;
+    if (reader == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    range_widen(view, &mint_ms, &maxt_ms);
+    for (enum tide_downsample_aggregate a = 0; err == TIDE_OK && a < TIDE_DOWNSAMPLE_AGGREGATES;
+         a++) {
+        struct tide_batch *own = &reader->batches[a];
+
+        if (!reads(view, a))
+            continue;
+        if (own->arena == NULL) {
+            own->arena = tide_arena_new_small();
+            if (own->arena == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            reader->memory[a] =
+                (struct tide_query_memory){.limits = view->limits, .arena = own->arena};
+        }
+        own->keeps = true;
+        own->ahead = batch->ahead;
+        own->diag = batch->diag;
+        err = aggregate_read(view, a, first, count, mint_ms, maxt_ms, own);
+        if (err == TIDE_OK)
+            err = tide_query_memory_charge(&reader->memory[a], 0);
+    }
+    return err;
+}
+
+static enum tide_err interpolated_read(const struct view *view, size_t first, size_t count,
+                                       int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+{
+    const struct tide__interpolation options = {.windows = &view->windows,
+                                                .resolution_ms = view->resolution_ms,
+                                                .is_counter = reads(view, TIDE_DOWNSAMPLE_RESETS),
+                                                .mint_ms = mint_ms,
+                                                .maxt_ms = maxt_ms};
+    enum tide_err err = reader_fill(view, first, count, mint_ms, maxt_ms, batch);
+    const struct reader *reader = batch->kept;
+
+    tide_arena_reuse(batch->arena);
+    batch->series = tide_arena_new_array(batch->arena, count, sizeof(*batch->series));
+    batch->count = count;
+    if (err == TIDE_OK && batch->series == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        struct tide_series_samples aggregates[TIDE_DOWNSAMPLE_AGGREGATES] = {{.count = 0}}, samples;
+
+        for (enum tide_downsample_aggregate a = 0; a < TIDE_DOWNSAMPLE_AGGREGATES; a++)
+            if (reads(view, a))
+                aggregates[a] = reader->batches[a].series[i];
+        err = tide__downsample_interpolate(aggregates, &options, batch->arena, &samples);
+        batch->series[i] = samples;
+        if (err == TIDE_OK && !batch->keeps) /* The histograms go with the reader. */
+            err = tide_batch_copy(batch, i, &(struct tide_batch){.series = &samples, .count = 1});
+    }
+    if (!batch->keeps)
+        tide_batch_end(batch);
+    return err;
+}
+
+/* ---- The sets ---- */
+
+static enum tide_err view_read(struct tide_series_set *set, size_t first, size_t count,
+                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
 {
     const struct view *view = view_of(set);
 
-    return view->inner->ops->count(view->inner, first, count,
-                                   tide_downsampled_time(mint_ms, view->aggregate),
-                                   tide_downsampled_time(maxt_ms, view->aggregate), size, diag);
+    if (view->windows.count > 0)
+        return interpolated_read(view, first, count, mint_ms, maxt_ms, batch);
+    return aggregate_read(view, (enum tide_downsample_aggregate)__builtin_ctz(view->aggregates),
+                          first, count, mint_ms, maxt_ms, batch);
 }
 
-static void aggregate_prefetch(struct tide_series_set *set, size_t first, size_t count,
-                               int64_t mint_ms, int64_t maxt_ms)
+static enum tide_err view_count(struct tide_series_set *set, size_t first, size_t count,
+                                int64_t mint_ms, int64_t maxt_ms, struct tide_read_size *size,
+                                struct tide_diag *diag)
+{
+    const struct view *view = view_of(set);
+    enum tide_err err = TIDE_OK;
+
+    range_widen(view, &mint_ms, &maxt_ms);
+    for (enum tide_downsample_aggregate a = 0; err == TIDE_OK && a < TIDE_DOWNSAMPLE_AGGREGATES;
+         a++)
+        if (reads(view, a))
+            err = view->inner->ops->count(view->inner, first, count,
+                                          tide_downsampled_time(mint_ms, a),
+                                          tide_downsampled_time(maxt_ms, a), size, diag);
+    return err;
+}
+
+static void view_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
+                          int64_t maxt_ms)
 {
     const struct view *view = view_of(set);
 
-    view->inner->ops->prefetch(view->inner, first, count,
-                               tide_downsampled_time(mint_ms, view->aggregate),
-                               tide_downsampled_time(maxt_ms, view->aggregate));
+    range_widen(view, &mint_ms, &maxt_ms);
+    for (enum tide_downsample_aggregate a = 0; a < TIDE_DOWNSAMPLE_AGGREGATES; a++)
+        if (reads(view, a))
+            view->inner->ops->prefetch(view->inner, first, count, tide_downsampled_time(mint_ms, a),
+                                       tide_downsampled_time(maxt_ms, a));
 }
 
 /* The sets of blocks have all of these functions. */
-static const struct tide_series_set_ops aggregate_ops = {.labels = view_labels,
-                                                         .label_values = view_label_values,
-                                                         .read = aggregate_read,
-                                                         .free = view_free,
-                                                         .sort = view_sort,
-                                                         .hashes = view_hashes,
-                                                         .count = aggregate_count,
-                                                         .prefetch = aggregate_prefetch};
+static const struct tide_series_set_ops view_ops = {.labels = view_labels,
+                                                    .label_values = view_label_values,
+                                                    .read = view_read,
+                                                    .free = view_free,
+                                                    .sort = view_sort,
+                                                    .hashes = view_hashes,
+                                                    .count = view_count,
+                                                    .prefetch = view_prefetch};
+
+static enum tide_err view_new(const struct view *from, struct tide_series_set **out)
+{
+    struct view *view = tide_mem_new(sizeof(*view));
+
+    if (view == NULL) {
+        from->inner->ops->free(from->inner);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *view = *from;
+    view->base = (struct tide_series_set){&view_ops, from->inner->count};
+    *out = &view->base;
+    return TIDE_OK;
+}
 
 enum tide_err tide_downsampled_set(struct tide_series_set *downsampled,
                                    enum tide_downsample_aggregate aggregate,
                                    struct tide_series_set **out)
 {
-    struct view *view = tide_mem_new(sizeof(*view));
+    const struct view view = {.inner = downsampled, .aggregates = TIDE_DOWNSAMPLE_BIT(aggregate)};
 
-    if (view == NULL) {
-        downsampled->ops->free(downsampled);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    *view = (struct view){
-        .base = {&aggregate_ops, downsampled->count}, .inner = downsampled, .aggregate = aggregate};
-    *out = &view->base;
-    return TIDE_OK;
+    return view_new(&view, out);
+}
+
+enum tide_err tide_downsampled_interpolated_set(struct tide_series_set *downsampled,
+                                                int64_t resolution_ms,
+                                                const struct tide_downsample_hints *hints,
+                                                struct tide_query_limits *limits,
+                                                struct tide_series_set **out)
+{
+    /* The sums have the numbers of samples. */
+    const struct view view = {.inner = downsampled,
+                              .aggregates =
+                                  hints->aggregates | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_SUM),
+                              .resolution_ms = resolution_ms,
+                              .windows = hints->windows,
+                              .limits = limits};
+
+    return view_new(&view, out);
 }

@@ -407,18 +407,6 @@ static enum tide_err exemplars_read(struct tide_block_merge *m, int64_t min_ms, 
     return err;
 }
 
-/* A total order, so that the new block does not depend on the order of its sources. */
-static int compare_exemplars(const void *a, const void *b)
-{
-    const struct tide_exemplar *x = a, *y = b;
-
-    if (x->ts_ms != y->ts_ms)
-        return x->ts_ms < y->ts_ms ? -1 : 1;
-    if (x->bits != y->bits)
-        return x->bits < y->bits ? -1 : 1;
-    return tide_labels_cmp(x->labels, y->labels);
-}
-
 enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *m, int64_t oldest_ms,
                                              struct tide_block_builder *builder,
                                              struct tide_diag *diag)
@@ -431,7 +419,7 @@ enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *m, int64_t
 
     if (err != TIDE_OK || count == 0)
         return err;
-    qsort(list, count, sizeof(*list), compare_exemplars);
+    qsort(list, count, sizeof(*list), tide_exemplar_cmp);
     return tide_block_builder_add_exemplars(builder, list, count, diag);
 }
 

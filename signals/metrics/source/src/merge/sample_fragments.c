@@ -69,6 +69,7 @@ static struct tide__summary summary_of(const struct tide__fragments *fragments)
         sum.partly |= fragment->places != NULL;
         sum.histograms |= fragment->histograms != NULL;
         sum.starts |= fragment->starts_ms != NULL;
+        sum.omitted |= fragment->omitted != NULL;
         sum.all_values |= fragment->all_values;
         sum.no_nan &= fragment->no_nan;
         last_ms = fragment->times_ms[fragment->count - 1];
@@ -100,7 +101,7 @@ struct tide__summary tide__fragments_sort(struct tide__fragments *fragments)
 struct columns {
     double *values;
     const struct tide_histogram **histograms; /* NULL: no fragment has any. */
-    int64_t *starts_ms;                       /* NULL: no fragment has any. */
+    int64_t *starts_ms, *omitted;             /* NULL: no fragment has any. */
 };
 
 static enum tide_err columns_make(double *values, struct tide_arena *arena,
@@ -116,8 +117,10 @@ static enum tide_err columns_make(double *values, struct tide_arena *arena,
         out->histograms = tide_arena_new_array(arena, count, sizeof(struct tide_histogram *));
     if (starts)
         out->starts_ms = tide_arena_new_array(arena, count, sizeof(int64_t));
+    if (sum->omitted)
+        out->omitted = tide_arena_new_array(arena, count, sizeof(int64_t));
     return out->values == NULL || (histograms && out->histograms == NULL) ||
-                   (starts && out->starts_ms == NULL)
+                   (starts && out->starts_ms == NULL) || (sum->omitted && out->omitted == NULL)
                ? TIDE_ERR_NO_MEMORY
                : TIDE_OK;
 }
@@ -135,6 +138,10 @@ static inline void run_copy(const struct columns *out, const struct tide_series_
     if (fragment->starts_ms != NULL) {
         TIDE_ASSERT(out->starts_ms != NULL);
         memcpy(out->starts_ms + to, fragment->starts_ms + from, count * sizeof(int64_t));
+    }
+    if (fragment->omitted != NULL) {
+        TIDE_ASSERT(out->omitted != NULL);
+        memcpy(out->omitted + to, fragment->omitted + from, count * sizeof(int64_t));
     }
 }
 
@@ -201,6 +208,7 @@ enum tide_err tide__fragments_join(const struct tide__fragments *fragments,
                                         .values = columns.values,
                                         .histograms = columns.histograms,
                                         .starts_ms = columns.starts_ms,
+                                        .omitted = columns.omitted,
                                         .count = times->count,
                                         .no_nan = sum->no_nan,
                                         .places = times->places,

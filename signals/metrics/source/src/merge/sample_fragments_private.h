@@ -48,6 +48,8 @@ static inline enum tide_err tide__fragments_add(struct tide__fragments *fragment
         fragment->histograms = samples->histograms + from;
     if (samples->starts_ms != NULL)
         fragment->starts_ms = samples->starts_ms + from;
+    if (samples->omitted != NULL)
+        fragment->omitted = samples->omitted + from;
     if (samples->places != NULL) {
         TIDE_ASSERT(end - from == samples->count); /* No tombstone deletes a part of them. */
         fragment->places = samples->places;
@@ -69,7 +71,7 @@ struct tide__summary {
     size_t values;
     bool overlap; /* Some fragment does not follow the one before it. */
     bool partly;  /* Some fragment lacks samples. */
-    bool histograms, starts, all_values, no_nan;
+    bool histograms, starts, omitted, all_values, no_nan;
 };
 
 /* Sorts the fragments by their first timestamps, and returns what they have. */

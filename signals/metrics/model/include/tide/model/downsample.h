@@ -9,6 +9,7 @@
 #ifndef TIDE_MODEL_DOWNSAMPLE_H
 #define TIDE_MODEL_DOWNSAMPLE_H
 
+#include "tide/model/sample.h"
 #include "tide/signal/catalog.h"
 
 #include <stdbool.h>
@@ -45,11 +46,11 @@ struct tide_downsample_hints {
     unsigned aggregates; /* Any of TIDE_DOWNSAMPLE_BIT(). 0 means FIRST and LAST. */
     /* Resolutions up to this one may be used even if the raw samples still exist. */
     int64_t resolution_max_ms;
-    /* The reader's windows are aligned to the intervals of resolutions up to this one. With coarser
-     * ones, it gets only one sample of a counter per interval: if a window began between the first
-     * and the last sample of an interval, the rate of a short time would be extrapolated to the
-     * whole window. */
-    int64_t aligned_ms;
+    /* If there are any, the reader computes differences over these windows. It then gets no stale
+     * markers of downsampled data, but interpolated samples next to each edge of a window, and
+     * tide_series_samples.omitted. `aggregates` must be FIRST and LAST, and for counters RESETS.
+     * The series set borrows the arrays. */
+    struct tide_window_edges windows;
     /* The length of the reader's windows; 0: it has none. Where only a coarser resolution is
      * available, its minima, maxima and sums are omitted, because they cover more than a window. */
     int64_t window_ms;

@@ -32,8 +32,21 @@ struct tide_sample {
     uint64_t bits; /* float64 bits. */
 };
 
+/* Describes which samples a reader uses, for long ranges of which it needs only those at the edges
+ * of its windows. */
+struct tide_window_edges {
+    const int64_t *end_ms; /* The last sample up to each of these times is needed. */
+    /* If not NULL: the window (start, end] belongs to a counter. The first sample of each window is
+     * needed as well, and all that is necessary to find resets and staleness markers. */
+    const int64_t *start_ms;
+    size_t count; /* Length of both arrays. Neither of them decreases. */
+    /* All values are needed, but only the timestamps at both edges of each window. start_ms is set,
+     * and the series need not be a counter. */
+    bool all_values;
+};
+
 /* Returns whether a counter was reset between two samples, judged only by their start timestamps (0
- * if unknown). Source: Prometheus 3.14, promql/functions.go (extrapolatedRate with start
+ * if unknown). Source: Prometheus 3.16, promql/functions.go (extrapolatedRate with start
  * timestamps). */
 bool tide_start_resets(int64_t start_before_ms, int64_t before_ms, int64_t start_ms, int64_t at_ms);
 
@@ -42,6 +55,10 @@ struct tide_exemplar {
     int64_t ts_ms;
     uint64_t bits;
 };
+
+/* Compares two struct tide_exemplar, as for qsort(): by time, value and labels. The order is total.
+ */
+int tide_exemplar_cmp(const void *a, const void *b);
 
 enum tide_metric_kind {
     TIDE_KIND_UNKNOWN,

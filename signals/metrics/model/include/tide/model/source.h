@@ -10,19 +10,6 @@
 #include "tide/signal/changes.h"
 #include "tide/signal/query_limits.h"
 
-/* Describes which samples a reader uses, for long ranges of which it needs only those at the edges
- * of its windows. */
-struct tide_window_edges {
-    const int64_t *end_ms; /* The last sample up to each of these times is needed. */
-    /* If not NULL: the window (start, end] belongs to a counter. The first sample of each window is
-     * needed as well, and all that is necessary to find resets and staleness markers. */
-    const int64_t *start_ms;
-    size_t count; /* Length of both arrays. Neither of them decreases. */
-    /* All values are needed, but only the timestamps at both edges of each window. start_ms is set,
-     * and the series need not be a counter. */
-    bool all_values;
-};
-
 /* The samples of one series in columns. Timestamps increase strictly, and stale markers are
  * included. Series that were scraped together share the same array times_ms, so that work on
  * timestamps is done once. The columns are valid until the next read with the same batch. */
@@ -36,6 +23,10 @@ struct tide_series_samples {
     /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
      * tide_select.downsample requests sums, some of them are numbers of samples (downsample.h). */
     const int64_t *starts_ms;
+    /* NULL, unless tide_downsample_hints.windows is set and some data is downsampled. Then for each
+     * sample the number of raw samples that were between it and the one before it; -1 if it only
+     * marks a counter reset. */
+    const int64_t *omitted;
     /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
     bool no_nan;
     /* NULL if these are all samples of the range. Otherwise some are omitted (tide_batch.edges),

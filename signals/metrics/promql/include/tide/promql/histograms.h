@@ -14,5 +14,15 @@ TIDE_CHECK_RESULT enum tide_err tide_histograms_sum(const struct tide_histogram 
                                                     size_t count, struct tide_arena *scratch,
                                                     struct tide_arena *arena,
                                                     const struct tide_histogram **out);
+/* Interpolates linearly. part is 0 at `before` and 1 at `after`. out and the errors are those of
+ * tide_histograms_sum(). */
+TIDE_CHECK_RESULT enum tide_err tide_histograms_interpolate(const struct tide_histogram *before,
+                                                            const struct tide_histogram *after,
+                                                            double part, struct tide_arena *arena,
+                                                            const struct tide_histogram **out);
+/* Returns whether the counts of two histograms show a counter reset between them, whatever their
+ * reset hints say. A gauge has none. Without memory in scratch, a changed layout counts as one. */
+bool tide_histograms_is_reset(const struct tide_histogram *before,
+                              const struct tide_histogram *after, struct tide_arena *scratch);
 
 #endif

@@ -13,6 +13,12 @@
 TIDE_CHECK_RESULT enum tide_err tide_downsampled_set(struct tide_series_set *downsampled,
                                                      enum tide_downsample_aggregate aggregate,
                                                      struct tide_series_set **out);
+/* Does the same for the samples that hints->windows asks for. limits is borrowed, and may be NULL.
+ */
+TIDE_CHECK_RESULT enum tide_err
+tide_downsampled_interpolated_set(struct tide_series_set *downsampled, int64_t resolution_ms,
+                                  const struct tide_downsample_hints *hints,
+                                  struct tide_query_limits *limits, struct tide_series_set **out);
 /* Returns the stored timestamp of ts_ms for an aggregate. Times out of range are clamped. */
 int64_t tide_downsampled_time(int64_t ts_ms, enum tide_downsample_aggregate aggregate);
 /* Widens a tombstone to whole intervals of a downsampled block, and clips it to the block's time
