@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
@@ -12,6 +13,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+/* The least space that a file takes on a disk. No raw block is smaller than a block of this size.
+ */
+#define FILE_BYTES_MIN 4096u
 
 struct run {
     struct tide__job_env *env;
@@ -155,7 +160,34 @@ static enum tide_err output_add(void *context, const struct tide_block_entry *en
     block = &result->blocks[result->count++];
     *block = (struct tide__new_block){.entry = *entry, .path = copy};
     block->entry.tenant = run->job->tenant;
+    /* The samples must outlive their retention as before, and are to be downsampled again. */
+    for (size_t i = 0; i < run->compaction.input.count; i++)
+        if (source[i].skipped_resolutions > 0 && run->job->kind != TIDE_COMPACTION_DOWNSAMPLE)
+            block->entry.skipped_resolutions = 1;
     return TIDE_OK;
+}
+
+/* Discards the finest of the new downsampled blocks until the others together are smaller than
+ * their raw block. Returns how many. */
+static uint32_t skip_large_resolutions(struct run *run)
+{
+    struct tide__job_result *result = run->result;
+    uint64_t bytes = 0;
+    size_t skipped = result->count;
+
+    for (; skipped > 0; skipped--) {
+        const uint64_t own = result->blocks[skipped - 1].entry.bytes;
+
+        bytes += own;
+        if (bytes >= run->compaction.input.entries[0].bytes && own > FILE_BYTES_MIN)
+            break;
+    }
+    for (size_t i = 0; i < skipped; i++)
+        (void)unlink(result->blocks[i].path);
+    result->count -= skipped;
+    for (size_t i = 0; i < result->count; i++)
+        result->blocks[i] = result->blocks[i + skipped];
+    return (uint32_t)skipped;
 }
 
 /* Reads the new blocks back, because the sources will be deleted. */
@@ -254,8 +286,10 @@ static enum tide_err publish(struct run *run, struct tide_diag *diag)
 
     if (err == TIDE_OK) {
         TIDE_ASSERT(named == result->count); /* The catalog must not list a missing object. */
-        if (run->job->kind == TIDE_COMPACTION_DOWNSAMPLE) /* The raw block stays. */
-            with[count++] = run->compaction.input.entries[0];
+        if (run->job->kind == TIDE_COMPACTION_DOWNSAMPLE) { /* The raw block stays. */
+            with[count] = run->compaction.input.entries[0];
+            with[count++].skipped_resolutions = run->result->skipped_resolutions;
+        }
         for (size_t i = 0; i < result->count; i++)
             with[count++] = result->blocks[i].entry;
         err = replace(run, with, count, diag);
@@ -294,6 +328,9 @@ static enum tide_err run_job(struct run *run, struct tide_diag *diag)
         err = has_deletion(input) ? replace(run, input->entries, 1, diag) : TIDE_OK;
         return err == TIDE_OK ? TIDE_END : err;
     }
+    if (err == TIDE_OK && run->job->kind == TIDE_COMPACTION_DOWNSAMPLE &&
+        tide_format() >= TIDE_FORMAT_0_2)
+        run->result->skipped_resolutions = skip_large_resolutions(run);
     if (err == TIDE_OK)
         err = verify_blocks(run, diag);
     if (err == TIDE_OK && run->job->kind != TIDE_COMPACTION_DOWNSAMPLE)

@@ -138,6 +138,7 @@ struct tide__job_result {
     /* The new blocks in order of time. None if no data was left. The caller frees the array. */
     struct tide__new_block *blocks;
     size_t count, capacity;
+    uint32_t skipped_resolutions; /* See struct tide_block_entry. */
     bool from_catalog; /* The catalog has returned the result. List the shard's blocks again. */
     const struct tide_block_entry *bad; /* The planner's entry of an unreadable block, or NULL. */
     struct tide_conflicts conflicts;

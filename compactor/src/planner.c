@@ -367,7 +367,9 @@ static void downsampling_plan(const struct tide__planner *planner, struct tenant
         const struct tide__plan_block *b = &tenant->blocks[i];
 
         /* A shared block would lose its downsampled blocks when it is rewritten. */
-        if (planner->blocks[b->id].entry.share == 0 && can_downsample(b->min_ms, b->max_ms) &&
+        if (planner->blocks[b->id].entry.share == 0 &&
+            planner->blocks[b->id].entry.skipped_resolutions < TIDE_RESOLUTIONS &&
+            can_downsample(b->min_ms, b->max_ms) &&
             tide__downsample_is_due(tenant->blocks, tenant->block_count, i, options) &&
             !has_downsampled(planner, tenant->first, tenant->end, &planner->blocks[b->id].entry) &&
             !is_deleted_in(&tenant->job, &planner->blocks[b->id].entry))

@@ -85,7 +85,7 @@ void tide__status_end(struct tide__slot *slot, const struct tide__job_result *re
     const int64_t took_ms = tide_clock_wall_ms() - merge.since_ms;
     const uint64_t read = atomic_load_explicit(&slot->bytes_read, memory_order_relaxed);
     uint64_t bytes = 0, samples = 0;
-    bool downsampled = false;
+    bool downsampled = result->skipped_resolutions > 0;
 
     pthread_mutex_lock(&slot->compactor->lock);
     slot->merge.blocks = 0;

@@ -44,8 +44,8 @@ ROUNDED = [
     "histogram_sum(sum_over_time(h[1h]))",
     "histogram_avg(avg_over_time(h[3h]))",
 ]
-# The same, except where a series begins or ends within the window.
-GUESSED = [
+# Functions that extrapolate by the number of samples.
+EXTRAPOLATED = [
     "delta(c[1h])",
     "increase(c[1h])",
     "rate(c[2h])",
@@ -64,8 +64,19 @@ OF_SAMPLES = [
 ]
 
 
+def write_noise(tide, start, series, samples, tenant=None):
+    """Writes random values every second. They shrink so much that no resolution of their blocks is skipped."""
+    rng = random.Random(1)
+    points = [(start + n * 1000, rng.random()) for n in range(samples)]
+    body = v1_series({"__name__": "noise", "n": "??"}, points)
+    for n in range(series):
+        assert answered(lambda: tide.write(body.replace(b"??", b"%02d" % n, 1), tenant=tenant)).status == 204
+
+
 def write_all(tide, start, end, tenant=None):
     """Writes counters with resets, gauges with gaps, NaN and stale markers, and a histogram."""
+    for ms in start, end - DAY:
+        write_noise(tide, ms, 8, 20000, tenant)
     rng = random.Random(5)
     for i in range(4):
         # One series has samples exactly at the borders of rows, including midnight.
@@ -170,17 +181,11 @@ class Downsample(unittest.TestCase):
             rows, few = self.range(tide, query, max_source_resolution="auto")
             self.assert_same(exact, rows, query, query in ROUNDED)
             self.assertLess(few, many, query)
-        for query in GUESSED:
-            inside = {"start": self.first + DAY, "end": self.end}
-            exact, many = self.range(tide, query, **inside)
-            rows, few = self.range(tide, query, max_source_resolution="auto", **inside)
+        for query in EXTRAPOLATED:
+            exact, many = self.range(tide, query)
+            rows, few = self.range(tide, query, max_source_resolution="auto")
             self.assert_same(exact, rows, query, True)
             self.assertLess(few, many, query)
-            # In other cases the error may be the growth of the series in little more than a row.
-            exact, rows = (self.range(tide, query, max_source_resolution=m)[0] for m in ("0", "1h"))
-            most = max(map(float, exact.values()))
-            for key in exact.keys() & rows.keys():
-                self.assertAlmostEqual(float(exact[key]), float(rows[key]), delta=most * 0.12, msg=(query, key))
         for query in OF_SAMPLES:
             self.assertEqual(self.range(tide, query), self.range(tide, query, max_source_resolution="1h"), query)
         # Steps within rows: an instant vector needs samples; a long window may miss a part of a row.
@@ -191,6 +196,66 @@ class Downsample(unittest.TestCase):
         self.assertEqual(exact.keys(), rows.keys())
         for key, value in exact.items():
             self.assertAlmostEqual(float(value), float(rows[key]), delta=121)
+
+    def test_totals_of_short_series_are_those_of_their_samples(self):
+        """Pods live for one minute to three hours, and some restart. Only some of the windows have whole intervals."""
+        tide = self.start("shards: 1\nblocks: {downsample: true}\n")
+        rng = random.Random(2)
+        write_noise(tide, self.first, 4, 20000)
+        for minutes, pods in (1, 100), (7, 60), (20, 40), (180, 10):
+            body = b""
+            for pod in range(pods):
+                start, count, samples = self.first + rng.randrange(DAY * 3 // 4), rng.choice((0, 5000)), []
+                for n in range(4 * minutes):
+                    count = (0 if rng.random() < 0.003 else count) + rng.randrange(10, 20)
+                    samples.append((start + n * 15000 + rng.randrange(20), count))
+                labels = {"life": str(minutes), "pod": str(pod)}
+                records = [histogram(ms, n, 2.0 * n, positive=[(0, (n,))]) for ms, n in samples]
+                floats = [(ms, float(n)) for ms, n in samples] + [(samples[-1][0] + 15000, STALE_BITS)]
+                body += v1_series(dict(labels, __name__="c"), floats)
+                body += v1_series(dict(labels, __name__="h"), [], (), records)
+            self.assertEqual(tide.write(body).status, 204)
+        self.compact(tide)
+        self.assertEqual(self.row_blocks(tide), [5, 60])
+        day = {"start": self.first + DAY // 2, "end": self.first + DAY}
+        for query in "sum by (life) (increase(c[12h]))", "histogram_count(sum by (life) (rate(h[12h])))":
+            for step, error in (3600, 1e-9), (1237, 0.01):
+                exact, many = self.range(tide, query, step, **day)
+                for resolution in "5m", "1h":
+                    found, few = self.range(tide, query, step, max_source_resolution=resolution, **day)
+                    self.assertLess(few * 2, many)
+                    self.assertEqual(found.keys(), exact.keys())
+                    for key, value in exact.items():
+                        self.assertAlmostEqual(float(found[key]) / float(value), 1, delta=error, msg=(query, key))
+
+    def test_samples_stay_in_place_of_larger_downsampled_data(self):
+        """One block range has a sample every minute, and the next one every hour."""
+        config = "shards: 1\nretention: %s\nblocks: {downsample: %s, retention_5m: %s, retention_1h: 0s}\n"
+        clock, rng = Clock(PASSED_TIME), random.Random(3)
+        self.addCleanup(clock.close)
+        tide = self.start(config % ("0s", "true", "0s"), env=clock.env)
+        for start, step in (self.first, STEP), (self.end - BLOCK_RANGE, 60 * STEP):
+            for i in range(10):
+                samples = [(start + 7 + n * step, rng.random()) for n in range(300)]
+                self.assertEqual(tide.write(v1_series({"__name__": "g", "i": str(i)}, samples)).status, 204)
+        self.compact(tide)
+        self.assertEqual(self.row_blocks(tide), [60])
+
+        # They outlive their retention, also when a deletion rewrites them and nothing is downsampled any more.
+        self.again(tide, config % ("30d", "false", "1y"))
+        self.post(tide, "tsdb/delete_series?match[]=g{i='0'}")
+        self.post(tide, "tsdb/clean_tombstones")
+        clock.pass_grace_period(tide)
+        self.again(tide, config % ("30d", "true", "1y"))
+        self.compact(tide)
+        self.again(tide, config % ("31d", "true", "1y"))  # New settings make the retention run now.
+        self.assertEqual(self.status(tide)["samples"], 2 * 2700)
+
+        self.again(tide, config % ("31d", "true", "31d"))
+        self.assertEqual(self.status(tide)["samples"], 2 * 2700)
+        clock.pass_grace_period(tide)
+        wait_until(lambda: self.status(tide)["samples"] == 2700)
+        self.assertEqual(self.instant(tide, "sum(count_over_time(g[30d]))", self.end), (2 * 2700, []))
 
     def test_every_role_by_itself(self):
         """Three processes create, list and read the rows."""
@@ -252,7 +317,7 @@ class Downsample(unittest.TestCase):
         ).stdout
         self.assertEqual({json.loads(line).get("rowMs") for line in told.splitlines()}, {None, 300000, 3600000})
         inside = {"start": self.first + DAY, "end": self.end}
-        before = {query: self.range(tide, query, **inside)[0] for query in EXACT + ROUNDED + GUESSED}
+        before = {query: self.range(tide, query, **inside)[0] for query in EXACT + ROUNDED + EXTRAPOLATED}
         names = [tide.get("/api/v1/series", match="{i=~'.+'}").json(), tide.get("/api/v1/label/i/values").json()]
         self.again(tide, on % ("30d", ", retention_5m: 1y, retention_1h: 0s"))
         wait_until(lambda: self.status(tide)["samples"] == 0)
@@ -320,6 +385,9 @@ class Downsample(unittest.TestCase):
             self.assertIn("resolution of 1h", warnings[0])
         self.assertEqual(self.instant(tide, "sum(sum_over_time(theirs[1h]))", noon), (8 * 60, []))
         self.assertEqual(self.instant(tide, "sum(sum_over_time(others[5m]))", noon), (None, []))
+        value, (warning,) = self.instant(tide, "count(rate(theirs[5m]))", noon + 20 * STEP)
+        self.assertEqual(value, 8)
+        self.assertIn("interpolated", warning)
         self.assertEqual(len(self.instant(tide, "count(theirs)", noon)[1]), 1)
         self.assertEqual(self.instant(tide, "count(theirs)", noon, lookback_delta="1h"), (8, []))
 

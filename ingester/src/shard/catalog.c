@@ -243,12 +243,14 @@ struct group {
     bool omits_shared;
 };
 
-/* Returns whether the i-th block is of the signal, and downsampled if and only if `rows` is set. */
+/* Returns whether the i-th block is of the signal, and downsampled if and only if `rows` is set. A
+ * raw block that is retained in place of downsampled ones counts as downsampled. */
 static bool is_member(const struct group *group, size_t i, bool rows)
 {
     const struct tide_block_entry *entry = &group->list[i]->entry;
 
-    return entry->signal == group->signal && is_downsampled_block(entry) == rows &&
+    return entry->signal == group->signal &&
+           (is_downsampled_block(entry) || entry->skipped_resolutions > 0) == rows &&
            !(group->omits_shared && entry->share > 0);
 }
 
@@ -352,6 +354,8 @@ static bool is_kept(const struct tide_block_entry *entry, const struct kept_sinc
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
         if (tide_level_resolution_ms(entry->level) == tide_resolutions_ms[i])
             since_ms = since->rows_ms[i];
+    for (size_t i = 0; i < entry->skipped_resolutions; i++)
+        since_ms = tide_min_i64(since_ms, since->rows_ms[i]);
     return entry->max_ms >= since_ms;
 }
 
@@ -443,9 +447,11 @@ static bool is_downsampled(const struct policy *p, const struct tide_block_entry
 
 static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
 {
+    const bool waits = p->waits || entry->skipped_resolutions > 0;
+
     if (is_kept(entry, &p->since))
         return true;
-    for (size_t i = 0; p->waits && !is_downsampled_block(entry) && i < TIDE_RESOLUTIONS; i++)
+    for (size_t i = 0; waits && !is_downsampled_block(entry) && i < TIDE_RESOLUTIONS; i++)
         if (entry->max_ms >= p->since.rows_ms[i])
             return !is_downsampled(p, entry);
     return false;
@@ -459,7 +465,8 @@ static bool is_replaced(const struct policy *p, const struct tide_block_entry *e
         if (is_made_of(entry, &p->group.list[i]->entry))
             return !keeps(p, &p->group.list[i]->entry) &&
                    is_downsampled(p, &p->group.list[i]->entry);
-    return !is_downsampled_block(entry) && is_downsampled(p, entry);
+    return !is_downsampled_block(entry) && entry->skipped_resolutions == 0 &&
+           is_downsampled(p, entry);
 }
 
 /* Returns whether the block stays only for the grace period. */

@@ -79,7 +79,9 @@ enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
         return err;
     if (change->n_names == 1 && change->n_with == 1 &&
         tide_slice_eq(tide_proto_slice(change->with[0]->name),
-                      tide_proto_slice(change->names[0]))) {
+                      tide_proto_slice(change->names[0])) &&
+        change->with[0]->skipped_resolutions ==
+            tide__catalog_find(blocks, tide_proto_slice(change->names[0]))->skipped_resolutions) {
         tide__catalog_reindex(blocks, tide_proto_slice(change->names[0]), change->seen);
     } else {
         for (size_t i = 0; i < change->n_names; i++)

@@ -29,6 +29,7 @@ void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__Bl
     out->tail_hash = entry->tail_hash;
     out->shard = entry->shard;
     out->index = entry->index;
+    out->skipped_resolutions = entry->skipped_resolutions;
     if (entry->share > 0) {
         out->share = entry->share;
         out->first_key = entry->keys.first;
@@ -59,7 +60,7 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
     if (name.len == 0 || name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
         memchr(name.ptr, 0, name.len) != NULL || message->min_ms > message->max_ms ||
         message->signal >= TIDE_SIGNALS || message->share >= TIDE_BLOCK_SHARE_WHOLE ||
-        message->first_key > message->last_key)
+        message->first_key > message->last_key || message->skipped_resolutions > TIDE_RESOLUTIONS)
         return TIDE_ERR_CORRUPT;
     *out = (struct tide_block_entry){.shard = message->shard,
                                      .signal = (enum tide_signal_id)message->signal,
@@ -74,7 +75,8 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
                                      .samples = message->samples,
                                      .tail_hash = message->tail_hash,
                                      .share = message->share,
-                                     .keys = {message->first_key, message->last_key}};
+                                     .keys = {message->first_key, message->last_key},
+                                     .skipped_resolutions = message->skipped_resolutions};
     return TIDE_OK;
 }
 

@@ -51,8 +51,8 @@ enum tide_compaction_kind {
     TIDE_COMPACTION_MERGE,
     /* Does the same with a single block, but only if a tombstone hides some of its data. */
     TIDE_COMPACTION_ERASE,
-    /* Writes a block for each of the signal's resolutions from a single raw block. They have the
-     * time range of that block. */
+    /* Writes a block for each of the signal's resolutions from a single raw block, the finest
+     * first. They have the time range of that block. */
     TIDE_COMPACTION_DOWNSAMPLE
 };
 

@@ -63,6 +63,9 @@ struct tide_block_entry {
      * the whole file. Compaction rewrites such a block. */
     uint32_t share;
     struct tide_key_range keys; /* If it is shared: the part that readers may see. Not empty. */
+    /* For a raw block: downsampling has skipped this many resolutions, from the finest on, because
+     * they saved no space. The block is retained in their place. At most TIDE_RESOLUTIONS. */
+    uint32_t skipped_resolutions;
 };
 
 #define TIDE_BLOCK_SHARE_WHOLE (UINT32_C(1) << 20)
