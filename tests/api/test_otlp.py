@@ -182,6 +182,8 @@ class Otlp(unittest.TestCase):
             "large": ({"doubleValue": 1e21}, "1e+21"),
             "whole": ({"doubleValue": 1e6}, "1000000"),
             "bytes": ({"bytesValue": "+/8="}, "+/8="),
+            "infinite": ({"doubleValue": "-Infinity"}, "-Infinity"),
+            "list": ({"arrayValue": {"values": [{"stringValue": "<R&D>"}, {"doubleValue": "NaN"}]}}, '["<R&D>","NaN"]'),
             "map": ({"kvlistValue": {"values": entries}}, r'{"a":[null,"AP8=","q\"",{}],"z":false}'),
         }
         point = {
@@ -259,6 +261,35 @@ class Otlp(unittest.TestCase):
             },
             {"1": [("1", "u")], "10": [("1.5", "u")], "+Inf": [("50", "u")]},
         )
+
+    def test_all_exemplars_of_a_first_point_are_stored_once(self):
+        """They are in no order, and some have the same time or value. The trace id replaces an attribute."""
+        sent = [(NOW - n % 3, float(n % 2), bytes([n]) * 16) for n in (5, 12, 1, 7, 3, 6, 11)]
+
+        def exemplars(field):
+            return b"".join(
+                field_bytes(
+                    field,
+                    fixed(2, at * 10**9)
+                    + field_double(3, value)
+                    + field_bytes(5, trace)
+                    + attributes(7, {"trace_id": "x"}),
+                )
+                for at, value, trace in sent
+            )
+
+        body = request(
+            metric("reservoir.sum", 7, [number(1.0) + exemplars(5)], "", CUMULATIVE, True),
+            metric("reservoir.classic", 9, [histogram([1], [7, 0], 5.0) + exemplars(8)], "", CUMULATIVE),
+            metric("reservoir.native", 10, [fixed(3, NOW * 10**9) + exemplars(11)], "", CUMULATIVE),
+        )
+        for _ in range(2):
+            self.assertEqual(self.send(body).status, 200)
+            found = self.tide.get("/api/v1/query_exemplars", query='{__name__=~"reservoir.*"}').json()["data"]
+            self.assertEqual(
+                [[(e["timestamp"], float(e["value"]), e["labels"]["trace_id"]) for e in s["exemplars"]] for s in found],
+                3 * [[(at, value, trace.hex()) for at, value, trace in sorted(sent)]],
+            )
 
     def test_a_truncated_field_is_noticed_at_every_depth(self):
         for depth in range(6):
@@ -416,7 +447,7 @@ class Otlp(unittest.TestCase):
     def test_warnings_name_what_is_dropped_beside_data_points(self):
         crowded = dict({"a%d" % i: "v" for i in range(70)}, **{"service.name": "crowded"})
         exemplars = b"".join(
-            field_bytes(5, fixed(2, second * 10**9) + field_double(3, 1.0)) for second in (NOW, NOW - 1)
+            field_bytes(5, fixed(2, second * 10**9) + field_double(3, 1.0)) for second in (NOW, 2 * NOW)
         )
         for body, words in (
             (request(metric("of_crowded", 5, [number(1.0)]), resource=crowded), "target_info: it has too many"),
@@ -507,6 +538,32 @@ class Deltas(unittest.TestCase):
         (series,) = self.tide.query("ordered_total[1m]", NOW)
         self.assertEqual([value for _, value in series["values"]], ["1", "2", "3", "4"])
         self.assertEqual(self.tide.metrics()['tide_distributor_client_errors_total{reason="out_of_order"}'], 1)
+
+    def export_ones(self, *nanoseconds, **resource):
+        """Adds 1 to a counter and to a histogram at each time after NOW. Returns the number of rejected points."""
+        times = [fixed(3, NOW * 10**9 + ns) for ns in nanoseconds]
+        body = request(
+            metric("ones", 7, [at + field_double(4, 1.0) for at in times], "", DELTA, True),
+            metric("native", 10, [at + fixed(4, 1) + fixed(7, 1) for at in times], "", DELTA),
+            resource=resource,
+        )
+        return partial(self.export(body))[0]
+
+    def assert_ones(self, count):
+        for query in "ones_total", "histogram_count(native)":
+            self.assertEqual([s["value"][1] for s in self.tide.query(query, NOW + 60)], [str(count)], query)
+
+    def test_points_of_one_millisecond_count_each_and_retries_once(self):
+        for _ in "sent", "retried after a crash":
+            self.assertEqual(self.export_ones(*[0] * 2000, 1000, 2000), 0)
+            for n in range(50):  # More than a series usually remembers. The resource gives no label.
+                self.assertEqual(self.export_ones(5000 + n % 2, pid=str(n // 2)), 0)
+            self.assert_ones(2052)
+            self.tide.kill()
+            self.tide.start()
+        self.assertEqual(self.export_ones(10**6), 0)  # The next millisecond has a sum already.
+        self.assertEqual(self.export_ones(7000, 8000), 4)  # These have been overtaken.
+        self.assert_ones(2053)
 
     def test_a_sum_begins_anew(self):
         """After a stale marker, and before a histogram has too many buckets."""

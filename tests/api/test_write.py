@@ -173,7 +173,7 @@ class Mended(Write):
         before = self.tide.metrics()
         for body, content_type in (
             (metadata + v1_series(X, samples, bad), V1),
-            (v2_request([({"__name__": "y"}, [(now_ms, 1.0, now_ms + 1)], bad, (2, b"\xff", ""))]), V2),
+            (v2_request([({"__name__": "y"}, [(now_ms, 1.0, -(2**63) + 1)], bad, (2, b"\xff", ""))]), V2),
         ):
             reply = self.write(body, content_type=content_type)
             self.assertEqual(

@@ -4,6 +4,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
+#include "tide/model/sample.h"
 
 #include <math.h>
 
@@ -66,7 +67,7 @@ static const char *read_any(struct tide_slice record, struct any *out)
 
 /* ---- Scalars ---- */
 
-/* Appends a number as Go's encoding/json writes it. */
+/* Appends a number as JavaScript writes it. */
 static void add_double(uint64_t bits, struct tide_buf *out)
 {
     char text[TIDE_NUMBER_TEXT_MAX];
@@ -74,10 +75,12 @@ static void add_double(uint64_t bits, struct tide_buf *out)
     size_t len;
 
     memcpy(&v, &bits, sizeof(v));
+    if (isinf(v)) {
+        tide_buf_str(out, v < 0 ? "-Infinity" : "Infinity");
+        return;
+    }
     len = tide_number_format_api(v, text);
-    if (!isfinite(v)) {
-        tide_buf_str(out, "json: unsupported value: ");
-    } else if (len > 4 && text[len - 4] == 'e' && text[len - 2] == '0') { /* 1e-07 is 1e-7. */
+    if (len > 4 && text[len - 4] == 'e' && text[len - 2] == '0') { /* 1e-07 is 1e-7. */
         text[len - 2] = text[len - 1];
         len--;
     }
@@ -204,7 +207,8 @@ static void write_value(struct writer *w, struct tide_slice record)
         tide_json_null(&w->json);
     } else {
         add_scalar(&any, &text);
-        if (any.field == BYTES)
+        /* JSON has no numbers for NaN and the infinities. */
+        if (any.field == BYTES || (any.field == DOUBLE && !isfinite(tide_value(any.number))))
             tide_json_string(&w->json, tide_buf_view(&text));
         else
             tide_json_raw(&w->json, tide_buf_view(&text));
@@ -214,24 +218,11 @@ static void write_value(struct writer *w, struct tide_slice record)
     }
 }
 
-/* Appends JSON text with <, > and & escaped, as Go does by default. They occur only in strings. */
-static void add_html_safe(struct tide_slice json, struct tide_buf *out)
-{
-    for (size_t i = 0; i < json.len; i++) {
-        const uint8_t c = json.ptr[i];
-
-        if (c == '<' || c == '>' || c == '&')
-            tide_buf_printf(out, "\\u%04x", c);
-        else
-            tide_buf_byte(out, c);
-    }
-}
-
 enum tide_err tide__otlp_value(struct tide_slice record, size_t bytes_max, struct tide_arena *arena,
                                struct tide_slice *out, const char **why)
 {
-    struct tide_buf json = {0}, text = {0};
-    struct writer w = {.json = tide_json(&json), .bytes_max = bytes_max};
+    struct tide_buf text = {0};
+    struct writer w = {.json = tide_json(&text), .bytes_max = bytes_max};
     struct any any;
 
     w.fault = read_any(record, &any);
@@ -241,20 +232,16 @@ enum tide_err tide__otlp_value(struct tide_slice record, size_t bytes_max, struc
         *out = any.bytes;
         return TIDE_OK;
     }
-    if (w.fault == NULL && (any.field == LIST || any.field == MAP)) {
+    if (w.fault == NULL && (any.field == LIST || any.field == MAP))
         write_value(&w, record);
-        add_html_safe(tide_buf_view(&json), &text);
-    } else if (w.fault == NULL) {
+    else if (w.fault == NULL)
         add_scalar(&any, &text);
-    }
     *out = tide_arena_copy(arena, tide_buf_view(&text));
     *why = w.fault;
-    if (json.failed || text.failed || (text.len > 0 && out->ptr == NULL)) {
-        tide_buf_deinit(&json);
+    if (text.failed || (text.len > 0 && out->ptr == NULL)) {
         tide_buf_deinit(&text);
         return TIDE_ERR_NO_MEMORY;
     }
-    tide_buf_deinit(&json);
     tide_buf_deinit(&text);
     return w.fault == NULL ? TIDE_OK : TIDE_ERR_INVALID;
 }

@@ -252,7 +252,7 @@ static int by_value(const void *a, const void *b)
            (tide_value(x->bits) < tide_value(y->bits));
 }
 
-/* Gives a bucket the exemplars, which are sorted, from *at up to its bound. */
+/* Gives a bucket the exemplars, which are sorted by value, from *at up to its bound. */
 static void take_exemplars(const struct tide_otlp_reader *r, size_t count, double bound, size_t *at,
                            struct tide_otlp_sample *sample)
 {
@@ -262,6 +262,8 @@ static void take_exemplars(const struct tide_otlp_reader *r, size_t count, doubl
         (*at)++;
     sample->exemplar_count = *at - first;
     sample->exemplars = *at > first ? &r->exemplars[first] : NULL;
+    if (*at > first)
+        tide_sort(&r->exemplars[first], *at - first, sizeof(*r->exemplars), tide_exemplar_cmp);
 }
 
 /* Passes on the buckets of a histogram, which count what is at or below their bound. Each exemplar
@@ -386,6 +388,9 @@ static struct tide_otlp_sample sample_of(const struct tide_otlp_reader *r,
         .bits = (p->flags & NO_RECORDED_VALUE) != 0 ? TIDE_STALE_BITS : p->value};
 
     sample.series.key.hi ^= data->metric.key.hi;
+    if (data->is_delta)
+        sample.delta_id = (uint32_t)tide_hash64(
+            attributes, tide_hash64(data->metric.name, r->origin ^ p->start_ns) ^ p->time_ns);
     if (data->metric.kind != TIDE_KIND_GAUGE)
         sample.start_ms = (int64_t)(p->start_ns / NS_PER_MS);
     return sample;
@@ -441,6 +446,8 @@ enum tide_err tide__otlp_point(struct tide_otlp_reader *r, const struct metric_d
     if (err == TIDE_OK && p.has_exemplars && data->kind != GAUGE) {
         err = tide__otlp_exemplars(r, record, layouts[data->kind].exemplars, &sample.exemplar_count,
                                    why);
+        /* A series accepts them in this order. SDKs send them in that of their reservoirs. */
+        tide_sort(r->exemplars, sample.exemplar_count, sizeof(*r->exemplars), tide_exemplar_cmp);
         sample.exemplars = r->exemplars;
     }
     if (err != TIDE_OK)

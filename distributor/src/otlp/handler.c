@@ -121,32 +121,21 @@ static enum tide_err count_dropped(struct tide__write_outcome *outcome,
     return err;
 }
 
-/* Adds a series with its labels, because the cache does not know its key. Native histograms are
- * also looked up by identity, because stage_sample() has to know whether they are new. Errors as
- * for tide__stager_add_series(). */
+/* Adds a series with its labels, because the cache does not know its key. Errors as for
+ * tide__stager_add_series(). */
 static enum tide_err add_series(struct tide__otlp_stage *otlp,
                                 const struct tide_otlp_sample *sample, uint32_t *shard,
                                 uint32_t *ref, struct tide_diag *diag)
 {
     struct tide__stager *s = otlp->s;
-    struct tide_hash128 identity, key;
+    struct tide_hash128 identity;
     struct tide_labels labels;
     enum tide_err err = tide_otlp_labels(otlp->reader, &sample->series, &labels, diag);
 
     if (err != TIDE_OK)
         return err;
     identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
-    key = tide__stager_key(s, identity);
-    if (sample->histogram != NULL && !s->body->with_labels &&
-        tide__stager_cached(s, key, shard, ref)) {
-        err = tide__stager_known(*ref);
-        if (err == TIDE_OK)
-            tide__stager_stored(tide__stager_stage(s, *shard), sample->series.key, *ref);
-        return count_dropped(s->outcome, sample, err);
-    }
     err = tide__stager_add_series(s, sample->series.key, identity, labels, shard, ref, diag);
-    if (err == TIDE_OK && sample->histogram != NULL)
-        tide__stager_stored(tide__stager_stage(s, *shard), key, *ref);
     return count_dropped(s->outcome, sample, err);
 }
 
@@ -196,9 +185,10 @@ static void add_sample(struct tide__stager *s, const struct tide_otlp_sample *sa
     struct tide_push_builder *builder = &stage->builder;
     const size_t before = builder->histograms.len;
     const bool has_start =
-        sample->start_ms != 0 &&
-        tide__stager_has_start(s, sample->point, sample->ts_ms, sample->start_ms);
+        sample->start_ms != 0 && tide__stager_has_start(s, sample->point, sample->start_ms);
 
+    if (sample->is_delta)
+        tide_push_delta_id(builder, sample->histogram != NULL, sample->delta_id);
     if (sample->histogram == NULL) {
         tide_push_add_sample(builder, ref, sample->ts_ms, sample->bits);
         if (has_start)
@@ -228,10 +218,7 @@ static enum tide_err stage_sample(struct tide__otlp_stage *otlp,
     stage = tide__stager_stage(s, shard);
     add_sample(s, sample, stage, ref);
     err = tide__stager_fits(s, stage);
-    /* Prometheus 3.5 stores no exemplar that comes with the first native histogram of a series. */
-    if (err != TIDE_OK || (sample->histogram != NULL && (ref & TIDE_PUSH_NEW) != 0))
-        return err;
-    return stage_exemplars(s, sample, stage, ref);
+    return err == TIDE_OK ? stage_exemplars(s, sample, stage, ref) : err;
 }
 
 /* Stages the samples whose cache lines have been prefetched. */

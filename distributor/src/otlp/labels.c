@@ -610,8 +610,17 @@ static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_sli
         attributes.count = 0;
     else if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; i < 2; i++)
-        chars += ids[i].value.len > 0 ? ids[i].name.len + ids[i].value.len : 0;
+    for (size_t i = 0; i < 2; i++) {
+        size_t kept = 0;
+
+        if (ids[i].value.len == 0)
+            continue;
+        chars += ids[i].name.len + ids[i].value.len;
+        for (size_t k = 0; k < attributes.count; k++) /* An id replaces an attribute of its name. */
+            if (!tide_slice_eq(attributes.items[k].name, ids[i].name))
+                attributes.items[kept++] = attributes.items[k];
+        attributes.count = kept;
+    }
     for (size_t i = 0; i < attributes.count; i++)
         chars +=
             tide_utf8_count(attributes.items[i].name) + tide_utf8_count(attributes.items[i].value);
@@ -625,12 +634,11 @@ static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_sli
             tide_slice_is_utf8(attributes.items[i].name) &&
             tide_slice_is_utf8(attributes.items[i].value))
             pairs[count++] = attributes.items[i];
-    *out = (struct tide_labels){pairs, count};
     for (size_t i = 0; i < 2; i++)
-        if (ids[i].value.len > 0 && tide_labels_get(*out, ids[i].name).len == 0)
+        if (ids[i].value.len > 0)
             pairs[count++] = ids[i];
     tide_labels_sort(pairs, count);
-    out->count = count;
+    *out = (struct tide_labels){pairs, count};
     return TIDE_OK;
 }
 

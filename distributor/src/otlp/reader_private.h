@@ -11,6 +11,7 @@
 struct resource {
     struct tide_slice record; /* The wire bytes of the Resource. */
     struct tide_hash128 key;
+    uint64_t hash;     /* Of the record, without a seed. */
     int64_t *times_ms; /* The times of its data points, in any order. */
     size_t time_count;
     size_t time_capacity;
@@ -69,6 +70,8 @@ struct tide_otlp_reader {
     uint32_t samples; /* Passed on so far. */
 
     struct resource resource;
+    /* A hash of the current resource and scope. Unlike keys, it is the same in all processes. */
+    uint64_t origin;
     /* For labels. */
     struct tide_arena *arena;
     struct tide_label *attributes;

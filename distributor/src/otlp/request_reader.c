@@ -231,11 +231,16 @@ static enum tide_err read_scope(struct tide_otlp_reader *r, struct tide_slice re
 {
     struct tide_otlp_metric scope = {.key = r->resource.key};
     struct tide_wire m = tide_wire_of(record);
+    struct tide_slice own = {0};
     const char *why;
     enum tide_err err = TIDE_OK;
 
+    if (!find_field(m, 1, &own, &why))
+        return malformed(why, diag);
+    r->origin = tide_hash64(own, r->resource.hash);
     if (r->options->promote_scope) {
-        if (!find_field(m, 1, &scope.scope, &why) || !find_field(m, 3, &scope.schema_url, &why))
+        scope.scope = own;
+        if (!find_field(m, 3, &scope.schema_url, &why))
             return malformed(why, diag);
         scope.key = tide_hash128(scope.scope, tide_hash64(scope.schema_url, r->resource.key.lo));
         scope.key.hi ^= r->resource.key.hi;
@@ -286,6 +291,7 @@ static enum tide_err read_resource_metrics(struct tide_otlp_reader *r, struct ti
     if (!find_field(m, 1, &resource->record, &why))
         return malformed(why, diag);
     resource->key = tide_hash128(resource->record, r->seed);
+    resource->hash = tide_hash64(resource->record, 0);
     for (struct tide_slice scope; err == TIDE_OK && tide_wire_next(&m, 2, &scope);)
         err = read_scope(r, scope, diag);
     if (m.why != NULL)

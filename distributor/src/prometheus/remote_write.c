@@ -145,7 +145,7 @@ static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_
         TIDE_ASSERT(stage != NULL);
         before = stage->builder.histograms.len;
         tide_push_add_histogram(&stage->builder, ref, ts_ms, &histogram);
-        if (tide__stager_has_start(s, item->index, ts_ms, start_ms))
+        if (tide__stager_has_start(s, item->index, start_ms))
             tide_push_histogram_start(&stage->builder, start_ms);
         tide_buf_add(&stage->histogram_items, &item->index, sizeof(item->index));
         s->staged_bytes += stage->builder.histograms.len - before;
@@ -215,8 +215,7 @@ static enum tide_err stage_points(struct tide__stager *s, const struct tide_writ
         if (rejects_time(s, item, item->samples[i].ts_ms))
             continue;
         tide_push_add_sample(&stage->builder, ref, item->samples[i].ts_ms, item->samples[i].bits);
-        if (item->starts_ms != NULL &&
-            tide__stager_has_start(s, item->index, item->samples[i].ts_ms, item->starts_ms[i]))
+        if (item->starts_ms != NULL && tide__stager_has_start(s, item->index, item->starts_ms[i]))
             tide_push_start(&stage->builder, item->starts_ms[i]);
         tide_buf_add(&stage->items, &item->index, sizeof(item->index));
     }

@@ -357,16 +357,15 @@ enum tide_err tide__stager_fits(struct tide__stager *s, const struct tide__shard
                          "than a shard accepts at once: send fewer in one request");
 }
 
-bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_ms, int64_t start_ms)
+bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t start_ms)
 {
     if (start_ms == 0)
         return false;
-    if (start_ms <= ts_ms && !tide_downsample_is_count(start_ms))
+    if (!tide_downsample_is_count(start_ms))
         return true;
     s->outcome->client_errors.counts[TIDE__CLIENT_ERROR_START_INVALID]++;
     tide_diag_set(&s->outcome->client_errors.first,
-                  "series %u: the start timestamp of a sample is after the sample, or out of range",
-                  index);
+                  "series %u: the start timestamp of a sample is out of range", index);
     return false;
 }
 

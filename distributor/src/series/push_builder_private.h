@@ -123,8 +123,7 @@ TIDE_CHECK_RESULT enum tide_err tide__stager_metadata(struct tide__stager *s,
 /* Returns whether a sample has a start timestamp that can be stored. 0 means that it has none, and
  * the earliest of all times mean something else in downsampled blocks. index is the place of its
  * series in the body. */
-bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_ms,
-                            int64_t start_ms);
+bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t start_ms);
 
 /* Rejects and counts a sample whose timestamp is in the wrong unit, and returns true then with the
  * reason in `why`. Call it only for times that are not tide__time_is_ordinary(). unit_ns is the

@@ -106,9 +106,7 @@ static int compare_exemplars(const void *a, const void *b)
     const struct tide_series_exemplar *x = a, *y = b;
     const int order = tide_labels_cmp(x->series, y->series);
 
-    return order != 0
-               ? order
-               : (x->exemplar.ts_ms > y->exemplar.ts_ms) - (x->exemplar.ts_ms < y->exemplar.ts_ms);
+    return order != 0 ? order : tide_exemplar_cmp(&x->exemplar, &y->exemplar);
 }
 
 static void write_exemplar(struct tide_json *json, const struct tide_exemplar *exemplar)

@@ -16,6 +16,7 @@ from .state import (
     Mismatch,
     Series,
     buckets_of,
+    increase_of,
     text_of,
 )
 from .system import patiently
@@ -30,6 +31,8 @@ AGGREGATES = [
     (GAUGE, "max_over_time(%s[1d])", max),
     (HISTOGRAM, "count_over_time(%s[1d])", len),
     (HISTOGRAM, "histogram_count(sum_over_time(%s[1d]))", sum),
+    # No day has a sample in its last minutes, so the anchor is the first one of the same day.
+    (HISTOGRAM, "histogram_count(increase(%s[1d] anchored))", increase_of),
 ]
 
 
@@ -103,7 +106,7 @@ def compare_aggregates(system, data):
         required = {}
         for series, samples in data.samples.items():
             days = {}
-            for ms, value in samples.items():
+            for ms, value in sorted(samples.items()):
                 days.setdefault(-(-ms // DAY) * DAY, []).append(value)
             for number, (name, _, aggregate) in enumerate(AGGREGATES):
                 if series[:2] == (tenant, name):

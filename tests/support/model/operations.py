@@ -220,15 +220,15 @@ def send_deltas(system, points):
     return protocols.otlp_protobuf(system, DELTA_SERIES, points, {}, delta=True)
 
 
-def add_deltas(system, model, changes, reverse):
+def add_deltas(system, model, changes, reverse, copies=1):
     streams = model.streams
     points = [(LIVE + (streams.delta_points + n) * 2 * SECOND, float(change)) for n, change in enumerate(changes)]
     streams.delta_points += len(points)
-    streams.delta_request = sorted(points, reverse=reverse)
+    streams.delta_request = sorted(points * copies, reverse=reverse)
     stored(send_deltas(system, streams.delta_request))
     sums = model.data.samples.setdefault(DELTA_SERIES, {})
     for ms, change in points:
-        sums[ms] = (sums[max(sums)] if sums else 0) + change
+        sums[ms] = (sums[max(sums)] if sums else 0) + change * copies
 
 
 @operation(4, changes=[(5,), (-2,), (3, 1, 4)])
@@ -239,6 +239,12 @@ def delta(system, model, changes):
 @operation(1, changes=[(1, 2), (7, -1, 3)])
 def delta_newest_first(system, model, changes):
     add_deltas(system, model, changes, reverse=True)
+
+
+@operation(1, changes=[(1,), (2, 2)], copies=[2, 20])
+def delta_equal_points(system, model, changes, copies):
+    """Equal points of one request are no retries of each other."""
+    add_deltas(system, model, changes, reverse=False, copies=copies)
 
 
 @operation(2)

@@ -44,7 +44,11 @@ def remote_write_2(system, series, samples, labels, exemplars=(), metadata=None)
 
 
 def histograms_of(samples):
-    return [histogram(ms, int(count), 2 * count, positive=[(1, buckets_of(count))]) for ms, count in samples]
+    """Their reset hints have nothing to do with their neighbours, as in the results of a rule."""
+    return [
+        histogram(ms, int(count), 2 * count, positive=[(1, buckets_of(count))], reset=int(count) % 3)
+        for ms, count in samples
+    ]
 
 
 def histograms_1(system, series, samples, labels):

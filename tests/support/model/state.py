@@ -3,6 +3,7 @@ milliseconds since 1970."""
 import collections
 import copy
 import dataclasses
+import itertools
 
 SECOND, MINUTE, HOUR, DAY = 1000, 60000, 3600000, 86400000
 BLOCK_RANGE = 14 * DAY
@@ -209,6 +210,15 @@ def value_at(series, ms):
 
 
 def buckets_of(count):
-    """Returns the counts of a native histogram's buckets in schema 0, from (1, 2] on. The bucket layout changes from
-    sample to sample."""
-    return [0] * (int(count) % 3) + [int(count) // 2, int(count) - int(count) // 2]
+    """Returns the counts of a native histogram's buckets in schema 0, from (1, 2] on. The bucket layout changes every
+    few samples, which is a counter reset although the count grows."""
+    return [0] * (int(count) // 30) + [int(count) // 2, int(count) - int(count) // 2]
+
+
+def increase_of(counts):
+    """Returns how many observations consecutive histograms have added to the first of them."""
+    total = 0
+    for before, count in zip(counts, counts[1:]):
+        buckets = itertools.zip_longest(buckets_of(before), buckets_of(count), fillvalue=0)
+        total += count if any(new < old for old, new in buckets) else count - before
+    return total

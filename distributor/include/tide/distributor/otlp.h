@@ -67,8 +67,9 @@ struct tide_otlp_series {
 /* A sample of a series. */
 struct tide_otlp_sample {
     struct tide_otlp_series series;
-    uint32_t point; /* Index of its data point in the body. */
-    bool is_delta;  /* The shard must add it to the sum so far. */
+    uint32_t point;    /* Index of its data point in the body. */
+    bool is_delta;     /* The shard must add it to the sum so far. */
+    uint32_t delta_id; /* See tide_push_delta_id(). */
     int64_t ts_ms;
     int64_t start_ms; /* Since when it has been counted; 0: unknown. */
     uint64_t bits;

@@ -56,7 +56,7 @@ static enum tide_err add(struct tide_exemplars *store, uint32_t n, const char *t
 
     snprintf(number, sizeof(number), "%u", n);
     series[1].value = tide_slice_str(number);
-    return tide_exemplars_add(store, (struct tide_labels){series, 2}, &e);
+    return tide_exemplars_add(store, (struct tide_labels){series, 2}, &e, false);
 }
 
 static struct tide_slice number_of(const struct tide_series_exemplars *item)

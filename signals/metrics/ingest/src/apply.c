@@ -153,7 +153,7 @@ static enum tide_err apply_exemplars(struct tenant *tenant, const struct tide_pu
         if (err == TIDE_OK)
             err = known;
         if (err == TIDE_OK)
-            err = tide_exemplars_add(store, series, exemplar);
+            err = tide_exemplars_add(store, series, exemplar, push->has_rules_0_2);
         if (err == TIDE_ERR_NO_MEMORY)
             known = err;
         else if (err != TIDE_OK)

@@ -4,9 +4,14 @@
  *
  * Only a delta that is newer than the sum is added. An older one is either a retry, which must
  * count once, or out of order, which must be reported to its sender. The samples do not distinguish
- * these cases, and may be in blocks. So each series remembers its last deltas. */
+ * these cases, and may be in blocks. So each series remembers its last deltas.
+ *
+ * From format level 7 on, a series may get several deltas for one millisecond. Those of one push
+ * are a group, which gives one sample and is remembered as one. A further group of that millisecond
+ * is stored 1 ms after the sum, because samples do not change. */
 #include "ingest_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -22,10 +27,10 @@ TIDE_COUNTER(repeated_deltas, "tide_ingester_delta_points_deduplicated_total", "
  * 160 positive and 160 negative ones. */
 #define SUM_BUCKETS_MAX 640u
 
-/* Identifies a delta that was added. */
+/* Identifies a group of deltas that was added. */
 struct fingerprint {
     uint32_t time; /* The low bits of its timestamp. */
-    uint32_t hash; /* Of its value and its start timestamp. */
+    uint32_t hash; /* Of their values, start timestamps and ids. */
 };
 
 /* The newest sample of a series when its samples were flushed. */
@@ -106,6 +111,7 @@ static enum tide_err add_histogram(const struct tide_head_newest *last, bool goe
 struct delta {
     uint32_t ref;   /* Its series in the head. */
     uint32_t index; /* In the push. Histograms follow the floats. */
+    uint32_t id;
     int64_t ts_ms, start_ms;
     uint64_t bits;
     struct tide_slice histogram; /* Empty: it is a float. */
@@ -117,7 +123,6 @@ static enum tide_err make_sum(const struct tide_head_newest *last, const struct 
     const bool is_float = delta->histogram.len == 0;
     const bool goes_on = last->has_value && is_float == (last->histogram == NULL);
 
-    out->ts_ms = delta->ts_ms;
     out->start_ms = goes_on ? last->start_ms : delta->start_ms;
     out->bits = delta->bits;
     out->histogram = delta->histogram;
@@ -126,6 +131,38 @@ static enum tide_err make_sum(const struct tide_head_newest *last, const struct 
         return add_histogram(last, goes_on, delta->start_ms, out);
     add_float(last, goes_on, out);
     return TIDE_OK;
+}
+
+/* Deltas of one push, series and millisecond. */
+struct group {
+    const struct delta *list;
+    size_t count;
+    struct fingerprint fingerprint;
+};
+
+/* Adds all deltas of a group to `last`, whose histogram is in the arena of the sum. */
+static enum tide_err make_group_sum(struct tide_head_newest last, const struct group *group,
+                                    struct sum *out)
+{
+    enum tide_err err = make_sum(&last, &group->list[0], out);
+
+    for (size_t i = 1; err == TIDE_OK && i < group->count; i++) {
+        struct tide_reader reader = tide_reader(out->histogram);
+        struct tide_histogram h;
+        struct tide_head_newest so_far = {.has_value = out->bits != TIDE_STALE_BITS,
+                                          .bits = out->bits,
+                                          .start_ms = out->start_ms};
+
+        tide_arena_reuse(out->arena);
+        if (out->histogram.len > 0) {
+            err = tide_histogram_decode(&reader, out->arena, &h);
+            so_far.histogram = &h;
+            so_far.has_value = err == TIDE_OK && !tide_histogram_is_stale(&h);
+        }
+        if (err == TIDE_OK)
+            err = make_sum(&so_far, &group->list[i], out);
+    }
+    return err;
 }
 
 /* ---- The sum so far ---- */
@@ -196,42 +233,62 @@ enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref)
 
 /* ---- Retries ---- */
 
-static struct fingerprint fingerprint_of(const struct delta *delta)
+static uint32_t hash_of(const struct delta *delta, uint32_t id)
 {
     uint8_t bits[sizeof(delta->bits)];
 
     for (size_t i = 0; i < sizeof(bits); i++)
         bits[i] = (uint8_t)(delta->bits >> 8 * i);
-    return (struct fingerprint){(uint32_t)delta->ts_ms,
-                                (uint32_t)tide_hash64(delta->histogram.len > 0
-                                                          ? delta->histogram
+    return (uint32_t)tide_hash64(delta->histogram.len > 0 ? delta->histogram
                                                           : (struct tide_slice){bits, sizeof(bits)},
-                                                      (uint64_t)delta->start_ms)};
+                                 (uint64_t)delta->start_ms ^ (uint64_t)id << 32);
 }
 
-/* Returns why a delta that is not newer than the sum is rejected; TIDE_OK: it is a retry.
- * deltas may be NULL. */
-static enum tide_err check_old(const struct deltas *deltas, const struct delta *delta)
+/* Returns why a group that is not newer than the sum cannot be stored at its time; TIDE_OK: it is a
+ * retry. deltas may be NULL. */
+static enum tide_err check_old(const struct deltas *deltas, const struct group *group,
+                               bool has_groups)
 {
-    const struct fingerprint own = fingerprint_of(delta);
+    /* The first attempt may have come before format level 7. */
+    const uint32_t without_id = hash_of(&group->list[0], 0);
+    enum tide_err why = TIDE_ERR_OUT_OF_ORDER;
 
-    for (size_t i = deltas == NULL ? 0 : deltas->count; i-- > 0;)
-        if (deltas->added[i].time == own.time)
-            return deltas->added[i].hash == own.hash ? TIDE_OK : TIDE_ERR_DUPLICATE_TIMESTAMP;
-    return TIDE_ERR_OUT_OF_ORDER;
+    for (size_t i = deltas == NULL ? 0 : deltas->count; i-- > 0;) {
+        if (deltas->added[i].time != group->fingerprint.time)
+            continue;
+        if (deltas->added[i].hash == group->fingerprint.hash || deltas->added[i].hash == without_id)
+            return TIDE_OK;
+        why = TIDE_ERR_DUPLICATE_TIMESTAMP;
+        if (!has_groups)
+            break;
+    }
+    return why;
 }
 
-/* Records that a delta was added. earlier: how many of its series came before it in the push. */
-static enum tide_err remember(struct series_table *table, const struct delta *delta, size_t earlier)
+/* Returns whether a group that is no known retry can be added after the sum at sum_ms: no later
+ * group has been added, and the series can remember one more of its millisecond. */
+static bool can_follow(const struct deltas *deltas, const struct group *group, int64_t sum_ms)
+{
+    return deltas != NULL && deltas->count > 0 &&
+           sum_ms - REMEMBERED_MAX + 1 < group->list[0].ts_ms &&
+           group->fingerprint.time - deltas->added[deltas->count - 1].time < REMEMBERED_MAX;
+}
+
+/* Records that a group was added. earlier: how many of its series came before it in the push. */
+static enum tide_err remember(struct series_table *table, const struct group *group, size_t earlier,
+                              bool is_shifted)
 {
     struct deltas *deltas;
     void *item;
-    const enum tide_err err = tide__series_table_add(table, delta->ref, &item);
+    const enum tide_err err = tide__series_table_add(table, group->list[0].ref, &item);
 
     if (err != TIDE_OK)
         return err;
     deltas = item;
-    if (deltas->count <= REMEMBERED_MIN + earlier && deltas->count < REMEMBERED_MAX) {
+    /* A retry of the newest millisecond would be added again if it were forgotten. */
+    if ((deltas->count <= REMEMBERED_MIN + earlier ||
+         (is_shifted && deltas->added[0].time == group->fingerprint.time)) &&
+        deltas->count < REMEMBERED_MAX) {
         struct fingerprint *added = tide_mem_alloc((deltas->count + 1) * sizeof(*added));
 
         if (added == NULL)
@@ -243,7 +300,7 @@ static enum tide_err remember(struct series_table *table, const struct delta *de
     } else {
         memmove(deltas->added, deltas->added + 1, (deltas->count - 1) * sizeof(*deltas->added));
     }
-    deltas->added[deltas->count - 1] = fingerprint_of(delta);
+    deltas->added[deltas->count - 1] = group->fingerprint;
     tide_mem_free(deltas->saved);
     deltas->saved = NULL;
     return TIDE_OK;
@@ -291,8 +348,23 @@ static struct delta *sorted_deltas(const struct tide_push *push, const struct ti
             .ts_ms = push->histogram_times_ms[i],
             .start_ms = push->histogram_starts_ms == NULL ? 0 : push->histogram_starts_ms[i],
             .histogram = push->histograms[i]};
+    for (size_t i = 0; i < push->delta_ids.len / sizeof(uint32_t); i++)
+        list[i].id = tide_load_le32(push->delta_ids.ptr + i * sizeof(uint32_t));
     tide_sort(list, count, sizeof(*list), by_series_and_time);
     return list;
+}
+
+/* Returns the group at the start of a sorted list, with at most count_max deltas. */
+static struct group group_of(const struct delta *list, size_t count_max)
+{
+    struct group group = {.list = list, .fingerprint.time = (uint32_t)list->ts_ms};
+
+    for (const struct delta *d = list;
+         group.count < count_max && d->ref == list->ref && d->ts_ms == list->ts_ms; d++) {
+        group.fingerprint.hash += hash_of(d, d->id);
+        group.count++;
+    }
+    return group;
 }
 
 struct adding {
@@ -300,35 +372,41 @@ struct adding {
     struct tenant *tenant;
     const struct tide_head_time_range *range;
     struct sum sum;
-    size_t earlier; /* Deltas of the same series that came before in this push. */
+    bool has_groups; /* Otherwise a series gets one delta for each millisecond, as in 0.1.0. */
+    size_t earlier;  /* Groups of the same series that came before in this push. */
 };
 
-/* Adds one delta. *why: the reason to reject it, or TIDE_OK. */
-static enum tide_err add(struct adding *a, const struct delta *delta, enum tide_err *why)
+/* Adds one group. *why: the reason to reject it, or TIDE_OK. */
+static enum tide_err add(struct adding *a, const struct group *group, enum tide_err *why)
 {
+    const struct delta *delta = &group->list[0];
     struct series_table *table = &a->tenant->tables[TABLE_DELTAS];
     const struct deltas *deltas = tide__series_table_find(table, delta->ref);
     const struct tide__resolved refs = {&delta->ref, &delta->ref};
     struct tide_head_newest last;
+    bool is_old;
     enum tide_err err;
 
     tide_arena_reset(a->sum.arena);
     err = last_sum(a->tenant->head, delta->ref, deltas, a->sum.arena, &last);
     if (err != TIDE_OK)
         return err;
-    if (last.is_there && delta->ts_ms <= last.ts_ms) {
-        *why = check_old(deltas, delta);
-        tide_metric_add(&repeated_deltas, *why == TIDE_OK);
-        a->applier->duplicates += *why == TIDE_OK;
-        return TIDE_OK;
+    is_old = last.is_there && delta->ts_ms <= last.ts_ms;
+    if (is_old) {
+        *why = check_old(deltas, group, a->has_groups);
+        tide_metric_add(&repeated_deltas, *why == TIDE_OK ? (int64_t)group->count : 0);
+        a->applier->duplicates += *why == TIDE_OK ? (uint32_t)group->count : 0;
+        if (*why == TIDE_OK || !a->has_groups || !can_follow(deltas, group, last.ts_ms))
+            return TIDE_OK;
     }
-    err = make_sum(&last, delta, &a->sum);
+    err = make_group_sum(last, group, &a->sum);
+    a->sum.ts_ms = is_old ? last.ts_ms + 1 : delta->ts_ms;
     if (err == TIDE_OK)
         err = tide__append(a->applier, a->tenant, &a->sum.push, &refs, a->range);
     if (err != TIDE_OK)
         return err;
     *why = a->applier->rejects.count > 0 ? a->applier->rejects.items[0].why : TIDE_OK;
-    return *why == TIDE_OK ? remember(table, delta, a->earlier) : TIDE_OK;
+    return *why == TIDE_OK ? remember(table, group, a->earlier, is_old) : TIDE_OK;
 }
 
 enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant,
@@ -340,22 +418,25 @@ enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant
     struct adding a = {.applier = applier,
                        .tenant = tenant,
                        .range = range,
+                       .has_groups = push->has_rules_0_2,
                        .sum = {.arena = tide_arena_new(0),
                                .push = {.tenant = push->tenant, .now_ms = push->now_ms}}};
     struct tide_head_rejects rejects = {0};
     enum tide_err err = list == NULL || a.sum.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < count;) {
+        const struct group group = group_of(&list[i], a.has_groups ? count - i : 1);
         enum tide_err why = TIDE_OK;
 
         a.earlier = i > 0 && list[i - 1].ref == list[i].ref ? a.earlier + 1 : 0;
-        err = add(&a, &list[i], &why);
+        err = add(&a, &group, &why);
+        i += group.count;
         if (err != TIDE_OK || why == TIDE_OK)
             continue;
-        err = tide_mem_grow((void **)&rejects.items, &rejects.capacity, rejects.count + 1,
+        err = tide_mem_grow((void **)&rejects.items, &rejects.capacity, rejects.count + group.count,
                             sizeof(*rejects.items));
-        if (err == TIDE_OK)
-            rejects.items[rejects.count++] = (struct tide_push_reject){list[i].index, why};
+        for (size_t k = 0; err == TIDE_OK && k < group.count; k++)
+            rejects.items[rejects.count++] = (struct tide_push_reject){group.list[k].index, why};
     }
     tide_sort(rejects.items, rejects.count, sizeof(*rejects.items), by_index);
     tide_mem_free(applier->rejects.items);

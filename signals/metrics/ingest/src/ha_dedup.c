@@ -74,7 +74,7 @@ static enum tide_err decide(const struct tide__ha_push *m, uint32_t replica, uin
         return TIDE_OK;
     err = find_or_begin(m, ref, replica, &series);
     if (err == TIDE_OK && series != NULL)
-        err = tide__ha_series_take(series, replica, ts_ms, stale, taken);
+        err = tide__ha_series_take(series, replica, ts_ms, stale, m->push->has_rules_0_2, taken);
     return err;
 }
 

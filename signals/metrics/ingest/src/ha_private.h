@@ -9,7 +9,9 @@
  *
  * Older samples may be in blocks, so each series remembers the time ranges that its samples cover.
  * An out-of-order sample is taken if it is outside of these ranges and an interval away from
- * samples of other replicas, or within a range that only its own replica has written.
+ * samples of other replicas, or within a range that only its own replica has written. After a
+ * stale marker the series would be absent, so there half an interval before the next sample is
+ * enough.
  *
  * Decisions depend on the log alone, and what they need is in checkpoints. */
 #ifndef TIDE_INGEST_HA_PRIVATE_H
@@ -36,6 +38,7 @@ struct tide__ha_series_range {
     int64_t from_ms, to_ms; /* Both inclusive. */
     uint32_t first, last;   /* The replicas of these two samples. */
     bool mixed;             /* The samples are of several replicas. */
+    bool ends_stale;        /* The last sample is a stale marker. Never set below format level 7. */
 };
 
 /* A series that several replicas write. Replicas are known by a hash of their names. */
@@ -55,9 +58,11 @@ struct tide__ha_series {
 /* Begins a series for the first sample of a named replica. */
 void tide__ha_series_begin(struct tide__ha_series *m, uint32_t replica);
 void tide__ha_series_deinit(struct tide__ha_series *m);
-/* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
+/* Decides whether a sample is stored. stale: it is a stale marker. splits_ranges: such a marker
+ * ends its range, as it does from format level 7 on. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica,
-                                                     int64_t ts_ms, bool stale, bool *taken);
+                                                     int64_t ts_ms, bool stale, bool splits_ranges,
+                                                     bool *taken);
 /* Adds the time ranges that another record of the series covers. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_merge(struct tide__ha_series *m,
                                                       const struct tide__ha_series *from);

@@ -27,15 +27,16 @@ static int64_t reach_of(const struct tide__ha_series *m)
     return reach_for(c < low ? low : c > high ? high : c);
 }
 
-/* Returns whether another sample may fit between two. It uses the shortest recent distance, because
- * two gaps in a row make the median too long. */
-static bool is_gap(const struct tide__ha_series *m, int64_t from_ms, int64_t to_ms)
+/* Returns whether another sample may fit between a range and a later sample. It uses the shortest
+ * recent distance, because two gaps in a row make the median too long. */
+static bool is_gap(const struct tide__ha_series *m, const struct tide__ha_series_range *range,
+                   int64_t to_ms)
 {
     uint32_t shortest_ms = m->steps_ms[0];
 
     for (size_t i = 1; i < TIDE__HA_SERIES_STEPS; i++)
         shortest_ms = m->steps_ms[i] < shortest_ms ? m->steps_ms[i] : shortest_ms;
-    return to_ms - from_ms >= 2 * reach_for(shortest_ms);
+    return range->ends_stale || to_ms - range->to_ms >= 2 * reach_for(shortest_ms);
 }
 
 static void learn(struct tide__ha_series *m, int64_t step_ms)
@@ -88,8 +89,8 @@ struct ranges {
 static struct tide__ha_series_range joined(struct tide__ha_series_range a,
                                            struct tide__ha_series_range b)
 {
-    return (struct tide__ha_series_range){a.from_ms, b.to_ms, a.first, b.last,
-                                          a.mixed || b.mixed || a.last != b.first};
+    return (struct tide__ha_series_range){
+        a.from_ms, b.to_ms, a.first, b.last, a.mixed || b.mixed || a.last != b.first, b.ends_stale};
 }
 
 static void ranges_get(const struct tide__ha_series *m, struct ranges *out)
@@ -161,9 +162,9 @@ static enum tide_err ranges_add(struct tide__ha_series *m, size_t at,
     ranges_get(m, &r);
     memmove(&r.list[at + 1], &r.list[at], (r.count++ - at) * sizeof(*r.list));
     r.list[at] = sample;
-    if (at + 1 < r.count && !is_gap(m, sample.to_ms, r.list[at + 1].from_ms))
+    if (at + 1 < r.count && !is_gap(m, &sample, r.list[at + 1].from_ms))
         ranges_join(&r, at);
-    if (at > 0 && !is_gap(m, r.list[at - 1].to_ms, sample.from_ms))
+    if (at > 0 && !is_gap(m, &r.list[at - 1], sample.from_ms))
         ranges_join(&r, at - 1);
     return ranges_set(m, &r);
 }
@@ -183,9 +184,11 @@ static size_t range_at(const struct tide__ha_series *m, int64_t ts_ms)
 
 /* Decides about a sample that is not newer than all others. At the distance of an interval, it is
  * not visible that two replicas read a counter at different times. */
-static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
-                                       bool *taken)
+static enum tide_err take_out_of_order(struct tide__ha_series *m,
+                                       struct tide__ha_series_range sample, bool *taken)
 {
+    const uint32_t replica = sample.first;
+    const int64_t ts_ms = sample.from_ms;
     const size_t at = range_at(m, ts_ms);
     const struct tide__ha_series_range *next = at < m->older_count ? &m->older[at] : &m->newest;
     const struct tide__ha_series_range *previous = at > 0 ? &m->older[at - 1] : NULL;
@@ -197,9 +200,9 @@ static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t repli
     *taken =
         (next->first == replica || next->from_ms - ts_ms >= reach_of(m)) &&
         (previous == NULL || previous->last == replica || ts_ms - previous->to_ms >= reach_of(m));
-    if (!*taken)
-        return TIDE_OK;
-    return ranges_add(m, at, (struct tide__ha_series_range){ts_ms, ts_ms, replica, replica, false});
+    if (previous != NULL && previous->ends_stale && !sample.ends_stale)
+        *taken = *taken || next->from_ms - ts_ms >= reach_of(m) / 2;
+    return *taken ? ranges_add(m, at, sample) : TIDE_OK;
 }
 
 void tide__ha_series_begin(struct tide__ha_series *m, uint32_t replica)
@@ -218,9 +221,10 @@ void tide__ha_series_deinit(struct tide__ha_series *m)
 }
 
 enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
-                                   bool stale, bool *taken)
+                                   bool stale, bool splits_ranges, bool *taken)
 {
-    const struct tide__ha_series_range sample = {ts_ms, ts_ms, replica, replica, false};
+    const struct tide__ha_series_range sample = {ts_ms,   ts_ms, replica,
+                                                 replica, false, stale && splits_ranges};
     const int64_t last_ms = m->newest.to_ms;
 
     if (replica != m->replica)
@@ -228,7 +232,7 @@ enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica, 
     else if (ts_ms > last_ms && !m->marked)
         learn(m, ts_ms - last_ms);
     if (ts_ms <= last_ms)
-        return take_out_of_order(m, replica, ts_ms, taken);
+        return take_out_of_order(m, sample, taken);
     *taken = stale ? marker_ends(m, replica, ts_ms) : value_follows(m, replica, ts_ms);
     if (!*taken)
         return TIDE_OK;
@@ -239,7 +243,7 @@ enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica, 
     }
     m->ended = stale;
     m->marked = stale;
-    if (m->newest.last != 0 && is_gap(m, last_ms, ts_ms))
+    if (m->newest.last != 0 && is_gap(m, &m->newest, ts_ms))
         return ranges_add(m, m->older_count + 1, sample);
     m->newest = m->newest.last == 0 ? sample : joined(m->newest, sample);
     return TIDE_OK;
@@ -263,6 +267,7 @@ static void ranges_cover(struct ranges *r, struct tide__ha_series_range range)
         if (old.to_ms >= range.to_ms) {
             range.to_ms = old.to_ms;
             range.last = old.last;
+            range.ends_stale = old.ends_stale;
         }
     }
     memmove(&r->list[at + 1], &r->list[end], (r->count - end) * sizeof(*r->list));
@@ -309,6 +314,7 @@ enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, i
 
         if (range.from_ms < min_ms) {
             left.list[left.count] = range;
+            left.list[left.count].ends_stale &= range.to_ms < min_ms;
             left.list[left.count++].to_ms = range.to_ms < min_ms ? range.to_ms : min_ms - 1;
         }
         if (range.to_ms > max_ms) {
@@ -325,6 +331,7 @@ enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, i
 /* ---- Checkpoints ---- */
 
 enum { FLAG_ENDED = 1, FLAG_MARKED = 2, FLAGS_ALL = 3 };
+enum { RANGE_MIXED = 1, RANGE_ENDS_STALE = 2, RANGE_FLAGS_ALL = 3 };
 
 static void write_series(const void *item, struct tide_buf *out)
 {
@@ -344,7 +351,8 @@ static void write_series(const void *item, struct tide_buf *out)
         tide_buf_varint(out, r.list[i].to_ms);
         tide_buf_u32(out, r.list[i].first);
         tide_buf_u32(out, r.list[i].last);
-        tide_buf_byte(out, r.list[i].mixed);
+        tide_buf_byte(out, (uint8_t)((r.list[i].mixed ? RANGE_MIXED : 0u) |
+                                     (r.list[i].ends_stale ? RANGE_ENDS_STALE : 0u)));
     }
 }
 
@@ -362,12 +370,15 @@ static enum tide_err read_ranges(struct tide_reader *reader, struct tide__ha_ser
         return m->ended && m->marked ? TIDE_OK : TIDE_ERR_CORRUPT;
     for (size_t i = 0; i < r.count; i++) {
         struct tide__ha_series_range *range = &r.list[i];
+        uint8_t flags;
 
         range->from_ms = tide_get_varint(reader);
         range->to_ms = tide_get_varint(reader);
         range->first = tide_get_u32(reader);
         range->last = tide_get_u32(reader);
-        range->mixed = tide_get_kind(reader, 1) == 1;
+        flags = tide_get_kind(reader, RANGE_FLAGS_ALL);
+        range->mixed = (flags & RANGE_MIXED) != 0;
+        range->ends_stale = (flags & RANGE_ENDS_STALE) != 0;
         if (!is_time(range->from_ms) || !is_time(range->to_ms) || range->from_ms > range->to_ms ||
             range->last == 0 || (i > 0 && r.list[i - 1].to_ms >= range->from_ms))
             return TIDE_ERR_CORRUPT;

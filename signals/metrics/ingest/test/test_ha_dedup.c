@@ -16,8 +16,25 @@ static bool take(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms, bool
 {
     bool taken = false;
 
-    assert_int_equal(tide__ha_series_take(m, sender, ts_ms, stale, &taken), TIDE_OK);
+    assert_int_equal(tide__ha_series_take(m, sender, ts_ms, stale, true, &taken), TIDE_OK);
     return taken;
+}
+
+static void test_ha_dedup__a_late_value_follows_the_marker_of_a_failed_scrape(void **state)
+{
+    (void)state;
+    for (int64_t offset_ms = 5000; offset_ms < 60000; offset_ms += 5000) {
+        struct tide__ha_series m;
+
+        tide__ha_series_begin(&m, 1);
+        for (int64_t i = 0; i < 30; i++)
+            assert_true(take(&m, 1, i * 60000, i % 10 == 5));
+        /* Shortly before the next value, the counter may have been read after it. */
+        for (int64_t i = 0; i < 29; i++)
+            assert_int_equal(take(&m, 2, i * 60000 + offset_ms, false),
+                             i % 10 == 5 && offset_ms <= 30000);
+        tide__ha_series_deinit(&m);
+    }
 }
 
 /* ---- Simulated senders ---- */
@@ -329,6 +346,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_ha_dedup__one_in_trouble_leaves_no_trace),
         cmocka_unit_test(test_ha_dedup__a_marker_ends_the_series_when_all_say_so),
+        cmocka_unit_test(test_ha_dedup__a_late_value_follows_the_marker_of_a_failed_scrape),
         cmocka_unit_test(test_ha_dedup__a_lone_sender_loses_nothing),
         cmocka_unit_test(test_ha_dedup__a_backfill_fills_every_gap),
         cmocka_unit_test(test_ha_dedup__an_import_of_the_past_loses_nothing),

@@ -18,8 +18,9 @@ enum {
     PART_METADATA = 8,
     PART_HISTOGRAMS = 16,
     PART_STARTS = 32,
-    PARTS_ALL =
-        PART_SERIES | PART_SAMPLES | PART_EXEMPLARS | PART_METADATA | PART_HISTOGRAMS | PART_STARTS,
+    PART_RULES_0_2 = 128, /* From format level 7 on. In a push of deltas, it has their ids. */
+    PARTS_ALL = PART_SERIES | PART_SAMPLES | PART_EXEMPLARS | PART_METADATA | PART_HISTOGRAMS |
+                PART_STARTS | PART_RULES_0_2,
     PART_HA_REPLICAS = 64 /* Only in kind TIDE_PUSH_HA_REPLICAS. */
 };
 
@@ -103,6 +104,11 @@ void tide_push_histogram_start(struct tide_push_builder *b, int64_t start_ms)
     start_set(&b->histogram_starts, b->histogram_count, start_ms);
 }
 
+void tide_push_delta_id(struct tide_push_builder *b, bool is_histogram, uint32_t id)
+{
+    tide_buf_u32(&b->delta_ids[is_histogram], id);
+}
+
 void tide_push_add_exemplar(struct tide_push_builder *b, uint32_t ref,
                             const struct tide_exemplar *e)
 {
@@ -165,7 +171,8 @@ bool tide_push_builder_fits(const struct tide_push_builder *b)
 {
     const size_t encoded =
         b->series.len + b->refs.len + b->values.len + b->histogram_refs.len + b->histograms.len +
-        b->exemplars.len + b->ha_replicas.len + b->states.len +
+        b->exemplars.len + b->ha_replicas.len + b->states.len + b->delta_ids[0].len +
+        b->delta_ids[1].len +
         b->metadata.len; /* Timestamps are not included: their size is known after encoding. */
     const size_t decoded = b->decoded_bytes + b->refs.len + b->times.len + b->values.len +
                            b->histogram_refs.len + b->histogram_times.len +
@@ -187,6 +194,8 @@ void tide_push_builder_reset(struct tide_push_builder *b)
     tide_buf_reset(&b->histogram_times);
     tide_buf_reset(&b->histogram_starts);
     tide_buf_reset(&b->histograms);
+    tide_buf_reset(&b->delta_ids[0]);
+    tide_buf_reset(&b->delta_ids[1]);
     tide_buf_reset(&b->exemplars);
     tide_buf_reset(&b->metadata);
     tide_buf_reset(&b->ha_replicas);
@@ -211,6 +220,8 @@ void tide_push_builder_deinit(struct tide_push_builder *b)
     tide_buf_deinit(&b->histogram_times);
     tide_buf_deinit(&b->histogram_starts);
     tide_buf_deinit(&b->histograms);
+    tide_buf_deinit(&b->delta_ids[0]);
+    tide_buf_deinit(&b->delta_ids[1]);
     tide_buf_deinit(&b->exemplars);
     tide_buf_deinit(&b->metadata);
     tide_buf_deinit(&b->ha_replicas);
@@ -242,6 +253,9 @@ static uint8_t parts_of(const struct tide_push_builder *b)
     parts |= b->histogram_count > 0 ? PART_HISTOGRAMS : 0u;
     parts |= has_starts(b) ? PART_STARTS : 0u;
     parts |= b->ha_replica_count > 0 ? PART_HA_REPLICAS : 0u;
+    if (tide_format() >= TIDE_FORMAT_0_2 &&
+        (b->deltas || (parts & (PART_EXEMPLARS | PART_HA_REPLICAS)) != 0))
+        parts |= PART_RULES_0_2;
     return (uint8_t)parts;
 }
 
@@ -290,12 +304,14 @@ static uint8_t kind_of(const struct tide_push_builder *b)
 enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_slice tenant,
                                int64_t now_ms, struct tide_buf *out)
 {
+    const uint8_t parts = parts_of(b);
     size_t start = out->len;
 
     if (b->series.failed || b->refs.failed || b->times.failed || b->values.failed ||
         b->histogram_refs.failed || b->histogram_times.failed || b->histograms.failed ||
         b->starts.failed || b->histogram_starts.failed || b->exemplars.failed ||
-        b->metadata.failed || b->ha_replicas.failed || b->states.failed)
+        b->metadata.failed || b->ha_replicas.failed || b->states.failed || b->delta_ids[0].failed ||
+        b->delta_ids[1].failed)
         return TIDE_ERR_NO_MEMORY;
     if (!tide_push_builder_fits(b))
         return TIDE_ERR_TOO_LARGE;
@@ -305,7 +321,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
                                   b->metadata.len) == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide_buf_byte(out, kind_of(b));
-    tide_buf_byte(out, parts_of(b));
+    tide_buf_byte(out, parts);
     tide_buf_bytes(out, tenant);
     tide_buf_varint(out, now_ms);
     encode_packed(out, b->series_count, &b->series);
@@ -331,6 +347,11 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     encode_packed(out, b->ha_replica_count, &b->ha_replicas);
     if (b->rule_range != NULL)
         encode_rule_range(b->rule_range, out);
+    if (kind_of(b) == TIDE_PUSH_DELTAS && (parts & PART_RULES_0_2) != 0) {
+        tide_buf_uvarint(out, b->delta_ids[0].len + b->delta_ids[1].len);
+        tide_buf_slice(out, tide_buf_view(&b->delta_ids[0]));
+        tide_buf_slice(out, tide_buf_view(&b->delta_ids[1]));
+    }
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
     if (out->len - start > TIDE_PUSH_BYTES_MAX) {
@@ -592,6 +613,15 @@ static enum tide_err decode_rule_range(struct tide_reader *r, struct tide_arena 
                                                                                : tide_get_ok(r);
 }
 
+static enum tide_err decode_delta_ids(struct tide_reader *r, struct tide_push *out)
+{
+    const size_t bytes = ((size_t)out->sample_count + out->histogram_count) * sizeof(uint32_t);
+
+    out->delta_ids = tide_get_bytes(r);
+    return out->delta_ids.len == 0 || out->delta_ids.len == bytes ? tide_get_ok(r)
+                                                                  : TIDE_ERR_CORRUPT;
+}
+
 uint8_t tide_push_kind_last(void)
 {
     return tide_format_supported() > TIDE_FORMAT_LAST ? KIND_NEXT : TIDE_PUSH_KIND_LAST;
@@ -643,6 +673,7 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     push.replaces =
         push.raises || bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_RULE_RANGE;
     push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RULE_RESULTS;
+    push.has_rules_0_2 = (parts & PART_RULES_0_2) != 0;
     push.tenant = tide_get_bytes(&r);
     push.now_ms = tide_get_varint(&r);
     err = tide_get_ok(&r);
@@ -666,6 +697,8 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
         err = decode_ha_replicas(&r, arena, &push);
     if (err == TIDE_OK && bytes.ptr[0] == TIDE_PUSH_RULE_RANGE)
         err = decode_rule_range(&r, arena, &push);
+    if (err == TIDE_OK && push.deltas && push.has_rules_0_2)
+        err = decode_delta_ids(&r, &push);
     if (err == TIDE_OK)
         err = tide_get_end(&r);
     if (err == TIDE_OK)

@@ -131,7 +131,8 @@ static enum tide_err insert(struct tide_exemplars *store, struct tide__exemplar_
 }
 
 static enum tide_err add_locked(struct tide_exemplars *store, struct tide_labels labels,
-                                int64_t ts_ms, uint64_t bits, struct tide_slice packed)
+                                int64_t ts_ms, uint64_t bits, struct tide_slice packed,
+                                bool shares_time)
 {
     struct tide__exemplar_series *series = tide__exemplar_series_find(&store->table, labels);
     const struct entry *last = series == NULL ? NULL : &store->ring[series->newest];
@@ -141,14 +142,17 @@ static enum tide_err add_locked(struct tide_exemplars *store, struct tide_labels
     if (last != NULL && ts_ms == last->ts_ms) {
         const struct tide_slice exists = {last->labels, last->labels_bytes};
 
-        return bits == last->bits && tide_slice_eq(exists, packed) ? TIDE_OK
-                                                                   : TIDE_ERR_DUPLICATE_TIMESTAMP;
+        if (bits == last->bits && tide_slice_eq(exists, packed))
+            return TIDE_OK;
+        if (!shares_time || !(bits == last->bits ? tide_slice_cmp(packed, exists) > 0
+                                                 : tide_value(bits) > tide_value(last->bits)))
+            return TIDE_ERR_DUPLICATE_TIMESTAMP;
     }
     return insert(store, series, labels, ts_ms, bits, packed);
 }
 
 enum tide_err tide_exemplars_add(struct tide_exemplars *store, struct tide_labels series,
-                                 const struct tide_exemplar *exemplar)
+                                 const struct tide_exemplar *exemplar, bool shares_time)
 {
     struct tide_buf packed = {0};
     size_t bytes = 0;
@@ -162,7 +166,8 @@ enum tide_err tide_exemplars_add(struct tide_exemplars *store, struct tide_label
     err = tide_buf_ok(&packed);
     if (err == TIDE_OK) {
         pthread_mutex_lock(&store->lock);
-        err = add_locked(store, series, exemplar->ts_ms, exemplar->bits, tide_buf_view(&packed));
+        err = add_locked(store, series, exemplar->ts_ms, exemplar->bits, tide_buf_view(&packed),
+                         shares_time);
         pthread_mutex_unlock(&store->lock);
     }
     tide_buf_deinit(&packed);
@@ -184,7 +189,7 @@ enum tide_err tide_exemplars_copy(const struct tide_exemplars *from,
         err = tide__exemplar_series_labels(entry->series, arena, &series);
         if (err == TIDE_OK && keeps(context, series))
             err = add_locked(to, series, entry->ts_ms, entry->bits,
-                             (struct tide_slice){entry->labels, entry->labels_bytes});
+                             (struct tide_slice){entry->labels, entry->labels_bytes}, true);
     }
     tide_arena_free(arena);
     return err;
@@ -514,7 +519,7 @@ static enum tide_err restore_one(struct tide_exemplars *store, struct tide_reade
     if (err == TIDE_OK && pairs.rest.len > 0)
         err = TIDE_ERR_CORRUPT;
     if (err == TIDE_OK)
-        err = add_locked(store, series[number], (int64_t)ts, bits, packed);
+        err = add_locked(store, series[number], (int64_t)ts, bits, packed, true);
     return err == TIDE_OK || err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_CORRUPT;
 }
 

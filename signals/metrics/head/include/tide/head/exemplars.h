@@ -22,13 +22,15 @@ TIDE_CHECK_RESULT enum tide_err tide_exemplars_new(uint32_t count_max, struct ti
 void tide_exemplars_free(struct tide_exemplars *store); /* NULL is allowed. */
 
 /* Adds an exemplar to the series with these labels. Repeating the newest exemplar of the series has
- * no effect.
+ * no effect. With shares_time, exemplars may have one timestamp if they come in the order of their
+ * values and then of their labels. The order keeps a retry from adding them again.
  * Errors: TIDE_ERR_TOO_OLD, the series has a newer exemplar; TIDE_ERR_DUPLICATE_TIMESTAMP, the
  * series has another exemplar with this timestamp; TIDE_ERR_TOO_LARGE, the labels are too long;
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_exemplars_add(struct tide_exemplars *store,
                                                    struct tide_labels series,
-                                                   const struct tide_exemplar *exemplar);
+                                                   const struct tide_exemplar *exemplar,
+                                                   bool shares_time);
 /* Deletes the exemplars with mint_ms <= ts <= maxt_ms of all series that satisfy the matchers.
  * Without matchers, these are all series. Errors: TIDE_ERR_NO_MEMORY, and nothing is deleted. */
 TIDE_CHECK_RESULT enum tide_err tide_exemplars_delete(struct tide_exemplars *store,

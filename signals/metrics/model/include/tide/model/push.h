@@ -87,7 +87,8 @@ struct tide_push_builder {
     struct tide_buf histogram_starts; /* Works like starts. */
     struct tide_buf histograms;       /* Encoded one after the other. */
     uint32_t histogram_count;
-    struct tide_buf exemplars; /* Packed. */
+    struct tide_buf delta_ids[2]; /* Packed: those of the samples, and of the histograms. */
+    struct tide_buf exemplars;    /* Packed. */
     uint32_t exemplar_count;
     struct tide_buf metadata; /* Packed. */
     uint32_t metadata_count;
@@ -131,6 +132,10 @@ void tide_push_add_histogram(struct tide_push_builder *b, uint32_t ref, int64_t 
  * counter started. Must not be 0. */
 void tide_push_start(struct tide_push_builder *b, int64_t start_ms);
 void tide_push_histogram_start(struct tide_push_builder *b, int64_t start_ms);
+/* Adds the id of the next delta: a hash of what distinguishes its data point from others of the
+ * same series and millisecond, such as nanoseconds and dropped labels. A retry must have the same
+ * id. Call it for all deltas of a push, or for none; then all ids are 0. */
+void tide_push_delta_id(struct tide_push_builder *b, bool is_histogram, uint32_t id);
 void tide_push_add_exemplar(struct tide_push_builder *b, uint32_t ref,
                             const struct tide_exemplar *e);
 void tide_push_add_metadata(struct tide_push_builder *b, const struct tide_metadata *m);
@@ -179,6 +184,10 @@ struct tide_push {
     bool raises;
     bool generated;
     const struct tide_push_rule_range *rule_range;
+    /* Deltas, exemplars and HA replicas are applied by the rules of format level 7. */
+    bool has_rules_0_2;
+    /* Little-endian uint32_t for each sample, then for each histogram; or empty. */
+    struct tide_slice delta_ids;
     int64_t now_ms;
     const struct tide_push_series *series;
     uint32_t series_count;
