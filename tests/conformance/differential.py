@@ -107,6 +107,11 @@ def probe(oracle):
     )
 
 
+def is_current(oracle):
+    """Returns whether this Prometheus is 3.16 or newer. One that is built from its Go module reports no version."""
+    return oracle.ask({"query": "integral(bare[5m])"})["status"] == "success"
+
+
 def fixed(seed, histograms):
     """Yields the queries of the catalogue at random times."""
     rng = random.Random(seed)
@@ -158,6 +163,7 @@ class Run:
         self.classes = collections.Counter()
         self.explained = collections.Counter()
         self.suspects = []  # Unexplained differences.
+        self.is_current = False  # See is_current().
 
     @staticmethod
     def answer(api, params):
@@ -184,7 +190,7 @@ class Run:
         try:
             comparison.run()
         except Difference as difference:
-            reason = known.reason(params, *answers, difference)
+            reason = known.reason(params, *answers, difference, self.is_current)
             if reason:
                 self.explains(reason)
             else:
@@ -221,7 +227,9 @@ class Run:
                 lambda query, params=params: self.fresh_answer(fresh, {**params, "query": query}),
             )
             # The result of the first Prometheus may have hidden a difference that the normal rules explain.
-            reason = known.reason(params, *answers, difference) or known.asking(params, *answers, difference, asked)
+            reason = known.reason(params, *answers, difference, self.is_current) or known.asking(
+                params, *answers, difference, self.is_current, asked
+            )
             if reason:
                 self.explains(reason)
             else:
@@ -347,7 +355,7 @@ def ask_all(run, seed, count, replay, fixed_list, remote_read, blocks):
         if blocks:
             put_into_blocks(tide, run.out)
         ours, theirs = Api(tide.port), Api(prometheus.port)
-        unsupported = probe(theirs)
+        unsupported, run.is_current = probe(theirs), is_current(theirs)
         print("not in this Prometheus: " + (", ".join(unsupported) or "nothing"), file=run.out, flush=True)
         if replay:
             with open(replay, encoding="utf-8") as f:

@@ -127,7 +127,7 @@ class Grammar:
         if "duration_arithmetic" not in self.unsupported and self.chance(0.05):
             return self.pick(("1m * 3", "(2m + 30s)", "10m / 4", "2m ^ 1", "5m % 2m", "7m - 90", "-(-2m)"))
         if "duration_functions" not in self.unsupported and self.chance(0.03):
-            return self.pick(("step()", "step() * 2", "max(step(), 2m)", "min(5m, step() * 10)"))
+            return self.pick(("step()", "step() * 2", "max_of(step(), 2m)", "min_of(5m, step() * 10)"))
         return self.pick(DURATIONS)
 
     def modifiers(self):

@@ -1,6 +1,6 @@
 """Known differences between Tidemark and Prometheus with their reasons. This list should stay short.
 
-Tidemark implements the language of Prometheus 3.14. The Prometheus that it is compared with is version 3.5 or newer, so
+Tidemark implements the language of Prometheus 3.16. The Prometheus that it is compared with is version 3.5 or newer, so
 it may lack some features."""
 import copy
 import math
@@ -22,6 +22,12 @@ NEWER = re.compile(
 
 def newer_language(query, ours, theirs, difference):
     return theirs["status"] == "error" and NEWER.search(query) and NOT_PARSED.search(theirs["error"])
+
+
+def unquoted_name(query, ours, theirs, difference):
+    return difference.kind == "only Prometheus fails" and re.search(
+        r"unexpected character[a-z ]*: '(\.|[^ -~])'", theirs["error"]
+    )
 
 
 NEWER_WARNINGS = ("sort is ineffective for range queries", "conflicting counter resets during histogram")
@@ -348,6 +354,34 @@ def deviation_of_nan(query, ours, theirs, difference, asked):
     return bool(calls)
 
 
+def differs_only_where(query, asked, names, explains):
+    """Returns whether some calls of these functions differ, and explains(our value, their value) for each point."""
+    differences = []
+    for match in re.finditer(r"\b(%s)\b" % "|".join(names), query):
+        # An aggregation may have its grouping before or after its arguments, so the parser finds the end.
+        texts = (
+            query[match.start() : end + 1]
+            for end in range(match.end(), len(query))
+            if query[end] == ")" and not re.match(r"\s*(by|without)\b", query[end + 1 :])
+        )
+        call = next((text for text in texts if asked.ours(text)["status"] == "success"), "")
+        left, right = points(nameless(asked.ours(call))), points(nameless(asked.theirs(call)))
+        if left is None or right is None or left.keys() != right.keys():
+            return False
+        differences += [(float(left[k]), float(right[k])) for k in left if not float_equal(left[k], right[k])]
+    return bool(differences) and all(explains(*values) for values in differences)
+
+
+def exact_rank(query, ours, theirs, difference, asked):
+    return differs_only_where(
+        query, asked, ("quantile", "quantile_over_time", "mad_over_time"), lambda _, b: math.isnan(b)
+    )
+
+
+def angle_overflow(query, ours, theirs, difference, asked):
+    return differs_only_where(query, asked, ("rad", "deg"), lambda a, b: math.isinf(b) and abs(a) > 1e305)
+
+
 def info_of_remote(query, ours, theirs, difference, asked):
     return (
         difference.kind == "only Prometheus fails"
@@ -401,6 +435,17 @@ def without_buckets(query, ours, theirs, difference, asked):
     )
 
 
+def totals_of_gauges(query, ours, theirs, difference, asked):
+    """Without the buckets, Prometheus finds other resets in gauge histograms. With them, it agrees."""
+    totals = rewrite.calls(query, ("histogram_count", "histogram_sum", "histogram_avg"))
+    inner = [args[-1] for _, _, _, args in totals]
+    return (
+        difference.kind in ("values", "series", "timestamps")
+        and any(re.search(r"\b(i?rate|increase|resets)\b.*\bspread\b", arg, re.S) for arg in inner)
+        and all(equal(arg, asked.ours(arg), asked.theirs(arg)) for arg in inner)
+    )
+
+
 def without_nan(histogram):
     return {tuple(b[:3]): b[3] for b in histogram.get("buckets") or [] if b[3] != "NaN"}
 
@@ -444,6 +489,7 @@ def empty_buckets(query, ours, theirs, difference, asked):
 
 RULES = (
     ("newer than 3.5: functions, fill, anchored, smoothed", newer_language),
+    ("newer than 3.5: names with dots and Unicode letters need no quotes", unquoted_name),
     ("newer than 3.5: warnings about sort in range queries and conflicting counter resets", newer_warning),
     ("newer than 3.5: last_over_time of a subquery keeps no name that is to go", last_of_subquery),
     ("newer than 3.5: names among the sides of `or`, where one is to go", name_of_either),
@@ -474,26 +520,34 @@ ASKING = (
     ("newer than 3.5: mad_over_time of NaN is NaN (#19040)", deviation_of_nan),
     ("newer than 3.5: histogram_fraction from within the first bucket (fixed in #17424)", fraction),
     ("newer than 3.5: info() over series that come and go (fixed in #17135)", info),
+    ("newer than 3.5: a quantile at an exact rank next to an infinity (#19899)", exact_rank),
+    ("newer than 3.5: rad() and deg() do not overflow (#19901)", angle_overflow),
     ("Prometheus: info() of remote read fails", info_of_remote),
     ("Prometheus reads no buckets for histogram_count, _sum and _avg, and misses resets and bounds", without_buckets),
+    ("Prometheus: the count of the rate of a gauge histogram is not that of its rate", totals_of_gauges),
     ("empty buckets of native histograms: the sign of the zero bucket", zero_bucket),
     ("empty buckets of native histograms: NaN in them", empty_times_nan),
     ("empty buckets of native histograms are there or not, depending on Prometheus' chunks", empty_buckets),
 )
 
 
-def reason(params, ours, theirs, difference):
+def applicable(rules, is_current):
+    """What an older Prometheus lacks explains no difference to a current one."""
+    return [(text, rule) for text, rule in rules if not (is_current and text.startswith("newer than"))]
+
+
+def reason(params, ours, theirs, difference, is_current):
     """Returns a short reason, or None."""
-    for text, rule in RULES:
+    for text, rule in applicable(RULES, is_current):
         if rule(params["query"], ours, theirs, difference):
             return text
     return None
 
 
-def asking(params, ours, theirs, difference, asked):
+def asking(params, ours, theirs, difference, is_current, asked):
     """Returns the reason if further queries are needed for it. asked.ours(query) and asked.theirs(query) return the
     results of another query for the same time."""
-    for text, rule in ASKING:
+    for text, rule in applicable(ASKING, is_current):
         if rule(params["query"], ours, theirs, difference, asked):
             return text
     return None

@@ -2,12 +2,14 @@
 
 The scripts and their runner are next to the repository, in ../shared/promqltest. floor.json has the number of
 evaluations that passed in each script. The test fails if fewer pass. PROMQLTEST_RAISE=1 writes higher numbers to the
-file."""
+file. Those scripts are from Prometheus 3.14. Version 3.16 has changed one result each in start_timestamps.test and
+type_and_unit.test, so these two fail."""
 import http.client
 import http.server
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -72,6 +74,17 @@ class Forwarder:
     def close(self):
         self.server.shutdown()
         self.server.server_close()
+
+
+def with_quoted_names(script):
+    """Quotes the names of the series in a script, because the runner reads only ASCII without quotes. Queries stay."""
+
+    def quoted(series):
+        indent, name, labels = series.groups()
+        labels = re.sub(r'("[^"]*")|([\w.]+)(?==)', lambda part: part[1] or '"%s"' % part[2], labels)
+        return '%s{"%s", %s}' % (indent, name, labels)
+
+    return re.sub(r"(?m)^([ \t]+)([\w.]+)\{([^{}]+)\}", quoted, script)
 
 
 def run_scripts(scripts, every=0):
@@ -150,6 +163,24 @@ class Promqltest(unittest.TestCase):
             if os.environ.get("PROMQLTEST_RAISE"):
                 FLOOR.write_text(json.dumps(risen, indent=4) + "\n")
             print("more passes than floor.json says; PROMQLTEST_RAISE=1 raises it")
+
+
+@unittest.skipUnless(
+    (SCRIPTS / "run_promtests.py").exists(), "the runner of the scripts is not at ../shared/promqltest"
+)
+@unittest.skipUnless(os.environ.get("PROMQLTEST_UPSTREAM"), "`scripts/test.sh clients` runs it, because it needs Go")
+class Upstream(unittest.TestCase):
+    def test_all_scripts_of_the_pinned_prometheus_pass(self):
+        import programs
+
+        module = programs.go_module("prometheus", "github.com/prometheus/prometheus")
+        with tempfile.TemporaryDirectory() as folder:
+            for script in (module / "promql/promqltest/testdata").glob("*.test"):
+                pathlib.Path(folder, script.name).write_text(with_quoted_names(script.read_text()))
+            files = run_scripts(sorted(pathlib.Path(folder).iterdir()))
+        rows = [dict(row, script=name) for name, report in files.items() for row in report["rows"]]
+        self.assertGreater(len(rows), 2400)
+        self.assertEqual([row for row in rows if row["status"] not in ("pass", "soft")], [])  # "soft": other wording.
 
 
 if __name__ == "__main__":

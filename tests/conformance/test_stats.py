@@ -1,5 +1,6 @@
 """The statistics of queries (`stats=all`) must be those of a real Prometheus 3. docs/api.md lists what differs. A query
 must not read more or need more than `/api/v1/explain` tells."""
+import re
 import unittest
 
 import differential
@@ -18,8 +19,9 @@ class Statistics(unittest.TestCase):
         if any(answer["status"] != "success" for answer in answers) or "info(" in params["query"]:
             return None
         one, other = (answer["data"]["stats"]["samples"] for answer in answers)
-        for key in ("totalQueryableSamples", "totalQueryableSamplesPerStep"):
-            self.assertEqual(one[key], other[key], params)
+        if self.is_current or not re.search(r"\[[^\]]*:", params["query"]):  # 3.16 has changed those of subqueries.
+            for key in ("totalQueryableSamples", "totalQueryableSamplesPerStep"):
+                self.assertEqual(one[key], other[key], params)
         self.assertGreaterEqual(one["peakSamples"], other["peakSamples"], params)
         self.check_plan(ours, params, one)
         return one["peakSamples"] == other["peakSamples"]
@@ -47,6 +49,7 @@ class Statistics(unittest.TestCase):
             dataset = Dataset(1)
             differential.load(dataset.bodies(), tide, prometheus)
             ours, theirs = differential.Api(tide.port), differential.Api(prometheus.port)
+            self.is_current = differential.is_current(theirs)
             asked = differential.generated(1, COUNT, dataset.families, differential.probe(theirs))
             same = [result for result in (self.compare(ours, theirs, params) for params in asked) if result is not None]
             ours.close()

@@ -11,7 +11,11 @@ from tidemark import V1, free_port, snappy
 from waiting import TIMEOUT_S
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-FEATURES = "promql-experimental-functions,promql-delayed-name-removal,promql-duration-expr,native-histograms"
+# Each version ignores those that it does not know.
+FEATURES = (
+    "promql-experimental-functions,promql-delayed-name-removal,promql-duration-expr,native-histograms,"
+    "promql-binop-fill-modifiers,promql-extended-range-selectors,promql-unquoted-utf8-names,use-start-timestamps"
+)
 UNAVAILABLE = 3  # The exit code of get-prometheus3.sh if there is none.
 
 

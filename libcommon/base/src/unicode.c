@@ -27,6 +27,13 @@ bool tide_rune_is_cased(uint32_t rune)
     return is_in(rune, UTF8PROC_CATEGORY_LU, UTF8PROC_CATEGORY_LT);
 }
 
+bool tide_rune_is_letter(uint32_t rune)
+{
+    const utf8proc_category_t category = utf8proc_category((utf8proc_int32_t)rune);
+
+    return category >= UTF8PROC_CATEGORY_LU && category <= UTF8PROC_CATEGORY_LO;
+}
+
 bool tide_rune_is_alnum(uint32_t rune)
 {
     return is_in(rune, UTF8PROC_CATEGORY_LU, UTF8PROC_CATEGORY_ND);

@@ -28,10 +28,10 @@
 #define PARSED_CHUNK_BYTES 28
 #define PARSED_COLUMN_BYTES 40
 
-/* rate() uses downsampled blocks if its window has this many intervals, and reads three aggregates.
- * A chunk has this many intervals of one. */
+/* rate() uses downsampled blocks if its window has this many intervals, and reads two aggregates. A
+ * chunk has this many intervals of one. */
 #define WINDOW_ROWS_MIN 10
-#define ROW_AGGREGATES_READ 3
+#define ROW_AGGREGATES_READ 2
 #define CHUNK_ROWS 336
 
 /* The buffers of a query and of the allocator grow until it has parsed this much. */

@@ -208,10 +208,8 @@ TIDE_CHECK_RESULT enum tide_err tide__names_sorted(struct tide__eval *eval,
                                                    struct tide_slice **out, size_t *out_count);
 /* Appends labels in the form of Prometheus' errors: {__name__="x", a="b"}. */
 void tide__labels_print(struct tide_labels labels, struct tide_buf *out);
-/* Which labels tide__labels_filter() removes in addition: none, the metric name, or all labels that
- * describe the metric (also __type__ and __unit__). The latter no longer apply once the values
- * change their meaning. */
-enum tide__drop { TIDE__DROP_NOTHING, TIDE__DROP_NAME, TIDE__DROP_METADATA };
+/* Which labels tide__labels_filter() removes in addition. */
+enum tide__drop { TIDE__DROP_NOTHING, TIDE__DROP_METADATA };
 /* Copies to `pairs` the labels whose name is in `names` (if keep) or not in `names` (otherwise),
  * except those that `drop` removes. `pairs` needs room for labels.count. Returns the number of
  * labels. */
@@ -222,6 +220,9 @@ size_t tide__labels_filter(struct tide_labels labels, const struct tide_slice *n
 size_t tide__labels_set(struct tide_label *pairs, size_t count, struct tide_slice name,
                         struct tide_slice value);
 bool tide__is_metric_name(struct tide_slice name);
+/* Returns whether a label describes the metric: __name__, __type__ or __unit__. These take no part
+ * in matching and grouping unless they are named, and go when the values change their meaning. */
+bool tide__is_metadata_label(struct tide_slice name);
 
 /* A hash table from label sets, each with a one-bit tag, to consecutive numbers. */
 struct tide__label_map {
@@ -378,9 +379,9 @@ TIDE_CHECK_RESULT enum tide_err tide__sort(struct tide__eval *eval, const struct
                                            struct tide__matrix **out);
 TIDE_CHECK_RESULT enum tide_err tide__info(struct tide__eval *eval, const struct tide_expr *expr,
                                            struct tide__matrix **out);
-/* Finds the time shift of the info series for info(expr): the `@` and `offset` of the first
- * selector in expr, plus those of the subqueries around it up to the first with an `@`. Returns
- * false and leaves *out unchanged if expr has no selector. */
+/* Finds the time shift of the info series for info(expr): the `@` and `offset` that all selectors
+ * in expr have, with those of the subqueries around them up to the first with an `@`. Returns false
+ * and leaves *out unchanged if they differ, or if some vector comes from no selector. */
 bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out);
 TIDE_CHECK_RESULT enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr,
                                              struct tide__matrix **out);

@@ -174,7 +174,10 @@ static enum use use_below(const struct tide_expr *expr, enum use use)
     if (use == USE_WHOLE || expr->kind == TIDE_EXPR_SUBQUERY)
         return USE_WHOLE;
     if (expr->kind == TIDE_EXPR_BINARY &&
-        (expr->u.binary.op == TIDE_OP_TRIM_UPPER || expr->u.binary.op == TIDE_OP_TRIM_LOWER))
+        (expr->u.binary.op == TIDE_OP_TRIM_UPPER || expr->u.binary.op == TIDE_OP_TRIM_LOWER ||
+         expr->u.binary.op == TIDE_OP_EQ || expr->u.binary.op == TIDE_OP_NE))
+        return USE_WHOLE;
+    if (expr->kind == TIDE_EXPR_AGGREGATE && expr->u.aggregation.op == TIDE_AGG_COUNT_VALUES)
         return USE_WHOLE;
     if (expr->kind != TIDE_EXPR_CALL)
         return use;
@@ -182,10 +185,16 @@ static enum use use_below(const struct tide_expr *expr, enum use use)
     case TIDE_FN_HISTOGRAM_AVG:
     case TIDE_FN_HISTOGRAM_COUNT:
     case TIDE_FN_HISTOGRAM_SUM:
+    case TIDE_FN_ABSENT:
+    case TIDE_FN_START_TIMESTAMP:
+    case TIDE_FN_TIMESTAMP:
         return USE_TOTALS;
     case TIDE_FN_HISTOGRAM_FRACTION:
     case TIDE_FN_HISTOGRAM_QUANTILE:
     case TIDE_FN_HISTOGRAM_QUANTILES:
+    case TIDE_FN_HISTOGRAM_STDDEV:
+    case TIDE_FN_HISTOGRAM_STDVAR:
+    case TIDE_FN_CHANGES:
         return USE_WHOLE;
     default:
         return use;

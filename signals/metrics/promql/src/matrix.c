@@ -361,14 +361,11 @@ void tide__labels_print(struct tide_labels labels, struct tide_buf *out)
     tide_buf_byte(out, '}');
 }
 
-static bool is_dropped(struct tide_slice name, enum tide__drop drop)
+bool tide__is_metadata_label(struct tide_slice name)
 {
-    if (drop == TIDE__DROP_NOTHING || name.len < 2 || name.ptr[0] != '_')
-        return false;
-    if (tide__is_metric_name(name))
-        return true;
-    return drop == TIDE__DROP_METADATA && (tide_slice_eq(name, TIDE_SLICE("__type__")) ||
-                                           tide_slice_eq(name, TIDE_SLICE("__unit__")));
+    return name.len > 0 && name.ptr[0] == '_' &&
+           (tide__is_metric_name(name) || tide_slice_eq(name, TIDE_SLICE("__type__")) ||
+            tide_slice_eq(name, TIDE_SLICE("__unit__")));
 }
 
 size_t tide__labels_filter(struct tide_labels labels, const struct tide_slice *names, size_t count,
@@ -379,7 +376,7 @@ size_t tide__labels_filter(struct tide_labels labels, const struct tide_slice *n
     for (size_t i = 0; i < labels.count; i++) {
         if (tide_slices_contain(names, count, labels.pairs[i].name) != keep)
             continue;
-        if (is_dropped(labels.pairs[i].name, drop))
+        if (drop == TIDE__DROP_METADATA && tide__is_metadata_label(labels.pairs[i].name))
             continue;
         pairs[kept++] = labels.pairs[i];
     }

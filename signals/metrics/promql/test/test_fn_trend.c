@@ -212,6 +212,8 @@ static double quantile_of(double q, const double *values, size_t count)
 
     memcpy(sorted, values, count * sizeof(*values));
     qsort(sorted, count, sizeof(*sorted), compare);
+    if (part == 0)
+        return sorted[low];
     return sorted[low] * (1 - part) + sorted[low + 1 < count ? low + 1 : count - 1] * part;
 }
 

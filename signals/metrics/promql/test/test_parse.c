@@ -320,7 +320,7 @@ static void test_parse__refuses_bad_tokens(void **state)
         {"a ! b", "1:3: parse error: unexpected character after '!': ' '"},
         {"a =~ b", "1:3: parse error: unexpected character after '=': '~'"},
         {"a & b", "1:3: parse error: unexpected character: '&'"},
-        {"a \xc3\xa9", "1:3: parse error: unexpected character: '\xc3\xa9'"},
+        {"a \xc2\xa7", "1:3: parse error: unexpected character: '\xc2\xa7'"},
         {"a \xff", "1:3: parse error: unexpected character: '\xef\xbf\xbd'"},
         {"\"abc", "1:1: parse error: unterminated quoted string"},
         {"`abc", "1:1: parse error: unterminated raw string"},

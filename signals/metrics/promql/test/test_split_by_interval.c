@@ -360,6 +360,11 @@ static void test_limits__shorten_intervals_or_end_the_query(void **state)
     answer = support_ask(engine, &params, &src->source, &limits);
     assert_string_equal(answer.diag.text, "query exceeded the memory limit");
     assert_int_equal(limits.memory_bytes, 0);
+
+    src->fail_read = TIDE_ERR_LIMIT; /* The source has got no memory for its samples. */
+    limits = (struct tide_query_limits){.samples_max = 300000};
+    answer = support_ask(engine, &params, &src->source, &limits);
+    assert_string_equal(answer.diag.text, "query exceeded the memory limit");
     support_source_free(src);
     tide_engine_free(engine);
 }

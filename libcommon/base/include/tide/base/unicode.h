@@ -11,6 +11,8 @@
 bool tide_rune_is_print(uint32_t rune);
 /* Returns whether a code point is an upper-case, lower-case or title-case letter. */
 bool tide_rune_is_cased(uint32_t rune);
+/* Returns whether a code point is a letter, as unicode.IsLetter() does. */
+bool tide_rune_is_letter(uint32_t rune);
 /* Returns whether a code point is a letter, a combining mark or a decimal digit. */
 bool tide_rune_is_alnum(uint32_t rune);
 /* Returns the simple title-case mapping, as unicode.ToTitle() does. */

@@ -324,9 +324,9 @@ static enum tide_err group_without(struct aggregation *agg, struct group_finder 
         if (finder->pairs == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    key =
-        (struct tide_labels){finder->pairs, tide__labels_filter(labels, agg->names, agg->name_count,
-                                                                false, true, finder->pairs)};
+    key = (struct tide_labels){finder->pairs,
+                               tide__labels_filter(labels, agg->names, agg->name_count, false,
+                                                   TIDE__DROP_METADATA, finder->pairs)};
     return group_of_key(agg, key, out);
 }
 

@@ -485,7 +485,7 @@ static enum tide_err grouped_count_values(struct tide__grouped *w, struct tide__
                                TIDE_SLICE_ARGS(c.label));
     c.label_dropped =
         w->agg->without && (tide_slices_contain(w->agg->labels, w->agg->label_count, c.label) ||
-                            tide__is_metric_name(c.label));
+                            tide__is_metadata_label(c.label));
     err = count_all(&c);
     if (err == TIDE_OK)
         err = tide__matrix_new(w->eval, c.row_count, &m);

@@ -32,9 +32,9 @@ enum tide_err tide__match_groups(struct tide__eval *eval, const struct tide_matc
         groups[i] = UINT32_MAX;
         if (!tide__any_present(m->rows[i].present, m->word_count))
             continue;
-        key.count = tide__labels_filter(m->rows[i].labels, matching->labels, matching->label_count,
-                                        matching->on,
-                                        matching->on ? TIDE__DROP_NOTHING : TIDE__DROP_NAME, pairs);
+        key.count = tide__labels_filter(
+            m->rows[i].labels, matching->labels, matching->label_count, matching->on,
+            matching->on ? TIDE__DROP_NOTHING : TIDE__DROP_METADATA, pairs);
         groups[i] = tide__label_map_put(map, key);
         /* The group is new. The map borrows the label array, so give it a copy that stays. */
         if (map->count > before) {

@@ -561,12 +561,10 @@ enum tide_err tide__binary_match(struct tide__eval *eval, const struct tide_expr
         .many = swapped ? rhs : lhs,
         .one = swapped ? lhs : rhs,
         .swapped = swapped,
-        /* As in Prometheus, fill_left replaces missing series on the "many" side, even with
-         * group_right, where that side is on the right. */
-        .has_fill_many = matching->has_fill_left,
-        .has_fill_one = matching->has_fill_right,
-        .fill_many = matching->fill_left,
-        .fill_one = matching->fill_right,
+        .has_fill_many = swapped ? matching->has_fill_right : matching->has_fill_left,
+        .has_fill_one = swapped ? matching->has_fill_left : matching->has_fill_right,
+        .fill_many = swapped ? matching->fill_right : matching->fill_left,
+        .fill_one = swapped ? matching->fill_left : matching->fill_right,
     };
     enum tide_err err = tide__label_map_init(&m.map, eval, lhs->row_count + rhs->row_count);
 

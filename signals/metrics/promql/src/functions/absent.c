@@ -51,7 +51,7 @@ static enum tide_err absent_labels(struct tide__eval *eval, const struct tide_ex
 
         if (err != TIDE_OK)
             return err;
-        if (tide__is_metric_name(m->name))
+        if (tide__is_metadata_label(m->name))
             continue;
         for (size_t before = 0; before < i && !again; before++)
             again = selector->matchers[before].op == TIDE_MATCH_EQ &&

@@ -170,7 +170,7 @@ bool tide__le_parse(struct tide_slice text, double *out)
     /* "inf" is valid, but a number too large for a double is not. */
     for (size_t i = 0; i < text.len; i++)
         has_digit |= text.ptr[i] >= '0' && text.ptr[i] <= '9';
-    return tide_number_parse(text, out) && !(has_digit && isinf(*out));
+    return tide_number_parse(text, out) && !isnan(*out) && !(has_digit && isinf(*out));
 }
 
 /* Appends a text in quotes, as Go's %q does for common characters. */

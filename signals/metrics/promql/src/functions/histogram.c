@@ -203,13 +203,29 @@ static void info_nan(const struct tide__call *call, size_t arg,
         tide__call_info(call, arg, "%s for metric name \"%.*s\"", what, TIDE_SLICE_ARGS(name));
 }
 
+/* Returns whether some observations were NaN: they are counted, but in no bucket. The sum is also
+ * NaN after observing both infinities. */
+static bool has_nan_observations(const struct tide_histogram *h)
+{
+    struct tide__hist_bucket bucket;
+    struct tide__hist_iter it;
+    double count = 0;
+
+    if (!isnan(h->sum))
+        return false;
+    tide__hist_iter_init(&it, h, false);
+    while (tide__hist_iter_next(&it, &bucket))
+        count += bucket.count;
+    return count < h->count;
+}
+
 static double native_quantile(const struct tide__call *call, size_t arg,
                               const struct tide__histogram *histogram, size_t s, double q)
 {
     const struct tide_histogram *h = histogram->native->histograms[s];
     double v = tide__hist_quantile(h, q);
 
-    if (isnan(h->sum) && h->count != 0 && tide__quantile_is_valid(q))
+    if (has_nan_observations(h) && tide__quantile_is_valid(q))
         info_nan(call, arg, histogram,
                  isnan(v) ? "input to histogram_quantile has NaN observations, result is NaN"
                           : "input to histogram_quantile has NaN observations, result is skewed "
@@ -223,7 +239,7 @@ static double native_fraction(const struct tide__call *call, size_t arg,
 {
     const struct tide_histogram *h = histogram->native->histograms[s];
 
-    if (isnan(h->sum) && h->count != 0 && lower < upper)
+    if (has_nan_observations(h) && lower < upper)
         info_nan(call, arg, histogram,
                  "input to histogram_fraction has NaN observations, which are excluded from all "
                  "fractions");

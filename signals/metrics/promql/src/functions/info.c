@@ -1,8 +1,9 @@
 /* info(v, {selector}): adds the labels of info series such as target_info to the series of v that
- * belong to the same target. This is decided at each step. Source: Prometheus 3.14, documentation
+ * belong to the same target. This is decided at each step. Source: Prometheus 3.16, documentation
  * of info(). The labels instance and job identify a target. */
 #include "stream/stream_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
@@ -131,7 +132,7 @@ static enum tide_err new_row(struct info_join *j, const struct tide__row *base,
             struct tide_slice name = from.pairs[l].name;
             struct tide_slice had;
 
-            if (tide__is_metric_name(name) ||
+            if (tide__is_metadata_label(name) ||
                 (j->data_name_count > 0 &&
                  !tide_slices_contain(j->data_names, j->data_name_count, name)) ||
                 tide_labels_get(base->labels, name).len > 0)
@@ -316,27 +317,61 @@ static enum tide_err result_matrix(struct info_join *j, struct tide__matrix **ou
     return err;
 }
 
-bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out)
+/* The time shift that the selectors of an expression have in common. */
+struct common_shift {
+    struct tide_shift shift;
+    bool found, differs;
+};
+
+/* Returns the shift of a selector or subquery within subqueries that add up to `outer`. */
+static struct tide_shift shift_within(struct tide_shift own, const struct tide_shift *outer)
 {
+    if (own.at == TIDE_AT_NONE) {
+        own.offset_ms = tide_saturating_add(own.offset_ms, outer->offset_ms);
+        own.at = outer->at;
+        own.at_ms = outer->at_ms;
+    }
+    return own;
+}
+
+static void common_shift_add(struct common_shift *common, const struct tide_expr *expr,
+                             const struct tide_shift *outer)
+{
+    const bool is_info = expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_INFO;
+    struct tide_shift shift = *outer;
     const struct tide_expr *child;
-    bool found = false;
+    bool has_vector = false;
 
     if (expr->kind == TIDE_EXPR_SELECTOR) {
-        *out = expr->u.selector.shift;
-        return true;
+        shift = shift_within(expr->u.selector.shift, outer);
+        common->differs |=
+            common->found && ((shift.at == TIDE_AT_NONE) != (common->shift.at == TIDE_AT_NONE) ||
+                              tide__shifted(&shift, 0) != tide__shifted(&common->shift, 0));
+        common->shift = shift;
+        common->found = true;
+        return;
     }
-    if (expr->kind == TIDE_EXPR_AGGREGATE)
-        return tide__info_shift(expr->u.aggregation.expr, out) ||
-               (expr->u.aggregation.param != NULL &&
-                tide__info_shift(expr->u.aggregation.param, out));
-    for (size_t i = 0; !found && (child = tide_expr_child(expr, i)) != NULL; i++)
-        found = tide__info_shift(child, out);
-    if (found && expr->kind == TIDE_EXPR_SUBQUERY && out->at == TIDE_AT_NONE) {
-        out->offset_ms += expr->u.subquery.shift.offset_ms;
-        out->at = expr->u.subquery.shift.at;
-        out->at_ms = expr->u.subquery.shift.at_ms;
+    if (expr->kind == TIDE_EXPR_SUBQUERY)
+        shift = shift_within(expr->u.subquery.shift, outer);
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
+        /* The second argument of info() only looks like a selector. */
+        if ((child->type != TIDE_PROMQL_VECTOR && child->type != TIDE_PROMQL_MATRIX) ||
+            (is_info && i > 0))
+            continue;
+        has_vector = true;
+        common_shift_add(common, child, &shift);
     }
-    return found;
+    common->differs |= !has_vector;
+}
+
+bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out)
+{
+    struct common_shift common = {.found = false};
+
+    common_shift_add(&common, expr, &(struct tide_shift){.at = TIDE_AT_NONE});
+    if (!common.differs)
+        *out = common.shift;
+    return !common.differs;
 }
 
 enum tide_err tide__info(struct tide__eval *eval, const struct tide_expr *expr,

@@ -86,8 +86,8 @@ MAP(tanh, tanh(v))
 MAP(asinh, asinh(v))
 MAP(acosh, go_acosh(v))
 MAP(atanh, atanh(v))
-MAP(rad, v *PI / 180)
-MAP(deg, v * 180 / PI)
+MAP(rad, v *(PI / 180))
+MAP(deg, v *(180 / PI))
 MAP(sgn, v<0 ? -1 : v> 0 ? 1 : v) /* Zero keeps its sign, and NaN stays NaN. */
 
 /* Rounds to the nearest multiple, ties upwards. C's round() rounds ties away from zero. */

@@ -1,5 +1,5 @@
 /* Helpers that the functions share, such as Prometheus' compensated sum. Each function does the
- * same operations in the same order as Prometheus 3.14 (promql/functions.go), so that results are
+ * same operations in the same order as Prometheus 3.16 (promql/functions.go), so that results are
  * equal to the last bit. */
 #ifndef TIDE_PROMQL_FUNCTIONS_NUMERIC_PRIVATE_H
 #define TIDE_PROMQL_FUNCTIONS_NUMERIC_PRIVATE_H
@@ -57,7 +57,8 @@ static inline struct tide__rank tide__rank_of(double q, size_t count)
 }
 static inline double tide__rank_value(struct tide__rank rank, const double pair[2])
 {
-    return pair[0] * (1 - rank.weight) + pair[1] * rank.weight;
+    /* Infinity times 0 would be NaN. */
+    return rank.weight == 0 ? pair[0] : pair[0] * (1 - rank.weight) + pair[1] * rank.weight;
 }
 /* Returns whether a value comes before another in the order of ranks: NaN first, -0 before 0. */
 static inline bool tide__ranks_before(double a, double b)

@@ -1,7 +1,7 @@
 /* rate, increase and delta of `anchored` and `smoothed` selectors. They use samples outside the
  * window instead of extrapolation. With `anchored`, the last sample at or before the start gives
  * the value at the start. With `smoothed`, the values at both borders are interpolated. Source:
- * Prometheus proposal PROM-52. */
+ * Prometheus proposal PROM-52; for start timestamps, Prometheus 3.16, promql/functions.go. */
 #include "rate_private.h"
 
 bool tide__reach_of(const struct tide__windows *w, size_t s, bool smoothed, struct tide__reach *out)
@@ -19,54 +19,129 @@ bool tide__reach_of(const struct tide__windows *w, size_t s, bool smoothed, stru
     return true;
 }
 
-/* Interpolates between sample i and the next one. If a counter was reset between them,
+struct point {
+    int64_t ts_ms;
+    int64_t start_ms; /* 0: unknown. */
+    double value;
+};
+
+struct window {
+    const struct tide__range_args *args;
+    bool is_counter, smoothed;
+    int64_t start_ms, end_ms;
+    struct tide__reach reach;
+};
+
+static struct point sample_at(const struct window *w, uint32_t i)
+{
+    const struct tide__range_args *args = w->args;
+
+    return (struct point){args->windows->times_ms[i],
+                          w->is_counter && args->starts_ms != NULL ? args->starts_ms[i] : 0,
+                          args->values[i]};
+}
+
+static bool has_new_start(struct point before, struct point sample)
+{
+    return tide_start_resets(before.start_ms, before.ts_ms, sample.start_ms, sample.ts_ms);
+}
+
+/* Returns whether the counter of a sample is known to have started after ts_ms. */
+static bool starts_after(struct point sample, int64_t ts_ms)
+{
+    return sample.start_ms != 0 && sample.start_ms > ts_ms && sample.start_ms < sample.ts_ms;
+}
+
+static bool starts_within_lookback(const struct window *w, struct point sample)
+{
+    return starts_after(sample, w->start_ms - w->args->windows->lookback_ms);
+}
+
+/* Returns the value at a time between two points. If a counter was reset between them,
  * interpolation starts from 0. */
-static double interpolate(const struct tide__range_args *args, uint32_t i, int64_t at_ms,
-                          bool is_counter)
+static double value_between(const struct window *w, struct point from, struct point to,
+                            int64_t at_ms)
 {
-    const int64_t *t = args->windows->times_ms + i;
-    double from = args->values[i];
-    double to = args->values[i + 1];
-
-    if (is_counter && to < from)
-        from = 0;
-    return from + (to - from) * (double)(at_ms - t[0]) / (double)(t[1] - t[0]);
+    if (!w->smoothed)
+        return from.value;
+    if (w->is_counter && to.value < from.value)
+        from.value = 0;
+    return from.value +
+           (to.value - from.value) * (double)(at_ms - from.ts_ms) / (double)(to.ts_ms - from.ts_ms);
 }
 
-/* Returns what counter resets subtracted between `left`, the samples [first, end) and `right`. */
-static double lost_to_resets(const double *values, uint32_t first, uint32_t end, double left,
-                             double right)
+/* Returns the point at a border of the window. `outer` is the first or the last sample that the
+ * window uses. The start of a counter counts as a sample with the value 0. */
+static struct point border_at(const struct window *w, int64_t at_ms, uint32_t outer)
 {
-    double lost = 0;
-    double before = left;
+    const struct point sample = sample_at(w, outer);
+    const uint32_t next = sample.ts_ms > at_ms ? outer : outer + 1;
+    struct point border = {at_ms, sample.start_ms > at_ms ? 0 : sample.start_ms, sample.value};
+    struct point before, after, zero;
 
-    for (uint32_t i = first; i < end; i++) {
-        if (values[i] < before)
-            lost += before;
-        before = values[i];
+    if (sample.ts_ms == at_ms)
+        return sample;
+    if (next > w->reach.last)
+        return border;
+    after = sample_at(w, next);
+    zero = (struct point){after.start_ms, after.start_ms, 0};
+    if (next == w->reach.first) {
+        if (starts_within_lookback(w, after))
+            border.value = zero.ts_ms > at_ms ? 0 : value_between(w, zero, after, at_ms);
+        return border;
     }
-    return right < before ? lost + before : lost;
+    before = sample_at(w, next - 1);
+    if (starts_after(after, at_ms)) {
+        after = zero;
+        border.start_ms = before.start_ms > at_ms ? 0 : before.start_ms;
+    } else if (has_new_start(before, after)) {
+        before = zero;
+        border.start_ms = zero.start_ms;
+    }
+    border.value = value_between(w, before, after, at_ms);
+    return border;
 }
 
-static double difference(const struct tide__range_args *args, size_t s, struct tide__reach reach,
-                         struct tide__rate_kind kind, bool smoothed)
+/* Returns what a counter reset has subtracted between two points. */
+static double lost_between(struct point before, struct point sample)
 {
-    const struct tide__windows *w = args->windows;
-    const int64_t *t = w->times_ms;
-    bool starts_inside = t[reach.first] > w->start_ms[s];
-    bool ends_inside = t[reach.last] < w->end_ms[s];
-    double left = args->values[reach.first];
-    double right = args->values[reach.last];
+    return sample.value < before.value || has_new_start(before, sample) ? before.value : 0;
+}
 
-    if (smoothed && t[reach.first] < w->start_ms[s])
-        left = interpolate(args, reach.first, w->start_ms[s], kind.is_counter);
-    if (smoothed && t[reach.last] > w->end_ms[s])
-        right = interpolate(args, reach.last - 1, w->end_ms[s], kind.is_counter);
-    if (!kind.is_counter)
-        return right - left;
-    return right - left +
-           lost_to_resets(args->values, starts_inside ? reach.first : reach.first + 1,
-                          ends_inside ? reach.last + 1 : reach.last, left, right);
+static double difference(const struct window *w)
+{
+    const struct point left = border_at(w, w->start_ms, w->reach.first),
+                       right = border_at(w, w->end_ms, w->reach.last);
+    struct point before = left;
+    double lost = 0;
+
+    if (!w->is_counter)
+        return right.value - left.value;
+    for (uint32_t i = w->reach.first; i <= w->reach.last; i++) {
+        const struct point sample = sample_at(w, i);
+
+        if (sample.ts_ms <= w->start_ms || sample.ts_ms >= w->end_ms)
+            continue;
+        lost += lost_between(before, sample);
+        before = sample;
+    }
+    return right.value - left.value + (lost + lost_between(before, right));
+}
+
+/* Sets the samples of window s. Returns false if it has no result. */
+static bool reach_find(struct window *w, size_t s)
+{
+    const struct tide__windows *all = w->args->windows;
+    const uint32_t next = all->hi[s];
+
+    if (tide__reach_of(all, s, w->smoothed, &w->reach))
+        return true;
+    /* One sample after the window is enough if its counter had started by the window's end. */
+    w->reach = (struct tide__reach){next, next};
+    return w->smoothed && next < all->count &&
+           all->times_ms[next] <= w->end_ms + all->lookback_ms &&
+           starts_within_lookback(w, sample_at(w, next)) &&
+           !starts_after(sample_at(w, next), w->end_ms);
 }
 
 void tide__rate_extended(const struct tide__range_args *args, struct tide__rate_kind kind,
@@ -76,12 +151,16 @@ void tide__rate_extended(const struct tide__range_args *args, struct tide__rate_
     double range_seconds = tide__seconds(w->range_ms);
 
     for (size_t s = 0; s < w->step_count; s++) {
-        struct tide__reach reach;
+        struct window window = {.args = args,
+                                .is_counter = kind.is_counter,
+                                .smoothed = smoothed,
+                                .start_ms = w->start_ms[s],
+                                .end_ms = w->end_ms[s]};
         double v;
 
-        if (!tide__reach_of(w, s, smoothed, &reach))
+        if (!reach_find(&window, s))
             continue;
-        v = difference(args, s, reach, kind, smoothed);
+        v = difference(&window);
         args->out[s] = kind.is_rate ? v / range_seconds : v;
         tide__bit_set(args->out_present, s);
     }

@@ -265,8 +265,11 @@ static bool extended_difference(struct difference *d, size_t s, struct tide__rea
 static bool extended(const struct tide__range_args *args, size_t s, struct tide__rate_kind kind,
                      bool smoothed)
 {
-    struct difference d = {.args = args};
+    struct tide__range_args without_starts = *args;
+    struct difference d = {.args = &without_starts};
     struct tide__reach reach;
+
+    without_starts.starts_ms = NULL; /* As in Prometheus, only floats use them here. */
 
     if (!tide__reach_of(args->windows, s, smoothed, &reach))
         return true;

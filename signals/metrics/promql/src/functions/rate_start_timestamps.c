@@ -1,6 +1,6 @@
 /* rate and increase of counters with start timestamps. A start after the previous sample is a
  * counter reset, whatever the values are. A start inside the window counts as a sample with value 0
- * at that time. Source: Prometheus 3.14, promql/functions.go, extrapolatedRate. */
+ * at that time. Source: Prometheus 3.16, promql/functions.go, extrapolatedRate. */
 #include "rate_private.h"
 
 bool tide__start_overlaps(const struct tide__range_args *args, uint32_t i)

@@ -165,7 +165,7 @@ enum tide_err tide__sort(struct tide__eval *eval, const struct tide_expr *expr,
 
     if (err != TIDE_OK)
         return err;
-    if (!eval->instant)
+    if (eval->grid->step_count > 1 || (!eval->instant && !eval->is_fixed[expr->id]))
         tide__call_warn(&call, SIZE_MAX,
                         "sort is ineffective for range queries since results are always ordered by "
                         "labels");

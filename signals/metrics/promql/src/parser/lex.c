@@ -92,6 +92,24 @@ static uint32_t next_rune(struct tide__lexer *lexer)
     return rune;
 }
 
+static bool is_name_start(uint32_t rune)
+{
+    return rune < 0x80 ? is_alpha(rune) : rune != RUNE_EOF && tide_rune_is_letter(rune);
+}
+
+/* Moves past the rest of a name: letters of any script, digits, underscores and dots. */
+static void scan_name(struct tide__lexer *lexer, bool allows_colons)
+{
+    uint32_t end, rune;
+
+    do {
+        end = lexer->pos;
+        rune = next_rune(lexer);
+    } while (is_name_start(rune) || tide_is_digit(rune) || rune == '.' ||
+             (allows_colons && rune == ':'));
+    lexer->pos = end;
+}
+
 /* Moves past the current byte if it is in the set. */
 static bool accept(struct tide__lexer *lexer, const char *set)
 {
@@ -328,8 +346,7 @@ static void lex_word(struct tide__lexer *lexer, struct tide__token *out)
 {
     struct tide_slice word;
 
-    while (tide_is_word_char(peek(lexer)) || peek(lexer) == ':')
-        lexer->pos++;
+    scan_name(lexer, true);
     word = token_text(lexer);
     for (size_t i = 0; i < sizeof(keywords) / sizeof(keywords[0]); i++) {
         if (!tide_equal_fold_str(word, keywords[i].text))
@@ -402,12 +419,11 @@ static void lex_in_braces(struct tide__lexer *lexer, struct tide__token *out)
     default:
         break;
     }
-    if (!is_alpha(rune)) {
+    if (!is_name_start(rune)) {
         fail_rune(lexer, "unexpected character inside braces", rune, out);
         return;
     }
-    while (tide_is_word_char(peek(lexer)))
-        lexer->pos++;
+    scan_name(lexer, false);
     emit(lexer, TOKEN_IDENTIFIER, 0, out);
 }
 
@@ -584,7 +600,7 @@ static void lex_statement(struct tide__lexer *lexer, struct tide__token *out)
     if (tide_is_digit(rune) || (rune == '.' && tide_is_digit(peek(lexer)))) {
         lexer->pos = lexer->start;
         lex_number_or_duration(lexer, out);
-    } else if (is_alpha(rune) || rune == ':') {
+    } else if (is_name_start(rune) || rune == ':') {
         lex_word_or_colon(lexer, rune, out);
     } else {
         fail_rune(lexer, "unexpected character", rune, out);

@@ -5,24 +5,17 @@
  * - An operation goes from step to step. It holds the values of its arguments, the results of all
  *   steps so far, and copies of the arguments' points at the current step.
  * - A range function goes from series to series, and holds the window of one of them.
- * - What a subquery loads is not counted, but what the function above it takes from its value is.
+ * - What a step of a subquery loads counts for each outer step in whose window it is.
  *
  * Prometheus' figure for range functions depends on the order of the series. This one is the
  * highest possible. */
 #include "sample_stats_private.h"
 
-/* Which steps of the query the samples of a node count for. */
-enum counting {
-    COUNT_EACH,   /* Each for its own step. */
-    COUNT_ALL,    /* The only step counts for all steps, because the value is always the same. */
-    COUNT_AT_END, /* All of them for the only step of the query. */
-    COUNT_NONE
-};
-
 struct sum {
     struct tide__eval *eval;
-    enum counting counting;
-    uint64_t *loaded; /* By step of the query. */
+    /* The only step of the node counts for all steps, because its value is always the same. */
+    bool is_fixed;
+    uint64_t *loaded; /* By step of the query, or of the innermost subquery. */
     size_t step_count;
     uint64_t peak;
 };
@@ -37,22 +30,8 @@ static void load(struct sum *sum, const struct tide__sample_stats *counts)
 {
     if (counts == NULL)
         return;
-    switch (sum->counting) {
-    case COUNT_EACH:
-        for (size_t s = 0; s < sum->step_count && s < counts->step_count; s++)
-            sum->loaded[s] += counts->loaded[s];
-        break;
-    case COUNT_ALL:
-        for (size_t s = 0; s < sum->step_count; s++)
-            sum->loaded[s] += counts->loaded[0];
-        break;
-    case COUNT_AT_END:
-        for (size_t s = 0; s < counts->step_count; s++)
-            sum->loaded[0] += counts->loaded[s];
-        break;
-    case COUNT_NONE:
-        break;
-    }
+    for (size_t s = 0; s < sum->step_count && (sum->is_fixed || s < counts->step_count); s++)
+        sum->loaded[s] += counts->loaded[sum->is_fixed ? 0 : s];
 }
 
 /* ---- The value of a node on the current grid ---- */
@@ -152,38 +131,60 @@ static enum tide_err add_fixed(struct sum *sum, const struct tide_expr *expr, ui
 {
     const struct tide__grid *grid = sum->eval->grid;
     const struct tide__grid one = first_step(grid);
-    const enum counting counting = sum->counting;
     enum tide_err err;
 
-    if (counting == COUNT_EACH)
-        sum->counting = COUNT_ALL;
+    sum->is_fixed = true;
     sum->eval->grid = &one;
     err = add_node(sum, expr, held);
     *held += size_of(sum->eval, expr) * (grid->step_count - 1);
     hold(sum, *held);
     sum->eval->grid = grid;
-    sum->counting = counting;
+    sum->is_fixed = false;
     return err;
 }
 
+/* Adds what the steps of a subquery have loaded to the outer steps. */
+static void load_windows(struct sum *sum, const struct tide_subquery *subquery,
+                         const struct tide__grid *inner, const uint64_t *loaded)
+{
+    uint64_t in_window = 0;
+
+    for (size_t s = 0, low = 0, high = 0; s < sum->step_count; s++) {
+        const int64_t end_ms =
+            tide__shifted(&subquery->shift, sum->eval->grid->times_ms[sum->is_fixed ? 0 : s]);
+
+        while (high < inner->step_count && inner->times_ms[high] <= end_ms)
+            in_window += loaded[high++];
+        while (low < high && end_ms - inner->times_ms[low] >= subquery->range_ms)
+            in_window -= loaded[low++];
+        sum->loaded[s] += in_window;
+    }
+}
+
 /* Adds the inner expression of a subquery, and sets *size to that of its value. */
-static enum tide_err add_subquery(struct sum *sum, const struct tide_expr *expr,
-                                  enum counting counting, uint64_t *held, uint64_t *size)
+static enum tide_err add_subquery(struct sum *sum, const struct tide_expr *expr, uint64_t *held,
+                                  uint64_t *size)
 {
     const struct tide__grid *outer = sum->eval->grid;
-    const enum counting before = sum->counting;
+    struct tide_query_memory memory = {.limits = sum->eval->limits};
+    struct sum own = {.eval = sum->eval};
     const struct tide__grid *inner;
     enum tide_err err = tide__subquery_grid(sum->eval, expr, &inner);
 
     *size = 0;
     if (err != TIDE_OK || inner == NULL)
         return err;
+    own.step_count = inner->step_count;
+    own.loaded = tide_query_memory_calloc(&memory, own.step_count, sizeof(*own.loaded), &err);
+    if (own.loaded == NULL)
+        return err;
     sum->eval->grid = inner;
-    sum->counting = counting;
-    err = add_node(sum, expr->u.subquery.expr, held);
+    err = add_node(&own, expr->u.subquery.expr, held);
     *size = size_of(sum->eval, expr->u.subquery.expr);
-    sum->counting = before;
     sum->eval->grid = outer;
+    hold(sum, own.peak);
+    load_windows(sum, &expr->u.subquery, inner, own.loaded);
+    tide_query_memory_deinit(&memory);
     return err;
 }
 
@@ -200,13 +201,14 @@ static enum tide_err add_range_function(struct sum *sum, const struct tide_expr 
         const struct tide_expr *arg = tide_expr_unparen(call->args[i]);
 
         if (arg->kind == TIDE_EXPR_SUBQUERY)
-            err = add_subquery(sum, arg, COUNT_NONE, held, &subquery);
+            err = add_subquery(sum, arg, held, &subquery);
+        else if (arg->kind == TIDE_EXPR_MATRIX)
+            load(sum, counts);
         else if (arg->type == TIDE_PROMQL_SCALAR)
             err = add_node(sum, arg, held);
     }
     if (err != TIDE_OK || counts == NULL)
         return err;
-    load(sum, counts);
     for (size_t s = 0; s < counts->step_count; s++)
         results += counts->sizes[s];
     *held += results;
@@ -298,7 +300,7 @@ static enum tide_err add_node(struct sum *sum, const struct tide_expr *expr, uin
         hold(sum, *held);
         return TIDE_OK;
     case TIDE_EXPR_SUBQUERY:
-        return add_subquery(sum, expr, COUNT_AT_END, held, &size);
+        return add_subquery(sum, expr, held, &size);
     case TIDE_EXPR_CALL:
         return add_call(sum, expr, held);
     case TIDE_EXPR_AGGREGATE:

@@ -66,6 +66,21 @@ static void warn_resolution(struct tide__eval *eval, const struct tide_expr *sel
                    entry->downsample.windows.count > 0 ? "is interpolated" : "has gaps");
 }
 
+/* Fails the query with an error of its source. `counted` names the limit that the source checks
+ * besides that on memory, which has the same error. */
+static enum tide_err source_failed(struct tide__eval *eval, enum tide_err err,
+                                   const struct tide_diag *diag, const char *counted)
+{
+    /* The end of the query reports this limit, unless it was that of another process. */
+    if (tide__is_memory_limit(eval, err) && (tide__eval_over_limit(eval) || diag->text[0] == '\0'))
+        return err;
+    if (diag->text[0] != '\0')
+        return tide__eval_fail(eval, err, "%s", diag->text);
+    return err == TIDE_ERR_LIMIT
+               ? tide__eval_fail(eval, err, "query exceeded the limit on %s", counted)
+               : err;
+}
+
 enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr, int64_t mint_ms,
                            int64_t maxt_ms, struct tide_downsample_hints downsample,
                            struct tide_series_set **out)
@@ -73,6 +88,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
     const struct tide_selector *selector = &expr->u.selector;
     struct tide__set_entry *entry;
     struct tide_hash128 key;
+    struct tide_diag diag = {""};
     struct tide_select select = {
         .tenant = eval->tenant,
         .matchers = selector->matchers,
@@ -101,12 +117,9 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
         return tide__eval_no_memory(eval);
     entry->too_coarse_ms = 0;
     select.downsample.too_coarse_ms = &entry->too_coarse_ms;
-    err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set,
-                               &eval->diag);
-    if (err == TIDE_ERR_LIMIT)
-        return tide__eval_fail(eval, err, "query exceeded the limit on series");
+    err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set, &diag);
     if (err != TIDE_OK)
-        return err;
+        return source_failed(eval, err, &diag, "series");
     entry->key = key;
     entry->mint_ms = mint_ms;
     entry->maxt_ms = maxt_ms;
@@ -128,11 +141,7 @@ enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set, s
     batch->diag = &diag;
     err = set->ops->read(set, first, count, mint_ms, maxt_ms, batch);
     batch->diag = NULL;
-    if (err != TIDE_OK && diag.text[0] != '\0')
-        return tide__eval_fail(eval, err, "%s", diag.text);
-    if (err == TIDE_ERR_LIMIT)
-        return tide__eval_fail(eval, err, "query exceeded the limit on samples");
-    return err;
+    return err == TIDE_OK ? TIDE_OK : source_failed(eval, err, &diag, "samples");
 }
 
 /* Returns the first multiple of `step` after t. */
@@ -311,17 +320,13 @@ static enum tide_err open_selector(struct tide__eval *eval, const struct tide_ex
 
     if (err != TIDE_OK)
         return err;
-    if (selector->anchored)
-        err = tide__eval_fail(eval, TIDE_ERR_EXECUTION,
-                              "anchored modifier can only be used with a range vector");
     stream->expr = expr;
     stream->smoothed = selector->smoothed;
     stream->extended = selector->smoothed;
     stream->counter_pos = expr->pos;
     stream->finds_resets = kind == TIDE__STREAM_INSTANT && eval->finds_resets[expr->id];
     stream->drop_name = kind != TIDE__STREAM_INSTANT;
-    if (err == TIDE_OK)
-        err = set_windows(stream, &selector->shift, eval->lookback_ms);
+    err = set_windows(stream, &selector->shift, eval->lookback_ms);
     if (err == TIDE_OK && stream->smoothed)
         stream->maxt_ms = tide_saturating_add(stream->maxt_ms, eval->lookback_ms);
     if (err == TIDE_OK)

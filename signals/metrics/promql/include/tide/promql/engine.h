@@ -1,5 +1,5 @@
 /* The PromQL engine. It evaluates queries over a series source as Prometheus 3.x defines them, for
- * floats and native histograms. Specification: Prometheus 3.14 documentation, "Querying": basics,
+ * floats and native histograms. Specification: Prometheus 3.16 documentation, "Querying": basics,
  * operators and functions. */
 #ifndef TIDE_PROMQL_ENGINE_H
 #define TIDE_PROMQL_ENGINE_H

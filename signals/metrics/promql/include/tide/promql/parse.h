@@ -1,4 +1,4 @@
-/* Parses and prints PromQL. The grammar is that of Prometheus 3.14 with its experimental parts
+/* Parses and prints PromQL. The grammar is that of Prometheus 3.16 with its experimental parts
  * enabled: functions, duration expressions, fill modifiers, `anchored` and `smoothed`. */
 #ifndef TIDE_PROMQL_PARSE_H
 #define TIDE_PROMQL_PARSE_H
