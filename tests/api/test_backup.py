@@ -12,6 +12,7 @@ import unittest
 
 import object_store
 from backups import check_steps, run, start
+from noise import write_noise
 from steps import Load
 from tidemark import OWN_TENANT, STALE_BITS, Tidemark, block_paths, histogram, v1_metadata, v1_series
 from waiting import TIMEOUT_S, wait_until
@@ -301,6 +302,7 @@ class Backups(unittest.TestCase):
         tide = self.start(config % ("0s", ""))
         now = int(time.time()) // (14 * DAY) * 14 * DAY
         write(tide, "a", now - 50 * DAY, now - 49 * DAY, 1)
+        write_noise(tide, (now - 50 * DAY) * 1000, 8, 5000, "a")
         admin(tide, "compact?wait=true")
         tide.kill()
         with open(tide.config_path, "w") as f:

@@ -9,6 +9,7 @@ import unittest
 import aging
 from backups import run
 from clocks import HOUR, PASSED_TIME, Clock
+from noise import write_noise
 from tidemark import OWN_TENANT, Tidemark, v1_series
 from waiting import eventually
 
@@ -35,6 +36,7 @@ class EveryEndpoint(unittest.TestCase):
         self.assertFalse(told, "%s: %d of %d answers changed\n%s" % (step, len(told), len(before), "\n".join(told[:5])))
 
     def test_answers_stay_as_they_were(self):
+        write_noise(self.tide, self.data.old, 16, 1000)
         self.data.write_first(self.tide)
         before = aging.ask_all(self.tide, self.data)
         self.post("compact?wait=true")

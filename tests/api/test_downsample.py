@@ -11,6 +11,7 @@ import unittest
 from backups import run
 from clocks import PASSED_TIME, Clock
 from cluster import Cluster
+from noise import write_noise
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
 from waiting import answered, wait_until
 
@@ -64,19 +65,10 @@ OF_SAMPLES = [
 ]
 
 
-def write_noise(tide, start, series, samples, tenant=None):
-    """Writes random values every second. They shrink so much that no resolution of their blocks is skipped."""
-    rng = random.Random(1)
-    points = [(start + n * 1000, rng.random()) for n in range(samples)]
-    body = v1_series({"__name__": "noise", "n": "??"}, points)
-    for n in range(series):
-        assert answered(lambda: tide.write(body.replace(b"??", b"%02d" % n, 1), tenant=tenant)).status == 204
-
-
 def write_all(tide, start, end, tenant=None):
     """Writes counters with resets, gauges with gaps, NaN and stale markers, and a histogram."""
     for ms in start, end - DAY:
-        write_noise(tide, ms, 8, 20000, tenant)
+        write_noise(tide, ms, 24, 5000, tenant)
     rng = random.Random(5)
     for i in range(4):
         # One series has samples exactly at the borders of rows, including midnight.

@@ -11,6 +11,7 @@ import backups
 import logs
 import traces
 from cluster import ONLY_LOAD_OF_TEST, Cluster
+from noise import write_noise
 from tidemark import Tidemark, v1_metadata, v1_series
 from traces import CLIENT, MS, SERVER, Span
 from waiting import eventually, wait_until
@@ -139,6 +140,7 @@ class SplitBlocks(unittest.TestCase):
         ) as cluster:
             distributor, querier = cluster.distributors[0], cluster.queriers[0]
             write_signals(distributor, OLD_MS)
+            write_noise(distributor, OLD_MS, 16, 1000, "big")
             write_signals(distributor, NOW_MS - 3 * HOUR_MS)
             call(querier, "/api/v1/admin/compact", wait="true")
             call(querier, "/api/v1/admin/tsdb/delete_series", "big", **{"match[]": 'm{n=~"1.*"}'})
