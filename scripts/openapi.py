@@ -158,6 +158,9 @@ PARAMETERS = {
     "token": (STRING, "The header X-Tidemark-Token of a write that the query must see."),
     "metric": (STRING, "The name of a metric."),
     "limit_per_metric": (INTEGER, "The most records of each metric."),
+    "dry_run": (BOOLEAN, "Delete nothing, and respond with the counts."),
+    "spans-query": (STRING, "TraceQL.", "{}"),
+    "deleted-trace_id": (STRINGS, "Instead of query: traces to delete. They need no start."),
     "wait": (BOOLEAN, "Respond when the work is finished."),
     "version": (INTEGER, "Fail with 409 unless the stored dashboard has this version."),
     "extra_label": (STRINGS, "NAME=VALUE: a label for all that is written."),
@@ -461,10 +464,18 @@ OPERATIONS = {
         Operation("/-/reload", "Reload the configuration"),
         Operation("/api/v1/admin/blocks", "Blocks of all tenants, and compactions", data({"type": ["object", "null"]})),
         Operation("/api/v1/admin/compact", "Flush and compact", None, "wait", status=204),
-        Operation("/api/v1/admin/tsdb/delete_series", "Delete samples", None, "match[]! start end", status=204),
+        Operation("/api/v1/admin/tsdb/delete_series", "Delete samples", None, "match[]! start end dry_run", status=204),
         Operation("/api/v1/admin/tsdb/clean_tombstones", "Erase deleted samples from blocks", status=204),
-        Operation("POST,PUT /loki/api/v1/delete", "Delete log lines", None, "loki-query! start! end", status=204),
-        Operation("/api/v1/admin/traces/delete", "Delete spans", None, "start! end", status=204),
+        Operation(
+            "POST,PUT /loki/api/v1/delete", "Delete log lines", None, "loki-query! start! end dry_run", status=204
+        ),
+        Operation(
+            "/api/v1/admin/traces/delete",
+            "Delete spans",
+            None,
+            "spans-query deleted-trace_id start end dry_run",
+            status=204,
+        ),
     ],
     "backup": [
         Operation(
@@ -735,6 +746,11 @@ def describe(operation, tag, method, permission, parameters):
         "requestBody": ref("requestBodies", "Form") if takes_form else operation.body and {"content": operation.body},
         "responses": {
             str(operation.status): usual,
+            **(
+                {"200": {"description": "The counts of a dry run.", "content": data(mapping(INTEGER))}}
+                if "dry_run" in operation.parameters
+                else {}
+            ),
             "default": ref("responses", "Error" if tag in ("promql", "dashboards", "backup") else "OtherError"),
         },
     }

@@ -16,6 +16,9 @@
 #define RETRY_MS_MAX (1024 * RETRY_MS)
 /* A tenant that reaches its size limit has at least this many blocks in a shard. */
 #define TENANT_BLOCKS_MIN 8u
+/* Tombstones with this many bytes of ids are applied without waiting for further deletions: each
+ * query copies them, and a large deletion waits until the catalog has room again. */
+#define ERASE_NOW_BYTES ((size_t)1 << 20)
 
 /* ---- State that is kept between listings ---- */
 
@@ -235,10 +238,21 @@ static void tenant_next(const struct tide__planner *planner, struct tide__work *
     job->tombstone_count = high - low;
 }
 
+static bool has_many_ids(const struct tide__job *job)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < job->tombstone_count; i++)
+        bytes += job->tombstones[i].tombstone.item_ids.len;
+    return bytes >= ERASE_NOW_BYTES;
+}
+
 static void tenant_fill(const struct tide__planner *planner,
                         const struct tide__plan_options *options, uint64_t until,
                         struct tenant_plan *tenant, struct tide__work *work)
 {
+    const int64_t skipped_ms = has_many_ids(&tenant->job) ? TIDE__ERASE_WAIT_MS : 0;
+
     tenant->block_count = tenant->downsampled_count = tenant->tombstone_count = 0;
     for (size_t i = tenant->first; i < tenant->end; i++) {
         const struct tide__planner_block *b = &planner->blocks[i];
@@ -265,8 +279,9 @@ static void tenant_fill(const struct tide__planner *planner,
         const struct tide__planner_tombstone *t = &tenant->job.tombstones[i];
 
         if (t->tombstone.index <= until && !tide_tombstone_is_retention(&t->tombstone))
-            tenant->tombstones[tenant->tombstone_count++] = (struct tide__plan_tombstone){
-                t->tombstone.min_ms, t->tombstone.max_ms, t->tombstone.index, t->history.seen_ms};
+            tenant->tombstones[tenant->tombstone_count++] =
+                (struct tide__plan_tombstone){t->tombstone.min_ms, t->tombstone.max_ms,
+                                              t->tombstone.index, t->history.seen_ms - skipped_ms};
     }
 }
 

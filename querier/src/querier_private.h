@@ -388,6 +388,13 @@ TIDE_CHECK_RESULT enum tide_err tide__selection_begin(struct call *call, size_t 
                                                       bool required, struct selection *out);
 void tide__selection_end(struct selection *selection);
 
+/* ---- tsdb_admin.c ---- */
+
+/* Begins a call that needs options.admin. After false, the response has been sent. */
+bool tide__admin_begin(struct call *call, void *context, struct tide_http_exchange *x);
+/* Responds with 204, or with an error. */
+void tide__admin_respond(struct call *call, enum tide_err err);
+
 /* ---- The calls: handlers of routes; context is the querier ---- */
 
 void tide__handle_query(void *context, struct tide_http_exchange *x);
@@ -422,6 +429,9 @@ void tide__handle_unsupported(void *context, struct tide_http_exchange *x);
 void tide__handle_features(void *context, struct tide_http_exchange *x);
 void tide__handle_compact(void *context, struct tide_http_exchange *x);
 void tide__handle_delete_series(void *context, struct tide_http_exchange *x);
+void tide__handle_delete_lines(void *context, struct tide_http_exchange *x);
+void tide__handle_pending_deletions(void *context, struct tide_http_exchange *x);
+void tide__handle_delete_spans(void *context, struct tide_http_exchange *x);
 void tide__handle_clean_tombstones(void *context, struct tide_http_exchange *x);
 
 #endif

@@ -79,8 +79,6 @@ class OneProcess(Lifecycle, unittest.TestCase):
         for query, params, text in (
             ('{app="a"}', {"start": ""}, b"start"),
             ('{app="a"', {}, b"parse error"),
-            ('{app="a"} | json', {}, b"line filters"),
-            ('{app="a"} | level="x"', {}, b"line filters"),
             ('rate({app="a"}[1m])', {}, b""),
             ('{app="a"}', {"start": 2, "end": 1}, b"after"),
             ('{app="a"}', {"end": NOW * 1000}, b"Unix seconds"),
@@ -88,7 +86,7 @@ class OneProcess(Lifecycle, unittest.TestCase):
             reply = delete(tide, query, **params)
             self.assertEqual((reply.status, text in reply.body), (400, True), reply)
         self.assertEqual(delete(tide, "{}", tenant="anonymous|other").status, 400)
-        self.assertEqual(tide.request("DELETE", "/loki/api/v1/delete?query={}&start=0").status, 404)
+        self.assertEqual(tide.request("DELETE", "/loki/api/v1/delete?request_id=1").status, 404)
         self.assertEqual(tide.request("GET", "/loki/api/v1/delete?query={}&start=0").json(), [])
         self.assertEqual(stored(tide), {"a": lines})
         for query in (

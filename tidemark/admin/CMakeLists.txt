@@ -1,4 +1,4 @@
-tide_library(admin DEPS base proto codec http cluster shardrpc ingester querier compactor backup compact logql)
+tide_library(admin DEPS base proto codec http cluster shardrpc ingester querier compactor backup compact)
 
 target_link_libraries(admin_test_admin PRIVATE tide_ingest_support)
 # A view of the cluster that the test controls leads to a real RPC server.

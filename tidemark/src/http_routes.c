@@ -4,7 +4,6 @@
 #include "config_reload.h"
 #include "tide/admin/admin.h"
 #include "tide/admin/cluster_status.h"
-#include "tide/admin/deletion.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
@@ -420,10 +419,6 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         options.queue_timeout_context = process->querier;
         options.concurrent_max = tide_querier_concurrent_max;
         options.concurrent_context = process->querier;
-    }
-    if (process->querier != NULL && process->admin != NULL) {
-        routes[count++] = tide_log_deletion_route(process->admin);
-        routes[count++] = tide_trace_deletion_route(process->admin);
     }
     if (process->backup != NULL)
         count += tide_backup_api_routes(process->backup, &routes[count]);

@@ -707,6 +707,7 @@ enum tide_err tide__tombstones_add(struct catalog *blocks, const Store__Tombston
                   : tide_tombstone_from_message(message, stone->arena, &stone->tombstone);
         stone->tombstone.shard = shard;
         stone->tombstone.index = index;
+        stone->bytes = stone->tombstone.item_ids.len;
         for (size_t i = 0; i < stone->tombstone.matcher_count; i++)
             stone->bytes += stone->tombstone.matchers[i].name.len +
                             stone->tombstone.matchers[i].value.len + MATCHER_BYTES;

@@ -6,6 +6,8 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/units.h"
+#include "tide/signal/item_ids.h"
 
 /* Limit for the size of the regular expressions of one deletion: some milliseconds to compile. */
 #define INSTRUCTIONS_MAX 50000u
@@ -87,7 +89,7 @@ static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Tom
 enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
                                    const Store__Deletion *message, enum tide_err *outcome)
 {
-    const bool all = kind == TIDE__ITEM_DELETE;
+    const bool all = kind == TIDE__ITEM_DELETE || kind == TIDE__ITEM_DELETE_IDS;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_tombstone t;
     const struct tide_deletion deletion = {
@@ -167,9 +169,30 @@ static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tom
     tide__state_unref(state);
     if (err != TIDE_OK)
         return err;
-    tide__deletion_write(tide_tombstone_has_regex(t) ? TIDE__ITEM_DELETE_BLOCKS : TIDE__ITEM_DELETE,
+    tide__deletion_write(t->item_ids.len > 0           ? TIDE__ITEM_DELETE_IDS
+                         : tide_tombstone_has_regex(t) ? TIDE__ITEM_DELETE_BLOCKS
+                                                       : TIDE__ITEM_DELETE,
                          t, 0, 0, &item);
     return tide__shard_propose_wait(shard, &item, NULL);
+}
+
+/* Deletes those of the listed items that belong to the shard. Its keys can only become fewer
+ * meanwhile, and the sender of the request then also asks the new shard. */
+static enum tide_err delete_ids_from(struct tide_shard *shard, struct tide_tombstone t)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    t.item_ids = tide_item_ids_of_keys(t.item_ids, tide__state_keys(state, t.tenant));
+    tide__state_unref(state);
+    t.min_ms = INT64_MAX;
+    t.max_ms = 0;
+    for (size_t i = 0; i < tide_item_ids_count(t.item_ids); i++) {
+        const int64_t time_ms = tide_item_ids_at(t.item_ids, i).time_ns / TIDE_NS_PER_MS;
+
+        t.min_ms = time_ms < t.min_ms ? time_ms : t.min_ms;
+        t.max_ms = time_ms > t.max_ms ? time_ms : t.max_ms;
+    }
+    return t.item_ids.len == 0 ? TIDE_OK : delete_from(shard, &t);
 }
 
 /* Returns whether a matcher names no label. No series matches it, and a list of many would take
@@ -208,9 +231,15 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
                              "the regular expressions are too large for a deletion: split them");
     if (has_nameless(tombstone))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a matcher of the deletion has no label name");
+    if (!tide_item_ids_are_sorted(tombstone->item_ids))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the ids of the deletion are not sorted");
+    if (tombstone->item_ids.len > 0 && tide_format() < TIDE_FORMAT_0_2)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "shard %u: format level %u is not active yet", id, TIDE_FORMAT_0_2);
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard))
-        err = delete_from(shard, tombstone);
+        err = tombstone->item_ids.len > 0 ? delete_ids_from(shard, *tombstone)
+                                          : delete_from(shard, tombstone);
     if (shard != NULL)
         tide__shard_release(shard);
     if (err == TIDE_ERR_NOT_LEADER)

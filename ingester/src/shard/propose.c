@@ -43,6 +43,7 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
     case TIDE__ITEM_DELETE_PART:
     case TIDE__ITEM_DELETE_ATTACHMENTS:
     case TIDE__ITEM_DELETE_BLOCKS:
+    case TIDE__ITEM_DELETE_IDS:
         return &store__deletion__descriptor;
     case TIDE__ITEM_SPLIT:
         return &store__split__descriptor;

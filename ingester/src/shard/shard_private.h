@@ -603,8 +603,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_PUBLISH_ACTIVE 0x90u     /* Publish, with active_since_ms */
 #define TIDE__ITEM_SETTINGS_TOTAL 0x91u     /* Settings, with size_factor */
 #define TIDE__ITEM_EXPIRE 0x92u             /* Expire */
+#define TIDE__ITEM_DELETE_IDS 0x93u         /* Deletion: like DELETE, with item_ids */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_EXPIRE
+#define TIDE__ITEM_LAST TIDE__ITEM_DELETE_IDS
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

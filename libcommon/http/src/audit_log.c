@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/base/text.h"
 
 /* Longest list of parameters in a line. */
 #define PARAMETERS_BYTES_MAX 1000u
@@ -10,20 +11,40 @@
  */
 #define REFUSED_MS 100
 
-static bool changes_something(const struct tide_http_exchange *x)
+#define REDACTED "<redacted>"
+
+/* Appends a parameter of a deletion without the text that it may be meant to delete: this log is
+ * usually shipped to Tidemark itself. Of a valid series selector, the name of the metric stays. */
+static void append_redacted(const struct tide_http_exchange *x,
+                            const struct tide__http_param *param, struct tide_buf *out)
 {
-    return x->route != NULL && x->route->route.needs >= TIDE_HTTP_CHANGE_RULES &&
-           !tide_slice_eq(x->head.method, TIDE_SLICE("GET")) &&
-           !tide_slice_eq(x->head.method, TIDE_SLICE("HEAD"));
+    struct tide_slice rest = param->value;
+
+    if (!tide__http_param_is_declared(x, param->name)) {
+        tide_buf_str(out, REDACTED);
+        return;
+    }
+    tide_buf_slice(out, param->name);
+    tide_buf_byte(out, '=');
+    if (x->status < 300 && !tide_slice_eq(param->name, TIDE_SLICE("query")))
+        tide_buf_slice(out, tide_slice_split(&rest, '{'));
+    if (rest.len > 0)
+        tide_buf_str(out, REDACTED);
 }
 
 /* Appends the parameters. Those of a refused request have not been decoded. */
 static void parameters(const struct tide_http_exchange *x, struct tide_buf *out)
 {
-    if (x->param_count == 0)
-        tide_buf_slice(out, x->query);
+    const bool is_deletion = x->route->route.needs == TIDE_HTTP_ADMIN;
+
+    if (x->param_count == 0 && x->query.len > 0)
+        tide_buf_slice(out, is_deletion ? TIDE_SLICE(REDACTED) : x->query);
     for (size_t i = 0; i < x->param_count && out->len < PARAMETERS_BYTES_MAX; i++) {
         tide_buf_str(out, i > 0 ? "&" : "");
+        if (is_deletion) {
+            append_redacted(x, &x->params[i], out);
+            continue;
+        }
         tide_buf_slice(out, x->params[i].name);
         tide_buf_byte(out, '=');
         tide_buf_slice(out, x->params[i].value);
@@ -46,7 +67,7 @@ void tide__http_audit(const struct tide_http_exchange *x)
     struct tide_buf text = {0};
     struct tide_slice cut;
 
-    if (x->status == 0 || !changes_something(x) || (refused && !has_room(x->server)))
+    if (x->status == 0 || !tide__http_changes_something(x) || (refused && !has_room(x->server)))
         return;
     parameters(x, &text);
     cut = tide_slice_cut_utf8(tide_buf_view(&text), PARAMETERS_BYTES_MAX);

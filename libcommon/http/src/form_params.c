@@ -71,8 +71,10 @@ static void parse(struct tide_http_exchange *x, struct tide_slice text)
         const struct tide_slice name = tide_slice_split(&value, '=');
         struct tide__http_param *param = &x->params[x->param_count];
 
-        if (pair.len == 0 || !decode_part(x, name, &param->name))
+        if (pair.len == 0)
             continue;
+        if (!decode_part(x, name, &param->name))
+            param->name = TIDE_SLICE("%");
         param->is_malformed = !decode_part(x, value, &param->value);
         if (param->is_malformed)
             param->value = TIDE_SLICE("%");
@@ -177,4 +179,75 @@ bool tide_http_param(const struct tide_http_exchange *x, const char *name, struc
     size_t at = 0;
 
     return tide_http_param_next(x, name, &at, out);
+}
+
+/* ---- Requests that destroy data ---- */
+
+bool tide__http_changes_something(const struct tide_http_exchange *x)
+{
+    return x->route != NULL && x->route->route.needs >= TIDE_HTTP_CHANGE_RULES &&
+           !tide_slice_eq(x->head.method, TIDE_SLICE("GET")) &&
+           !tide_slice_eq(x->head.method, TIDE_SLICE("HEAD"));
+}
+
+static bool destroys_data(const struct tide_http_exchange *x)
+{
+    return tide__http_changes_something(x) &&
+           (x->route->params != NULL || x->route->route.needs == TIDE_HTTP_ADMIN ||
+            tide_slice_eq(x->head.method, TIDE_SLICE("DELETE")));
+}
+
+/* Returns the route's declaration of a parameter with its suffix, or an empty slice. */
+static struct tide_slice declaration_of(const struct tide_http_exchange *x, struct tide_slice name)
+{
+    struct tide_slice rest = tide_slice_str(x->route->params == NULL ? "" : x->route->params);
+
+    while (rest.len > 0) {
+        const struct tide_slice declared = tide_slice_split(&rest, '&');
+        const size_t name_len = strcspn((const char *)declared.ptr, "+=&");
+
+        if (tide_slice_eq((struct tide_slice){declared.ptr, name_len}, name))
+            return declared;
+    }
+    return TIDE_SLICE("");
+}
+
+bool tide__http_param_is_declared(const struct tide_http_exchange *x, struct tide_slice name)
+{
+    return declaration_of(x, name).len > 0;
+}
+
+/* Returns what is wrong with parameter i, or NULL. */
+static const char *param_fault(const struct tide_http_exchange *x, size_t i)
+{
+    const struct tide__http_param *param = &x->params[i];
+    const struct tide_slice declared = declaration_of(x, param->name);
+
+    if (declared.len == 0)
+        return "this endpoint does not take";
+    if (param->is_malformed)
+        return "malformed percent-encoding in";
+    if (param->value.len == 0 && !tide_slice_ends(declared, TIDE_SLICE("=")))
+        return "there is no value for";
+    for (size_t k = 0; !tide_slice_ends(declared, TIDE_SLICE("+")) && k < i; k++)
+        if (tide_slice_eq(x->params[k].name, param->name))
+            return "there are several values for";
+    return NULL;
+}
+
+void tide__http_params_restrict(struct tide_http_exchange *x)
+{
+    if (!destroys_data(x))
+        return;
+    for (size_t i = 0; x->refused == 0 && i < x->param_count; i++) {
+        const char *fault = param_fault(x, i);
+
+        if (fault != NULL)
+            tide__http_refuse(x, 400, "%s the parameter %.*s; nothing was changed", fault,
+                              TIDE_SLICE_ARGS(tide_slice_cut_utf8(x->params[i].name, 100)));
+    }
+    if (x->body.len > 0 && !has_type(x, "application/x-www-form-urlencoded"))
+        tide__http_refuse(
+            x, 400,
+            "the body must be a form (application/x-www-form-urlencoded); nothing was changed");
 }

@@ -13,7 +13,7 @@ static struct tide_slice until(struct tide_slice s, size_t at)
 
 /* ---- The table of routes ---- */
 
-static const char *copy_text(char **to, const char *text)
+static char *copy_text(char **to, const char *text)
 {
     size_t bytes = strlen(text) + 1;
     char *copy = *to;
@@ -49,10 +49,15 @@ enum tide_err tide__http_routes_init(struct tide_http_server *server,
     for (size_t i = 0; i < options->route_count; i++) {
         struct tide__http_route *route = &server->routes[i];
         struct tide_slice path;
+        char *pattern = copy_text(&to, options->routes[i].path), *question = strchr(pattern, '?');
         size_t star;
 
         route->route = options->routes[i];
-        route->route.path = copy_text(&to, options->routes[i].path);
+        route->route.path = pattern;
+        if (question != NULL) {
+            *question = '\0';
+            route->params = question + 1;
+        }
         route->route.methods = copy_text(&to, options->routes[i].methods);
         path = tide_slice_str(route->route.path);
         star = tide_slice_find(path, TIDE_SLICE("/*"));

@@ -75,6 +75,7 @@ struct tide__http_route {
     /* The part of the pattern before `*`, or all of it if there is no `*`. */
     struct tide_slice before;
     struct tide_slice after;
+    const char *params; /* The declaration after `?` in its path, or NULL. */
     bool has_star;
     bool is_grpc;
     bool is_deep; /* `**`: the argument may have slashes. */
@@ -317,6 +318,12 @@ int tide__http_percent(struct tide_slice text);
  * TIDE_ERR_MEDIA_TYPE for a multipart form, and TIDE_ERR_TOO_LARGE for more than
  * TIDE__HTTP_PARAMS_MAX parameters. */
 TIDE_CHECK_RESULT enum tide_err tide__http_params_parse(struct tide_http_exchange *x);
+/* Refuses a request that destroys data if its handler would ignore a part of it. */
+void tide__http_params_restrict(struct tide_http_exchange *x);
+/* Returns whether the route of a request declares a parameter. */
+bool tide__http_param_is_declared(const struct tide_http_exchange *x, struct tide_slice name);
+/* Returns whether a request changes rules or dashboards, or is an admin call that is no read. */
+bool tide__http_changes_something(const struct tide_http_exchange *x);
 /* Forgets which malformed parameters have been read. */
 void tide__http_params_unread(struct tide_http_exchange *x);
 

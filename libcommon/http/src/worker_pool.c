@@ -70,6 +70,7 @@ static void run(struct tide_http_exchange *x)
     }
     tide__http_params_unread(x); /* Others have looked at them while the request waited. */
     tide__http_authorize_params(x);
+    tide__http_params_restrict(x);
     x->was_handled = x->refused == 0;
     if (x->refused != 0)
         tide__http_respond_refusal(x);

@@ -1,5 +1,6 @@
 #include "tide/signal/catalog.h"
 #include "tide/proto/proto.h"
+#include "tide/signal/item_ids.h"
 
 #include "store.pb-c.h"
 
@@ -205,16 +206,29 @@ Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombsto
     out->tenant = tide_proto_bytes(tombstone->tenant);
     out->min_ms = tombstone->min_ms;
     out->max_ms = tombstone->max_ms;
-    out->step_ms = tombstone->step_ms;
+    out->step_ms = tombstone->item_ids.len > 0 ? -1 : tombstone->step_ms; /* See store.proto. */
     out->n_matchers = tombstone->matcher_count;
     out->matchers = matchers;
     out->shard = tombstone->shard;
     out->index = tombstone->index;
+    out->item_ids = tide_proto_bytes(tombstone->item_ids);
     out->n_line_filters = tombstone->line_filter_count;
     if (out->n_line_filters == 0)
         return out;
     out->line_filters = line_filters_to_messages(tombstone, arena);
     return out->line_filters == NULL ? NULL : out;
+}
+
+static enum tide_err item_ids_from_message(const Store__Tombstone *message,
+                                           struct tide_arena *arena, struct tide_tombstone *out)
+{
+    if (message->item_ids.len == 0)
+        return TIDE_OK;
+    if (message->item_ids.len % TIDE_ITEM_ID_BYTES != 0 || out->signal == TIDE_SIGNAL_METRICS ||
+        message->n_matchers > 0 || message->n_line_filters > 0)
+        return TIDE_ERR_CORRUPT;
+    out->item_ids = tide_arena_copy(arena, tide_proto_slice(message->item_ids));
+    return out->item_ids.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struct tide_arena *arena,
@@ -227,7 +241,7 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
         .tenant = tide_arena_copy(arena, tide_proto_slice(message->tenant)),
         .min_ms = message->min_ms,
         .max_ms = message->max_ms,
-        .step_ms = message->step_ms,
+        .step_ms = message->item_ids.len > 0 ? 0 : message->step_ms,
         .matcher_count = message->n_matchers,
     };
     enum tide_err err = message->signal >= TIDE_SIGNALS ? TIDE_ERR_CORRUPT
@@ -238,6 +252,8 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
 
     if (err == TIDE_OK) {
         err = t.step_ms < 0 ? TIDE_ERR_CORRUPT : line_filters_from_message(message, arena, &t);
+        if (err == TIDE_OK)
+            err = item_ids_from_message(message, arena, &t);
         if (err != TIDE_OK)
             tide_tombstone_release(&t);
     }

@@ -152,5 +152,10 @@ const struct endpoint tide__loki_endpoints[] = {
     {"GET", "/loki/api/v1/drilldown-limits", TIDE_HTTP_READ, drilldown_limits, NULL},
     {"GET", "/loki/api/v1/tail", TIDE_HTTP_READ, tide__loki_tail, NULL},
     {"GET", "/loki/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, NULL, tide__handle_version},
+    /* In Loki, max_interval divides the work of a deletion, and does not change its result. */
+    {"POST,PUT", "/loki/api/v1/delete?query&start&end&dry_run&max_interval", TIDE_HTTP_ADMIN, NULL,
+     tide__handle_delete_lines},
+    {"GET,DELETE", "/loki/api/v1/delete?request_id&force", TIDE_HTTP_ADMIN, NULL,
+     tide__handle_pending_deletions},
     {NULL, NULL, TIDE_HTTP_UNDECLARED, NULL, NULL},
 };

@@ -24,6 +24,8 @@ const struct endpoint tide__tempo_endpoints[] = {
     {"GET,POST", "/tempo/api/v2/search/tag/**", TIDE_HTTP_READ, tide__tempo_values_v2, NULL},
     {"GET,POST", "/tempo/api/metrics/query", TIDE_HTTP_READ, tide__tempo_query, NULL},
     {"GET,POST", "/tempo/api/metrics/query_range", TIDE_HTTP_READ, tide__tempo_query_range, NULL},
+    {"POST,PUT", "/api/v1/admin/traces/delete?query&trace_id+&start&end&dry_run", TIDE_HTTP_ADMIN,
+     NULL, tide__handle_delete_spans},
     {NULL, NULL, TIDE_HTTP_UNDECLARED, NULL, NULL},
 };
 

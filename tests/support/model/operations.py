@@ -296,24 +296,38 @@ def write_lines(system, model, tenant, id, days_ago, count, repeated):
     model.data.lines.update(lines)
 
 
-@operation(2, tenant=TENANTS, ids=["a", "a|b", "[a-b]?"], days_ago=DAYS_AGO + 4 * [None], word=["", "odd", "even"])
-def delete_lines(system, model, tenant, ids, days_ago, word):
+def delete_counted(system, path, tenant, counts, **params):
+    found = system.call("POST", path, tenant, dry_run="true", **params).json()["data"]
+    if found != counts:
+        raise Mismatch("a dry run counts what is deleted", "%s: %s instead of %s" % (params, found, counts))
+    system.call("POST", path, tenant, **params)
+
+
+# Pipelines, and which numbers of lines they select.
+LINE_QUERIES = {
+    "": lambda n: True,
+    '|= "odd"': lambda n: n % 2 == 1,
+    '|~ "^even.*[048]$"': lambda n: n % 10 in (0, 4, 8),
+    '| pattern "<_> line <n>" | n > 20': lambda n: n > 20,
+    '| regexp "(?P<n>[0-9]+)" | line_format "{{ mod .n 3 }}" != "0"': lambda n: n % 3 != 0,
+}
+
+
+@operation(2, tenant=TENANTS, ids=["a", "a|b", "[a-b]?"], days_ago=DAYS_AGO + 4 * [None], pipeline=list(LINE_QUERIES))
+def delete_lines(system, model, tenant, ids, days_ago, pipeline):
     start, end = (
         (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY, TODAY - days_ago * DAY + 29 * SECOND)
     )
-    system.call(
-        "POST",
-        "/loki/api/v1/delete",
-        tenant,
-        start=start // 1000,
-        end=end // 1000,
-        query='{id=~"%s"} |= "%s"' % (ids, word),
-    )
-    model.data.lines -= {
+    gone = {
         line
         for line in model.data.lines
-        if line.tenant == tenant and line.id in ids and start <= line.ms <= end and word in text_of(line)
+        if line.tenant == tenant and line.id in ids and start <= line.ms <= end and LINE_QUERIES[pipeline](line.number)
     }
+    query = '{id=~"%s"} %s' % (ids, pipeline)
+    delete_counted(
+        system, "/loki/api/v1/delete", tenant, {"lines": len(gone)}, start=start // 1000, end=end // 1000, query=query
+    )
+    model.data.lines -= gone
 
 
 # ---- Traces ----
@@ -359,6 +373,30 @@ def write_spans(system, model, days_ago, calls, repeated, protobuf):
         )
     model.data.spans.update({(span.trace_id, span.span_id): span for span in clients + servers})
     model.senders.spans += clients + servers
+
+
+# TraceQL, and whether it selects a span that has this parent, or None. A repeated request deletes no more.
+SPAN_QUERIES = {
+    "{status=error}": lambda span, parent: span.status == traces.ERROR,
+    "{span.number > 10}": lambda span, parent: span.attributes.get("number", 0) > 10,
+    "{kind=client} > {duration > 6ms}": lambda span, parent: parent is not None and span.duration > 6 * traces.MS,
+}
+
+
+@operation(2, selector=list(SPAN_QUERIES) + [1, TRACES], days_ago=DAYS_AGO + 4 * [None])
+def delete_spans(system, model, selector, days_ago):
+    """Deletes by a query or a trace id, from a day on."""
+    spans, start = model.data.spans, 0 if days_ago is None else TODAY - days_ago * DAY
+    selects = SPAN_QUERIES.get(selector, lambda span, parent: span.trace_id == selector)
+    gone = [
+        key
+        for key, span in spans.items()
+        if span.start >= start * traces.MS and selects(span, spans.get((span.trace_id, span.parent_id)))
+    ]
+    params = {"query" if selector in SPAN_QUERIES else "trace_id": selector, "start": start // 1000}
+    delete_counted(system, "/api/v1/admin/traces/delete", SPAN_TENANT, {"spans": len(gone)}, **params)
+    for key in gone:
+        del spans[key]
 
 
 @operation(0)

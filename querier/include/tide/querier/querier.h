@@ -24,7 +24,7 @@ struct tide_querier_admin {
     /* Flushes all heads to blocks, and compacts until nothing is left to compact.
      * If wait is false, only starts this. */
     enum tide_err (*compact)(void *context, bool wait, int64_t deadline_ms, struct tide_diag *diag);
-    /* Deletes samples. When it returns, no query sees them. tombstone->shard and index are ignored.
+    /* Deletes items. When it returns, no query sees them. tombstone->shard and index are ignored.
      */
     enum tide_err (*delete_series)(void *context, const struct tide_tombstone *tombstone,
                                    int64_t deadline_ms, struct tide_diag *diag);
@@ -104,7 +104,7 @@ void tide_querier_free(struct tide_querier *querier); /* The HTTP server must ha
 void tide_querier_limits_set(struct tide_querier *querier,
                              const struct tide_querier_limits *bounds);
 
-#define TIDE_QUERIER_ROUTES_MAX 90
+#define TIDE_QUERIER_ROUTES_MAX 100
 /* Writes the querier's routes and returns their number. */
 size_t tide_querier_routes(struct tide_querier *querier,
                            struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX]);

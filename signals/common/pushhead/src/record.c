@@ -4,6 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 /* A push is assumed to be applied within this time after its leader got it. */
 #define COMMIT_MS 5000
@@ -83,6 +84,11 @@ struct tide_push_record *tide__record_of_tombstone(const struct tide_tombstone *
     tide_buf_deinit(&bytes);
     if (record == NULL)
         return NULL;
+    if (tombstone->item_ids.len > 0) { /* Their field has the highest number, so it is the last. */
+        record->item_ids =
+            tide_slice_from(tide_push_record_bytes(record), record->len - tombstone->item_ids.len);
+        TIDE_ASSERT(tide_slice_eq(record->item_ids, tombstone->item_ids));
+    }
     record->min_ns = tide_ms_first_ns(tombstone->min_ms);
     record->max_ns = tide_ms_last_ns(tombstone->max_ms);
     return record;

@@ -216,7 +216,7 @@ enum tide_err tide_push_head_flush(struct tide_push_head *head, const struct tid
     if (bytes >= LARGE_FLUSH_BYTES)
         pthread_mutex_lock(flush->large);
     if (sealed.count > 0)
-        err = write(head->tenant, &sealed, flush, diag);
+        err = write(head, &sealed, flush, diag);
     if (bytes >= LARGE_FLUSH_BYTES)
         pthread_mutex_unlock(flush->large);
     tide_push_snapshot_deinit(&all);

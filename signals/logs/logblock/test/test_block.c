@@ -77,7 +77,8 @@ static struct tide_block_entry block_write(uint32_t batches, uint32_t streams, u
                                                            (const uint8_t *)"line\n",
                                                            (uint32_t[]){0, 5},
                                                            metadata.ptr,
-                                                           (uint32_t[]){0, (uint32_t)metadata.len}},
+                                                           (uint32_t[]){0, (uint32_t)metadata.len},
+                                                           0},
                                  NULL),
             TIDE_OK);
     }

@@ -80,6 +80,8 @@ static enum tide_err run(struct tide__job *job)
         return tide__job_aggregate(job);
     case TIDE__VOLUMES:
         return tide__job_volumes(job);
+    case TIDE__MATCHES:
+        return tide__job_matches(job);
     default:
         return tide__job_labels(job);
     }

@@ -159,11 +159,12 @@ static enum tide_err delete_step(void *head, const struct tide_deletion *deletio
 
 /* ---- Flushes ---- */
 
-static enum tide_err write_blocks(struct tide_slice tenant, const struct tide_push_snapshot *sealed,
+static enum tide_err write_blocks(const struct tide_push_head *head,
+                                  const struct tide_push_snapshot *sealed,
                                   const struct tide_flush *flush, struct tide_diag *diag)
 {
     const struct tide_logs_select all = {
-        .tenant = tenant, .end_ns = INT64_MAX, .hints = TIDE_LOGS_HINTS_NONE};
+        .tenant = head->tenant, .end_ns = INT64_MAX, .hints = TIDE_LOGS_HINTS_NONE};
     struct tide_logs_view *view = NULL;
     enum tide_err err = tide_logs_view_new(&(struct tide_logs_view_options){.select = &all}, &view);
 

@@ -13,3 +13,17 @@ struct tide_logs_entry tide_logs_batch_entry(const struct tide_logs_batch *batch
                                 batch->metadata_offsets[i + 1] - batch->metadata_offsets[i]};
     return entry;
 }
+
+uint64_t tide_logs_stream_hash(struct tide_labels stream)
+{
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < stream.count; i++)
+        hash = tide_hash64(stream.pairs[i].value, tide_hash64(stream.pairs[i].name, hash));
+    return hash;
+}
+
+uint64_t tide_logs_entry_hash(const struct tide_logs_entry *entry, uint64_t stream_hash)
+{
+    return tide_hash64(entry->metadata, tide_hash64(entry->line, stream_hash));
+}

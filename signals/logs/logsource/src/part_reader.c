@@ -2,11 +2,14 @@
 #include "scan_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/base/thread.h"
 
 /* A decoder takes about this many times the size of its chunk. */
 #define DECODER_FACTOR 2u
 #define PREFETCH_CHUNKS_MAX 64u
+/* The line filters of a tombstone can be interrupted after this much text. */
+#define FILTER_CHECK_BYTES 4096u
 
 struct tide__part_reader {
     struct tide_logs_decoder *decoder;
@@ -15,6 +18,8 @@ struct tide__part_reader {
     size_t tombstone_capacity;
     bool *kept; /* For each entry of the current batch. */
     size_t kept_capacity;
+    uint64_t *hashes; /* The same. 0: it was not needed yet. */
+    size_t hash_capacity;
     /* The columns of a batch from which entries were removed. */
     struct tide_buf times, lines, line_offsets, metadata, metadata_offsets;
 };
@@ -47,6 +52,7 @@ void tide__part_reader_free(struct tide__part_reader *reader)
     tide_arena_free(reader->arena);
     tide_mem_free(reader->tombstones);
     tide_mem_free(reader->kept);
+    tide_mem_free(reader->hashes);
     tide_buf_deinit(&reader->times);
     tide_buf_deinit(&reader->lines);
     tide_buf_deinit(&reader->line_offsets);
@@ -126,20 +132,82 @@ static enum tide_err run_decode(struct reading *r, const struct tide__run *run,
     err = tide_logs_decoder_batch(r->reader->decoder, run->index, labels, run->span.min_ns,
                                   run->span.max_ns, out, &r->why);
     out->sequence = run->sequence;
+    out->key = run->key;
     return err;
 }
 
 /* ---- Removing entries ---- */
 
-static void deleted_mark(const struct tide_tombstone *t, const struct tide_logs_batch *batch,
-                         bool *kept)
+/* Searches the ids and the batch for each other's times, so the work follows the shorter one. */
+static void deleted_mark_by_ids(struct tide__part_reader *reader, struct tide_slice ids,
+                                const struct tide_logs_batch *batch, uint64_t stream_hash)
+{
+    const int64_t *times_ns = batch->times_ns;
+
+    for (size_t i = 0; i < batch->count;) {
+        size_t high = batch->count;
+        struct tide_item_id id;
+
+        ids = tide_item_ids_between(ids, batch->key, times_ns[i], INT64_MAX);
+        if (ids.len == 0)
+            return;
+        id = tide_item_ids_at(ids, 0);
+        TIDE_SEARCH(i, high, mid, times_ns[mid] < id.time_ns);
+        for (; i < batch->count && times_ns[i] == id.time_ns; i++) {
+            if (reader->hashes[i] == 0) {
+                const struct tide_logs_entry entry = tide_logs_batch_entry(batch, i);
+
+                reader->hashes[i] = tide_logs_entry_hash(&entry, stream_hash);
+            }
+            id.hash = reader->hashes[i];
+            reader->kept[i] = reader->kept[i] && !tide_item_ids_have(ids, id);
+        }
+    }
+}
+
+static enum tide_err deleted_mark_by_filters(const struct reading *r,
+                                             const struct tide_tombstone *t,
+                                             const struct tide_logs_batch *batch)
 {
     const struct tide__time_span span = tide__span_of_ms(t->min_ms, t->max_ms);
+    bool *kept = r->reader->kept;
+    size_t unchecked_bytes = 0;
+    enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < batch->count && batch->times_ns[i] <= span.max_ns; i++)
-        if (kept[i] && batch->times_ns[i] >= span.min_ns &&
-            tide_tombstone_hits_line(t, tide_logs_batch_entry(batch, i).line))
+    for (size_t i = 0; err == TIDE_OK && i < batch->count && batch->times_ns[i] <= span.max_ns;
+         i++) {
+        const struct tide_slice line = tide_logs_batch_entry(batch, i).line;
+
+        if (kept[i] && batch->times_ns[i] >= span.min_ns && tide_tombstone_hits_line(t, line))
             kept[i] = false;
+        unchecked_bytes += line.len;
+        if (unchecked_bytes >= FILTER_CHECK_BYTES) {
+            unchecked_bytes = 0;
+            err = tide__view_check(r->read->view);
+        }
+    }
+    return err;
+}
+
+/* Clears reader->kept for the entries that one of reader->tombstones deletes. */
+static enum tide_err deleted_mark(const struct reading *r, const struct tide_logs_batch *batch)
+{
+    struct tide__part_reader *reader = r->reader;
+    const uint64_t stream_hash = tide_logs_stream_hash(batch->stream);
+    enum tide_err err = tide_mem_grow((void **)&reader->hashes, &reader->hash_capacity,
+                                      batch->count, sizeof(uint64_t));
+
+    if (err == TIDE_OK)
+        memset(reader->hashes, 0, batch->count * sizeof(uint64_t));
+    for (const struct tide_tombstone **t = reader->tombstones; err == TIDE_OK && *t != NULL; t++) {
+        if ((*t)->item_ids.len > 0)
+            deleted_mark_by_ids(reader, (*t)->item_ids, batch, stream_hash);
+        else
+            err = deleted_mark_by_filters(r, *t, batch);
+        if (err == TIDE_OK)
+            err = tide__view_check(r->read->view);
+    }
+    return err;
 }
 
 /* Decodes a run, unless it is deleted entirely. If some entries are deleted or duplicates, *kept
@@ -166,8 +234,8 @@ static enum tide_err run_read(struct reading *r, const struct tide__run *run,
     if (err != TIDE_OK)
         return err;
     memset(reader->kept, true, batch->count);
-    for (size_t i = 0; reader->tombstones[i] != NULL; i++)
-        deleted_mark(reader->tombstones[i], batch, reader->kept);
+    if (deletion == TIDE__DELETES_SOME && (err = deleted_mark(r, batch)) != TIDE_OK)
+        return err;
     if (overlap != NULL)
         tide__duplicates_add_entries(&r->duplicates, overlap, batch, reader->kept);
     if (memchr(reader->kept, false, batch->count) != NULL)
@@ -324,12 +392,15 @@ static enum tide_err deletions_find(struct reading *r, bool *found)
     return err;
 }
 
-static bool has_line_filters(const struct tide_logs_view *view)
+/* Adds the columns that the tombstones of a view need. */
+static void deletion_hints_add(const struct tide_logs_view *view, struct tide_logs_hints *hints)
 {
-    for (size_t i = 0; i < view->tombstone_count; i++)
-        if (view->tombstones[i].tombstone.line_filter_count > 0)
-            return true;
-    return false;
+    for (size_t i = 0; i < view->tombstone_count; i++) {
+        const struct tide_tombstone *t = &view->tombstones[i].tombstone;
+
+        hints->needs_lines |= t->line_filter_count > 0 || t->item_ids.len > 0;
+        hints->needs_all_metadata |= t->item_ids.len > 0;
+    }
 }
 
 /* Returns TIDE_END if the sink does not take a run of the current chunk without its entries. */
@@ -364,7 +435,8 @@ static enum tide_err chunk_read(struct reading *r, size_t first, size_t end)
     }
     if (collides)
         r->chunk_hints = all_columns(r->hints);
-    r->chunk_hints.needs_lines |= has_deletions && has_line_filters(r->read->view);
+    if (has_deletions)
+        deletion_hints_add(r->read->view, &r->chunk_hints);
     for (size_t i = 0; err == TIDE_OK && i < chunk->run_count; i++) {
         const struct tide__run *run = &chunk->runs[i];
         const struct tide__overlap *overlap =

@@ -71,6 +71,8 @@ static void tombstone_add(struct tide_logs_view *view, const struct tide_tombsto
         return;
     view->err = tide_mem_grow((void **)&view->tombstones, &view->tombstone_capacity,
                               view->tombstone_count + 1, sizeof(*copy));
+    if (view->err == TIDE_OK)
+        view->err = tide_query_memory_charge(&view->memory, tombstone->item_ids.len);
     if (view->err != TIDE_OK)
         return;
     copy = &view->tombstones[view->tombstone_count];
@@ -122,6 +124,7 @@ enum tide_err tide_logs_view_new(const struct tide_logs_view_options *options,
     view->options = *options;
     view->select = *options->select;
     view->options.select = &view->select;
+    view->memory.limits = view->select.limits;
     view->sink = (struct tide_catalog_sink){view, block_add, catalog_tombstone_add};
     *out = view;
     return TIDE_OK;
@@ -165,6 +168,7 @@ void tide_logs_view_free(struct tide_logs_view *view)
         view->options.release(view->options.context);
     for (size_t i = 0; i < view->tombstone_count; i++)
         tide_tombstone_release(&view->tombstones[i].tombstone);
+    tide_query_memory_deinit(&view->memory);
     tide_block_cache_free(view->cache);
     tide_mem_free(view->blocks);
     tide_mem_free(view->pushes);
@@ -211,7 +215,12 @@ enum tide__deletion tide__run_deletion(const struct tide_logs_view *view,
         if (!applies(&view->tombstones[i], chunk->block, chunk->push, run->span) ||
             !tide_matchers_match(t->matchers, t->matcher_count, labels))
             continue;
-        if (t->line_filter_count == 0 && t->min_ms <= tide_logs_ms(run->span.min_ns) &&
+        if (t->item_ids.len > 0 &&
+            tide_item_ids_between(t->item_ids, run->key, run->span.min_ns, run->span.max_ns).len ==
+                0)
+            continue;
+        if (t->line_filter_count == 0 && t->item_ids.len == 0 &&
+            t->min_ms <= tide_logs_ms(run->span.min_ns) &&
             t->max_ms >= tide_logs_ms(run->span.max_ns))
             return TIDE__DELETES_ALL;
         if (out != NULL)

@@ -4,6 +4,7 @@
 
 #include "tide/logsource/view.h"
 #include "tide/signal/block_ops.h"
+#include "tide/signal/item_ids.h"
 
 /* ---- The view (view.c) ---- */
 
@@ -24,6 +25,7 @@ struct tide_logs_view {
     size_t push_count, push_capacity;
     struct tide__view_tombstone *tombstones;
     size_t tombstone_count, tombstone_capacity;
+    struct tide_query_memory memory; /* For the ids of the tombstones. */
 
     const _Atomic bool *stop; /* Cancels a flush. May be NULL. */
     /* If this is not NULL, it opens the blocks, which are its entries in their order. */

@@ -117,7 +117,7 @@ static enum tide_err source_list(struct run *r, uint32_t source, struct tide_sor
 
         if (!tide__source_owns(r->sources, f.id))
             continue;
-        r->is_changed |= tide__source_is_deleted(r->sources, f.min_ns, f.max_ns);
+        r->is_changed |= tide__source_may_delete(r->sources, f.id, f.min_ns, f.max_ns);
         if (tide__range_overlaps(r->range, f.min_ns, f.max_ns))
             err = tide_sorter_add(fragments, &item, r->sources->diag);
     }
@@ -210,7 +210,7 @@ static enum tide_err fragment_copy(struct run *r, uint32_t index, uint64_t *span
         const int64_t start_ns = trace.spans[i].start_ns;
 
         if (!tide__range_overlaps(r->range, start_ns, start_ns) ||
-            (r->is_changed && tide__source_is_deleted(r->sources, start_ns, start_ns)))
+            (r->is_changed && tide__source_deletes(r->sources, trace.id, &trace.spans[i])))
             continue;
         err = tide_traces_builder_add(r->builder, trace.id, &trace.spans[i]);
         ++*span_count;

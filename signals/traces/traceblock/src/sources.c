@@ -1,11 +1,12 @@
 #include "sources_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/tracemodel/deletion.h"
 
 struct tide__source_block {
     const struct tide_block_entry *entry;
     struct tide_blockfile *file;
-    const struct tide_tombstone **tombstones; /* Those that apply to it. */
+    struct tide_span_deletion *tombstones; /* Those that apply to it. */
     size_t tombstone_count;
 };
 
@@ -49,13 +50,14 @@ static enum tide_err block_open(struct tide__sources *s)
     struct tide_blob blob;
     enum tide_err err;
 
-    block->tombstones =
-        tide_mem_array(input->tombstone_count, sizeof(const struct tide_tombstone *));
+    block->tombstones = tide_mem_array(input->tombstone_count, sizeof(*block->tombstones));
     if (block->tombstones == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < input->tombstone_count; i++)
         if (tide_traces_tombstone_applies(&input->tombstones[i], block->entry))
-            block->tombstones[block->tombstone_count++] = &input->tombstones[i];
+            block->tombstones[block->tombstone_count++] = (struct tide_span_deletion){
+                input->tombstones[i].min_ms, input->tombstones[i].max_ms,
+                input->tombstones[i].item_ids};
     err = input->open(input->context, block->entry, &blob, s->diag);
     if (err == TIDE_OK)
         err = tide_blockfile_open(&tide_traces_block_format, &blob, block->entry, s->cache,
@@ -162,11 +164,26 @@ bool tide__source_owns(const struct tide__sources *s, struct tide_trace_id id)
     return s->block == NULL || tide_traces_block_owns(s->block->entry, id, s->input->identity_seed);
 }
 
-bool tide__source_is_deleted(const struct tide__sources *s, int64_t min_ns, int64_t max_ns)
+bool tide__source_may_delete(const struct tide__sources *s, struct tide_trace_id id, int64_t min_ns,
+                             int64_t max_ns)
 {
-    for (size_t i = 0; s->block != NULL && i < s->block->tombstone_count; i++)
-        if (s->block->tombstones[i]->min_ms <= tide_span_ms(max_ns) &&
-            s->block->tombstones[i]->max_ms >= tide_span_ms(min_ns))
+    const size_t count = s->block == NULL ? 0 : s->block->tombstone_count;
+    const uint32_t key = count == 0 ? 0 : tide_trace_id_key(id, s->input->identity_seed);
+
+    for (size_t i = 0; i < count; i++)
+        if (tide_span_deletion_overlaps(&s->block->tombstones[i], key, min_ns, max_ns))
+            return true;
+    return false;
+}
+
+bool tide__source_deletes(const struct tide__sources *s, struct tide_trace_id id,
+                          const struct tide_span *span)
+{
+    const size_t count = s->block == NULL ? 0 : s->block->tombstone_count;
+    const uint32_t key = count == 0 ? 0 : tide_trace_id_key(id, s->input->identity_seed);
+
+    for (size_t i = 0; i < count; i++)
+        if (tide_span_deletion_has(&s->block->tombstones[i], key, id, span))
             return true;
     return false;
 }

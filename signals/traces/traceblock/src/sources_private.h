@@ -61,7 +61,11 @@ TIDE_CHECK_RESULT enum tide_err tide__source_trace(struct tide__sources *sources
                                                    unsigned columns, struct tide_trace *out);
 /* Returns whether a trace of the chunk that was loaded last belongs to the shard of its block. */
 bool tide__source_owns(const struct tide__sources *sources, struct tide_trace_id id);
-/* Returns whether a tombstone deletes a time in this range, for the chunk that was loaded last. */
-bool tide__source_is_deleted(const struct tide__sources *sources, int64_t min_ns, int64_t max_ns);
+/* For the chunk that was loaded last, these return whether a tombstone may delete spans of a trace
+ * that start in a range, and whether one deletes a span, which has all its columns. */
+bool tide__source_may_delete(const struct tide__sources *sources, struct tide_trace_id id,
+                             int64_t min_ns, int64_t max_ns);
+bool tide__source_deletes(const struct tide__sources *sources, struct tide_trace_id id,
+                          const struct tide_span *span);
 
 #endif

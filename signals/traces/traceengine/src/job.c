@@ -91,7 +91,8 @@ enum tide_err tide__traces_job_run(void *context, const struct tide_job *shared)
         [TIDE__TAG_NAMES] = tide__traces_job_tags,
         [TIDE__TAG_VALUES] = tide__traces_job_tags,
         [TIDE__DEPENDENCIES] = tide__traces_job_dependencies,
-        [TIDE__METRIC] = tide__traces_job_metric};
+        [TIDE__METRIC] = tide__traces_job_metric,
+        [TIDE__MATCHES] = tide__traces_job_matches};
     const struct tide__traces_task *task = context;
     struct tide__traces_job job = {
         .local = task->local, .request = task->request, .shared = shared};

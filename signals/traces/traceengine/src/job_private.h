@@ -54,6 +54,7 @@ TIDE_CHECK_RESULT enum tide_err tide__traces_job_operations(struct tide__traces_
 TIDE_CHECK_RESULT enum tide_err tide__traces_job_tags(struct tide__traces_job *job);
 TIDE_CHECK_RESULT enum tide_err tide__traces_job_dependencies(struct tide__traces_job *job);
 TIDE_CHECK_RESULT enum tide_err tide__traces_job_metric(struct tide__traces_job *job);
+TIDE_CHECK_RESULT enum tide_err tide__traces_job_matches(struct tide__traces_job *job);
 
 /* ---- scan.c ---- */
 

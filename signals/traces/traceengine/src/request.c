@@ -22,7 +22,8 @@ enum tide_err tide__traces_request_check(const struct tide__traces_request *requ
     const bool needs_limit =
         kind == TIDE__SEARCH || kind == TIDE__TAG_NAMES || kind == TIDE__TAG_VALUES;
 
-    if (request->limit > TIDE_TRACES_LIMIT_MAX || (needs_limit && request->limit == 0))
+    if ((kind != TIDE__MATCHES && request->limit > TIDE_TRACES_LIMIT_MAX) ||
+        (needs_limit && request->limit == 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the limit must be from 1 to %u",
                              TIDE_TRACES_LIMIT_MAX);
     if (kind == TIDE__METRIC ? !has_whole_steps(request)
@@ -77,7 +78,7 @@ enum tide_err tide__traces_request_read(struct tide_slice message, struct tide_a
 
     if (query == NULL)
         return err;
-    if ((unsigned)query->kind > TIDE__METRIC)
+    if ((unsigned)query->kind > TIDE__MATCHES)
         return TIDE_ERR_UNSUPPORTED;
     *out = (struct tide__traces_request){
         .kind = (enum tide__traces_kind)query->kind,

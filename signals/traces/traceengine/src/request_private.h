@@ -13,7 +13,8 @@ enum tide__traces_kind {
     TIDE__TAG_NAMES,
     TIDE__TAG_VALUES,
     TIDE__DEPENDENCIES,
-    TIDE__METRIC
+    TIDE__METRIC,
+    TIDE__MATCHES
 };
 
 /* The first byte of a record. */

@@ -126,8 +126,15 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
     return err;
 }
 
+static uint32_t key_of(void *context, struct tide_trace_id id)
+{
+    (void)context;
+    return tide_trace_id_key(id, 0);
+}
+
 void fake_init(struct fake_traces *fake, const struct tide_trace *traces, size_t count,
                size_t part_size)
 {
-    *fake = (struct fake_traces){{fake, open_scan, lookup, operations}, traces, count, part_size};
+    *fake = (struct fake_traces){
+        {fake, open_scan, lookup, operations, key_of}, traces, count, part_size};
 }

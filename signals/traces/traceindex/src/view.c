@@ -34,13 +34,19 @@ static void list_block(void *context, const struct tide_block_entry *entry)
 static void list_tombstone(void *context, const struct tide_tombstone *tombstone)
 {
     struct tide_traces_index_view *view = ((const struct listing *)context)->view;
+    struct tide_slice ids;
 
     if (tombstone->matcher_count > 0) /* It asks compactions to sample. */
         return;
-    if (tide_mem_grow((void **)&view->tombstones, &view->tombstone_capacity,
+    ids = tide_arena_copy(view->names, tombstone->item_ids);
+    if (ids.len == tombstone->item_ids.len &&
+        tide_mem_grow((void **)&view->tombstones, &view->tombstone_capacity,
                       view->tombstone_count + 1, sizeof(*tombstone)) == TIDE_OK)
-        view->tombstones[view->tombstone_count++] = (struct tide_tombstone){
-            .index = tombstone->index, .min_ms = tombstone->min_ms, .max_ms = tombstone->max_ms};
+        view->tombstones[view->tombstone_count++] =
+            (struct tide_tombstone){.index = tombstone->index,
+                                    .min_ms = tombstone->min_ms,
+                                    .max_ms = tombstone->max_ms,
+                                    .item_ids = ids};
     else
         view->failed = true;
 }

@@ -5,9 +5,9 @@
 #include "tide/traceblock/block_ops.h"
 
 struct filter {
-    uint64_t identity_seed; /* For the keys in the header of the result. */
+    uint64_t identity_seed;
     struct tide_key_range keys;
-    const struct tide_push_record **tombstones;
+    struct tide_span_deletion *tombstones;
     size_t tombstone_count;
     /* These are created when they are first needed. */
     struct tide_traces_decoder *decoder;
@@ -22,10 +22,35 @@ static void filter_deinit(struct filter *filter)
     tide_traces_encoder_free(filter->encoder);
 }
 
-static bool has_deleted(const struct filter *filter, int64_t min_ns, int64_t max_ns)
+struct tide_span_deletion tide__deletion_of(const struct tide_push_record *record)
+{
+    return (struct tide_span_deletion){tide_span_ms(record->min_ns),
+                                       record->max_ns < 0 ? -1 : tide_span_ms(record->max_ns),
+                                       record->item_ids};
+}
+
+/* Returns whether a tombstone may delete spans of a push. */
+static bool has_deleted(const struct filter *filter, const struct tide_push_record *record)
+{
+    struct tide_traces_table table = tide__push_of(record).table;
+    struct tide_trace_fragment fragment;
+
+    while (filter->tombstone_count > 0 && tide_traces_table_next(&table, &fragment)) {
+        const uint32_t key = tide_trace_id_key(fragment.id, filter->identity_seed);
+
+        for (size_t i = 0; i < filter->tombstone_count; i++)
+            if (tide_span_deletion_overlaps(&filter->tombstones[i], key, fragment.min_ns,
+                                            fragment.max_ns))
+                return true;
+    }
+    return false;
+}
+
+static bool is_deleted(const struct filter *filter, uint32_t key, struct tide_trace_id id,
+                       const struct tide_span *span)
 {
     for (size_t i = 0; i < filter->tombstone_count; i++)
-        if (filter->tombstones[i]->min_ns <= max_ns && filter->tombstones[i]->max_ns >= min_ns)
+        if (tide_span_deletion_has(&filter->tombstones[i], key, id, span))
             return true;
     return false;
 }
@@ -38,7 +63,7 @@ static enum tide_err add_kept(const struct filter *filter, const struct tide_tra
     if (key < filter->keys.first || key > filter->keys.last)
         return TIDE_OK;
     for (size_t i = 0; err == TIDE_OK && i < trace->span_count; i++)
-        if (!has_deleted(filter, trace->spans[i].start_ns, trace->spans[i].start_ns))
+        if (!is_deleted(filter, key, trace->id, &trace->spans[i]))
             err = tide_traces_builder_add(filter->builder, trace->id, &trace->spans[i]);
     return err;
 }
@@ -95,7 +120,7 @@ static enum tide_err chunk_of(struct filter *filter, const struct tide_push_reco
     struct tide_buf bytes = {0};
     enum tide_err err;
 
-    if (!has_deleted(filter, record->min_ns, record->max_ns)) {
+    if (!has_deleted(filter, record)) {
         *out = tide__push_of(record).chunk;
         return TIDE_OK;
     }
@@ -112,14 +137,17 @@ static enum tide_err chunk_of(struct filter *filter, const struct tide_push_reco
 
 /* Implements tide_push_write_fn. It goes from the newest record to the oldest, because a tombstone
  * applies to the pushes before it. */
-static enum tide_err write_blocks(struct tide_slice tenant, const struct tide_push_snapshot *sealed,
+static enum tide_err write_blocks(const struct tide_push_head *head,
+                                  const struct tide_push_snapshot *sealed,
                                   const struct tide_flush *flush, struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_traces_chunk *chunks = tide_mem_array(sealed->count, sizeof(*chunks));
-    struct filter filter = {.keys = TIDE_KEYS_ALL,
-                            .tombstones =
-                                tide_mem_array(sealed->count, sizeof(struct tide_push_record *))};
+    struct filter filter = {
+        .identity_seed =
+            tide_ingester_identity_seed(((const struct traces *)head->heads)->ingester),
+        .keys = TIDE_KEYS_ALL,
+        .tombstones = tide_mem_array(sealed->count, sizeof(struct tide_span_deletion))};
     size_t first = sealed->count;
     enum tide_err err =
         arena == NULL || chunks == NULL || filter.tombstones == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -127,14 +155,16 @@ static enum tide_err write_blocks(struct tide_slice tenant, const struct tide_pu
     for (size_t i = sealed->count; err == TIDE_OK && i > 0; i--) {
         const struct tide_push_record *record = sealed->records[i - 1];
 
-        if (record->kind == TIDE_RECORD_TOMBSTONE)
-            filter.tombstones[filter.tombstone_count++] = record;
+        if (atomic_load_explicit(flush->stop, memory_order_relaxed))
+            err = TIDE_ERR_CANCELED;
+        else if (record->kind == TIDE_RECORD_TOMBSTONE)
+            filter.tombstones[filter.tombstone_count++] = tide__deletion_of(record);
         else if ((err = chunk_of(&filter, record, arena, &chunks[first - 1])) == TIDE_OK)
             first -= chunks[first - 1].table.len > 0;
     }
     filter_deinit(&filter);
     if (err == TIDE_OK && first < sealed->count)
-        err = tide_traces_flush(tenant, chunks + first, sealed->count - first, flush, diag);
+        err = tide_traces_flush(head->tenant, chunks + first, sealed->count - first, flush, diag);
     tide_mem_free(filter.tombstones);
     tide_mem_free(chunks);
     tide_arena_free(arena);

@@ -5,6 +5,7 @@
 #include "tide/tracechunk/push.h"
 #include "tide/traceindex/index.h"
 #include "tide/traceingest/traceingest.h"
+#include "tide/tracemodel/deletion.h"
 
 /* The signal's state for an ingester. */
 struct traces {
@@ -80,6 +81,9 @@ tide__head_index_operations(struct head_index *index, const struct tide_push_sna
                             void *context, size_t *covered, struct tide_diag *diag);
 
 /* ---- rewrite.c ---- */
+
+/* Returns what the record of a tombstone deletes. It borrows from the record. */
+struct tide_span_deletion tide__deletion_of(const struct tide_push_record *record);
 
 /* Implement tide_signal.split and tide_signal.flush. */
 enum tide_err tide__trace_head_split(void *head, uint32_t key, bool upper);

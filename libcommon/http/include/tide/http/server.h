@@ -62,7 +62,13 @@ struct tide_http_route {
     /* An exact path, or a pattern with one `*`, which stands for one segment:
      * "/api/v1/label/job/values" matches "/api/v1/label/" followed by `*` and "/values". At the end
      * of a pattern, `**` stands for one segment or more. The first route that matches is taken, but
-     * one with `**` only if no other does. */
+     * one with `**` only if no other does.
+     *
+     * A route that destroys data declares its parameters after the path, as in
+     * "/delete?id+&note=&end", where `+` allows several values, and `=` an empty one. The server
+     * refuses requests with anything that the handler would ignore: other parameters, repeated or
+     * empty ones, and a body that is no form. Without a declaration, TIDE_HTTP_ADMIN and a DELETE
+     * that changes something take no parameters. */
     const char *path;
     enum tide_http_permission needs;
     enum tide_http_pool pool;

@@ -114,6 +114,9 @@ struct tide_tombstone {
     /* Only for logs: a line is deleted if it also satisfies all of these. Borrowed. */
     const struct tide_line_filter *line_filters;
     size_t line_filter_count;
+    /* Only for logs and traces: unless it is empty, this sorted list (item_ids.h) has the items
+     * that are deleted, and there are no matchers or filters. Borrowed. */
+    struct tide_slice item_ids;
 };
 /* Returns whether a line satisfies all line filters. */
 bool tide_tombstone_hits_line(const struct tide_tombstone *tombstone, struct tide_slice line);

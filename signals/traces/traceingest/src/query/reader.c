@@ -194,6 +194,7 @@ enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsig
 {
     struct cursor *cursor = &reader->cursor;
     size_t count = 0;
+    bool has_deletions;
     enum tide_err err = tide__cursor_decode(reader);
 
     if (err == TIDE_OK)
@@ -203,13 +204,20 @@ enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsig
         return err;
     err = tide_mem_grow((void **)&reader->visible, &reader->visible_capacity, out->span_count,
                         sizeof(*reader->visible));
-    for (size_t i = 0; err == TIDE_OK && i < out->span_count; i++) {
-        const struct tide_span *span = &out->spans[i];
-
-        if (tide__view_hides(reader->shard, cursor->place, span->start_ns, span->start_ns) ==
-            HIDDEN_NONE)
-            reader->visible[count++] = *span;
-    }
+    if (err != TIDE_OK)
+        return err;
+    /* Deletions need all columns. The result must not have them, or its spans would differ from
+     * their duplicates in other fragments. */
+    memcpy(reader->visible, out->spans, out->span_count * sizeof(*out->spans));
+    has_deletions = tide__view_may_delete(reader->shard, cursor->place, out);
+    if (has_deletions)
+        err = tide_traces_decoder_trace(reader->decoder, fragment, TIDE_SPAN_COLUMNS_ALL, out,
+                                        &cursor->cause);
+    for (size_t i = 0; err == TIDE_OK && i < out->span_count; i++)
+        if (out->spans[i].start_ns >= reader->shard->view->oldest_ns &&
+            !(has_deletions &&
+              tide__view_deletes(reader->shard, cursor->place, out->id, &out->spans[i])))
+            reader->visible[count++] = reader->visible[i];
     out->spans = reader->visible;
     out->span_count = count;
     return err;

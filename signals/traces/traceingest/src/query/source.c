@@ -267,10 +267,15 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
     return end(outer, err);
 }
 
+static uint32_t key_of(void *context, struct tide_trace_id id)
+{
+    return tide_trace_id_key(id, tide_ingester_identity_seed(tide_ingester_readiness_get(context)));
+}
+
 struct tide_traces_source
 tide_traces_ingester_source_when_ready(struct tide_ingester_readiness *readiness)
 {
-    return (struct tide_traces_source){readiness, scan, lookup, operations};
+    return (struct tide_traces_source){readiness, scan, lookup, operations, key_of};
 }
 
 const struct tide_traces_source *tide_traces_ingester_source(const struct tide_ingester *ingester)

@@ -32,7 +32,7 @@ static enum tide_err take_head(struct shard_view *shard, bool needs_ids)
         const struct tide_push_record *record = shard->head.records[i];
 
         if (record->kind == TIDE_RECORD_TOMBSTONE)
-            err = add_deletion(shard, (struct deletion){true, i, record->min_ns, record->max_ns});
+            err = add_deletion(shard, (struct deletion){true, i, tide__deletion_of(record)});
     }
     for (uint32_t i = 0; i < shard->head.count && !shard->skips_pushes; i++)
         shard->skips_pushes =
@@ -72,9 +72,10 @@ static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index
     for (size_t i = 0; err == TIDE_OK && i < shard->catalog.tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &shard->catalog.tombstones[i];
 
-        err = add_deletion(shard, (struct deletion){false, tombstone->index,
-                                                    tide_ms_first_ns(tombstone->min_ms),
-                                                    tide_ms_last_ns(tombstone->max_ms)});
+        err = add_deletion(
+            shard, (struct deletion){false,
+                                     tombstone->index,
+                                     {tombstone->min_ms, tombstone->max_ms, tombstone->item_ids}});
     }
     return err;
 }
@@ -89,7 +90,8 @@ enum tide_err tide__view_open(struct tide_ingester *ingester,
     enum tide_err err;
 
     *view = (struct view){.traces = tide_ingester_context(ingester, TIDE_SIGNAL_TRACES),
-                          .select = *select};
+                          .select = *select,
+                          .memory.limits = select->limits};
     if (select->tenant.len == 0) /* It would select the blocks of all. */
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the query has no tenant");
     err = tide_ingester_pin(ingester, &request, select->limits, &view->pinned, diag);
@@ -105,6 +107,9 @@ enum tide_err tide__view_open(struct tide_ingester *ingester,
     for (size_t i = 0; err == TIDE_OK && i < view->pinned.count; i++) {
         view->shards[i] = (struct shard_view){.view = view, .pin = i};
         err = shard_open(&view->shards[i], use, diag);
+        for (size_t k = 0; err == TIDE_OK && k < view->shards[i].catalog.tombstone_count; k++)
+            err = tide_query_memory_charge(&view->memory,
+                                           view->shards[i].catalog.tombstones[k].item_ids.len);
     }
     return err;
 }
@@ -120,6 +125,7 @@ void tide__view_close(struct view *view)
         tide_mem_free(shard->deletions);
     }
     tide_mem_free(view->shards);
+    tide_query_memory_deinit(&view->memory);
     tide_pinned_release(&view->pinned);
     if (view->traces->blocks != NULL)
         tide_open_blocks_trim(view->traces->blocks);
@@ -127,27 +133,65 @@ void tide__view_close(struct view *view)
 
 /* ---- Visibility ---- */
 
+static bool applies(const struct shard_view *shard, const struct deletion *deletion,
+                    struct place place)
+{
+    return place.block == IN_HEAD
+               ? deletion->is_in_head && place.number < deletion->before
+               : !deletion->is_in_head &&
+                     shard->catalog.blocks[place.block].entry.index < deletion->before;
+}
+
 enum hidden tide__view_hides(const struct shard_view *shard, struct place place, int64_t min_ns,
                              int64_t max_ns)
 {
-    const bool is_in_head = place.block == IN_HEAD;
-    const uint64_t index =
-        is_in_head ? place.number : shard->catalog.blocks[place.block].entry.index;
+    const int64_t min_ms = tide_span_ms(min_ns), max_ms = tide_span_ms(max_ns);
     bool hides_some = min_ns < shard->view->oldest_ns;
 
     if (max_ns < shard->view->oldest_ns)
         return HIDDEN_ALL;
     for (size_t i = 0; i < shard->deletion_count; i++) {
-        const struct deletion *deletion = &shard->deletions[i];
+        const struct tide_span_deletion *spans = &shard->deletions[i].spans;
 
-        if (deletion->is_in_head != is_in_head || deletion->before <= index ||
-            deletion->min_ns > max_ns || deletion->max_ns < min_ns)
+        if (!applies(shard, &shard->deletions[i], place) || spans->min_ms > max_ms ||
+            spans->max_ms < min_ms)
             continue;
-        if (deletion->min_ns <= min_ns && deletion->max_ns >= max_ns)
+        if (spans->item_ids.len == 0 && spans->min_ms <= min_ms && spans->max_ms >= max_ms)
             return HIDDEN_ALL;
         hides_some = true;
     }
     return hides_some ? HIDDEN_SOME : HIDDEN_NONE;
+}
+
+static uint32_t key_of(const struct shard_view *shard, struct tide_trace_id id)
+{
+    return tide_trace_id_key(id, tide_ingester_identity_seed(shard->view->traces->ingester));
+}
+
+bool tide__view_may_delete(const struct shard_view *shard, struct place place,
+                           const struct tide_trace *fragment)
+{
+    const uint32_t key = key_of(shard, fragment->id);
+
+    for (size_t i = 0; i < shard->deletion_count; i++)
+        if (applies(shard, &shard->deletions[i], place) &&
+            tide_span_deletion_overlaps(&shard->deletions[i].spans, key,
+                                        fragment->spans[0].start_ns,
+                                        fragment->spans[fragment->span_count - 1].start_ns))
+            return true;
+    return false;
+}
+
+bool tide__view_deletes(const struct shard_view *shard, struct place place, struct tide_trace_id id,
+                        const struct tide_span *span)
+{
+    const uint32_t key = key_of(shard, id);
+
+    for (size_t i = 0; i < shard->deletion_count; i++)
+        if (applies(shard, &shard->deletions[i], place) &&
+            tide_span_deletion_has(&shard->deletions[i].spans, key, id, span))
+            return true;
+    return false;
 }
 
 bool tide__view_scans(const struct shard_view *shard, struct place place, int64_t min_ns,

@@ -20,7 +20,7 @@ static inline uint64_t tide__place_order(struct place place)
 struct deletion {
     bool is_in_head; /* It applies to pushes, else to blocks. */
     uint64_t before; /* To those with a lower position or index. */
-    int64_t min_ns, max_ns;
+    struct tide_span_deletion spans;
 };
 
 struct shard_view {
@@ -45,6 +45,7 @@ struct view {
     /* For a lookup: the error of each damaged block that is not in the index, which then does not
      * fail the read. NULL for other reads. */
     enum tide_err *damages;
+    struct tide_query_memory memory; /* For the ids of the catalogs' tombstones. */
 };
 
 /* Returns whether an error of a block says that it is damaged or lost. */
@@ -75,10 +76,16 @@ TIDE_CHECK_RESULT enum tide_err tide__view_open(struct tide_ingester *ingester,
 void tide__view_close(struct view *view);
 
 enum hidden { HIDDEN_NONE, HIDDEN_SOME, HIDDEN_ALL };
-/* Returns how many spans at a place that start in a range may be deleted or past the retention. It
- * is never HIDDEN_SOME for a single time. For a block, the number of the chunk is ignored. */
+/* Returns how many spans at a place that start in a range may be deleted or past the retention.
+ * For a block, the number of the chunk is ignored. */
 enum hidden tide__view_hides(const struct shard_view *shard, struct place place, int64_t min_ns,
                              int64_t max_ns);
+/* Returns whether a deletion may have spans of a fragment at a place. */
+bool tide__view_may_delete(const struct shard_view *shard, struct place place,
+                           const struct tide_trace *fragment);
+/* Returns whether a deletion has a span at a place. The span has all its columns. */
+bool tide__view_deletes(const struct shard_view *shard, struct place place, struct tide_trace_id id,
+                        const struct tide_span *span);
 /* Returns whether a scan reads a chunk with spans in this range. If it does not, none of them is
  * both visible and in the selected time. */
 bool tide__view_scans(const struct shard_view *shard, struct place place, int64_t min_ns,

@@ -102,7 +102,7 @@ enum tide_err tide_push_head_digest(void *head, struct tide_hash128 *out);
 /* ---- Flushes ---- */
 
 /* Writes the items of some records, the first of which is a push, into blocks and uploads them. */
-typedef enum tide_err (*tide_push_write_fn)(struct tide_slice tenant,
+typedef enum tide_err (*tide_push_write_fn)(const struct tide_push_head *head,
                                             const struct tide_push_snapshot *sealed,
                                             const struct tide_flush *flush, struct tide_diag *diag);
 /* Does the work of tide_signal.flush: passes all records before the seal to `write`, whatever their

@@ -19,6 +19,7 @@
 
 struct tide_cluster_view;
 struct tide_logs_engine;
+struct tide_matches;
 
 /* The logs of this process, and the threads that read them. Both are borrowed. */
 struct tide_logs_local {
@@ -125,6 +126,14 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_explain(struct tide_logs_engine *engin
                                                   const struct tide_logs_params *params,
                                                   struct tide_query_limits *limits,
                                                   struct tide_logs_result **out,
+                                                  struct tide_diag *diag);
+
+/* Adds all entries that a log query of one tenant returns to `matches` (tide/scatter/matches.h).
+ * Its selector may be empty. After an error, `matches` is incomplete. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_matches(struct tide_logs_engine *engine,
+                                                  const struct tide_logs_params *params,
+                                                  struct tide_query_limits *limits,
+                                                  struct tide_matches *matches,
                                                   struct tide_diag *diag);
 
 /* The next two read only indexes. params->expr is a log query, of which only the selector counts,

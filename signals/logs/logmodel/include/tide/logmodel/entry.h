@@ -61,6 +61,7 @@ struct tide_logs_batch {
      * are NULL if no entry has any, or if it was not read. */
     const uint8_t *metadata;
     const uint32_t *metadata_offsets;
+    uint32_t key; /* Decides the shard of the stream. Only the scans of a source set it. */
 };
 
 /* TIDE_LOGS_PADDING bytes after the last line of a batch may be read, for vector instructions. */
@@ -73,6 +74,11 @@ static inline size_t tide_logs_line_bytes(const struct tide_logs_batch *batch, s
 
 /* Returns entry i. What was not read is empty. */
 struct tide_logs_entry tide_logs_batch_entry(const struct tide_logs_batch *batch, size_t i);
+
+/* Return the hash of a stream, and with it that of an entry, for its id (tide/signal/item_ids.h).
+ * Tombstones store it, so it must never change. */
+uint64_t tide_logs_stream_hash(struct tide_labels stream);
+uint64_t tide_logs_entry_hash(const struct tide_logs_entry *entry, uint64_t stream_hash);
 
 /* Receives a batch, which is borrowed during the call. An error ends the read. */
 typedef enum tide_err (*tide_logs_batch_sink)(void *context, const struct tide_logs_batch *batch);

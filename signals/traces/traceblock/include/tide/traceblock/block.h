@@ -102,7 +102,7 @@ tide_traces_block_operations(const struct tide_block_index_reader *reader,
 
 /* ---- Deletions ---- */
 
-/* Returns whether a tombstone of a block's tenant deletes the spans of that block that start from
+/* Returns whether a tombstone of a block's tenant may delete spans of that block that start from
  * its min_ms to its max_ms. Spans have no labels, so its matchers must match the empty set. */
 bool tide_traces_tombstone_applies(const struct tide_tombstone *tombstone,
                                    const struct tide_block_entry *block);

@@ -18,6 +18,7 @@
 #include "tide/tracemodel/source.h"
 
 struct tide_cluster_view;
+struct tide_matches;
 struct tide_traces_engine;
 
 /* The traces of this process, and the threads that read them. Both are borrowed. */
@@ -226,6 +227,14 @@ TIDE_CHECK_RESULT enum tide_err
 tide_traces_search(struct tide_traces_engine *engine, const struct tide_traces_params *params,
                    const struct tide_traces_search *search, struct tide_query_limits *limits,
                    struct tide_traces_result **out, struct tide_diag *diag);
+
+/* Adds the spans of one tenant that params->expr matches, and that start in the range, to `matches`
+ * (tide/scatter/matches.h). It truncates no trace. After an error, `matches` is incomplete. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_matches(struct tide_traces_engine *engine,
+                                                    const struct tide_traces_params *params,
+                                                    struct tide_query_limits *limits,
+                                                    struct tide_matches *matches,
+                                                    struct tide_diag *diag);
 
 /* The next two set `tags` from the spans that params->expr matches. An editor sends unfinished
  * queries, so they ignore what is invalid in it. `limit` is from 1 to TIDE_TRACES_LIMIT_MAX. They

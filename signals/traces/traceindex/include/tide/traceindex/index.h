@@ -46,7 +46,8 @@ struct tide_indexed_block {
 struct tide_traces_index_view {
     struct tide_indexed_block *blocks; /* By rising number. */
     size_t block_count;
-    struct tide_tombstone *tombstones; /* Those of deletions. Only indexes and times are set. */
+    struct tide_tombstone
+        *tombstones; /* Those of deletions. Only indexes, ids and times are set. */
     size_t tombstone_count;
 
     /* The rest belongs to the index. */

@@ -109,6 +109,8 @@ struct tide_traces_source {
     enum tide_err (*operations)(void *context, const struct tide_traces_select *select,
                                 struct tide_slice service, tide_span_operation_sink sink,
                                 void *sink_context, struct tide_diag *diag);
+    /* Returns tide_trace_id_key() of a trace that the source has passed to a sink. */
+    uint32_t (*key)(void *context, struct tide_trace_id id);
 };
 
 #endif

@@ -1,0 +1,183 @@
+/* Deletes log lines. Loki queues such requests for a day. Here they take effect before the
+ * response, so none is ever pending.
+ *
+ * A tombstone has either the ids of the lines or the query itself, which each reader, flush and
+ * compaction then evaluates. So the query is stored only if it is cheap: a selector without regular
+ * expressions, or a search for texts that matches too many lines to list them. */
+#include "deletion_private.h"
+
+#include "tide/base/format.h"
+#include "tide/logengine/engine.h"
+#include "tide/logql/parse.h"
+
+#include <ctype.h>
+
+/* Limits of a query that is stored in a tombstone. */
+#define FILTERS_MAX 8u
+#define INSTRUCTIONS_MAX 1000u
+/* With more matches, such a query costs readers less than the ids would. */
+#define IDS_PREFERRED_MAX 100000u
+
+/* ---- Queries in tombstones ---- */
+
+static void append_literal(struct tide_buf *regex, struct tide_slice text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.ptr[i] < 0x80 && !isalnum(text.ptr[i]))
+            tide_buf_printf(regex, "\\x%02x", text.ptr[i]);
+        else
+            tide_buf_byte(regex, text.ptr[i]);
+    }
+}
+
+/* Returns a regular expression that is found where any term is, or NULL if there is no memory. */
+static struct tide_slice alternation(const struct tide_logql_line_filter *filter,
+                                     struct tide_arena *arena)
+{
+    struct tide_buf regex = {0};
+    struct tide_slice copy = {NULL, 0};
+
+    for (size_t i = 0; i < filter->term_count; i++) {
+        tide_buf_str(&regex, i == 0 ? "(?:" : "|(?:");
+        if (filter->op == TIDE_LOGQL_LINE_REGEX)
+            tide_buf_slice(&regex, filter->terms[i].text);
+        else
+            append_literal(&regex, filter->terms[i].text);
+        tide_buf_byte(&regex, ')');
+    }
+    if (!regex.failed)
+        copy = tide_arena_copy(arena, tide_buf_view(&regex));
+    tide_buf_deinit(&regex);
+    return copy;
+}
+
+static bool is_supported(const struct tide_logql_stage *stage)
+{
+    const struct tide_logql_line_filter *filter = &stage->line_filter;
+
+    if (stage->kind != TIDE_LOGQL_LINE_FILTER || filter->op == TIDE_LOGQL_LINE_PATTERN)
+        return false;
+    for (size_t i = 0; i < filter->term_count; i++)
+        if (filter->terms[i].is_ip)
+            return false;
+    return true;
+}
+
+/* Converts a supported stage, and adds the size of its regular expression to *instructions. */
+static enum tide_err filter_of(const struct tide_logql_line_filter *filter, struct call *call,
+                               struct tide_line_filter *out, size_t *instructions)
+{
+    struct tide_regex *regex;
+    enum tide_err err;
+
+    if (filter->op == TIDE_LOGQL_LINE_CONTAINS && filter->term_count == 1) {
+        *out = (struct tide_line_filter){.op = filter->negated ? TIDE_MATCH_NE : TIDE_MATCH_EQ,
+                                         .text = filter->terms[0].text};
+        return TIDE_OK;
+    }
+    /* Regular expressions on lines are stored only as long as ids cannot be. */
+    if (tide_format() >= TIDE_FORMAT_0_2)
+        return TIDE_END;
+    *out = (struct tide_line_filter){.op = filter->negated ? TIDE_MATCH_NRE : TIDE_MATCH_RE,
+                                     .text = alternation(filter, call->memory.arena)};
+    if (out->text.ptr == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_regex_new_search(out->text, &regex, &call->diag);
+    if (err != TIDE_OK)
+        return err;
+    *instructions += tide_regex_instructions(regex);
+    tide_regex_free(regex); /* The shards compile it themselves. */
+    return TIDE_OK;
+}
+
+/* Adds a query to a tombstone, which borrows `filters`. Returns TIDE_END if it cannot be stored. */
+static enum tide_err tombstone_of(const struct tide_logql_log *log, struct call *call,
+                                  struct tide_line_filter filters[FILTERS_MAX],
+                                  struct tide_tombstone *out)
+{
+    size_t instructions = 0;
+    enum tide_err err = log->stage_count > FILTERS_MAX ? TIDE_END : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < log->stage_count; i++)
+        err = is_supported(&log->stages[i])
+                  ? filter_of(&log->stages[i].line_filter, call, &filters[i], &instructions)
+                  : TIDE_END;
+    for (size_t i = 0; i < log->matcher_count; i++)
+        if (log->matchers[i].kind == TIDE_MATCH_REGEX)
+            instructions += tide_regex_instructions(log->matchers[i].regex);
+    out->matchers = log->matchers;
+    out->matcher_count = log->matcher_count;
+    out->line_filters = filters;
+    out->line_filter_count = log->stage_count;
+    return err == TIDE_OK && instructions > INSTRUCTIONS_MAX ? TIDE_END : err;
+}
+
+/* ---- Requests ---- */
+
+static enum tide_err search(const struct deletion *deletion, struct tide_matches *matches,
+                            struct tide_diag *diag)
+{
+    struct call *call = deletion->call;
+    const struct tide_logs_params params = {.tenant = call->tenant,
+                                            .expr = tide__param_text(call, "query"),
+                                            .start_ns = deletion->start_ns,
+                                            .end_ns = deletion->end_ns,
+                                            .threads_max = tide__call_threads(call)};
+
+    return tide_logs_matches(call->querier->options.logs, &params, &call->limits, matches, diag);
+}
+
+static enum tide_err delete_matching(struct deletion *deletion, const struct tide_logql_log *log)
+{
+    struct tide_line_filter filters[FILTERS_MAX];
+    struct tide_tombstone tombstone = deletion->scope;
+    const enum tide_err err = tombstone_of(log, deletion->call, filters, &tombstone);
+
+    if (err != TIDE_OK && err != TIDE_END)
+        return err;
+    if (err == TIDE_END || deletion->is_dry_run)
+        return tide__deletion_by_ids(deletion, search, TIDE__DELETION_IDS_MAX, NULL);
+    if (tide_format() < TIDE_FORMAT_0_2 ||
+        (log->stage_count == 0 && !tide_tombstone_has_regex(&tombstone)))
+        return tide__deletion_apply(deletion, &tombstone);
+    return tide__deletion_by_ids(deletion, search, IDS_PREFERRED_MAX, &tombstone);
+}
+
+static enum tide_err serve(struct deletion *deletion)
+{
+    struct call *call = deletion->call;
+    const struct tide_slice text = tide__param_text(call, "query");
+    struct tide_logql query;
+    enum tide_err err = tide__deletion_read_range(deletion, true);
+
+    if (err != TIDE_OK)
+        return err;
+    if (text.len == 0)
+        return tide_diag_err(&call->diag, TIDE_ERR_INVALID, "the parameter \"query\" is missing");
+    err = tide_logql_parse_log(text, TIDE_LOGQL_ANY_MATCHERS, &call->limits, call->memory.arena,
+                               &query, &call->diag);
+    if (err == TIDE_OK)
+        err = delete_matching(deletion, &query.root->u.log);
+    tide_logql_release(&query);
+    return err;
+}
+
+void tide__handle_delete_lines(void *context, struct tide_http_exchange *x)
+{
+    tide__deletion_handle(context, x, TIDE_SIGNAL_LOGS, serve);
+}
+
+void tide__handle_pending_deletions(void *context, struct tide_http_exchange *x)
+{
+    struct tide_buf body = {0};
+
+    (void)context;
+    if (tide_slice_eq(tide_http_method(x), TIDE_SLICE("DELETE"))) {
+        tide__respond_error(
+            x, TIDE_ERR_NOT_FOUND,
+            "there is no pending deletion to cancel: deletions take effect at once");
+        return;
+    }
+    tide_buf_str(&body, "[]\n");
+    tide_http_respond(x, 200, "application/json", &body);
+}

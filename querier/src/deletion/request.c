@@ -1,0 +1,184 @@
+/* What the deletions of all signals share: parameters, dry runs, and tombstones with ids. */
+#include "deletion_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/format.h"
+#include "tide/base/number.h"
+#include "tide/base/units.h"
+
+/* A deletion may read all data of its tenant, so the timeout of queries does not apply. */
+#define DEADLINE_MS 3600000
+/* Later times are in the wrong unit: read as seconds, an end would include everything. */
+#define TIME_MS_MAX INT64_C(100000000000000)
+/* The ids of one tombstone, and so of one entry of a Raft log: 320 KiB. */
+#define BATCH_IDS ((size_t)16384)
+/* A large deletion tries this often whether compaction has made room for its next tombstone. */
+#define ROOM_POLL_MS 1000
+
+static const char *const item_names[TIDE_SIGNALS] = {"samples", "lines", "spans"};
+
+/* ---- Parameters ---- */
+
+/* Leaves *out_ms as it is if the parameter is missing. */
+static enum tide_err read_time(struct call *call, const char *name, int64_t *out_ms)
+{
+    const struct tide_slice text = tide__param_text(call, name);
+
+    if (text.len == 0 || (tide_time_parse(text, out_ms) && *out_ms >= 0 && *out_ms <= TIME_MS_MAX))
+        return TIDE_OK;
+    return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                         "invalid %s time: expected Unix seconds or RFC 3339", name);
+}
+
+enum tide_err tide__deletion_read_range(struct deletion *deletion, bool needs_start)
+{
+    const int64_t last_ms = INT64_MAX / TIDE_NS_PER_MS;
+    struct tide_tombstone *scope = &deletion->scope;
+    struct call *call = deletion->call;
+    enum tide_err err;
+
+    scope->min_ms = needs_start ? -1 : 0;
+    scope->max_ms = INT64_MAX;
+    err = read_time(call, "start", &scope->min_ms);
+    if (err == TIDE_OK)
+        err = read_time(call, "end", &scope->max_ms);
+    if (err != TIDE_OK)
+        return err;
+    if (scope->min_ms < 0)
+        return tide_diag_err(&call->diag, TIDE_ERR_INVALID, "the parameter \"start\" is missing");
+    if (scope->min_ms > scope->max_ms)
+        return tide_diag_err(&call->diag, TIDE_ERR_INVALID, "the start time is after the end time");
+    deletion->start_ns = scope->min_ms > last_ms ? INT64_MAX : scope->min_ms * TIDE_NS_PER_MS;
+    deletion->end_ns = scope->max_ms >= last_ms ? INT64_MAX : (scope->max_ms + 1) * TIDE_NS_PER_MS;
+    return TIDE_OK;
+}
+
+/* ---- Tombstones ---- */
+
+enum tide_err tide__deletion_apply(const struct deletion *deletion,
+                                   const struct tide_tombstone *tombstone)
+{
+    struct call *call = deletion->call;
+    const struct tide_querier_admin *admin = call->querier->options.admin;
+    const enum tide_err err = tide_query_check(&call->limits);
+
+    return err != TIDE_OK ? err
+                          : admin->delete_series(admin->context, tombstone,
+                                                 call->limits.deadline_mono_ms, &call->diag);
+}
+
+/* The batches are in order of time, so that each concerns few blocks. If they do not all fit into a
+ * shard at once, compaction then need not rewrite the same blocks again and again. */
+static enum tide_err apply_ids(const struct deletion *deletion, uint8_t *ids, size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    tide_item_ids_sort_by_time(ids, count);
+    for (size_t first = 0; err == TIDE_OK && first < count; first += BATCH_IDS) {
+        const size_t batch_count = count - first < BATCH_IDS ? count - first : BATCH_IDS;
+        uint8_t *batch = ids + first * TIDE_ITEM_ID_BYTES;
+        struct tide_tombstone tombstone = deletion->scope;
+
+        tide_item_ids_sort(batch, batch_count);
+        tombstone.item_ids = (struct tide_slice){batch, batch_count * TIDE_ITEM_ID_BYTES};
+        while ((err = tide__deletion_apply(deletion, &tombstone)) == TIDE_ERR_LIMIT && first > 0) {
+            deletion->call->diag.text[0] = '\0';
+            tide_clock_sleep_ms(ROOM_POLL_MS);
+        }
+    }
+    return err;
+}
+
+bool tide__deletion_retry(const struct deletion *deletion, enum tide_err *err)
+{
+    return tide_clock_mono_ms() < deletion->retry_until_ms && tide__call_retry(deletion->call, err);
+}
+
+enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_search search,
+                                    uint32_t ids_max, const struct tide_tombstone *fallback)
+{
+    struct call *call = deletion->call;
+    struct tide_matches matches;
+    struct tide_diag diag;
+    enum tide_err err;
+
+    if (!deletion->is_dry_run && tide_format() < TIDE_FORMAT_0_2)
+        return tide_diag_err(&call->diag, TIDE_ERR_UNSUPPORTED,
+                             "this deletion needs format level %u, which is not active yet",
+                             TIDE_FORMAT_0_2);
+    for (;;) {
+        diag.text[0] = '\0';
+        tide_matches_init(&matches, deletion->is_dry_run ? 0 : ids_max, &call->limits);
+        err = search(deletion, &matches, &diag);
+        if (!tide__deletion_retry(deletion, &err))
+            break;
+        tide_matches_deinit(&matches);
+    }
+    if (err != TIDE_OK)
+        err = tide__evaluation_error(call, err, &diag);
+    else if (deletion->is_dry_run)
+        deletion->items = matches.count;
+    else if (!tide_matches_overflow(&matches))
+        err = apply_ids(deletion, matches.ids, matches.id_count);
+    else if (fallback != NULL)
+        err = tide__deletion_apply(deletion, fallback);
+    else
+        err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
+                            "nothing was deleted, because the query matches more than %u %s: "
+                            "divide its time range",
+                            ids_max, item_names[deletion->scope.signal]);
+    tide_matches_deinit(&matches);
+    return err;
+}
+
+/* ---- Requests ---- */
+
+static enum tide_err begin(struct deletion *deletion)
+{
+    struct call *call = deletion->call;
+    enum tide_err err = tide_tenant_check("X-Scope-OrgID", call->tenant, &call->diag); /* One. */
+
+    deletion->scope.tenant = call->tenant;
+    deletion->retry_until_ms = call->limits.deadline_mono_ms;
+    call->limits.read_consistency = NULL; /* A replica that lags would miss items. */
+    call->limits.samples_max = call->limits.series_max = 0;
+    call->limits.deadline_mono_ms = tide_clock_mono_ms() + DEADLINE_MS;
+    tide_http_set_write_deadline(call->x, call->limits.deadline_mono_ms, &call->limits.canceled);
+    if (err == TIDE_OK)
+        err = tide_tenant_writable(call->tenant, &call->diag);
+    if (err == TIDE_OK)
+        err = tide_http_api_param_bool(call->x, "dry_run", &deletion->is_dry_run, &call->diag);
+    return err;
+}
+
+static void respond_counts(const struct deletion *deletion)
+{
+    struct response response;
+
+    tide__response_begin(&response, deletion->call);
+    tide_json_object_begin(&response.json);
+    if (deletion->scope.signal == TIDE_SIGNAL_METRICS)
+        tide_json_field_u64(&response.json, "series", deletion->series);
+    tide_json_field_u64(&response.json, item_names[deletion->scope.signal], deletion->items);
+    tide_json_object_end(&response.json);
+    tide__response_end(&response, NULL, 0, NULL, 0);
+}
+
+void tide__deletion_handle(struct tide_querier *querier, struct tide_http_exchange *x,
+                           enum tide_signal_id signal, enum tide_err (*serve)(struct deletion *))
+{
+    struct call call;
+    struct deletion deletion = {.call = &call, .scope.signal = signal};
+    enum tide_err err;
+
+    if (!tide__admin_begin(&call, querier, x))
+        return;
+    err = begin(&deletion);
+    if (err == TIDE_OK)
+        err = serve(&deletion);
+    if (err == TIDE_OK && deletion.is_dry_run)
+        respond_counts(&deletion);
+    else
+        tide__admin_respond(&call, err);
+    tide__call_finish(&call);
+}

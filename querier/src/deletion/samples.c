@@ -1,0 +1,127 @@
+/* Deletes samples. Source: Prometheus documentation, "TSDB Admin APIs". */
+#include "deletion_private.h"
+
+/* Of the regular expressions of all selectors, which are in memory together. */
+#define INSTRUCTIONS_MAX 2000000u
+
+/* Returns whether one of `count` selections has a series. */
+static bool is_selected(const struct selection *selections, size_t count, struct tide_labels labels)
+{
+    for (size_t i = 0; i < count; i++)
+        if (tide_matchers_match(selections[i].select.matchers, selections[i].select.matcher_count,
+                                labels))
+            return true;
+    return false;
+}
+
+/* Counts the series and samples of selection `index` that no earlier one has. */
+static enum tide_err count_selection(struct deletion *deletion, const struct selection *selections,
+                                     size_t index)
+{
+    struct call *call = deletion->call;
+    const struct tide_source *source = &call->querier->source;
+    struct tide_select select = selections[index].select;
+    struct tide_query_memory memory = {.limits = &call->limits,
+                                       .arena = tide_arena_new(call->limits.memory_bytes_max)};
+    struct tide_batch batch = {.arena = memory.arena, .diag = &call->diag, .keeps = true};
+    struct tide_series_set *set = NULL;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    select.present = false;
+    if (memory.arena != NULL)
+        err = source->select(source->context, &select, &call->limits, &set, &call->diag);
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        struct tide_labels labels;
+
+        tide_arena_reset(memory.arena);
+        err = set->ops->labels(set, i, memory.arena, &labels);
+        if (err != TIDE_OK || is_selected(selections, index, labels))
+            continue;
+        batch.ahead = set->count - i - 1;
+        err = set->ops->read(set, i, 1, select.mint_ms, select.maxt_ms, &batch);
+        if (err == TIDE_OK)
+            err = tide__call_charged(call, tide_query_memory_hold(&memory, 0));
+        if (err != TIDE_OK)
+            break;
+        deletion->series += batch.series[0].count > 0;
+        deletion->items += batch.series[0].count;
+    }
+    tide_batch_end(&batch);
+    if (set != NULL)
+        set->ops->free(set);
+    tide_query_memory_deinit(&memory);
+    return err;
+}
+
+static enum tide_err count_all(struct deletion *deletion, const struct selection *selections,
+                               size_t count)
+{
+    enum tide_err err;
+
+    do {
+        err = TIDE_OK;
+        deletion->series = deletion->items = 0;
+        for (size_t i = 0; err == TIDE_OK && i < count; i++)
+            err = count_selection(deletion, selections, i);
+    } while (tide__deletion_retry(deletion, &err));
+    return err;
+}
+
+static enum tide_err delete_all(const struct deletion *deletion, const struct selection *selections,
+                                size_t count)
+{
+    struct tide_tombstone tombstone = deletion->scope;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        tombstone.matchers = selections[i].select.matchers;
+        tombstone.matcher_count = selections[i].select.matcher_count;
+        err = tide__deletion_apply(deletion, &tombstone);
+    }
+    return err;
+}
+
+static size_t instructions_of(const struct tide_select *select)
+{
+    size_t instructions = 0;
+
+    for (size_t i = 0; i < select->matcher_count; i++)
+        if (select->matchers[i].kind == TIDE_MATCH_REGEX)
+            instructions += tide_regex_instructions(select->matchers[i].regex);
+    return instructions;
+}
+
+/* Parses all selectors first, so that a request with an invalid one deletes nothing. */
+static enum tide_err serve(struct deletion *deletion)
+{
+    struct call *call = deletion->call;
+    struct tide_tombstone *scope = &deletion->scope;
+    struct list list = {.call = call, .item_bytes = sizeof(struct selection)};
+    enum tide_err err = tide__param_range(call, true, &scope->min_ms, &scope->max_ms);
+
+    for (size_t at = 0, instructions = 0; err == TIDE_OK;) {
+        struct selection selection;
+
+        err = tide__selection_begin(call, &at, scope->min_ms, scope->max_ms, true, &selection);
+        if (err == TIDE_OK && !tide__list_add(&list, &selection)) {
+            tide__selection_end(&selection);
+            err = list.err;
+        }
+        if (err == TIDE_OK &&
+            (instructions += instructions_of(&selection.select)) > INSTRUCTIONS_MAX)
+            err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                                "the regular expressions are too large for a deletion: split them");
+    }
+    if (err == TIDE_END)
+        err = deletion->is_dry_run ? count_all(deletion, list.items, list.count)
+                                   : delete_all(deletion, list.items, list.count);
+    for (size_t i = 0; i < list.count; i++)
+        tide__selection_end((struct selection *)list.items + i);
+    tide__list_deinit(&list);
+    return err;
+}
+
+void tide__handle_delete_series(void *context, struct tide_http_exchange *x)
+{
+    tide__deletion_handle(context, x, TIDE_SIGNAL_METRICS, serve);
+}
