@@ -121,8 +121,10 @@ static int64_t maintain_shards(void *context)
     if (ingester->replicas == NULL)
         tide__format_keep(ingester);
     /* A failure was logged, and the log is still there: it is retried at the next turn. */
-    if (tide_raft_node_health(ingester->node) == TIDE_OK)
+    if (tide_raft_node_health(ingester->node) == TIDE_OK) {
         (void)!checkpoint_all(ingester, true, NULL);
+        tide__wal_purge_turn(ingester);
+    }
     pthread_mutex_unlock(&ingester->lock);
     return CHECKPOINT_POLL_MS;
 }

@@ -103,4 +103,10 @@ bool tide__disk_has_blocks(const struct tide_ingester *ingester);
  * background worker. */
 void tide__disk_forecast_update(struct tide_ingester *ingester);
 
+/* ---- wal_purge.c ---- */
+
+/* Continues the purge of checkpoints and of the Raft log, if it is due. The background worker calls
+ * it with ingester->lock. */
+void tide__wal_purge_turn(struct tide_ingester *ingester);
+
 #endif

@@ -366,6 +366,8 @@ struct tide_ingester {
     struct tide_forecast fill; /* Worker only: of memory. */
     _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
     struct disk disk;
+    int64_t purge_ms;     /* Worker only: when wal_purge.c is due, monotonic. 0: not set yet. */
+    uint32_t purge_shard; /* Worker only: its next shard. */
 
     struct quota_demand *quota_demand;
     struct quota_rounds *quota_rounds;

@@ -25,7 +25,8 @@ struct tide__db {
 
     struct tide__segments segments; /* Only for the writer, except for dir. */
     struct tide__batch batch;
-    bool cleans; /* There may be something to remove. */
+    bool cleans;        /* There may be something to remove. */
+    uint32_t purge_end; /* Files with a lower number are not appended to, and are removed. */
 };
 
 /* ---- Opening ---- */
@@ -226,7 +227,8 @@ static enum tide_err batch_begin(struct tide__db *db, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    if (tide__segments_full(&db->segments)) {
+    if (tide__segments_full(&db->segments) ||
+        db->segments.first + db->segments.count <= db->purge_end) {
         err = tide__segments_begin(&db->segments, diag);
         tide__batch_reset(&db->batch);
         TIDE_MAP_EACH (const struct tide__group_index, content, &db->contents.groups)
@@ -605,18 +607,32 @@ uint64_t tide__db_bytes(const struct tide__db *db)
     return bytes;
 }
 
+void tide__db_purge(struct tide__db *db)
+{
+    db->purge_end = db->segments.first + (uint32_t)db->segments.count;
+    db->cleans = true;
+}
+
+bool tide__db_is_purging(const struct tide__db *db)
+{
+    return db->cleans && db->segments.first < db->purge_end;
+}
+
 enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag)
 {
     const struct tide__segments *segments = &db->segments;
     enum tide_err err = TIDE_OK;
+    const bool purges = tide__db_is_purging(db);
     uint64_t used = 0;
 
-    if (!db->cleans || segments->count < 2)
-        return TIDE_OK;
+    if (purges) /* The last file needs a successor. */
+        err = batch_begin(db, diag);
+    if (err != TIDE_OK || !db->cleans || segments->count < 2)
+        return err;
     db->cleans = false;
     for (size_t i = 0; i < segments->count; i++)
         used += segments->list[i].used;
-    if (segments->list[0].used > 0 && tide__db_bytes(db) <= 2 * used + SPARE_BYTES)
+    if (!purges && segments->list[0].used > 0 && tide__db_bytes(db) <= 2 * used + SPARE_BYTES)
         return TIDE_OK;
     if (segments->list[0].used > 0)
         err = move_first(db, diag);

@@ -50,7 +50,7 @@ struct tide__wal {
     uint32_t users;       /* Number of users of db, without the writer. */
     uint64_t generation;
     bool broken;
-    bool probe_wanted;
+    bool probe_wanted, purge_wanted;
     struct tide__wal_timing timing;
     bool stopping;
     struct tide__op *first;
@@ -302,6 +302,20 @@ static void write_one_batch_locked(struct tide__wal *wal)
         timing_end_locked(wal, err == TIDE_ERR_IO);
 }
 
+/* Removes a file while there is nothing to write. Releases the lock meanwhile. */
+static void purge_locked(struct tide__wal *wal)
+{
+    enum tide_err err;
+
+    timing_begin_locked(wal);
+    pthread_mutex_unlock(&wal->lock);
+    err = clean(wal);
+    if (err != TIDE_OK)
+        fail(wal, err);
+    pthread_mutex_lock(&wal->lock);
+    timing_end_locked(wal, err == TIDE_ERR_IO);
+}
+
 static void *writer_main(void *context)
 {
     struct tide__wal *wal = context;
@@ -309,7 +323,10 @@ static void *writer_main(void *context)
     tide_mem_nofail(true);
     pthread_mutex_lock(&wal->lock);
     while (!wal->stopping) {
-        if (wal->first != NULL) {
+        if (wal->purge_wanted && !wal->broken) {
+            wal->purge_wanted = false;
+            tide__db_purge(wal->db);
+        } else if (wal->first != NULL) {
             write_one_batch_locked(wal);
         } else if (wal->broken) {
             tide_cond_wait_ms(&wal->work, &wal->lock, RETRY_MS);
@@ -317,6 +334,8 @@ static void *writer_main(void *context)
                 try_recover_locked(wal);
         } else if (wal->probe_wanted) {
             probe_locked(wal);
+        } else if (tide__db_is_purging(wal->db)) {
+            purge_locked(wal);
         } else {
             pthread_cond_wait(&wal->work, &wal->lock);
         }
@@ -455,6 +474,14 @@ void tide__wal_probe(struct tide__wal *wal)
     wal->probe_wanted = true;
     if (!wal->broken) /* The signal would end the pause before the log is opened again. */
         pthread_cond_signal(&wal->work);
+    pthread_mutex_unlock(&wal->lock);
+}
+
+void tide__wal_purge(struct tide__wal *wal)
+{
+    pthread_mutex_lock(&wal->lock);
+    wal->purge_wanted = true;
+    pthread_cond_signal(&wal->work);
     pthread_mutex_unlock(&wal->lock);
 }
 

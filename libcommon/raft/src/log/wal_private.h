@@ -60,6 +60,9 @@ struct tide__wal_timing tide__wal_timing(struct tide__wal *wal);
 /* Requests a small write that only updates the timing. Does not wait for it. */
 void tide__wal_probe(struct tide__wal *wal);
 
+/* Implements tide_raft_purge(). Does not wait for it. */
+void tide__wal_purge(struct tide__wal *wal);
+
 /* Gets the free space on the log's disk. */
 TIDE_CHECK_RESULT enum tide_err tide__wal_free_bytes(const struct tide__wal *wal, uint64_t *out);
 

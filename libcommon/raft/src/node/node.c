@@ -460,6 +460,16 @@ enum tide_err tide_raft_checkpoint(struct tide_raft_group *group, uint64_t index
     return tide__loop_call(group->loop, &call);
 }
 
+void tide_raft_expire_entries(struct tide_raft_group *group)
+{
+    atomic_store(&group->expired_index, atomic_load(&group->applied_index));
+}
+
+void tide_raft_purge(struct tide_raft_node *node)
+{
+    tide__wal_purge(node->wal);
+}
+
 void tide_raft_read(struct tide_raft_group *group, bool anywhere, int64_t timeout_ms,
                     tide_raft_read_done done, void *context)
 {

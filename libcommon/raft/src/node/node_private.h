@@ -105,6 +105,7 @@ struct tide_raft_group {
     atomic_uint_fast64_t queue_bytes;
     atomic_uint_fast64_t term, last_index, commit_index, applied_index, checkpoint_index;
     atomic_uint_fast64_t log_bytes, leader, complete_ms;
+    atomic_uint_fast64_t expired_index; /* See tide_raft_expire_entries(). Any thread sets it. */
     atomic_uint_fast64_t stopped_index; /* Index of the entry that cannot be applied, or 0. */
     atomic_bool leads, fetching, lost;
 

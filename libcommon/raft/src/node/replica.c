@@ -86,7 +86,7 @@ static uint64_t trailing(const struct tide_raft_group *group, uint64_t index)
     if (members.count < 2 || index >= end)
         return 0;
     needed = tide__group_first_needed_index(group->core);
-    while (first > group->sizes_first) {
+    while (first > group->sizes_first && first - 1 > atomic_load(&group->expired_index)) {
         bytes += group->sizes[group->sizes_front + (size_t)(first - 1 - group->sizes_first)];
         if (bytes > (first > needed ? TRAILING_BYTES_MAX : TRAILING_BYTES_MIN))
             break;

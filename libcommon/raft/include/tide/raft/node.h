@@ -174,6 +174,13 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_group_call(struct tide_raft_group *gro
 TIDE_CHECK_RESULT enum tide_err tide_raft_checkpoint(struct tide_raft_group *group, uint64_t index,
                                                      struct tide_slice manifest);
 
+/* A checkpoint keeps some entries before it, for replicas that lag. From this call on, none keeps
+ * those that have been applied so far. Threads: any. */
+void tide_raft_expire_entries(struct tide_raft_group *group);
+/* Replaces all files of the log in the background, so that they no longer have the bytes of entries
+ * that were removed. The other entries are written again. Threads: any. */
+void tide_raft_purge(struct tide_raft_node *node);
+
 /* ---- Reads ---- */
 
 /* Makes sure that a read will see everything that was acknowledged before it. Calls done once, on

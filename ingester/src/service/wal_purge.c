@@ -1,0 +1,58 @@
+/* Bounds how long deleted or expired data stays in checkpoints and in the Raft log, however little
+ * is written. Once an hour, each replica takes a checkpoint without the entries from before the
+ * previous round, and then the files of the log are replaced. This does not depend on deletions, so
+ * it needs no state that a restart, a split or a copied checkpoint could lose. */
+#include "service_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+#define INTERVAL_MS INT64_C(3600000)
+/* No further checkpoint begins after this part of a turn, so that the worker's other duties go on.
+ */
+#define TURN_MS 200
+
+TIDE_COUNTER(purges, "tide_ingester_wal_purges_total", "",
+             "Hourly rounds that remove deleted data from checkpoints and from the Raft log.");
+
+static void purge_shard(struct tide_shard *shard)
+{
+    struct tide_diag diag = {{0}};
+    const enum tide_err err =
+        tide__shard_has_stopped(shard) ? TIDE_OK : tide__checkpoint_take(shard, &diag);
+
+    if (err != TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "checkpoint failed; deleted data may stay on disk for another hour",
+                 "shard=%u error=%s", shard->id,
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    tide_raft_expire_entries(shard->group);
+}
+
+void tide__wal_purge_turn(struct tide_ingester *ingester)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (ingester->purge_ms == 0) {
+        ingester->purge_ms = now_ms + INTERVAL_MS;
+        tide_metric_add(&purges, 0);
+    }
+    if (now_ms < ingester->purge_ms)
+        return;
+    for (; ingester->purge_shard < ingester->shard_count; ingester->purge_shard++) {
+        struct tide_shard *shard;
+
+        if (tide_clock_mono_ms() - now_ms > TURN_MS)
+            return;
+        shard = tide__shard_use(ingester, ingester->purge_shard);
+        if (shard != NULL) {
+            purge_shard(shard);
+            tide__shard_release(shard);
+        }
+    }
+    tide_raft_purge(ingester->node);
+    ingester->purge_shard = 0;
+    ingester->purge_ms = now_ms + INTERVAL_MS;
+    tide_metric_add(&purges, 1);
+}
