@@ -71,18 +71,11 @@ struct tide_logs_writer {
     size_t filtered_count;
 };
 
-static void segment_free(struct tide_logs_writer *w)
-{
-    tide_buf_deinit(&w->entries);
-    tide_logs_builder_free(w->builder);
-    w->builder = NULL;
-}
-
 void tide_logs_writer_abort(struct tide_logs_writer *w)
 {
     if (w == NULL)
         return;
-    segment_free(w);
+    tide_buf_deinit(&w->entries);
     tide_page_writer_free(w->file);
     tide_block_index_writer_free(w->index);
     tide__logs_stream_table_deinit(&w->streams);
@@ -118,9 +111,7 @@ enum tide_err tide_logs_writer_new(const struct tide_logs_writer_options *option
                                          .shard = options->shard,
                                          .level = options->level,
                                          .min_ms = INT64_MAX};
-    w->builder = tide_logs_builder_new();
-    err = w->builder == NULL ? TIDE_ERR_NO_MEMORY
-                             : tide_block_index_writer_new(&index, path, &w->index);
+    err = tide_block_index_writer_new(&index, path, &w->index);
     if (err == TIDE_OK)
         err = tide_spill_new(path, options->memory_bytes_max / SPILL_PART, &w->streams.spill);
     if (err == TIDE_OK)
@@ -277,6 +268,10 @@ static enum tide_err segment_write(struct tide_logs_writer *w, struct tide_diag 
 
     if (w->used_count == 0)
         return TIDE_OK;
+    /* It lives only as long as this call, because a flush has a writer for each day. */
+    w->builder = tide_logs_builder_new();
+    if (w->builder == NULL)
+        return TIDE_ERR_NO_MEMORY;
     tide__logs_streams_sort(w->used, w->used_count);
     for (size_t i = 0; i < w->used_count; i++) {
         struct tide__logs_stream *stream = w->used[i];
@@ -295,7 +290,11 @@ static enum tide_err segment_write(struct tide_logs_writer *w, struct tide_diag 
     /* Every piece has gone into exactly one chunk. */
     TIDE_ASSERT(err != TIDE_OK || left == tide_logs_builder_bytes(w->builder));
     w->entries.len = w->piece_count = w->used_count = 0;
-    return err == TIDE_OK ? builder_write(w, diag) : err;
+    if (err == TIDE_OK)
+        err = builder_write(w, diag);
+    tide_logs_builder_free(w->builder);
+    w->builder = NULL;
+    return err;
 }
 
 /* Writes the segment and the streams if they have reached their part of the memory. */
@@ -307,7 +306,8 @@ static enum tide_err memory_bound(struct tide_logs_writer *w, struct tide_diag *
 
     if (spills || w->entries.len + w->piece_count * sizeof(*w->pieces) >= bytes_max / SEGMENT_PART)
         err = segment_write(w, diag);
-    TIDE_ASSERT(!spills || w->used_count == 0); /* A spill frees the streams that pieces use. */
+    TIDE_ASSERT(!spills || err != TIDE_OK ||
+                w->used_count == 0); /* A spill frees the streams that pieces use. */
     return err == TIDE_OK && spills ? tide__logs_stream_table_spill(&w->streams, diag) : err;
 }
 
@@ -500,7 +500,7 @@ enum tide_err tide_logs_writer_finish(struct tide_logs_writer *w, struct tide_bl
 {
     enum tide_err err = segment_write(w, diag);
 
-    segment_free(w);
+    tide_buf_deinit(&w->entries);
     if (err == TIDE_OK)
         err = w->chunk_count == 0 ? TIDE_END : tables_write(w, diag);
     if (err == TIDE_OK)

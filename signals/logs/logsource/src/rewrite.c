@@ -2,6 +2,8 @@
 #include "rewrite_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/blockfile/days.h"
 
 #include <stdio.h>
@@ -10,6 +12,8 @@
 /* A merge copies chunks of this size. Joining them would save little, and compression is what a
  * merge costs. */
 #define DENSE_CHUNK_BYTES (TIDE_LOGS_CHUNK_BYTES_TARGET / 4)
+/* The least share of the memory for one of several blocks. */
+#define SHARE_MIN (1.0 / 64)
 
 enum tide_err tide__view_each(struct tide_logs_view *view, struct tide__time_span span,
                               const struct tide_logs_hints *hints,
@@ -98,76 +102,141 @@ static enum tide_err histogram_compute(struct tide_logs_view *view, struct tide_
 
 /* ---- Writing ---- */
 
+/* A block that is being written. It gets the entries after those of the one before. */
+struct output {
+    int64_t max_ns;
+    struct tide_logs_writer *writer;
+};
+
+/* All blocks are written side by side, so that the input is read once however its days are mixed.
+ */
 struct rewrite {
     struct tide_logs_view *view;
     struct tide_logs_writer_options options;
     /* One of the two receives the blocks. */
     const struct tide_flush *flush;
     const struct tide_block_output *output;
-    size_t block_count;
-    struct tide_logs_writer *writer;
+    struct output *outputs;
+    size_t output_count, output_capacity;
     struct tide_diag *diag;
 };
+
+static void path_of(const struct rewrite *r, size_t output, char path[TIDE__PATH_BYTES])
+{
+    snprintf(path, TIDE__PATH_BYTES, "%s-%zu",
+             r->flush != NULL ? r->flush->path : r->output->temp_prefix, output);
+}
+
+/* Begins the next block, with a share of the memory from 0 to 1. */
+static enum tide_err output_add(struct rewrite *r, int64_t max_ns, double share)
+{
+    struct tide_logs_writer_options options = r->options;
+    char path[TIDE__PATH_BYTES];
+    enum tide_err err = tide_mem_grow((void **)&r->outputs, &r->output_capacity,
+                                      r->output_count + 1, sizeof(*r->outputs));
+
+    if (err != TIDE_OK)
+        return err;
+    options.memory_bytes_max =
+        (size_t)((double)options.memory_bytes_max * (share > SHARE_MIN ? share : SHARE_MIN));
+    path_of(r, r->output_count, path);
+    r->outputs[r->output_count].max_ns = max_ns;
+    err = tide_logs_writer_new(&options, path, &r->outputs[r->output_count].writer, r->diag);
+    r->output_count += err == TIDE_OK;
+    return err;
+}
+
+/* Begins a block for each day, or for as many sparse days as make up a dense one. */
+static enum tide_err outputs_add_days(struct rewrite *r, struct tide__time_span span)
+{
+    struct histogram h;
+    struct tide_day_group group;
+    enum tide_err err = histogram_compute(r->view, span, &h, r->diag);
+
+    while (err == TIDE_OK && tide_days_next(&h.days, &group))
+        if (group.bytes > 0)
+            err = output_add(r, group.max_ns, (double)group.bytes / (double)h.days.bytes);
+    tide_days_deinit(&h.days);
+    return err;
+}
+
+static const struct output *output_of(const struct rewrite *r, int64_t time_ns)
+{
+    size_t at = 0, high = r->output_count - 1;
+
+    TIDE_SEARCH(at, high, mid, r->outputs[mid].max_ns < time_ns);
+    return &r->outputs[at];
+}
 
 static enum tide_err batch_write(void *context, uint32_t key, const struct tide_logs_batch *batch)
 {
     const struct rewrite *r = context;
+    enum tide_err err = TIDE_OK;
 
-    return tide_logs_writer_add(r->writer, key, batch, r->diag);
+    for (size_t first = 0, end; err == TIDE_OK && first < batch->count; first = end) {
+        const struct output *output = output_of(r, batch->times_ns[first]);
+        struct tide_logs_batch part = *batch;
+        size_t high = batch->count;
+
+        end = first + 1;
+        TIDE_SEARCH(end, high, mid, batch->times_ns[mid] <= output->max_ns);
+        part.count = end - first;
+        part.times_ns += first;
+        part.line_offsets += first;
+        if (part.metadata_offsets != NULL)
+            part.metadata_offsets += first;
+        err = tide_logs_writer_add(output->writer, key, &part, r->diag);
+    }
+    return err;
 }
 
 static enum tide_err chunk_copy(void *context, const struct tide__chunk *chunk,
                                 struct tide_diag *why)
 {
-    const struct rewrite *r = context;
+    const struct output *output = output_of(context, chunk->span.min_ns);
 
-    if (chunk->block == NULL || chunk->bytes < DENSE_CHUNK_BYTES)
+    if (chunk->block == NULL || chunk->bytes < DENSE_CHUNK_BYTES ||
+        chunk->span.max_ns > output->max_ns)
         return TIDE_END;
     return tide_logs_writer_copy(
-        r->writer, &(struct tide_block_index_reader){chunk->block->file, chunk->memory.limits, why},
+        output->writer,
+        &(struct tide_block_index_reader){chunk->block->file, chunk->memory.limits, why},
         chunk->info);
 }
 
-/* Writes the entries of a time range into one block, if there are any. */
-static enum tide_err block_write(struct rewrite *r, struct tide__time_span span)
+/* Completes a block, and passes it on unless it is empty. Frees its writer. */
+static enum tide_err output_finish(const struct rewrite *r, size_t output)
 {
-    const struct tide__part_sink sink = {r, batch_write, chunk_copy, NULL, false};
-    char numbered[TIDE__PATH_BYTES];
-    const char *path = r->flush != NULL ? r->flush->path : numbered;
+    char path[TIDE__PATH_BYTES];
     struct tide_block_entry entry;
-    enum tide_err err;
+    enum tide_err err = tide_logs_writer_finish(r->outputs[output].writer, &entry, r->diag);
 
-    if (r->flush == NULL)
-        snprintf(numbered, sizeof(numbered), "%s-%zu", r->output->temp_prefix, r->block_count++);
-    err = tide_logs_writer_new(&r->options, path, &r->writer, r->diag);
-    if (err != TIDE_OK)
-        return err;
-    err = tide__view_each(r->view, span, &TIDE_LOGS_HINTS_NONE, &sink, r->diag);
-    if (err != TIDE_OK) {
-        tide_logs_writer_abort(r->writer);
-        return err;
-    }
-    err = tide_logs_writer_finish(r->writer, &entry, r->diag);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
-    return r->flush != NULL ? r->flush->upload(r->flush, &entry, r->diag)
-                            : r->output->add(r->output->context, &entry, path, r->diag);
+    path_of(r, output, path);
+    if (r->flush == NULL)
+        return r->output->add(r->output->context, &entry, path, r->diag);
+    err = tide_file_rename(path, r->flush->path, r->diag);
+    return err == TIDE_OK ? r->flush->upload(r->flush, &entry, r->diag) : err;
 }
 
-/* Writes a block for each day, or for as many sparse days as make up a dense one. */
-static enum tide_err days_write(struct rewrite *r, struct tide__time_span span)
+/* Writes the entries of a time range into one block, or with `cuts` into blocks of days. */
+static enum tide_err blocks_write(struct rewrite *r, struct tide__time_span span, bool cuts)
 {
-    struct histogram h;
-    struct tide_day_group group;
-    enum tide_err err;
+    const struct tide__part_sink sink = {r, batch_write, chunk_copy, NULL, false};
+    enum tide_err err = cuts && tide_day_of(span.min_ns) != tide_day_of(span.max_ns)
+                            ? outputs_add_days(r, span)
+                            : output_add(r, span.max_ns, 1);
 
-    if (tide_day_of(span.min_ns) == tide_day_of(span.max_ns))
-        return block_write(r, span);
-    err = histogram_compute(r->view, span, &h, r->diag);
-    while (err == TIDE_OK && tide_days_next(&h.days, &group))
-        if (group.bytes > 0)
-            err = block_write(r, (struct tide__time_span){group.min_ns, group.max_ns});
-    tide_days_deinit(&h.days);
+    if (err == TIDE_OK && r->output_count > 0)
+        err = tide__view_each(r->view, span, &TIDE_LOGS_HINTS_NONE, &sink, r->diag);
+    for (size_t i = 0; i < r->output_count; i++) {
+        if (err == TIDE_OK && (err = tide__view_check(r->view)) == TIDE_OK)
+            err = output_finish(r, i);
+        else
+            tide_logs_writer_abort(r->outputs[i].writer);
+    }
+    tide_mem_free(r->outputs);
     return err;
 }
 
@@ -187,7 +256,7 @@ enum tide_err tide_logs_view_flush(struct tide_logs_view *view, const struct tid
     TIDE_ASSERT(view->block_count == 0);
     view->stop = flush->stop;
     if (err == TIDE_OK && span.min_ns <= span.max_ns)
-        err = days_write(&r, span);
+        err = blocks_write(&r, span, true);
     tide_logs_view_free(view);
     return err;
 }
@@ -229,7 +298,7 @@ enum tide_err tide__logs_compact(const struct tide_compaction *compaction,
     if (err == TIDE_OK && compaction->kind == TIDE_COMPACTION_ERASE)
         err = deletions_find(r.view, span, diag);
     if (err == TIDE_OK)
-        err = cuts ? days_write(&r, span) : block_write(&r, span);
+        err = blocks_write(&r, span, cuts);
     if (r.view->bad != NULL)
         *bad = r.view->bad;
     tide_logs_view_free(r.view);
