@@ -19,6 +19,8 @@
 #define SORT_PART 16u
 /* The most bytes of resources and scopes in a window, whose size the plan does not know. */
 #define SHARED_BYTES_MAX ((size_t)4 << 20)
+/* Ordinary resources and scopes are far smaller than this. */
+#define LARGE_SHARED_BYTES ((size_t)16 << 10)
 /* A resharded block ends at this size. The store's compactor merges them later. */
 #define RESHARD_BLOCK_BYTES ((uint64_t)4 << 20)
 
@@ -45,6 +47,7 @@ struct run {
     bool is_piece; /* Its only trace began in an earlier window. */
 
     struct tide_traces_builder *builder;
+    bool has_large_shared;              /* A span in the builder has a large resource or scope. */
     struct tide__traces_writer *writer; /* NULL until there is a span to write. */
 };
 
@@ -214,30 +217,52 @@ static enum tide_err fragment_copy(struct run *r, uint32_t index, uint64_t *span
             continue;
         err = tide_traces_builder_add(r->builder, trace.id, &trace.spans[i]);
         ++*span_count;
+        r->has_large_shared |= tide_span_resource_bytes(trace.spans[i].resource) +
+                                   tide_span_scope_bytes(trace.spans[i].scope) >
+                               LARGE_SHARED_BYTES;
     }
     return err;
 }
 
-/* Reads items into the builder, and reorders them. Returns TIDE_END if there are several, and their
- * resources and scopes are too large. */
-static enum tide_err items_read(struct run *r, struct item *items, size_t count,
+/* Reads items into the builder in the order of their sources, into which it sorts them. It stops
+ * before a source if the resources and scopes so far are too large, and sets *read to the number of
+ * items before that. Those of one source always fit, because they were one chunk. */
+static enum tide_err items_read(struct run *r, struct item *items, size_t count, size_t *read,
                                 uint64_t *span_count)
 {
     struct tide_traces_table table;
-    size_t bytes_max = SHARED_BYTES_MAX;
+    size_t bytes_max = SHARED_BYTES_MAX, source_first = 0;
     enum tide_err err = TIDE_OK;
 
     qsort(items, count, sizeof(*items), by_source);
     tide_traces_builder_reset(r->builder);
-    for (size_t i = 0; err == TIDE_OK && i < count; bytes_max += items[i++].bytes) {
-        if (tide_traces_builder_bytes(r->builder) > bytes_max)
-            return TIDE_END;
-        if (i == 0 || items[i].source != items[i - 1].source)
+    r->has_large_shared = false;
+    *read = count;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        if (i == 0 || items[i].source != items[i - 1].source) {
+            source_first = i;
             err = tide__source_load(r->sources, items[i].source, true, &table);
+        }
         if (err == TIDE_OK)
             err = fragment_copy(r, items[i].index, span_count);
+        bytes_max += items[i].bytes;
+        if (source_first > 0 && tide_traces_builder_bytes(r->builder) > bytes_max) {
+            *read = source_first;
+            break;
+        }
     }
     return err;
+}
+
+/* Returns whether items that do not fit together are divided by their sources. Dividing them by
+ * time keeps traces whole, but each part may need all resources again. */
+static bool divides_by_source(const struct run *r, const struct item *items, size_t count)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++)
+        bytes += items[i].bytes;
+    return r->has_large_shared || bytes * TIDE__SHARED_FACTOR < 2 * SHARED_BYTES_MAX;
 }
 
 /* Returns the start or the end of the trace in the middle; `count` if there is only one trace. */
@@ -255,32 +280,49 @@ static size_t middle_find(const struct item *items, size_t count)
     return at;
 }
 
-/* Writes at least one item, and reorders them. If they do not fit, it divides them. Each second
- * level of the recursion halves their number, or leaves a single trace. */
-static enum tide_err items_write(struct run *r, struct item *items, size_t count, bool is_piece)
+/* Writes the builder, to which span_count spans were added. */
+static enum tide_err builder_write(struct run *r, uint32_t shard, uint64_t span_count,
+                                   bool is_piece)
 {
+    const size_t bytes = tide_traces_builder_bytes(r->builder);
     struct tide__trace_queue queue = {.is_piece = is_piece};
-    uint64_t span_count = 0;
-    enum tide_err err = items_read(r, items, count, &span_count);
+    const enum tide_err err = tide_traces_builder_finish(r->builder, &queue.traces, &queue.count);
 
-    if (err == TIDE_END) {
-        size_t middle;
-
-        qsort(items, count, sizeof(*items), by_start);
-        middle = middle_find(items, count);
-        is_piece = middle == count;
-        middle = is_piece ? count / 2 : middle;
-        err = items_write(r, items, middle, is_piece);
-        return err == TIDE_OK ? items_write(r, items + middle, count - middle, is_piece) : err;
-    }
-    if (err == TIDE_OK)
-        err = tide_traces_builder_finish(r->builder, &queue.traces, &queue.count);
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < queue.count; i++)
         span_count -= queue.traces[i].span_count;
     r->job->duplicates += span_count;
-    return traces_write(r, queue, items[0].shard);
+    queue.is_one_chunk = tide__traces_prefer_one_chunk(queue, bytes);
+    return traces_write(r, queue, shard);
+}
+
+/* Writes items, and reorders them. If they do not fit, it divides them. Each second level of the
+ * recursion halves their number, or leaves a single trace. */
+static enum tide_err items_write(struct run *r, struct item *items, size_t count, bool is_piece)
+{
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && count > 0) {
+        uint64_t span_count = 0;
+        size_t part;
+
+        err = items_read(r, items, count, &part, &span_count);
+        if (err != TIDE_OK)
+            return err;
+        if (part == count)
+            return builder_write(r, items[0].shard, span_count, is_piece);
+        if (!divides_by_source(r, items, count)) {
+            qsort(items, count, sizeof(*items), by_start);
+            part = middle_find(items, count);
+            is_piece = part == count;
+            part = is_piece ? count / 2 : part;
+        }
+        err = items_write(r, items, part, is_piece);
+        items += part;
+        count -= part;
+    }
+    return err;
 }
 
 /* Writes the window, and begins the next. continues: its last trace has more fragments. */

@@ -103,8 +103,9 @@ static size_t spans_count(struct chunk_size *size, const struct tide_span *spans
     return count;
 }
 
-/* Returns how many whole traces make up the next chunk; 0 if the first is too large. */
-static size_t traces_that_fit(const struct tide__trace_queue *queue)
+/* Returns how many whole traces make up the next chunk; 0 if the first is too large. Adds at least
+ * its size to *bytes. */
+static size_t traces_that_fit(const struct tide__trace_queue *queue, size_t *bytes)
 {
     struct chunk_size size = {.bytes = 0};
     size_t count = 0;
@@ -115,6 +116,7 @@ static size_t traces_that_fit(const struct tide__trace_queue *queue)
         if (spans_count(&size, trace->spans, trace->span_count) < trace->span_count)
             break;
     }
+    *bytes += size.bytes;
     return count;
 }
 
@@ -135,6 +137,26 @@ static struct tide_trace piece_take(struct tide__trace_queue *queue)
         queue->count--;
     }
     return piece;
+}
+
+bool tide__traces_prefer_one_chunk(struct tide__trace_queue queue, size_t bytes)
+{
+    size_t span_bytes = 0, cut_bytes = 0;
+
+    for (size_t i = 0; i < queue.count; i++)
+        for (size_t k = 0; k < queue.traces[i].span_count; k++)
+            span_bytes += tide_span_bytes(&queue.traces[i].spans[k]);
+    while (queue.count > 0) {
+        const size_t count = queue.spans_written > 0 ? 0 : traces_that_fit(&queue, &cut_bytes);
+
+        cut_bytes += queue.spans_written > 0 ? TIDE__TRACE_BYTES_MAX : 0;
+        if (count == 0)
+            (void)piece_take(&queue);
+        queue.traces += count;
+        queue.count -= count;
+    }
+    return bytes <= TIDE_TRACES_CHUNK_BYTES_MAX &&
+           cut_bytes > bytes + TIDE__SHARED_FACTOR * span_bytes;
 }
 
 /* ---- Writing ---- */
@@ -212,7 +234,11 @@ static enum tide_err chunk_write(struct tide__traces_writer *w, const struct tid
 enum tide_err tide__traces_writer_add(struct tide__traces_writer *w,
                                       struct tide__trace_queue *queue, struct tide_diag *diag)
 {
-    const size_t count = queue->spans_written > 0 || queue->is_piece ? 0 : traces_that_fit(queue);
+    size_t bytes = 0;
+    const size_t count = queue->is_one_chunk ? queue->count
+                         : queue->spans_written > 0 || queue->is_piece
+                             ? 0
+                             : traces_that_fit(queue, &bytes);
     const struct tide_trace *traces = queue->traces;
 
     TIDE_ASSERT(queue->count > 0); /* A chunk is never empty. */
@@ -223,7 +249,7 @@ enum tide_err tide__traces_writer_add(struct tide__traces_writer *w,
     }
     queue->traces += count;
     queue->count -= count;
-    return chunk_write(w, traces, count, false, diag);
+    return chunk_write(w, traces, count, queue->is_piece, diag);
 }
 
 enum tide_err tide__traces_writer_finish(struct tide__traces_writer *w,

@@ -7,6 +7,9 @@
 
 /* A larger trace is cut into pieces. */
 #define TIDE__TRACE_BYTES_MAX ((size_t)4 << 20)
+/* Each chunk stores its resources and scopes again. Traces are cut into chunks by time only while
+ * these copies take at most this many times the size of the spans. */
+#define TIDE__SHARED_FACTOR 4u
 
 struct tide__traces_writer;
 
@@ -26,7 +29,12 @@ struct tide__trace_queue {
     size_t count;
     size_t spans_written; /* Of the first trace. */
     bool is_piece;        /* There is one trace, and it has more spans before or after these. */
+    bool is_one_chunk;    /* They are not cut. They must fit into a chunk. */
 };
+
+/* Returns whether traces should be one chunk, because cutting them would multiply their resources
+ * and scopes. `bytes` is their size as one chunk. */
+bool tide__traces_prefer_one_chunk(struct tide__trace_queue queue, size_t bytes);
 
 /* Writes the next chunk, and takes its spans from a queue that is not empty. */
 TIDE_CHECK_RESULT enum tide_err tide__traces_writer_add(struct tide__traces_writer *writer,

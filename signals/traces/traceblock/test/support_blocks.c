@@ -131,6 +131,7 @@ struct reading {
     struct tide_traces_builder *all;
     struct tide_map places; /* The last chunk of each trace in this block. */
     size_t pieces;
+    bool has_large_resources;
 };
 
 static void place_note(struct reading *r, struct tide_trace_id id,
@@ -140,7 +141,7 @@ static void place_note(struct reading *r, struct tide_trace_id id,
 
     if (place == NULL)
         place = tide_map_add(&r->places, TIDE_MAP_KEY(id), sizeof(*place));
-    else
+    else if (!r->has_large_resources)
         assert_true(place->chunk.is_piece && chunk->is_piece &&
                     place->chunk.number + 1 == chunk->number);
     place->chunk = *chunk;
@@ -168,7 +169,9 @@ static enum tide_err chunk_read(void *context, const struct tide_traces_chunk_in
 
 size_t test_blocks_assert(const struct test_blocks *blocks, struct span_model *expected)
 {
-    struct reading r = {.decoder = tide_traces_decoder_new(), .all = tide_traces_builder_new()};
+    struct reading r = {.decoder = tide_traces_decoder_new(),
+                        .all = tide_traces_builder_new(),
+                        .has_large_resources = blocks->has_large_resources};
     const struct tide_trace *traces;
     size_t count, span_count = 0;
 

@@ -13,6 +13,7 @@
 struct test_blocks {
     struct tide_block_entry entries[TEST_BLOCKS_MAX];
     size_t count;
+    bool has_large_resources; /* So a trace may be in any chunks. */
 };
 
 /* For cmocka. They create and remove the directory, and the second one checks for leaks. */

@@ -174,6 +174,7 @@ static void test_flush__divides_a_window_with_large_resources(void **state)
     const size_t url_bytes = (size_t)1 << 20;
     uint8_t *url = calloc(url_bytes + 12, 1);
     struct tide_span_resource resources[12];
+    struct tide_blockfile *block;
 
     (void)state;
     for (unsigned i = 0; i < 12; i++) {
@@ -183,7 +184,12 @@ static void test_flush__divides_a_window_with_large_resources(void **state)
         model.spans[i].span.resource = &resources[i];
     }
     flush_from(0, 1);
-    assert_true(test_blocks_assert(&in, &model) >= 2);
+    in.has_large_resources = true;
+    (void)test_blocks_assert(&in, &model);
+    in.has_large_resources = false;
+    block = test_block_open(&in.entries[0]);
+    assert_true(tide_traces_block_chunk_count(block) >= 4); /* Three resources fit together. */
+    tide_blockfile_unref(block);
     free(url);
 }
 

@@ -3,7 +3,8 @@
  * place. Layout: docs/format/trace-block.md.
  *
  * The spans that a block has of a trace are one fragment in one chunk. The exception is a trace of
- * several MiB: it has consecutive chunks to itself, which may repeat each other's spans. Chunks are
+ * several MiB: it has consecutive chunks to itself, which may repeat each other's spans. And spans
+ * whose resources are too large for one chunk together stay in several, in any order. Chunks are
  * roughly in the order of their first spans. A block has no index of trace ids.
  *
  * Errors, unless stated otherwise: those of tide_page_load() and of the reader's limits. Threads:
