@@ -8,6 +8,7 @@ import tempfile
 import time
 import unittest
 
+import logs
 from cluster import Cluster, mounts_allowed
 from steps import Load, Watcher
 from tidemark import Tidemark, v1_series
@@ -51,6 +52,20 @@ class DiskFull(unittest.TestCase):
     def steps_stored(self, tide):
         result = tide.query('x{s="0007"}[100d]', 100 * 86400 - 1)
         return {int(ts) for ts, _ in result[0]["values"]}
+
+    def test_a_flush_leaves_the_reserve(self):
+        config = "shards: 1\nstorage: {min_free_disk_space: 64MiB}\nlogs: {head_memory_limit: 128MiB}\n"
+        with Tidemark(data_dir=self.dir + "/data", config=config) as tide:
+            for _ in range(16):
+                lines = [(time.time_ns(), os.urandom(50000).hex()) for _ in range(20)]
+                self.assertEqual(logs.push(tide, [({"app": "a"}, lines)]).status, 204)
+            fill(self.dir, 76 << 20)
+            reply = tide.request("POST", "/api/v1/admin/compact?wait=true")
+            self.assertIn(b"are reserved", reply.body)
+            self.assertEqual(tide.write(body(1)).status, 204)
+            os.unlink(self.filler)
+            self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            self.assertEqual(tide.block_stats()["logLines"], 320)
 
     def run_against(self, leave_bytes, watermark):
         os.mkdir(self.dir + "/data")

@@ -5,6 +5,7 @@
 #include "supported_signals.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/blockfile/disk_reserve.h"
 #include "tide/ingest/ingest.h"
 #include "tide/logingest/logingest.h"
 #include "tide/traceingest/traceingest.h"
@@ -147,6 +148,7 @@ enum tide_err process_open_store(struct process *process, struct tide_diag *diag
     const struct config *c = process->config;
     enum tide_err err = tide_file_mkdirs(c->data_dir, diag);
 
+    tide_disk_reserve_set(process->config->disk_free_bytes_min);
     if (err == TIDE_OK)
         err = tide_file_lock(c->data_dir, &process->lock, diag);
     if (err == TIDE_OK)

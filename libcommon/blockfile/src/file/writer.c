@@ -4,6 +4,7 @@
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/blockfile/disk_reserve.h"
 
 struct tide_page_writer {
     const struct tide_block_format *format;
@@ -12,17 +13,19 @@ struct tide_page_writer {
     void *high_state;
     uint64_t content_hash;
     struct tide_buf stored;
+    char path[];
 };
 
 enum tide_err tide_page_writer_new(const struct tide_block_format *format, const char *path,
                                    bool high_compression, struct tide_page_writer **out,
                                    struct tide_diag *diag)
 {
-    struct tide_page_writer *writer = tide_mem_new(sizeof(*writer));
+    struct tide_page_writer *writer = tide_mem_new(sizeof(*writer) + strlen(path) + 1);
     enum tide_err err;
 
     if (writer == NULL)
         return TIDE_ERR_NO_MEMORY;
+    memcpy(writer->path, path, strlen(path) + 1);
     writer->format = format;
     writer->high_compression = high_compression;
     err = tide_file_writer_begin(path, &writer->file, diag);
@@ -56,10 +59,13 @@ static enum tide_err frame_append(struct tide_page_writer *writer, struct tide_e
                                   struct tide_diag *diag)
 {
     const struct tide_slice frame = tide_buf_view(&writer->stored);
+    const uint64_t offset = tide_page_writer_bytes(writer);
+    const enum tide_err err =
+        tide_disk_reserve_check(writer->path, offset, offset + frame.len, diag);
 
-    *out = (struct tide_extent){tide_page_writer_bytes(writer), (uint32_t)frame.len};
+    *out = (struct tide_extent){offset, (uint32_t)frame.len};
     writer->content_hash = tide_hash64(frame, writer->content_hash);
-    return tide_file_writer_add(writer->file, frame, diag);
+    return err == TIDE_OK ? tide_file_writer_add(writer->file, frame, diag) : err;
 }
 
 static enum tide_err page_write(struct tide_page_writer *writer, struct tide_slice raw,

@@ -6,6 +6,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
+#include "tide/blockfile/disk_reserve.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -102,7 +103,8 @@ static enum tide_err frame_write(struct tide_spill *spill, struct tide_slice raw
         return err;
     *out = (struct tide_spill_frame){.offset = spill->file_bytes, .bytes = spill->stored.len};
     spill->file_bytes += out->bytes;
-    return transfer(spill, true, out->offset, diag);
+    err = tide_disk_reserve_check(path, out->offset, spill->file_bytes, diag);
+    return err == TIDE_OK ? transfer(spill, true, out->offset, diag) : err;
 }
 
 enum tide_err tide_spill_flush(struct tide_spill *spill, struct tide_spill_stream *stream,
