@@ -83,6 +83,7 @@ struct tide__job {
     size_t tombstone_count;
     uint64_t bytes;
     enum tide_compaction_kind kind;
+    uint64_t compacted_index; /* Of the last compaction of its tenant and signal; 0: none. */
 };
 /* The work in a shard. Initialise it with zeros. */
 struct tide__work {

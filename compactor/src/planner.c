@@ -258,6 +258,9 @@ static void tenant_fill(const struct tide__planner *planner,
         const struct tide__planner_block *b = &planner->blocks[i];
         const bool downsampled = tide_level_resolution_ms(b->entry.level) > 0;
 
+        /* Only compactions give blocks an odd index. */
+        if (b->entry.index % 2 == 1 && b->entry.index > tenant->job.compacted_index)
+            tenant->job.compacted_index = b->entry.index;
         if (b->entry.level == 0 && b->history.index > until)
             continue;
         /* A request to merge everything reports failed blocks instead of waiting for them. */
@@ -488,11 +491,20 @@ void tide__work_deinit(struct tide__work *work)
     *work = (struct tide__work){.jobs = NULL};
 }
 
+/* A tenant has one job for each listing. Its signals take turns: the one that was compacted longest
+ * ago comes first. */
 static enum tide_err job_add(struct tide__work *work, const struct tide__job *job)
 {
-    const enum tide_err err = tide_mem_grow((void **)&work->jobs, &work->job_capacity,
-                                            work->job_count + 1, sizeof(*work->jobs));
+    struct tide__job *last = work->job_count == 0 ? NULL : &work->jobs[work->job_count - 1];
+    enum tide_err err;
 
+    if (last != NULL && tide_slice_eq(last->tenant, job->tenant)) {
+        if (job->compacted_index < last->compacted_index)
+            *last = *job;
+        return TIDE_OK;
+    }
+    err = tide_mem_grow((void **)&work->jobs, &work->job_capacity, work->job_count + 1,
+                        sizeof(*work->jobs));
     if (err == TIDE_OK)
         work->jobs[work->job_count++] = *job;
     return err;
@@ -538,10 +550,7 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
             if (!has_raw_block(planner, tenant.first, tenant.end, tenant.downsampled[i].index))
                 retention_plan(planner, &tenant.job, &tenant.downsampled[i], work);
         shared_plan(planner, &tenant, options, work);
-        /* A tenant's other signals wait for the next listing. */
-        if (tenant.job.count > 0 &&
-            (work->job_count == 0 ||
-             !tide_slice_eq(work->jobs[work->job_count - 1].tenant, tenant.job.tenant)))
+        if (tenant.job.count > 0)
             err = job_add(work, &tenant.job);
     }
     tide_mem_free(tenant.blocks);

@@ -150,9 +150,56 @@ static void test_planner__rewrites_a_shared_block_some_time_after_its_last_split
     tide__work_deinit(&shard.work);
 }
 
+/* Lists a shared block of each signal, with the indexes in `context`. */
+static enum tide_err list_signals(void *context, uint32_t number,
+                                  const struct tide_catalog_sink *sink, uint64_t *index,
+                                  struct tide_diag *diag)
+{
+    const uint64_t *indexes = context;
+
+    (void)number;
+    (void)diag;
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
+        sink->block(sink->context,
+                    &(struct tide_block_entry){.signal = signal,
+                                               .level = 2,
+                                               .index = indexes[signal],
+                                               .tenant = TIDE_SLICE("t"),
+                                               .name = tide_slice_str(tide_signal_name(signal)),
+                                               .bytes = 1000,
+                                               .share = 1});
+    *index = 99;
+    return TIDE_OK;
+}
+
+static void test_planner__the_signals_of_a_tenant_take_turns(void **state)
+{
+    uint64_t indexes[TIDE_SIGNALS] = {2, 4, 6};
+    const struct tide_catalog catalog = {.context = indexes, .list = list_signals};
+    const struct tide_compactor_options compactor = {
+        .threads = 1, .signals.of = {&any_signal, &any_signal, &any_signal}};
+    const struct tide__plan_options options = {.all = true, .bytes_max = 1 << 30, .blocks_max = 10};
+    struct shard shard = {.share = 0};
+
+    (void)state;
+    for (unsigned turn = 0; turn < 2 * TIDE_SIGNALS; turn++) {
+        assert_int_equal(tide__planner_refresh(&shard.planner, &catalog, 0, 0, true, NULL),
+                         TIDE_OK);
+        assert_int_equal(
+            tide__planner_plan(&shard.planner, &compactor, &options, UINT64_MAX, &shard.work),
+            TIDE_OK);
+        assert_int_equal(shard.work.job_count, 1);
+        assert_int_equal(shard.work.jobs[0].signal, turn % TIDE_SIGNALS);
+        indexes[turn % TIDE_SIGNALS] = 7 + 2 * turn;
+    }
+    tide__planner_deinit(&shard.planner);
+    tide__work_deinit(&shard.work);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_planner__the_signals_of_a_tenant_take_turns),
         cmocka_unit_test(test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention),
         cmocka_unit_test(test_planner__a_request_to_merge_everything_does_not_wait),
         cmocka_unit_test(test_planner__waits_for_neighbours_that_may_be_in_heads),

@@ -19,6 +19,8 @@
 #define POLL_MS 1000
 /* The pause between rounds of a bulk signal, in which requests get the lock. */
 #define BULK_POLL_MS 5
+/* All shards have samples due at the same time. After so long, bulk signals get their turn. */
+#define TURN_MS 500
 /* Pause after a failure, doubled each time. Until then the heads keep all samples. */
 #define RETRY_MS_MIN 2000
 #define RETRY_MS_MAX 20000
@@ -225,11 +227,12 @@ static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *s
 }
 
 /* Flushes the shards that are due. Stops at the first failure, since its cause is mostly the
- * store; the next call begins with another shard. */
-static enum tide_err flush_due(struct flusher *flusher)
+ * store; the next call begins with another shard. Sets *more if its turn has ended first. */
+static enum tide_err flush_due(struct flusher *flusher, bool *more)
 {
     struct tide_ingester *ingester = flusher->ingester;
     const uint32_t count = ingester->shard_count, first = flusher->next;
+    const int64_t until_ms = tide_clock_mono_ms() + TURN_MS;
     enum tide_err err = TIDE_OK;
 
     tide__dirty_begin(&flusher->dirty);
@@ -241,6 +244,11 @@ static enum tide_err flush_due(struct flusher *flusher)
 
         if (shard == NULL)
             continue;
+        if (*more) {
+            flusher->dirty.seen[id] = 0;
+            tide__shard_release(shard);
+            continue;
+        }
         flusher->next = id + 1;
         soon = tide__shard_proposes(shard);
         if (soon && !atomic_load_explicit(&flusher->stop, memory_order_relaxed) &&
@@ -251,6 +259,7 @@ static enum tide_err flush_due(struct flusher *flusher)
             flusher->dirty.seen[id] = 0;
         tide__shard_release(shard);
         err = report_flush(id, err, &cause);
+        *more = tide_clock_mono_ms() >= until_ms;
     }
     return err;
 }
@@ -335,7 +344,7 @@ static void retry_update(struct retry *retry, enum tide_err err)
             tide_clock_mono_ms() + tide_backoff_ms(retry->failures++, RETRY_MS_MIN, RETRY_MS_MAX);
 }
 
-/* Returns whether a bulk signal may have more to flush. It gets only one round in each turn, so
+/* Returns whether there may be more to flush. Each signal gets only one round in each turn, so
  * that other signals do not wait for long. */
 static bool run_locked(struct flusher *flusher)
 {
@@ -345,7 +354,7 @@ static bool run_locked(struct flusher *flusher)
     if (!tide_objects_is_configured(flusher->objects))
         return false;
     if (now_ms >= flusher->retry.at_ms)
-        retry_update(&flusher->retry, flush_due(flusher));
+        retry_update(&flusher->retry, flush_due(flusher, &flushed));
     for (uint32_t id = 0; id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(flusher->ingester, id);
 

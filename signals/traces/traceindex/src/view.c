@@ -8,6 +8,9 @@
 
 #include <stdlib.h>
 
+/* In the background, the next tenant gets its turn after blocks with this many fragments. */
+#define TURN_FRAGMENTS 100000u
+
 /* ---- Listing ---- */
 
 struct listing {
@@ -166,13 +169,15 @@ static enum tide_err retire_unlisted(struct tide_traces_index_view *view, struct
     return TIDE_OK;
 }
 
-/* Lists the catalog while it has the set, so that an older list never undoes a newer one. */
+/* Lists the catalog while it has the set, so that an older list never undoes a newer one. Unless
+ * `more` is NULL, it takes only one turn, and sets *more if blocks may be left. */
 static enum tide_err update(struct tide_traces_index_view *view,
                             const struct tide_traces_catalog *catalog, struct tide_slice tenant,
-                            struct tide_diag *diag)
+                            bool *more, struct tide_diag *diag)
 {
     struct tide_traces_index *index = view->index;
     struct block_set *set = NULL;
+    uint64_t fragments = 0;
     enum tide_err err = set_take(view, catalog->shard, tenant, &set);
 
     if (err != TIDE_OK)
@@ -184,6 +189,11 @@ static enum tide_err update(struct tide_traces_index_view *view,
         const struct tide_block_entry *entry = &view->blocks[i].entry;
         const struct named_block *named = tide_map_get(&set->blocks, entry->name);
 
+        if (more != NULL && fragments >= TURN_FRAGMENTS) {
+            *more = true;
+            break;
+        }
+        fragments += named == NULL ? entry->series : 0;
         if (named == NULL || (named->number == 0 && tide_clock_mono_ms() >= named->retry_ms))
             err = tide__index_add_block(index, set, entry, diag);
     }
@@ -226,7 +236,7 @@ enum tide_err tide_traces_index_view_open(struct tide_traces_index *index,
     is_complete = resolve_locked(view, tide__set_locked(index, catalog->shard, tenant, false));
     pthread_mutex_unlock(&index->lock);
     if (completes && !is_complete)
-        err = update(view, catalog, tenant, diag);
+        err = update(view, catalog, tenant, NULL, diag);
     qsort(view->blocks, view->block_count, sizeof(*view->blocks), by_number);
     return err;
 }
@@ -281,7 +291,7 @@ enum tide_err tide_traces_index_update(struct tide_traces_index *index,
     struct tide_traces_index_view view = {.index = NULL};
     struct tenants tenants = {.failed = false};
     enum tide_err err = TIDE_OK;
-    bool is_needed;
+    bool is_needed, more = false;
 
     catalog->list(catalog->context, TIDE_SLICE(""),
                   &(struct tide_catalog_sink){&tenants, digest_block, skip_tombstone});
@@ -299,8 +309,8 @@ enum tide_err tide_traces_index_update(struct tide_traces_index *index,
         err = TIDE_ERR_NO_MEMORY;
     TIDE_MAP_EACH (struct tenant, tenant, &tenants.map)
         if (err == TIDE_OK && view.index != NULL && tenant->difference != 0)
-            err = update(&view, catalog, tenant->node.key, diag);
+            err = update(&view, catalog, tenant->node.key, &more, diag);
     tide_traces_index_view_close(&view);
     tide_map_clear(&tenants.map, tide_mem_free);
-    return err;
+    return err == TIDE_OK && more ? TIDE_ERR_BUSY : err;
 }

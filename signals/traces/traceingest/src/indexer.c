@@ -49,13 +49,17 @@ int64_t tide__indexer_turn(void *context)
 {
     struct traces *traces = context;
     const uint32_t count = tide_ingester_shard_count(traces->ingester);
+    bool more = false;
     enum tide_err err = TIDE_OK;
 
     tide_thread_lower_priority(); /* Not the lowest, because searches may wait for it. */
     (void)tide_waiter_set(
         (struct tide_waiter){.check = check_stopping, .context = traces->indexer});
     /* The index logs its failures. */
-    for (uint32_t i = 0; err == TIDE_OK && i < count; i++)
+    for (uint32_t i = 0; err == TIDE_OK && i < count; i++) {
         err = update_shard(traces, i);
-    return tide_traces_index_maintain(traces->index, false) ? 0 : POLL_MS;
+        more = more || err == TIDE_ERR_BUSY;
+        err = err == TIDE_ERR_BUSY ? TIDE_OK : err;
+    }
+    return tide_traces_index_maintain(traces->index, false) || more ? 0 : POLL_MS;
 }

@@ -98,7 +98,7 @@ bool tide_traces_index_is_split(const struct tide_traces_index_view *view,
 /* ---- In the background. Threads: one at a time. ---- */
 
 /* Adds the blocks of all tenants of a shard, and removes those that have left its catalog. Errors:
- * as for a complete view. */
+ * as for a complete view; TIDE_ERR_BUSY, each tenant has had a turn, and blocks may be left. */
 TIDE_CHECK_RESULT enum tide_err tide_traces_index_update(struct tide_traces_index *index,
                                                          const struct tide_traces_catalog *catalog,
                                                          struct tide_diag *diag);
