@@ -59,10 +59,10 @@ struct streams {
  * after an error. Errors: those of tide__list_add(). */
 TIDE_CHECK_RESULT enum tide_err
 tide__streams_group(struct call *call, const struct tide_logs_result *result, struct streams *out);
-/* Writes the field encodingFlags if there are any, and the streams as the field `key`. Unless
- * response is NULL, it is flushed now and then. */
+/* Writes the field encodingFlags if there are any, and the streams as the field `key`. It calls
+ * `written` after each entry, and leaves the JSON incomplete if that returns false. */
 void tide__streams_write(const struct streams *streams, const char *key, struct tide_json *json,
-                         struct response *response);
+                         bool (*written)(void *context), void *context);
 
 /* ---- index.c ---- */
 

@@ -67,6 +67,12 @@ static void write_stats(struct tide_json *json, const struct tide_logs_result *r
     tide_json_object_end(json);
 }
 
+static bool flush_response(void *response)
+{
+    tide__response_flush(response);
+    return true;
+}
+
 static void write_result(struct call *call, const struct tide_logs_result *result,
                          const struct streams *streams, int64_t queue_ms)
 {
@@ -80,7 +86,7 @@ static void write_result(struct call *call, const struct tide_logs_result *resul
         tide__write_result(&response, metric, metric->series_count);
     } else {
         tide_json_field_str(json, "resultType", "streams");
-        tide__streams_write(streams, "result", json, &response);
+        tide__streams_write(streams, "result", json, flush_response, &response);
     }
     write_stats(json, result, queue_ms);
     tide_json_object_end(json);

@@ -92,7 +92,7 @@ static void write_entry(struct tide_json *json, const struct tide_logs_hit *hit,
 }
 
 void tide__streams_write(const struct streams *streams, const char *key, struct tide_json *json,
-                         struct response *response)
+                         bool (*written)(void *context), void *context)
 {
     const struct entry *entries = streams->entries.items;
     const size_t count = streams->entries.count;
@@ -112,8 +112,8 @@ void tide__streams_write(const struct streams *streams, const char *key, struct 
         tide_json_field_array(json, "values");
         for (; i < count && compare_streams(entries[i].stream, stream) == 0; i++) {
             write_entry(json, entries[i].hit, streams->is_categorized);
-            if (response != NULL)
-                tide__response_flush(response);
+            if (!written(context))
+                return;
         }
         tide_json_array_end(json);
         tide_json_object_end(json);

@@ -10,6 +10,8 @@
 #define POLL_MS 200
 /* The same as in Loki. */
 #define DELAY_MS_MAX 5000
+/* The server copies a message into its frame, and that into the output of the connection. */
+#define MESSAGE_COPIES 3u
 
 TIDE_GAUGE(tails, "tide_querier_tails", "", "Open live tails of logs.");
 
@@ -18,7 +20,7 @@ struct tail {
     struct share *share; /* NULL until the tail counts towards the tenant's limit. */
     struct tide_logs_tail *entries;
     struct tide_query_limits limits; /* Only the tenant's budget. */
-    struct tide_query_memory memory; /* For what `entries` keeps. */
+    struct tide_query_memory memory; /* For what `entries` keeps, and the last message. */
     struct tide_buf tenant;
     int64_t pause_ms;
     int64_t polled_ms; /* The last poll that succeeded; monotonic. */
@@ -87,20 +89,49 @@ static enum tide_err tail_init(struct call *call, struct tail *tail)
     return err;
 }
 
-static enum tide_err write_message(struct call *call, const struct tide_logs_result *result,
-                                   struct tide_buf *message)
+/* Charges what a tail keeps until its next poll, which comes when the client has the message. */
+static enum tide_err charge(struct tail *tail, const struct tide_buf *message,
+                            struct tide_diag *diag)
+{
+    if (tide_query_memory_hold(&tail->memory, tide_logs_tail_bytes(tail->entries) +
+                                                  MESSAGE_COPIES * message->len) == TIDE_OK)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_LIMIT,
+        "the queries and tails of this tenant need too much memory (query.max_total_memory)");
+}
+
+struct writing {
+    struct tail *tail;
+    const struct tide_buf *message;
+    struct tide_diag *diag;
+    enum tide_err err;
+};
+
+static bool charge_entry(void *context)
+{
+    struct writing *writing = context;
+
+    writing->err = charge(writing->tail, writing->message, writing->diag);
+    return writing->err == TIDE_OK;
+}
+
+static enum tide_err write_message(struct call *call, struct tail *tail,
+                                   const struct tide_logs_result *result, struct tide_buf *message,
+                                   struct tide_diag *diag)
 {
     struct tide_json json = tide_json(message);
     struct streams streams;
-    const enum tide_err err = tide__streams_group(call, result, &streams);
+    struct writing writing = {tail, message, diag, tide__streams_group(call, result, &streams)};
 
-    if (err == TIDE_OK && result->hit_count > 0) {
+    if (writing.err == TIDE_OK && result->hit_count > 0) {
         tide_json_object_begin(&json);
-        tide__streams_write(&streams, "streams", &json, NULL);
-        tide_json_object_end(&json);
+        tide__streams_write(&streams, "streams", &json, charge_entry, &writing);
+        if (writing.err == TIDE_OK)
+            tide_json_object_end(&json);
     }
     tide__list_deinit(&streams.entries);
-    return err;
+    return writing.err;
 }
 
 /* Writes the new entries as a message, if there are any. Errors are explained in diag. */
@@ -112,16 +143,15 @@ static enum tide_err poll_tail(struct call *call, struct tail *tail, struct tide
 
     diag->text[0] = '\0';
     tail->has_more = false;
-    err = tide_logs_tail_poll(tail->entries, &call->limits, &result, &tail->has_more, diag);
+    err = charge(tail, message, diag); /* The last message is gone. */
+    if (err == TIDE_OK)
+        err = tide_logs_tail_poll(tail->entries, &call->limits, &result, &tail->has_more, diag);
     if (err != TIDE_OK)
         return err;
     tail->polled_ms = tide_clock_mono_ms();
-    if (tide_query_memory_hold(&tail->memory, tide_logs_tail_bytes(tail->entries)) == TIDE_OK)
-        err = write_message(call, result, message);
-    else
-        err = tide_diag_err(
-            diag, TIDE_ERR_LIMIT,
-            "the queries and tails of this tenant need too much memory (query.max_total_memory)");
+    err = charge(tail, message, diag);
+    if (err == TIDE_OK)
+        err = write_message(call, tail, result, message, diag);
     tide_logs_result_free(result);
     return err;
 }
