@@ -54,6 +54,11 @@ tide__re2_result tide__re2_new(const char *pattern, size_t len, void **out, char
         options.set_max_mem(std::max<int64_t>(TIDE__RE2_BYTES_MIN,
                                               static_cast<int64_t>(len) * TIDE__RE2_BYTES_EACH));
         auto re2 = std::make_unique<RE2>(re2::StringPiece(pattern, len), options);
+        if (re2->error_code() == RE2::ErrorPatternTooLarge &&
+            options.max_mem() < TIDE__RE2_BYTES_LARGE) {
+            options.set_max_mem(TIDE__RE2_BYTES_LARGE);
+            re2 = std::make_unique<RE2>(re2::StringPiece(pattern, len), options);
+        }
         if (!re2->ok()) {
             size_t error_len = std::min<size_t>(re2->error().size(), TIDE__RE2_ERROR_BYTES - 1);
 

@@ -19,6 +19,9 @@ void tide__cxx_nofail(void);
  * byte of the pattern, but at least MIN. */
 #define TIDE__RE2_BYTES_MIN (1 << 20)
 #define TIDE__RE2_BYTES_EACH 64
+/* The limit for a pattern that needs more, such as a repeated Unicode class. It is RE2's default.
+ * Others do not get it, because RE2 fills what is left with the cache of its automaton. */
+#define TIDE__RE2_BYTES_LARGE (8 << 20)
 /* RE2 reports at most this many bytes of each bound. */
 #define TIDE__RE2_RANGE_BYTES_MAX 32
 #define TIDE__RE2_ERROR_BYTES 256

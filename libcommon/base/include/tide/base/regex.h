@@ -7,7 +7,7 @@
 
 /* Longest pattern accepted, in bytes. Lists of all instances of a fleet do get long. The length
  * also limits the memory and time for compiling: 64 bytes of program per byte of pattern, but at
- * least 1 MiB, since short patterns can expand a lot (`(x{30}){30}`). */
+ * least 8 MiB, since short patterns can expand a lot (`(x{30}){30}`). */
 #define TIDE_REGEX_BYTES_MAX (1u << 20)
 
 struct tide_regex;
