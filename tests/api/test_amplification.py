@@ -29,6 +29,20 @@ class Amplification(unittest.TestCase):
                 found = tide.get("/tempo/api/search", q="{}", start=NOW - 200, end=NOW, limit=100).json()["traces"]
                 self.assertEqual(sum(trace["spanSets"][0]["matched"] for trace in found), len(sent))
 
+    def test_pushes_with_many_days_become_a_block_for_each(self):
+        times = [(NOW // 86400 - 1 - n % 8) * 86400 * logs.S + n for n in range(800)]
+        texts = [random.Random(n).randbytes(50).hex() * 40 for n in range(800)]
+        spans = [traces.Span(1 + n, 1, ns, attributes={"text": texts[n]}) for n, ns in enumerate(times)]
+        with Tidemark(config="shards: 1\n") as tide:
+            for part in slice(0, 500), slice(400, 800):
+                traces.store(tide, spans[part])
+                logs.push(tide, [({"app": "a"}, list(zip(times, texts))[part])])
+            admin(tide, "compact?wait=true")
+            self.assertRegex(tide.whole_log(), "(?s)blocks=8 [^\n]*signal=logs.*blocks=8 [^\n]*signal=traces")
+            self.assertTrue(traces.search(tide, min(times), T0 + 100 * logs.S) == spans)
+            found = logs.entries(tide, '{app="a"}', min(times), max(times) + 1)
+            self.assertTrue([entry[:2] for entry in found] == sorted(zip(times, texts)))
+
     def test_the_message_of_a_tail_counts_as_memory_of_queries(self):
         with Tidemark(config="query: {max_memory_per_query: 32MiB, max_total_memory: 48MiB}\n") as tide:
             logs.push(tide, [({"app": "a"}, [(T0 + n, "x") for n in range(40)])])

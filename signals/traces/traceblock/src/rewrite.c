@@ -6,6 +6,7 @@
 
 #include "writer_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/days.h"
 #include "tide/blockfile/external_sort.h"
@@ -241,6 +242,7 @@ static enum tide_err items_read(struct run *r, struct item *items, size_t count,
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         if (i == 0 || items[i].source != items[i - 1].source) {
             source_first = i;
+            tide_traces_builder_begin_source(r->builder);
             err = tide__source_load(r->sources, items[i].source, true, &table);
         }
         if (err == TIDE_OK)
@@ -426,7 +428,8 @@ static enum tide_err source_count(struct tide__sources *sources, size_t number,
 
 enum tide_err tide__rewrite_days(struct tide__rewrite *job)
 {
-    struct tide__time_range all = {INT64_MAX, 0};
+    struct tide__time_range all = {INT64_MAX, 0}, ranges[TIDE__RANGES_MAX];
+    size_t count = 0;
     struct tide_day_group group;
     struct tide_days days;
     enum tide_err err;
@@ -443,8 +446,14 @@ enum tide_err tide__rewrite_days(struct tide__rewrite *job)
     err = tide_days_init(&days, all.min_ns, all.max_ns);
     for (size_t i = 0; err == TIDE_OK && i < job->sources->count; i++)
         err = source_count(job->sources, i, &days);
-    while (err == TIDE_OK && tide_days_next(&days, &group))
-        err = tide__rewrite_range(job, (struct tide__time_range){group.min_ns, group.max_ns});
+    while (err == TIDE_OK && tide_days_next(&days, &group)) {
+        TIDE_ASSERT(count < TIDE__RANGES_MAX);
+        ranges[count++] = (struct tide__time_range){group.min_ns, group.max_ns};
+    }
     tide_days_deinit(&days);
+    if (err == TIDE_OK && job->sources->input == NULL)
+        err = tide__sources_partition(job->sources, ranges, count);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = tide__rewrite_range(job, ranges[i]);
     return err;
 }

@@ -94,6 +94,7 @@ void tide__sources_close(struct tide__sources *s)
     }
     tide_mem_free(s->blocks);
     tide_mem_free(s->chunks);
+    tide_arena_free(s->partitioned);
     tide_block_cache_free(s->cache);
     tide_traces_decoder_free(s->decoder);
 }

@@ -42,12 +42,21 @@ struct tide__sources {
     size_t chunk_capacity;
     struct tide__source_block *block; /* Of the chunk that was loaded last. NULL for a push. */
     struct tide_traces_chunk_pages pages;
+    struct tide_arena *partitioned; /* Holds `pushes` after they were replaced. May be NULL. */
 };
 
 /* Opens the blocks, and lists their chunks. Close the sources also on failure. */
 TIDE_CHECK_RESULT enum tide_err tide__sources_open(struct tide__sources *sources,
                                                    uint64_t cache_bytes);
 void tide__sources_close(struct tide__sources *sources);
+
+/* The most groups of days (tide/blockfile/days.h). */
+#define TIDE__RANGES_MAX 65u
+/* If the pushes would be read for many of the ranges, replaces them by chunks that each have the
+ * spans of one. These take at most twice as much memory. The ranges ascend, and cover all spans. */
+TIDE_CHECK_RESULT enum tide_err tide__sources_partition(struct tide__sources *sources,
+                                                        const struct tide__time_range *ranges,
+                                                        size_t count);
 
 /* Gets the time range and the size of a chunk without reading it. */
 struct tide__time_range tide__source_times(const struct tide__sources *sources, size_t number,

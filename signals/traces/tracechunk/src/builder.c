@@ -23,6 +23,7 @@ struct shared_set {
     /* The copies of the latest originals, by their addresses. These are only guesses, because the
      * caller may use an address for another content. */
     const struct shared *recent[256];
+    const void *originals[256]; /* Their addresses, if these are of the current source. */
 };
 
 struct group {
@@ -49,6 +50,7 @@ struct tide_traces_builder {
     size_t bytes;
     const struct tide_trace *traces; /* NULL until the builder is finished. */
     size_t trace_count;
+    bool has_source;
 };
 
 struct tide_traces_builder *tide_traces_builder_new(void)
@@ -75,6 +77,7 @@ void tide_traces_builder_reset(struct tide_traces_builder *b)
     tide_arena_reuse(b->arena);
     b->span_count = b->bytes = b->trace_count = 0;
     b->traces = NULL;
+    b->has_source = false;
 }
 
 void tide_traces_builder_free(struct tide_traces_builder *b)
@@ -95,6 +98,24 @@ size_t tide_traces_builder_bytes(const struct tide_traces_builder *b)
 }
 
 /* ---- Adding ---- */
+
+void tide_traces_builder_begin_source(struct tide_traces_builder *b)
+{
+    memset(b->resources.originals, 0, sizeof(b->resources.originals));
+    memset(b->scopes.originals, 0, sizeof(b->scopes.originals));
+    b->has_source = true;
+}
+
+/* Notes the original for a slot, and returns whether the slot's copy is known to be of it. */
+static bool original_note(const struct tide_traces_builder *b, struct shared_set *set,
+                          const void *address)
+{
+    const void **original = &set->originals[tide_address_slot(address)];
+    const bool is_known = b->has_source && *original == address;
+
+    *original = address;
+    return is_known;
+}
 
 /* Returns the entry for b->packed, or NULL if there is no memory. A new one counts as `bytes`. */
 static struct shared *shared_get(struct tide_traces_builder *b, struct shared_set *set,
@@ -122,10 +143,12 @@ static const struct tide_span_resource *resource_copy(struct tide_traces_builder
                                                       const struct tide_span_resource *from)
 {
     const struct shared **recent = &b->resources.recent[tide_address_slot(from)];
+    const bool is_known = original_note(b, &b->resources, from);
     struct shared *shared;
     bool is_new;
 
-    if (*recent != NULL && tide_span_resource_compare(&(*recent)->resource, from) == 0)
+    if (*recent != NULL &&
+        (is_known || tide_span_resource_compare(&(*recent)->resource, from) == 0))
         return &(*recent)->resource;
     tide_buf_reset(&b->packed);
     tide__resource_pack(&b->packed, from);
@@ -141,10 +164,11 @@ static const struct tide_span_scope *scope_copy(struct tide_traces_builder *b,
                                                 const struct tide_span_scope *from)
 {
     const struct shared **recent = &b->scopes.recent[tide_address_slot(from)];
+    const bool is_known = original_note(b, &b->scopes, from);
     struct shared *shared;
     bool is_new;
 
-    if (*recent != NULL && tide_span_scope_compare(&(*recent)->scope, from) == 0)
+    if (*recent != NULL && (is_known || tide_span_scope_compare(&(*recent)->scope, from) == 0))
         return &(*recent)->scope;
     tide_buf_reset(&b->packed);
     tide__scope_pack(&b->packed, from);

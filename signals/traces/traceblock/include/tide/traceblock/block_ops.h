@@ -12,7 +12,8 @@ extern const struct tide_block_ops tide_traces_block_ops;
 
 /* Writes the spans of chunks into blocks, and uploads them: one for each UTC day, but days with few
  * spans share a block, so that there are at most 65. The chunks have been checked, and may be in
- * any order. Ignores flush->cut_ms. Takes about 32 MiB.
+ * any order. Ignores flush->cut_ms. Takes about 32 MiB, and up to twice the size of the chunks if
+ * most have spans of many days.
  * Errors with diag: TIDE_ERR_CANCELED, TIDE_ERR_CORRUPT, those of files and of `upload`. Without
  * diag: TIDE_ERR_NO_MEMORY. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide_traces_flush(struct tide_slice tenant,

@@ -17,6 +17,9 @@ void tide_traces_builder_reset(struct tide_traces_builder *builder);
 TIDE_CHECK_RESULT enum tide_err tide_traces_builder_add(struct tide_traces_builder *builder,
                                                         struct tide_trace_id id,
                                                         const struct tide_span *span);
+/* Promises that, until the next call or a reset, resources and scopes with the same address are
+ * equal, as those of one decoded chunk are. They are then not compared for each span. */
+void tide_traces_builder_begin_source(struct tide_traces_builder *builder);
 /* Returns the size that a chunk of the added spans would have with their duplicates; 0 if there are
  * none. The builder takes one to three times as much memory. It has no limit of its own. */
 size_t tide_traces_builder_bytes(const struct tide_traces_builder *builder);
