@@ -9,10 +9,13 @@ find_library(TIDE_EVENT_ARCHIVE NAMES libevent_core.a REQUIRED)
 file(GLOB os_sources CONFIGURE_DEPENDS os/*.c)
 add_library(sim_os STATIC ${os_sources})
 target_link_libraries(sim_os PUBLIC tide_base)
-target_include_directories(sim_os PRIVATE ${CMAKE_SOURCE_DIR}/libcommon/rpc/include)
+set(rpc_headers ${CMAKE_SOURCE_DIR}/libcommon/rpc/include ${CMAKE_SOURCE_DIR}/libcommon/rpc/src)
+target_include_directories(sim_os PRIVATE ${rpc_headers})
 # The fortified longjmp() refuses to change stacks.
 target_compile_options(sim_os PRIVATE -O2 -U_FORTIFY_SOURCE -D_GNU_SOURCE)
 add_library(sim_image OBJECT image/image.c)
+target_include_directories(sim_image PRIVATE ${rpc_headers})
+target_link_libraries(sim_image PRIVATE tide_base)
 
 # The archives of the program, with their dependencies.
 get_target_property(pending tidemark LINK_LIBRARIES)

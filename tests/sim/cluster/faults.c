@@ -103,6 +103,11 @@ static void cut_from_ingesters(struct sim_machine *machine)
     machine->cut_off |= (uint32_t)sim_between(1, (1 << ingester_count) - 1);
 }
 
+static void cut_from_gateway(struct sim_machine *machine)
+{
+    machine->cut_off |= 1u << (GATEWAY - sim_machines);
+}
+
 static const struct fault {
     const char *name;
     void (*inject)(struct sim_machine *machine); /* NULL: it is a fault of the disk. */
@@ -115,10 +120,11 @@ static const struct fault {
     {"stuck thread", .inject = block_threads, .alarm = "unhealthy_node"},
     {"isolation", .inject = isolate, .alarm = "under_replicated"},
     {"partial partition", .inject = cut_from_ingesters},
+    {"partition from the gateway", .inject = cut_from_gateway, .alarm = "unreachable_node"},
     {"connection resets", .inject = sim_reset_connections},
     {"slow disk", .disk = SIM_DISK_SLOW},
-    {"stalled disk", .disk = SIM_DISK_STALLED},
-    {"frozen disk", .disk = SIM_DISK_FROZEN},
+    {"stalled disk", .disk = SIM_DISK_STALLED, .alarm = "unhealthy_node"},
+    {"frozen disk", .disk = SIM_DISK_FROZEN, .alarm = "unhealthy_node"},
     {"failing disk", .disk = SIM_DISK_FAILING, .alarm = "unhealthy_node"},
     {"full disk", .disk = SIM_DISK_FULL, .alarm = "disk_full"},
 };
@@ -159,7 +165,7 @@ void faults_inject_one(void)
     if (!sim_one_in(3))
         start_operation();
     fault = inject(machine);
-    sim_sleep(sim_between(12 * SIM_SECOND, 20 * SIM_SECOND));
+    sim_sleep(sim_between(12 * SIM_SECOND, 16 * SIM_SECOND));
     if (ingester_count == 3 && fault->alarm != NULL && !cluster_has_alarm(fault->alarm))
         sim_fail("no alarm %s for the fault \"%s\"", fault->alarm, fault->name);
     heal(machine);

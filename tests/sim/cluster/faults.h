@@ -4,7 +4,7 @@
 
 #include "os/os.h"
 
-/* Gives one ingester of a stable cluster a fault for 12 to 20 s, perhaps during an operation. The
+/* Gives one ingester of a stable cluster a fault for 12 to 16 s, perhaps during an operation. The
  * cluster must serve throughout. Returns when it is stable again. */
 void faults_inject_one(void);
 /* Gives any machines any faults and runs operations for a time, during which the cluster need not

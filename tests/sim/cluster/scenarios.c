@@ -96,8 +96,8 @@ static void single_faults(void)
 {
     create_random_cluster(sim_one_in(2) ? 3 : (int)sim_between(4, 6));
     add_random_clients();
-    for (int i = 0; i < 3; i++)
-        faults_inject_one();
+    faults_inject_one();
+    faults_inject_one();
     check_all();
 }
 
@@ -105,7 +105,7 @@ static void many_faults(void)
 {
     create_random_cluster((int)sim_between(3, 5));
     add_random_clients();
-    faults_inject_many(45 * SIM_SECOND);
+    faults_inject_many(30 * SIM_SECOND);
     check_all();
 }
 

@@ -2,8 +2,11 @@
 #ifndef SIM_IMAGE_H
 #define SIM_IMAGE_H
 
+#include "proxy_private.h"
+
 struct sim_image {
     int (*main)(int argc, char **argv);
+    __typeof__(tide__rpc_proxy_open) *proxy_open;
     char *data, *data_end;
     void (**constructors)(void), (**constructors_end)(void);
 };

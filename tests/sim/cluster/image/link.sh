@@ -10,6 +10,10 @@ copies=9 # SIM_MACHINES_MAX
 
 nm --defined-only "$os" "$1" | sed -n 's/.* T __wrap_/--wrap=/p' >"$output.options"
 ld.bfd -r --strip-debug --force-group-allocation -T "$(dirname "$0")/image.ld" "@$output.options" -o "$output.image" --start-group "$@" --end-group
+if nm --undefined-only "$output.image" | grep -q ' grpc_'; then
+    echo "link.sh: the program calls a function of libcommon/rpc that tests/sim/cluster/os does not replace" >&2
+    exit 1
+fi
 # Unique symbols of C++ can only become local after they have become weak.
 nm "$output.image" | sed -n 's/.* u /--weaken-symbol=/p' >"$output.options"
 objcopy "@$output.options" "$output.image"

@@ -43,6 +43,7 @@ struct descriptor {
 /* The process of a machine. It is zeroed at each start. */
 struct process {
     struct sim_machine *machine;
+    const struct sim_image *image;
     size_t index; /* In sim_machines. */
     int64_t usage[SIM_RESOURCES];
     bool has_sigterm;

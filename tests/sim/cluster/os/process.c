@@ -62,7 +62,7 @@ REPLACE(_exit);
 
 static void *process_main(void *command_line)
 {
-    const struct sim_image *image = __start_sim_images[os_process->index];
+    const struct sim_image *image = os_process->image;
     char *argv[ARGUMENTS_MAX] = {0}, *rest = command_line;
     int argc = 0;
 
@@ -87,7 +87,7 @@ void sim_exec(struct sim_machine *machine, const char *arguments)
         initial_data[index] = memcpy(os_new(data_bytes), image->data, data_bytes);
     else
         memcpy(image->data, initial_data[index], data_bytes);
-    processes[index] = (struct process){.machine = machine, .index = index};
+    processes[index] = (struct process){.machine = machine, .image = image, .index = index};
     os_heap_release(&processes[index]);
     /* The machine has just booted, or long ago. */
     uptime_offsets_us[index] =

@@ -1,4 +1,5 @@
 /* Servers, channels and unary calls. */
+#include "../image/image.h"
 #include "rpc_private.h"
 
 #include "tide/rpc/authorize.h"
@@ -72,8 +73,7 @@ void rpc_accept(struct tide_rpc_server *server, struct tide_rpc_stream *stream)
         return;
     }
     if (stream->node_wanted != 0 && server->node != 0 && stream->node_wanted != server->node) {
-        sim_tide_rpc_stream_finish(stream, TIDE_ERR_UNAVAILABLE,
-                                   "the address belongs to another node");
+        sim_tide_rpc_stream_finish(stream, TIDE_ERR_UNAVAILABLE, TIDE_RPC_WRONG_NODE);
         return;
     }
     stream->server = server;
@@ -189,14 +189,13 @@ static enum tide_err sim_tide_rpc_channel_new(struct tide_rpc_env *env, const ch
     const struct tide_slice host = {(const uint8_t *)address, strcspn(address, ":")};
 
     (void)env;
-    for (size_t i = 0; i < SIM_MACHINES_MAX; i++) {
-        if (tide_slice_eq(host, tide_slice_str(sim_machines[i].name))) {
-            *out = sim_calloc(1, sizeof(**out));
+    *out = sim_calloc(1, sizeof(**out));
+    for (size_t i = 0; i < SIM_MACHINES_MAX; i++)
+        if (tide_slice_eq(host, tide_slice_str(sim_machines[i].name)))
             (*out)->machine = &sim_machines[i];
-            return TIDE_OK;
-        }
-    }
-    sim_fail("no machine has the address \"%s\"", address);
+    if ((*out)->machine == NULL && host.len > 0) /* A channel through a proxy has no address. */
+        sim_fail("no machine has the address \"%s\"", address);
+    return TIDE_OK;
 }
 REPLACE(tide_rpc_channel_new);
 
@@ -237,6 +236,62 @@ REPLACE(tide__rpc_channel_set_node);
 REPLACE_WITH_NOOP(tide__rpc_channel_suspect);
 REPLACE_WITH_NOOP(tide__tcp_should_try);
 REPLACE_WITH_NOOP(tide__tcp_open);
+
+/* ---- Proxies ---- */
+
+static void *on_forward(void *context, struct tide_rpc_stream *stream,
+                        const struct tide_rpc_stream_handler **out)
+{
+    const struct tide_rpc_call call = {.stream = stream, .deadline_us = stream->deadline_us};
+    struct tide__rpc_proxy_request request = {&call, stream->server->resolve, context};
+
+    return os_process->image->proxy_open(&request, stream, out);
+}
+
+static enum tide_err sim_tide_rpc_server_proxy(struct tide_rpc_server *server,
+                                               tide_rpc_resolver resolve, void *context)
+{
+    const struct tide_rpc_streaming streaming = {
+        .method = TIDE__RPC_PROXY_METHOD, .open = on_forward, .context = context};
+
+    server->resolve = resolve;
+    return sim_tide_rpc_server_streaming(server, &streaming);
+}
+REPLACE(tide_rpc_server_proxy);
+
+static struct tide_slice sim_tide__rpc_header(const struct tide_rpc_call *call, const char *key)
+{
+    return tide_slice_str(strcmp(key, TIDE__RPC_TARGET_KEY) == 0 ? call->stream->target : "");
+}
+REPLACE(tide__rpc_header);
+REPLACE_WITH_NOOP(tide__rpc_caller_names);
+
+static enum tide_err sim_tide__rpc_stream_open_for(struct tide_slice caller,
+                                                   struct tide_rpc_channel *channel,
+                                                   const char *method, int64_t timeout_ms,
+                                                   const struct tide_rpc_stream_handler *handler,
+                                                   void *context, struct tide_buf *first, bool last,
+                                                   struct tide_rpc_stream **out)
+{
+    (void)caller;
+    return sim_tide_rpc_stream_open(channel, method, timeout_ms, handler, context, first, last,
+                                    out);
+}
+REPLACE(tide__rpc_stream_open_for);
+
+static void sim_tide__rpc_channel_set_proxy(struct tide_rpc_channel *channel,
+                                            struct tide_rpc_channel *proxy, uint32_t node)
+{
+    channel->proxy = proxy;
+    channel->node = node;
+}
+REPLACE(tide__rpc_channel_set_proxy);
+
+static bool sim_tide__rpc_channel_is_proxied(const struct tide_rpc_channel *channel)
+{
+    return channel->proxy != NULL;
+}
+REPLACE(tide__rpc_channel_is_proxied);
 
 /* ---- Calls on the client ---- */
 

@@ -1,12 +1,12 @@
 /* tide/rpc/rpc.h in memory, with the timing of the gRPC transport. Packets of a stream arrive in
  * order, and wait while there is a partition. Different streams overtake each other. A unary call
- * is a stream with one message in each direction. The program's own link.c runs on top of this. */
+ * is a stream with one message in each direction. The program's own link.c and proxy.c run on top
+ * of this. */
 #ifndef SIM_RPC_PRIVATE_H
 #define SIM_RPC_PRIVATE_H
 
 #include "os_private.h"
-
-#include "tide/rpc/rpc.h"
+#include "proxy_private.h"
 
 #define METHODS_MAX 64
 
@@ -19,12 +19,14 @@ struct method {
 struct tide_rpc_server {
     struct method methods[METHODS_MAX];
     size_t method_count;
+    tide_rpc_resolver resolve;
     uint32_t node;
     uint32_t users; /* Streams, and calls without a reply. */
 };
 
 struct tide_rpc_channel {
     struct sim_machine *machine;
+    struct tide_rpc_channel *proxy; /* If set, it carries all calls. */
     uint32_t node;
     uint32_t users;
     int64_t backoff_us; /* Not 0: there is no connection, and calls fail until retry_us. */
@@ -47,6 +49,7 @@ struct tide_rpc_stream {
     bool is_client;
     int references; /* In the client, for both sides: open sides and timers. */
     char method_name[64];
+    char target[TIDE__RPC_TARGET_BYTES]; /* Of a call to a proxy. */
     uint32_t node_wanted;
     struct tide_rpc_channel *channel; /* Of a client. */
     struct tide_rpc_server *server;   /* These two of a stream that a server has accepted. */

@@ -309,6 +309,11 @@ enum tide_err sim_tide_rpc_stream_open(struct tide_rpc_channel *channel, const c
         timeout_ms == 0 || timeout_ms > INT32_MAX ? SIM_NEVER : sim_now() + timeout_ms * SIM_MS;
     struct tide_rpc_stream *client = os_new(2 * sizeof(*client)), *server = client + 1;
 
+    if (channel->proxy != NULL) {
+        snprintf(server->target, sizeof(server->target), "%u%s", channel->node, method);
+        method = TIDE__RPC_PROXY_METHOD;
+        channel = channel->proxy;
+    }
     *client = (struct tide_rpc_stream){.env = rpc_env_of(os_process->machine),
                                        .peer = server,
                                        .is_client = true,
