@@ -1,4 +1,4 @@
-tide_library(querier DEPS base proto model formats http scatter promql logql logengine traceql traceengine tracing)
+tide_library(querier DEPS base proto model formats http scatter promql logql logengine spanmetrics traceql traceengine tracing)
 
 # The fuzz target reads the sources that the tests of the querier and of the engines have.
 target_include_directories(querier_fuzz_routes PRIVATE ${CMAKE_SOURCE_DIR}/signals)

@@ -55,6 +55,8 @@ class DamagedBlocks(unittest.TestCase):
                 if damage is not os.remove:  # Those queries would first wait for the blocks.
                     for path, status in statuses(tide, OLD).items():
                         self.assertEqual(status, 500, path)
+                    deletion = "/api/v1/admin/traces/delete?start=%d&trace_id=%x" % (NOW, NOW + 1)
+                    self.assertEqual(tide.request("POST", deletion).status, 204)
 
 
 if __name__ == "__main__":

@@ -2,10 +2,11 @@
 import itertools
 import time
 import unittest
+import urllib.parse
 
 import traces
 from tidemark import Tidemark, v1_series
-from traces import MS, S, SERVER, Span
+from traces import CLIENT, MS, S, SERVER, Span
 from waiting import eventually
 
 CONFIG = """
@@ -83,6 +84,41 @@ class SpanMetrics(unittest.TestCase):
         self.expect({"a": 1, "b": 1, "c": 30}, graph, "server")
         self.expect({"a": 1, "b": 1, "c": 1}, CALLS, "service")
         self.assertEqual(self.values('count_over_time(%s{service_name="a"}[1h])' % shared, "job"), {"a": 1})
+
+    def test_deleted_text_neither_stays_nor_returns(self):
+        def store(*spans):
+            traces.store(self.tide, spans, tenant="users")
+
+        def delete(path, **params):
+            self.admin(path + "?" + urllib.parse.urlencode(params), "users")
+
+        def texts():
+            found = self.tide.get("/api/v1/series", "users", match='{__name__=~".+"}').json()["data"]
+            return {labels.get(name) for labels in found for name in ("span_name", "user_id", "server")} - {None}
+
+        gone, by_id = {"gone": True}, span(name="long" * 100)
+        store(
+            span(attributes={"user.id": "7"}),
+            span(attributes={"user.id": 7, **gone}),
+            span(attributes={"user.id": 8, **gone}),
+            span(name='GET "a.b"', attributes=gone),
+            span(name='GET "a-b"'),
+            span(name="by series"),
+            by_id,
+            span(kind=CLIENT, attributes={"db.name": "private", **gone}),
+            span(kind=CLIENT, attributes={"db.name": "shared", **gone}),
+            span(kind=CLIENT, attributes={"db.namespace": "shared"}),
+        )
+        self.expect({"service": 10}, CALLS, "service", "users")
+        store(span(name="not written yet", attributes=gone))
+        delete("traces/delete", query="{.gone} | select(name) with(most_recent=true)", start=0)
+        delete("traces/delete", trace_id="%x" % by_id.trace_id)
+        delete("tsdb/delete_series", **{"match[]": '{span_name=~"by.*"}'})
+        self.tide.kill()
+        self.tide.start()
+        store(span(service="last"))
+        self.expect({"service": 6, "last": 1}, CALLS, "service", "users")
+        self.assertEqual(texts(), {"operation", "7", 'GET "a-b"', "shared"})
 
 
 if __name__ == "__main__":

@@ -359,6 +359,8 @@ static enum tide_err make_querier(struct process *process)
         .build_date = build_date,
         .admin = process->admin == NULL ? NULL : tide_admin_api(process->admin),
         .usage = process->usage,
+        .sink = process->sink,
+        .identity_seed = process->identity_seed,
         .others = process_peers(process)};
 
     process->dashboards =

@@ -42,4 +42,16 @@ TIDE_CHECK_RESULT enum tide_err tide__deletion_by_ids(struct deletion *deletion,
                                                       uint32_t ids_max,
                                                       const struct tide_tombstone *fallback);
 
+/* ---- span_metrics.c. Both come before the deletion itself, so that repeating it completes them.
+ * ---- */
+
+/* Keeps the series of span metrics that a selection has from being written again. */
+TIDE_CHECK_RESULT enum tide_err tide__span_metrics_end_series(const struct deletion *deletion,
+                                                              const struct tide_select *select);
+/* Deletes the series with a name, dimension or peer that only the spans of these queries have. No
+ * span may match two of them. Errors: with diag. */
+TIDE_CHECK_RESULT enum tide_err tide__span_metrics_erase(const struct deletion *deletion,
+                                                         const struct tide_slice *queries,
+                                                         size_t count, struct tide_diag *diag);
+
 #endif

@@ -71,13 +71,21 @@ static enum tide_err delete_all(const struct deletion *deletion, const struct se
                                 size_t count)
 {
     struct tide_tombstone tombstone = deletion->scope;
-    enum tide_err err = TIDE_OK;
+    enum tide_err ended = TIDE_OK, err = TIDE_OK;
 
+    /* A damaged block or a full disk can fail this, and the deletion may be their remedy. */
+    for (size_t i = 0; ended == TIDE_OK && i < count; i++)
+        ended = tide__span_metrics_end_series(deletion, &selections[i].select);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         tombstone.matchers = selections[i].select.matchers;
         tombstone.matcher_count = selections[i].select.matcher_count;
         err = tide__deletion_apply(deletion, &tombstone);
     }
+    if (err == TIDE_OK && ended != TIDE_OK)
+        return tide_diag_err(
+            &deletion->call->diag, ended,
+            "the samples are deleted, but span metrics among them may be written again: %s",
+            tide_err_text(ended));
     return err;
 }
 

@@ -4,29 +4,37 @@
 #include "tide/traceengine/engine.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 /* Each is a lookup of its own. */
 #define TRACE_IDS_MAX 1000u
 
-static enum tide_err search(const struct deletion *deletion, struct tide_slice query,
-                            struct tide_matches *matches, struct tide_diag *diag)
+static enum tide_err search(const struct deletion *deletion, const struct tide_slice *queries,
+                            size_t count, struct tide_matches *matches, struct tide_diag *diag)
 {
     struct call *call = deletion->call;
-    const struct tide_traces_params params = {.tenant = call->tenant,
-                                              .start_ns = deletion->start_ns,
-                                              .end_ns = deletion->end_ns,
-                                              .expr = query,
-                                              .threads_max = tide__call_threads(call)};
+    struct tide_traces_params params = {.tenant = call->tenant,
+                                        .start_ns = deletion->start_ns,
+                                        .end_ns = deletion->end_ns,
+                                        .threads_max = tide__call_threads(call)};
+    enum tide_err err = TIDE_OK;
 
-    return tide_traces_matches(call->querier->options.traces, &params, &call->limits, matches,
-                               diag);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        params.expr = queries[i];
+        err = tide_traces_matches(call->querier->options.traces, &params, &call->limits, matches,
+                                  diag);
+    }
+    if (err != TIDE_OK || deletion->is_dry_run || matches->count == 0 ||
+        tide_matches_overflow(matches))
+        return err;
+    return tide__span_metrics_erase(deletion, queries, count, diag);
 }
 
 static enum tide_err search_by_query(const struct deletion *deletion, struct tide_matches *matches,
                                      struct tide_diag *diag)
 {
-    return search(deletion, tide__param_text(deletion->call, "query"), matches, diag);
+    const struct tide_slice query = tide__param_text(deletion->call, "query");
+
+    return search(deletion, &query, 1, matches, diag);
 }
 
 /* Gets the distinct values of the parameter trace_id. */
@@ -59,17 +67,20 @@ static enum tide_err search_by_ids(const struct deletion *deletion, struct tide_
                                    struct tide_diag *diag)
 {
     struct tide_trace_id ids[TRACE_IDS_MAX];
+    struct tide_slice queries[TRACE_IDS_MAX] = {{NULL, 0}};
     size_t count;
     enum tide_err err = read_ids(deletion->call, ids, &count);
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        char query[64];
+        const char *query =
+            tide_arena_printf(deletion->call->memory.arena,
+                              "{trace:id=\"%016" PRIx64 "%016" PRIx64 "\"}", ids[i].hi, ids[i].lo);
 
-        snprintf(query, sizeof(query), "{trace:id=\"%016" PRIx64 "%016" PRIx64 "\"}", ids[i].hi,
-                 ids[i].lo);
-        err = search(deletion, tide_slice_str(query), matches, diag);
+        if (query == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        queries[i] = tide_slice_str(query);
     }
-    return err;
+    return err == TIDE_OK ? search(deletion, queries, count, matches, diag) : err;
 }
 
 static enum tide_err serve(struct deletion *deletion)

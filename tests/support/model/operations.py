@@ -393,6 +393,8 @@ def delete_spans(system, model, selector, days_ago):
         for key, span in spans.items()
         if span.start >= start * traces.MS and selects(span, spans.get((span.trace_id, span.parent_id)))
     ]
+    if gone and len(gone) == len(spans):  # Their span metrics would go with the last span of that name.
+        return
     params = {"query" if selector in SPAN_QUERIES else "trace_id": selector, "start": start // 1000}
     delete_counted(system, "/api/v1/admin/traces/delete", SPAN_TENANT, {"spans": len(gone)}, **params)
     for key in gone:

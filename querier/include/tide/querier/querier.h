@@ -75,6 +75,8 @@ struct tide_querier_limits {
     struct tide_trace_limits per_trace;
 };
 
+struct tide_push_sink;
+
 struct tide_querier_options {
     struct tide_engine *engine; /* Borrowed until free, like source. */
     const struct tide_source *source;
@@ -92,7 +94,10 @@ struct tide_querier_options {
     const char *version;             /* The program's, like the next two. Borrowed. */
     const char *revision;            /* The commit. */
     const char *build_date;
-    const struct tide_querier_admin *admin;  /* Borrowed until free. NULL: there are no blocks. */
+    const struct tide_querier_admin *admin; /* Borrowed until free. NULL: there are no blocks. */
+    /* Tells span metrics of deletions. Borrowed until free. NULL: there are none. */
+    const struct tide_push_sink *sink;
+    uint64_t identity_seed;
     struct tide_metric_usage *usage;         /* Borrowed until free. */
     const struct tide_querier_peers *others; /* Borrowed until free. NULL: there are none. */
 };

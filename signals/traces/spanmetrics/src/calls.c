@@ -331,15 +331,9 @@ void tide__calls_split(struct tide_span_metrics *state, uint64_t seed, uint32_t 
 
 static bool is_remembered(void *context, const struct deferred_end *it)
 {
-    const struct service service = tide__service_unpack(it->service);
-    const struct tide_label labels[] = {{TIDE_SLICE("service"), service.name},
-                                        {TIDE_SLICE("service_namespace"), service.name_space},
-                                        {TIDE_SLICE("server"), it->peer}};
-
-    for (size_t i = 0; i < sizeof(labels) / sizeof(labels[0]); i++)
-        if (tide__fingerprints_have_label(*(const struct fingerprints *)context, labels[i]))
-            return false;
-    return true;
+    return !tide__fingerprints_have_label(
+        *(const struct fingerprints *)context,
+        (struct tide_label){TIDE_SLICE(TIDE_SPAN_LABEL_PEER), it->peer});
 }
 
 void tide__calls_forget(struct tide_span_metrics *state, struct fingerprints fingerprints)

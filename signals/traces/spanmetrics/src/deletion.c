@@ -5,7 +5,15 @@
 #include "series_private.h"
 
 #include "tide/base/binary.h"
+#include "tide/base/clock.h"
 #include "tide/base/search.h"
+#include "tide/signal/push_group.h"
+#include "tide/signal/tenant_routing.h"
+
+/* Of one command: 512 KiB. */
+#define FINGERPRINTS_MAX ((size_t)65536)
+/* The time for a batch or a write that was sent just before a command. */
+#define IN_FLIGHT_MS 500
 
 /* ---- In the shards ---- */
 
@@ -34,6 +42,11 @@ static bool is_named(struct fingerprints fingerprints, struct tide_slice packed)
 
     if (!tide__key_unpack(packed, &key))
         return false;
+    if (key.type == KEY_CALL && key.kind >= CONNECTION_VIRTUAL &&
+        !tide_slice_eq(key.service.name, TIDE_SLICE("user")) &&
+        tide__fingerprints_have_label(
+            fingerprints, (struct tide_label){TIDE_SLICE(TIDE_SPAN_LABEL_PEER), key.name}))
+        return true;
     labels = tide__span_series_labels(&key, PART_COUNTER, room);
     for (size_t i = 0; i < labels.count; i++)
         if (tide__fingerprints_have_label(fingerprints, labels.pairs[i]))
@@ -68,4 +81,49 @@ void tide__forget_locked(struct tide_span_metrics *state, struct fingerprints fi
     counts_forget(&state->pending, fingerprints);
     batch_forget(&state->batch, fingerprints);
     counts_forget(&state->totals, fingerprints);
+}
+
+/* ---- The caller's side ---- */
+
+static enum tide_err send_to_all(const struct tide_push_sink *sink, struct tide_slice tenant,
+                                 const uint64_t *fingerprints, size_t count)
+{
+    struct command command = {
+        .tenant = tenant, .clock_ms = tide_clock_wall_ms(), .kind = COMMAND_FORGET};
+    struct tide_tenant_routing routing = {.count = 0};
+    struct tide_push_group group;
+    struct tide_buf sorted = {0};
+    enum tide_err err = tide_tenant_routing_init(sink->routing(sink->context), tenant, &routing);
+
+    for (size_t i = 0; i < count; i++)
+        tide_buf_u64(&sorted, fingerprints[i]);
+    command.fingerprints = tide_buf_view(&sorted);
+    if (err == TIDE_OK && (err = tide_buf_ok(&sorted)) == TIDE_OK) {
+        tide_push_group_begin(&group, sink);
+        for (uint32_t i = 0; i < routing.count; i++) {
+            struct tide_buf push = {0};
+
+            tide__span_command_write(&command, &push);
+            tide_push_group_send(&group, routing.shards[i].shard, &push, NULL, NULL);
+        }
+        err = tide_push_group_wait(&group);
+    }
+    tide_buf_deinit(&sorted);
+    tide_tenant_routing_deinit(&routing);
+    return err == TIDE_ERR_STALE_ROUTING ? TIDE_ERR_UNAVAILABLE : err;
+}
+
+enum tide_err tide_span_metrics_forget(const struct tide_push_sink *sink, struct tide_slice tenant,
+                                       const uint64_t *fingerprints, size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    /* The second round drops what was on its way to the aggregating shard during the first. */
+    for (int round = 0; err == TIDE_OK && count > 0 && round < 2; round++) {
+        for (size_t i = 0; err == TIDE_OK && i < count; i += FINGERPRINTS_MAX)
+            err = send_to_all(sink, tenant, fingerprints + i,
+                              count - i < FINGERPRINTS_MAX ? count - i : FINGERPRINTS_MAX);
+        tide_clock_sleep_ms(IN_FLIGHT_MS);
+    }
+    return err;
 }

@@ -3,6 +3,7 @@
 #define TIDE_SPANMETRICS_KEY_PRIVATE_H
 
 #include "tide/labels/labels.h"
+#include "tide/spanmetrics/deletion.h"
 #include "tide/tracemodel/span.h"
 #include "tide/tracemodel/span_metrics.h"
 
@@ -16,7 +17,7 @@ enum connection {
 };
 
 /* Longer names and values are truncated. */
-#define TIDE__NAME_BYTES_MAX 255u
+#define TIDE__NAME_BYTES_MAX TIDE_SPAN_LABEL_BYTES_MAX
 #define TIDE__SERVICE_BYTES_MAX (1 + 2 * TIDE__NAME_BYTES_MAX)
 #define TIDE__LABELS_BYTES_MAX                                                                     \
     (TIDE_SPAN_DIMENSIONS_MAX * (2 + TIDE_SPAN_DIMENSION_BYTES_MAX + TIDE__NAME_BYTES_MAX))

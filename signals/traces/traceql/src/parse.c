@@ -473,6 +473,7 @@ enum tide_err tide_traceql_parse(struct tide_slice text, const struct tide_query
         tide__traceql_fail(&p, 0, "the query is not valid UTF-8");
     tide__traceql_next(&p);
     term = parse_pipeline(&p);
+    p.query.body_bytes = tide__traceql_is(&p, "with") ? p.token.start : text.len;
     while (tide__traceql_take(&p, "with"))
         parse_hints(&p);
     if (p.token.kind != TIDE__TOKEN_END)
