@@ -102,7 +102,7 @@ static void obstruct(uint32_t node, bool on)
     struct tide_shard *shard = tide__shard_use(ingester_of(node), PARENT);
     char path[4096];
 
-    tide__shard_path(shard, TIDE__FETCHED_PREFIX "split", path, sizeof(path));
+    tide__shard_path(shard, TIDE__FETCHED_PREFIX "upper", path, sizeof(path));
     tide__shard_release(shard);
     assert_int_equal(on ? mkdir(path, 0700) : rmdir(path), 0);
 }

@@ -110,8 +110,8 @@ static enum tide_err first_state_save(struct tide_shard *shard, struct shard_sta
     enum tide_err err;
 
     tide__fetched_path(shard, TIDE_RAFT_FIRST_CHECKPOINT, path, sizeof(path));
-    err =
-        tide__checkpoint_save(state, shard->id, TIDE_RAFT_FIRST_CHECKPOINT, path, &manifest, diag);
+    err = tide__checkpoint_save(state, shard->id, TIDE_RAFT_FIRST_CHECKPOINT, NULL, path, &manifest,
+                                diag);
     if (err != TIDE_OK)
         return err;
     shard->prepared = tide__state_ref(state);

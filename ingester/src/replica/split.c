@@ -12,6 +12,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/thread.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -149,6 +150,8 @@ static int64_t propose_turn(void *context)
 struct halves {
     struct tide_shard *shard;
     struct shard_state *whole, *lower, *upper;
+    enum tide_err errs[2]; /* Of the lower and the upper half. */
+    struct tide_diag diags[2];
 };
 
 /* Runs on the loop thread. A checkpoint of another replica may have replaced the state. */
@@ -173,27 +176,36 @@ static void pass_upper(const struct halves *halves)
     tide_worker_wake(replicas->openers);
 }
 
-/* Copies the state twice through a file, which is how heads can be copied. */
-static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
+/* Copies one half of the state through a file, which is how heads can be copied. */
+static void half_build(void *context, unsigned upper)
 {
+    struct halves *halves = context;
     struct tide_shard *shard = halves->shard;
-    const uint64_t index = halves->whole->next_index;
+    struct shard_state *whole = halves->whole, **half = upper ? &halves->upper : &halves->lower;
+    const struct tide_shard_range range = tide__split_range(whole, whole->split_position, upper);
+    struct tide_diag *diag = &halves->diags[upper];
     Store__Manifest manifest = STORE__MANIFEST__INIT;
     char path[4096];
     enum tide_err err;
 
-    tide__shard_path(shard, TIDE__FETCHED_PREFIX "split", path, sizeof(path));
-    pthread_mutex_lock(&shard->freeze_lock); /* A checkpoint may have begun before the split. */
-    err = tide__checkpoint_save(halves->whole, shard->id, index, path, &manifest, diag);
+    tide__shard_path(shard, upper ? TIDE__FETCHED_PREFIX "upper" : TIDE__FETCHED_PREFIX "lower",
+                     path, sizeof(path));
+    pthread_mutex_lock(&shard->freeze_lock);
+    err = tide__checkpoint_save(whole, shard->id, whole->next_index, &range, path, &manifest, diag);
     pthread_mutex_unlock(&shard->freeze_lock);
     if (err == TIDE_OK)
-        err = tide__checkpoint_read(shard, index, &manifest, path, &halves->lower, diag);
-    if (err == TIDE_OK)
-        err = tide__checkpoint_read(shard, index, &manifest, path, &halves->upper, diag);
+        err = tide__checkpoint_read(shard, whole->next_index, &manifest, path, half, diag);
     unlink(path);
-    return err == TIDE_OK
-               ? tide__split_divide(halves->whole, shard->id, halves->lower, halves->upper)
-               : err;
+    halves->errs[upper] = err == TIDE_OK ? tide__split_half(whole, shard->id, upper, *half) : err;
+}
+
+static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
+{
+    tide_thread_parallel_for(2, half_build, halves);
+    for (unsigned i = 0; i < 2; i++)
+        if (halves->errs[i] != TIDE_OK)
+            return tide_diag_err(diag, halves->errs[i], "%s", halves->diags[i].text);
+    return tide__limits_split(halves->lower, halves->upper);
 }
 
 /* Lets another replica lead, since this one acknowledges no writes. */

@@ -35,6 +35,7 @@ struct frozen_head {
 struct frozen_shard {
     struct tide_shard *shard;
     struct shard_state *state; /* Kept while it is frozen. NULL: no checkpoint may be taken. */
+    const struct tide_shard_range *half; /* See tide__checkpoint_save(). */
     struct frozen_head *heads;
     size_t count;
     uint64_t index;
@@ -117,6 +118,25 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     tide_arena_free(arena);
 }
 
+static enum tide_err freeze_head(struct frozen_shard *frozen, struct head *head)
+{
+    const struct tide_key_range keys =
+        frozen->half == NULL ? TIDE_KEYS_ALL
+                             : tide_shard_range_keys(frozen->half, tide_tenant_hash(head->tenant));
+    struct frozen_head *one;
+    enum tide_err err;
+
+    if (tide_keys_count(keys) == 0)
+        return TIDE_OK;
+    one = &frozen->heads[frozen->count++];
+    one->head = tide__state_head_ref(head);
+    err = head->signal->freeze(head->data, &one->data);
+    if (err == TIDE_OK && head->signal->frozen_restrict != NULL &&
+        !tide_keys_contain(keys, tide__state_keys(frozen->state, head->tenant)))
+        err = head->signal->frozen_restrict(one->data, keys);
+    return err;
+}
+
 static void freeze_state(struct frozen_shard *frozen, struct shard_state *state, uint32_t shard,
                          uint64_t applied)
 {
@@ -126,18 +146,16 @@ static void freeze_state(struct frozen_shard *frozen, struct shard_state *state,
     tide_buf_slice(&frozen->header, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC));
     tide_buf_u32(&frozen->header, TIDE__CHECKPOINT_VERSION);
     tide__state_write(state, shard, applied, &frozen->header);
-    tide_buf_uvarint(&frozen->header, state->head_count);
-    frozen->err = tide_buf_ok(&frozen->header);
     frozen->heads = tide_mem_array(state->head_count, sizeof(*frozen->heads));
-    if (frozen->heads == NULL)
-        frozen->err = TIDE_ERR_NO_MEMORY;
-    TIDE__EACH_HEAD (head, state) {
-        if (frozen->err != TIDE_OK)
-            break;
-        frozen->heads[frozen->count].head = tide__state_head_ref(head);
-        frozen->err = head->signal->freeze(head->data, &frozen->heads[frozen->count++].data);
-    }
-    TIDE_ASSERT(frozen->err != TIDE_OK || frozen->count == state->head_count);
+    frozen->err = frozen->heads == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    TIDE__EACH_HEAD (head, state)
+        if (frozen->err == TIDE_OK)
+            frozen->err = freeze_head(frozen, head);
+    tide_buf_uvarint(&frozen->header, frozen->count);
+    if (frozen->err == TIDE_OK)
+        frozen->err = tide_buf_ok(&frozen->header);
+    TIDE_ASSERT(frozen->err != TIDE_OK || frozen->half != NULL ||
+                frozen->count == state->head_count);
 }
 
 /* Runs on the group's loop thread, between two applies. */
@@ -191,14 +209,15 @@ static enum tide_err write_file(const struct frozen_shard *frozen, const char *p
     }
     manifest->bytes = tide_file_writer_bytes(writer);
     manifest->crc = tide_file_writer_crc(writer);
-    return tide_file_writer_commit(writer, diag);
+    return frozen->half != NULL ? tide_file_writer_rename(writer, diag)
+                                : tide_file_writer_commit(writer, diag);
 }
 
 enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard, uint64_t index,
-                                    const char *path, Store__Manifest *manifest,
-                                    struct tide_diag *diag)
+                                    const struct tide_shard_range *half, const char *path,
+                                    Store__Manifest *manifest, struct tide_diag *diag)
 {
-    struct frozen_shard frozen = {.shard = NULL};
+    struct frozen_shard frozen = {.half = half};
     enum tide_err err;
 
     freeze_state(&frozen, state, shard, index);

@@ -757,11 +757,14 @@ uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
  * Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err
 tide__apply_split(struct tide_shard *shard, const Store__Split *split, enum tide_err *outcome);
-/* Turns two copies of the retired state of a shard into its next state, and the first one of the
- * new shard. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
-TIDE_CHECK_RESULT enum tide_err tide__split_divide(const struct shard_state *whole, uint32_t shard,
-                                                   struct shard_state *lower,
-                                                   struct shard_state *upper);
+/* Returns the range of one half of a split at a position. */
+struct tide_shard_range tide__split_range(const struct shard_state *state, uint64_t position,
+                                          bool upper);
+/* Turns a copy of the retired state of a shard into its next state, or with `upper` into the first
+ * one of the new shard. tide__limits_split() completes both. Errors: TIDE_ERR_NO_MEMORY,
+ * TIDE_ERR_CORRUPT. Threads: one for each half. */
+TIDE_CHECK_RESULT enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard,
+                                                 bool upper, struct shard_state *half);
 
 /* ---- kv.c ---- */
 
@@ -808,10 +811,12 @@ bool tide__readers_gone(struct readers *readers, uint64_t epoch);
  * length. Equal states give equal bytes. The applier. */
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
                        struct tide_buf *out);
-/* Writes a checkpoint file of a state that does not change meanwhile, and fills its manifest. */
+/* Writes a checkpoint file of a state that does not change meanwhile, and fills its manifest.
+ * half is NULL, or one half of a split. The file may then lack other keys, and is not synced. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard,
-                                                      uint64_t index, const char *path,
-                                                      Store__Manifest *manifest,
+                                                      uint64_t index,
+                                                      const struct tide_shard_range *half,
+                                                      const char *path, Store__Manifest *manifest,
                                                       struct tide_diag *diag);
 /* Writes a checkpoint of the shard's state at its applied index and drops the log before it. Does
  * nothing while the shard is being split. Under ingester->lock. */

@@ -153,7 +153,7 @@ uint64_t tide__split_position(struct shard_state *state, enum split_measure meas
 
 /* ---- The blocks of the new shard ---- */
 
-static struct tide_shard_range half_range(const struct shard_state *state, uint64_t position,
+struct tide_shard_range tide__split_range(const struct shard_state *state, uint64_t position,
                                           bool upper)
 {
     struct tide_shard_range range = state->range;
@@ -176,7 +176,7 @@ static struct tide_key_range block_keys_in(const struct tide_block_entry *entry,
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
                             const struct tide_catalog_sink *sink)
 {
-    const struct tide_shard_range upper = half_range(state, position, true);
+    const struct tide_shard_range upper = tide__split_range(state, position, true);
     uint64_t hash = 0;
 
     for (size_t i = 0; i < state->blocks.count; i++) {
@@ -282,24 +282,17 @@ static enum tide_err keep_blocks(struct shard_state *half, const struct shard_st
     return err;
 }
 
-enum tide_err tide__split_divide(const struct shard_state *whole, uint32_t shard,
-                                 struct shard_state *lower, struct shard_state *upper)
+enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, bool upper,
+                               struct shard_state *half)
 {
     enum tide_err err;
 
-    lower->range = half_range(whole, whole->split_position, false);
-    lower->routing_epoch = whole->split_shard;
-    upper->range = half_range(whole, whole->split_position, true);
-    upper->routing_epoch = 0;
-    upper->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
-    tide__kv_deinit(&upper->kv); /* The KV store stays in the initial shards. */
-
-    err = keep_heads(lower, whole, false);
-    if (err == TIDE_OK)
-        err = keep_heads(upper, whole, true);
-    if (err == TIDE_OK)
-        err = keep_blocks(lower, whole, shard);
-    if (err == TIDE_OK)
-        err = keep_blocks(upper, whole, whole->split_shard);
-    return err == TIDE_OK ? tide__limits_split(lower, upper) : err;
+    half->range = tide__split_range(whole, whole->split_position, upper);
+    half->routing_epoch = upper ? 0 : whole->split_shard;
+    if (upper) {
+        half->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
+        tide__kv_deinit(&half->kv); /* The KV store stays in the initial shards. */
+    }
+    err = keep_heads(half, whole, upper);
+    return err == TIDE_OK ? keep_blocks(half, whole, upper ? whole->split_shard : shard) : err;
 }

@@ -90,6 +90,28 @@ static bool is_dead(const struct tide_index_snapshot *snapshot, uint32_t ref)
     return snapshot->dead != NULL && roaring_bitmap_contains(snapshot->dead, ref);
 }
 
+enum tide_err tide_index_snapshot_restrict(struct tide_index_snapshot *snapshot, uint32_t first_key,
+                                           uint32_t last_key)
+{
+    if (snapshot->dead == NULL)
+        snapshot->dead = roaring_bitmap_create();
+    if (snapshot->dead == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    roaring_bitmap_remove_run_compression(snapshot->dead); /* Keys are random: no runs remain. */
+    for (uint32_t ref = 0; ref < snapshot->ref_count; ref++) {
+        uint32_t key;
+
+        if (is_dead(snapshot, ref))
+            continue;
+        key = tide__series_at(snapshot->index, ref)->key;
+        if (key < first_key || key > last_key) {
+            roaring_bitmap_add(snapshot->dead, ref);
+            snapshot->series_count--;
+        }
+    }
+    return TIDE_OK;
+}
+
 /* Marks the names, values and shapes that series use, and numbers them. */
 static enum tide_err number(struct tide_index_snapshot *snapshot)
 {

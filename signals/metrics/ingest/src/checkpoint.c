@@ -71,6 +71,13 @@ enum tide_err tide__freeze(void *head, void **out)
     return err;
 }
 
+enum tide_err tide__frozen_restrict(void *context, struct tide_key_range keys)
+{
+    const struct frozen *frozen = context;
+
+    return tide_head_frozen_restrict(frozen->head, keys.first, keys.last);
+}
+
 static enum tide_err write_section(struct tide_file_writer *writer, const struct tide_buf *section,
                                    struct tide_diag *diag)
 {

@@ -268,6 +268,7 @@ bool tide__has_sealed(const struct applier *applier, const struct tide_push *pus
 
 enum tide_err tide__freeze(void *head, void **out);
 void tide__frozen_free(void *context);
+enum tide_err tide__frozen_restrict(void *context, struct tide_key_range keys);
 enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *writer,
                                  struct tide_diag *diag); /* checkpoint_write */
 enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct tide_reader *r,

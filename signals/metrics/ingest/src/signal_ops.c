@@ -174,6 +174,7 @@ const struct tide_signal tide_metrics_signal = {
     .delete_step = tide__delete_step,
     .delete_plan = tide__delete_plan,
     .freeze = tide__freeze,
+    .frozen_restrict = tide__frozen_restrict,
     .frozen_free = tide__frozen_free,
     .checkpoint_write = tide__frozen_write,
     .checkpoint_read = tide__tenant_restore,

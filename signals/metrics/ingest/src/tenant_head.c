@@ -120,6 +120,9 @@ static enum tide_err keep_series(struct tenant *tenant)
     tide_sort(refs, count, sizeof(*refs), tide_compare_u32);
     err = refs == NULL ? TIDE_ERR_NO_MEMORY : tide__tenant_remove(tenant, refs, count);
     tide_mem_free(refs);
+    /* A restricted snapshot has left out series, but not their items in the tables. */
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        tide__series_table_prune(&tenant->tables[i], tenant->head);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
 }
 

@@ -234,6 +234,10 @@ struct tide_index_snapshot;
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_new(const struct tide_index *index,
                                                         struct tide_index_snapshot **out);
+/* [none] Leaves out the series whose order key is not from first_key to last_key, as if they had
+ * been removed. Call it before the first part. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_restrict(struct tide_index_snapshot *snapshot,
+                                                             uint32_t first_key, uint32_t last_key);
 /* [none] Appends the next part of the snapshot to buf, about 256 KiB. Returns TIDE_OK if there is
  * more, and TIDE_END if this was the last part. Errors: TIDE_ERR_NO_MEMORY, after which the
  * snapshot can only be freed. */

@@ -225,6 +225,9 @@ struct tide_signal {
      * The head outlives the snapshot. Errors: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*freeze)(void *head, void **frozen);
     void (*frozen_free)(void *frozen);
+    /* Lets a snapshot leave out items with other keys, to save time. The head that is read from it
+     * is then split to these keys. Errors: TIDE_ERR_NO_MEMORY. Optional. */
+    enum tide_err (*frozen_restrict)(void *frozen, struct tide_key_range keys);
     /* Writes a snapshot while pushes go on. Errors with diag: those of the writer. */
     enum tide_err (*checkpoint_write)(const void *frozen, struct tide_file_writer *writer,
                                       struct tide_diag *diag);

@@ -276,6 +276,30 @@ void tide_head_frozen_free(struct tide_head_frozen *frozen)
     tide_mem_free(graves);
 }
 
+static bool has_series(const struct tide_head_frozen *frozen, uint32_t ref)
+{
+    const struct tide__record *r = tide__record(&frozen->records, ref);
+
+    return r != NULL && (r->open.owner & TIDE__LIVE) != 0;
+}
+
+enum tide_err tide_head_frozen_restrict(struct tide_head_frozen *frozen, uint32_t first_key,
+                                        uint32_t last_key)
+{
+    if (frozen->index == NULL)
+        return TIDE_OK;
+    for (uint32_t ref = 0; ref < frozen->records.count; ref++) {
+        uint32_t key;
+
+        if (!has_series(frozen, ref))
+            continue;
+        key = tide_index_order_key(frozen->labels, ref);
+        if (key < first_key || key > last_key)
+            tide__record(&frozen->records, ref)->open.owner = 0;
+    }
+    return tide_index_snapshot_restrict(frozen->index, first_key, last_key);
+}
+
 /* ---- Write ---- */
 
 struct output {
@@ -468,6 +492,11 @@ static enum tide_err write_ooo(struct output *out)
         const struct frozen_ooo *ooo = &frozen->ooo[i];
         int64_t last_ms = 0;
 
+        if (!has_series(frozen, ooo->ref)) {
+            sample += ooo->count;
+            chunks += ooo->chunk_count;
+            continue;
+        }
         tide_buf_uvarint(buf, ooo->ref - next);
         next = ooo->ref + 1;
         tide_buf_uvarint(buf, ooo->count);
@@ -505,6 +534,8 @@ static enum tide_err write_histograms(struct output *out)
     for (size_t i = 0; i < frozen->histogram_count; i++) {
         const struct frozen_histograms *series = &frozen->histograms[i];
 
+        if (!has_series(frozen, series->ref))
+            continue;
         tide_buf_uvarint(buf, series->ref - next);
         next = series->ref + 1;
         tide_buf_uvarint(buf, series->count + 1);
@@ -541,6 +572,10 @@ static enum tide_err write_starts(struct output *out)
         const struct frozen_starts *starts = &frozen->starts[i];
         struct tide__start before = {0};
 
+        if (!has_series(frozen, starts->ref)) {
+            change += starts->count;
+            continue;
+        }
         tide_buf_uvarint(buf, starts->ref - next);
         next = starts->ref + 1;
         tide_buf_uvarint(buf, starts->count);

@@ -279,6 +279,10 @@ void tide_head_verify(struct tide_head *head);
 struct tide_head_frozen;
 TIDE_CHECK_RESULT enum tide_err tide_head_freeze(struct tide_head *head,
                                                  struct tide_head_frozen **out);
+/* Lets the checkpoint leave out the series whose order key is not from first_key to last_key. A
+ * small head keeps them. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_frozen_restrict(struct tide_head_frozen *frozen,
+                                                          uint32_t first_key, uint32_t last_key);
 /* Writes the checkpoint. Call it once, from any thread. Equal states give equal bytes. Layout:
  * docs/format/checkpoint.md. */
 TIDE_CHECK_RESULT enum tide_err tide_head_frozen_write(struct tide_head_frozen *frozen,
