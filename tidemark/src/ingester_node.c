@@ -144,13 +144,14 @@ static uint32_t leader(void *context, uint32_t shard)
 }
 
 static enum tide_err list_blocks(void *context, uint32_t shard,
-                                 const struct tide_catalog_sink *sink, struct tide_diag *diag)
+                                 const struct tide_catalog_sink *sink, uint32_t *routing_epoch,
+                                 struct tide_diag *diag)
 {
     const struct node *self = context;
-    struct tide_cluster_catalog from = {.view = self->view};
+    const struct tide_cluster_catalog from = {.view = self->view};
     uint64_t index;
 
-    return tide_cluster_catalog(&from).list(&from, shard, sink, &index, diag);
+    return tide_cluster_catalog_list(&from, shard, sink, &index, routing_epoch, diag);
 }
 
 static enum tide_err quotas(void *context, uint32_t node, bool more,

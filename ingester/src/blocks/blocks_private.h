@@ -80,6 +80,18 @@ TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 
+/* ---- gc_links.c ---- */
+
+/* What one sweep has learned about the links of other shards. Threads: one at a time. */
+struct links;
+/* Returns NULL without a cluster, or if there is no memory. The functions below allow that. */
+struct links *tide__links_new(struct tide_ingester *ingester, const _Atomic bool *stop);
+void tide__links_free(struct links *links);
+/* Returns false only if no shard has a link to a block, which its own shard did not list in this
+ * routing epoch. May send requests to other shards. */
+bool tide__links_may_exist(struct links *links, uint32_t shard, uint32_t routing_epoch,
+                           const char *name);
+
 /* ---- gc.c ---- */
 
 /* Age at which an object that no log names is removed. Until then a node may be about to publish
@@ -89,17 +101,19 @@ struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 struct candidate {
     uint32_t shard;
     int64_t modified_ms;
-    uint64_t bytes; /* Only of replaced blocks, like epoch. */
-    uint64_t epoch; /* Queries that began later do not read it (struct readers). */
+    uint64_t bytes;          /* Only of replaced blocks, like epoch. */
+    uint64_t epoch;          /* Queries that began later do not read it (struct readers). */
+    uint32_t unshared_epoch; /* A routing epoch of the shard in which it had no links, or 0. */
     char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
 };
 
 struct candidates {
     struct candidate *list;
     size_t count, capacity;
-    int64_t before_ms; /* Objects that are younger are never removed. */
-    bool whole;        /* The list has all objects of the store. */
-    bool again;        /* They were removed before. */
+    int64_t before_ms;   /* Objects that are younger are never removed. */
+    bool whole;          /* The list has all objects of the store. */
+    bool again;          /* They were removed before. */
+    struct links *links; /* NULL: blocks that may have links stay. */
 };
 
 /* Removes those of the objects that belong to the shard and that its catalog does not list. Returns

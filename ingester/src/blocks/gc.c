@@ -34,8 +34,7 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
         tide_mem_grow((void **)&c->list, &c->capacity, c->count + 1, sizeof(*c->list)) == TIDE_OK;
     if (!c->whole)
         return false; /* There is no memory for more; the next sweep finds the others. */
-    c->list[c->count].shard = shard;
-    c->list[c->count].modified_ms = modified_ms;
+    c->list[c->count] = (struct candidate){.shard = shard, .modified_ms = modified_ms};
     memcpy(c->list[c->count++].name, name, strlen(name) + 1);
     return true;
 }
@@ -49,6 +48,7 @@ static int by_name(const void *a, const void *b)
 
 struct suspects {
     const struct candidates *listed;
+    bool has_links; /* The store lists links, too. */
     char (*names)[TIDE_BLOCK_NAME_BYTES_MAX + 1];
     size_t count;
 };
@@ -57,16 +57,20 @@ struct suspects {
 static void note_suspect(void *context, const struct tide_block_entry *block)
 {
     struct suspects *suspects = context;
+    struct tide_block_name target;
     struct candidate wanted;
 
     if (block->name.len == 0 || block->name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
         suspects->count == SUSPECTS_MAX)
         return;
     snprintf(wanted.name, sizeof(wanted.name), "%.*s", TIDE_SLICE_ARGS(block->name));
+    if (!suspects->has_links && tide_block_name_target(block->name, &target))
+        memcpy(wanted.name, target.text, sizeof(wanted.name));
     if (suspects->listed->count == 0 ||
         bsearch(&wanted, suspects->listed->list, suspects->listed->count, sizeof(wanted),
                 by_name) == NULL)
-        memcpy(suspects->names[suspects->count++], wanted.name, sizeof(wanted.name));
+        snprintf(suspects->names[suspects->count++], sizeof(wanted.name), "%.*s",
+                 TIDE_SLICE_ARGS(block->name));
 }
 
 static bool is_named(struct shard_state *state, const char *name)
@@ -84,6 +88,7 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
                               struct shard_state *state, const struct candidates *listed)
 {
     struct suspects suspects = {.listed = listed,
+                                .has_links = tide_objects_is_peerstore(ingester->options.objects),
                                 .names = tide_mem_array(SUSPECTS_MAX, sizeof(*suspects.names))};
     const struct tide_catalog_sink sink = {&suspects, note_suspect, NULL};
     const char *first = NULL;
@@ -116,6 +121,17 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
 
 /* ---- Unreferenced objects ---- */
 
+/* Returns whether another shard may need an object that the state does not list. */
+static bool is_linked(const struct shard_state *state, const struct candidate *block,
+                      struct links *links)
+{
+    const uint32_t epoch = state->routing_epoch;
+
+    return epoch != block->unshared_epoch &&
+           !tide_objects_is_peerstore(state->ingester->options.objects) &&
+           tide__links_may_exist(links, block->shard, epoch, block->name);
+}
+
 /* After the store was listed, this node proves that it leads the shard. So it knows all blocks that
  * were published by then. Ages also count by the time of the Raft log, so that a clock that is
  * briefly wrong makes no object old. */
@@ -140,7 +156,8 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
             c->list[i].modified_ms >= c->before_ms ||
             c->list[i].modified_ms >= now_ms - TIDE__ORPHAN_MS)
             continue;
-        if (is_named(pinned.pins[0].state, name))
+        if (is_named(pinned.pins[0].state, name) ||
+            is_linked(pinned.pins[0].state, &c->list[i], c->links))
             continue;
         if (tide_objects_remove(ingester->options.objects, name, &diag) == TIDE_OK)
             tide_metric_add(&swept, !c->again);
@@ -166,6 +183,7 @@ void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
                  diag.text);
     }
     tide_sort(c.list, c.count, sizeof(*c.list), by_name);
+    c.links = tide__links_new(ingester, stop);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
         const bool ours = shard != NULL && tide__shard_proposes(shard);
@@ -179,5 +197,6 @@ void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
         tide_metric_set(&missing, (int64_t)lacks);
         atomic_store_explicit(&ingester->blocks_missing, lacks, memory_order_relaxed);
     }
+    tide__links_free(c.links);
     tide_mem_free(c.list);
 }

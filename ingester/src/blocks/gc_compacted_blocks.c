@@ -59,25 +59,37 @@ static void append(struct candidates *to, const struct candidate *block)
         to->list[to->count++] = *block;
 }
 
+struct search {
+    struct candidates *out;
+    uint32_t routing_epoch;
+};
+
 /* Implements tide_catalog_sink.block. */
 static void note(void *context, const struct tide_block_entry *block)
 {
-    struct candidate found = {.shard = block->shard, .bytes = block->bytes};
+    const struct search *search = context;
+    struct candidate found = {.shard = block->shard,
+                              .bytes = block->bytes,
+                              .unshared_epoch = block->share == 0 ? search->routing_epoch : 0};
 
     snprintf(found.name, sizeof(found.name), "%.*s", TIDE_SLICE_ARGS(block->name));
-    append(context, &found);
+    append(search->out, &found);
 }
 
 void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
                          struct candidates *out)
 {
-    const struct tide_catalog_sink sink = {out, note, NULL};
+    struct search search = {.out = out};
+    const struct tide_catalog_sink sink = {&search, note, NULL};
     struct shard_state *state;
 
     if (change->n_with > 0 && change->n_names == 1 &&
         tide_slice_eq(tide_proto_slice(change->with[0]->name), tide_proto_slice(change->names[0])))
         return; /* The block stays. */
     state = tide__shard_state(shard);
+    search.routing_epoch = state->routing_epoch;
+    if (search.routing_epoch == TIDE__EPOCH_RETIRED) /* All retired states have this one. */
+        search.routing_epoch = 0;
     pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < change->n_names; i++)
         tide__catalog_list_replaced(&state->blocks, tide_proto_slice(change->names[i]), &sink);

@@ -97,8 +97,11 @@ static bool see_listed(void *context, const char *name, uint64_t size, int64_t m
 static void see_named(void *context, const struct tide_block_entry *block)
 {
     struct pass *pass = context;
-    const struct tide_hash128 hash = tide_hash128(block->name, 0);
+    struct tide_block_name target;
+    struct tide_hash128 hash;
 
+    (void)tide_block_name_target(block->name, &target);
+    hash = tide_hash128(tide_slice_str(target.text), 0);
     if (pass->listed_count > 0 &&
         bsearch(&hash, pass->listed, pass->listed_count, sizeof(hash), by_hash) != NULL)
         return;

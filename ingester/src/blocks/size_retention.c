@@ -127,13 +127,14 @@ static enum listing list_shard(struct round *round, uint32_t shard)
     const struct tide_catalog *local = &round->ingester->catalog;
     struct tide_diag diag = {{0}};
     uint64_t index;
+    uint32_t epoch;
     enum tide_err err;
 
     if (tide_worker_stopping(round->ingester->size_worker))
         return LISTING_FAILED;
-    err = replicas == NULL
-              ? local->list(local->context, shard, &sink, &index, &diag)
-              : replicas->cluster.list_blocks(replicas->cluster.context, shard, &sink, &diag);
+    err = replicas == NULL ? local->list(local->context, shard, &sink, &index, &diag)
+                           : replicas->cluster.list_blocks(replicas->cluster.context, shard, &sink,
+                                                           &epoch, &diag);
     if (err == TIDE_OK)
         return LISTED;
     tide_log(TIDE_LOG_WARN, "ingester",

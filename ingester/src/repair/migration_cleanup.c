@@ -5,6 +5,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/search.h"
 #include "tide/object/migration.h"
 
 #include <stdlib.h>
@@ -50,22 +51,34 @@ static bool is_unlisted(struct repair *repair, const struct file *file)
     return unlisted;
 }
 
-static int by_name(const void *a, const void *b)
+/* Compares a file with an object of the store in use, which has only the targets of links. */
+static int compare_target(const struct file *file, const char *object)
 {
-    return strcmp(((const struct file *)a)->name, ((const struct file *)b)->name);
+    struct tide_block_name target;
+
+    (void)tide_block_name_target(tide_slice_str(file->name), &target);
+    return strcmp(target.text, object);
+}
+
+static int by_target(const void *a, const void *b)
+{
+    struct tide_block_name target;
+
+    (void)tide_block_name_target(tide_slice_str(((const struct file *)b)->name), &target);
+    return compare_target(a, target.text);
 }
 
 /* Receives the objects of the store in use. */
 static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
     struct leftovers *left = context;
-    const struct file wanted = {.name = name};
-    const struct file *file =
-        bsearch(&wanted, left->files.list, left->files.count, sizeof(left->files.list[0]), by_name);
+    const struct file *files = left->files.list;
+    size_t at = 0, high = left->files.count;
 
     (void)modified_ms;
-    if (file != NULL && file->bytes == size)
-        left->is_there[file - left->files.list] = true;
+    TIDE_SEARCH(at, high, mid, compare_target(&files[mid], name) < 0);
+    for (; at < left->files.count && compare_target(&files[at], name) == 0; at++)
+        left->is_there[at] = files[at].bytes == size;
     return true;
 }
 
@@ -115,7 +128,7 @@ void tide__repair_cleanup(struct repair *repair)
         left.files.count > 0)
         left.is_there = tide_mem_array(left.files.count, sizeof(bool));
     if (left.is_there != NULL) {
-        qsort(left.files.list, left.files.count, sizeof(left.files.list[0]), by_name);
+        qsort(left.files.list, left.files.count, sizeof(left.files.list[0]), by_target);
         if (tide_objects_list(store, "", see_object, &left, NULL) == TIDE_OK)
             count = remove_files(repair, &left);
     }

@@ -46,20 +46,25 @@ static void note_uncopied(void *context, const struct tide_block_entry *block)
     tide_buf_byte(&names->text, 0);
 }
 
-static enum tide_err copy_block(struct tide_ingester *ingester, const char *name, uint32_t child,
-                                struct tide_diag *diag)
+static enum tide_err copy_block(struct tide_ingester *ingester, const char *name,
+                                const Store__Split *split, struct tide_diag *diag)
 {
     struct splits *splits = &ingester->replicas->splits;
     struct tide_block_name copy;
     enum tide_err err = tide_mem_grow((void **)&splits->copied, &splits->copied_capacity,
                                       splits->copied_count + 1, sizeof(*splits->copied));
 
-    if (!tide_block_name_in_shard(tide_slice_str(name), child, &copy))
+    if (!tide__split_block_name(tide_slice_str(name), split->shard, split->links, &copy))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s is not the name of a block", name);
     if (ingester->options.objects == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this node has no block store");
     if (err == TIDE_OK)
         err = tide_objects_copy(ingester->options.objects, name, copy.text, diag);
+    /* A lost block is then lost in both shards, and holds up neither. */
+    if (err == TIDE_ERR_NOT_FOUND && split->links) {
+        diag->text[0] = '\0';
+        err = TIDE_OK;
+    }
     if (err == TIDE_OK)
         splits->copied[splits->copied_count++] = tide_hash64(tide_slice_str(name), 0);
     return err;
@@ -72,9 +77,11 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
     struct names names = {.splits = splits};
     enum tide_err err;
 
-    if (splits->copied_for != split->shard)
+    split->links = tide_format() >= TIDE_FORMAT_0_2;
+    if (splits->copied_for != split->shard || splits->copied_links != split->links)
         splits->copied_count = 0;
     splits->copied_for = split->shard;
+    splits->copied_links = split->links;
     tide_sort(splits->copied, splits->copied_count, sizeof(*splits->copied), tide_compare_u64);
     pthread_rwlock_rdlock(&state->lock);
     split->blocks_hash = tide__split_blocks(
@@ -87,7 +94,7 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
         at += strlen(name) + 1;
         err = tide_worker_stopping(splits->proposer) || !tide__shard_proposes(shard)
                   ? TIDE_ERR_NOT_LEADER
-                  : copy_block(shard->ingester, name, split->shard, diag);
+                  : copy_block(shard->ingester, name, split, diag);
     }
     tide_buf_deinit(&names.text);
     return err;
@@ -105,7 +112,8 @@ static enum tide_err propose(struct tide_shard *shard, Store__Split *split, stru
         pthread_rwlock_rdlock(&shard->ingester->publish_lock);
         err = copy_blocks(shard, state, split, diag);
         if (err == TIDE_OK) {
-            tide__item_write(TIDE__ITEM_SPLIT, split, &item);
+            tide__item_write(split->links ? TIDE__ITEM_SPLIT_LINKS : TIDE__ITEM_SPLIT, split,
+                             &item);
             err = tide__shard_propose_wait(shard, &item, NULL);
         }
         pthread_rwlock_unlock(&shard->ingester->publish_lock);

@@ -21,7 +21,7 @@ void tide__shard_settings_propose(struct tide_shard *shard)
 
     atomic_store_explicit(&shard->settings_failed, false, memory_order_relaxed);
     tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_0_2 ? TIDE__ITEM_SETTINGS_TOTAL
-                                                                  : TIDE__ITEM_SETTINGS);
+                                                          : TIDE__ITEM_SETTINGS);
     tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)
         tide__shard_propose(shard, &item, settings_done, shard, NULL);
@@ -140,6 +140,7 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_NEXT:
         return apply_clock(shard, message);
     case TIDE__ITEM_SPLIT:
+    case TIDE__ITEM_SPLIT_LINKS:
         return tide__apply_split(shard, message, outcome);
     case TIDE__ITEM_PUT:
         return tide__apply_put(shard, index, message, outcome);

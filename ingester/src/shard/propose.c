@@ -46,6 +46,7 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
     case TIDE__ITEM_DELETE_IDS:
         return &store__deletion__descriptor;
     case TIDE__ITEM_SPLIT:
+    case TIDE__ITEM_SPLIT_LINKS:
         return &store__split__descriptor;
     case TIDE__ITEM_PUT:
         return &store__put__descriptor;

@@ -76,11 +76,12 @@ struct shard_state {
     _Atomic uint64_t epoch;
 
     /* What the shard owns, and its epoch (tide/signal/routing.h). A split gives the shard a new
-     * state. In the old one, it sets the two fields below and then TIDE__EPOCH_RETIRED. */
+     * state. In the old one, it sets the three fields below and then TIDE__EPOCH_RETIRED. */
     struct tide_shard_range range;
     _Atomic uint32_t routing_epoch;
     uint32_t split_shard;
     uint64_t split_position;
+    bool split_links;
 
     pthread_rwlock_t lock; /* Level 3 in docs/LOCKS.md. The applier writes, readers read. */
     struct head *heads[TIDE__HEAD_BUCKETS];
@@ -606,8 +607,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_SETTINGS_TOTAL 0x91u     /* Settings, with size_factor */
 #define TIDE__ITEM_EXPIRE 0x92u             /* Expire */
 #define TIDE__ITEM_DELETE_IDS 0x93u         /* Deletion: like DELETE, with item_ids */
+#define TIDE__ITEM_SPLIT_LINKS 0x94u        /* Split, with links */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_DELETE_IDS
+#define TIDE__ITEM_LAST TIDE__ITEM_SPLIT_LINKS
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -753,6 +755,9 @@ uint64_t tide__split_position(struct shard_state *state, enum split_measure meas
  * of their names. For the applier, or under state->lock. */
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
                             const struct tide_catalog_sink *sink);
+/* Gets the name that a block has in the new shard. Returns false if it is not that of a block. */
+bool tide__split_block_name(struct tide_slice name, uint32_t shard, bool links,
+                            struct tide_block_name *out);
 /* Retires the state. *outcome: TIDE_ERR_CONFLICT if other blocks were copied than are needed now.
  * Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err

@@ -5,9 +5,9 @@
  * One replaces it, and the other is the first state of the new shard. The loop thread stays free
  * meanwhile, so the group keeps its leader and goes on replicating.
  *
- * No object is listed by two shards. Before the leader proposes the entry, it gives each block that
- * the new shard needs a second name. A block with data of both shards is marked as shared in both
- * catalogs, and readers see only the keys of their own. */
+ * No name is listed by two shards. Before the leader proposes the entry, it gives each block that
+ * the new shard needs a second name: a link, or a copy before format level 7. A block with data of
+ * both shards is marked as shared in both catalogs, and readers see only the keys of their own. */
 #include "shard_private.h"
 
 #include "tide/base/hash.h"
@@ -191,6 +191,13 @@ uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
     return hash;
 }
 
+bool tide__split_block_name(struct tide_slice name, uint32_t shard, bool links,
+                            struct tide_block_name *out)
+{
+    return links ? tide_block_name_link(name, shard, out)
+                 : tide_block_name_in_shard(name, shard, out);
+}
+
 /* ---- The entry ---- */
 
 enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *split,
@@ -218,6 +225,7 @@ enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *sp
         return err;
     state->split_shard = split->shard;
     state->split_position = split->position;
+    state->split_links = split->links;
     state->routing_epoch = TIDE__EPOCH_RETIRED;
     tide_worker_wake(shard->ingester->splitter);
     return TIDE_OK;
@@ -261,7 +269,7 @@ static enum tide_err keep_block(struct shard_state *half, const struct shard_sta
         entry.keys = keys;
     }
     if (shard != entry.shard) {
-        if (!tide_block_name_in_shard(entry.name, shard, &name))
+        if (!tide__split_block_name(entry.name, shard, whole->split_links, &name))
             return TIDE_ERR_CORRUPT;
         entry.name = tide_slice_str(name.text);
         entry.shard = shard;

@@ -2,6 +2,8 @@
 #include "verify_private.h"
 
 #include "tide/base/file.h"
+#include "tide/base/map.h"
+#include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 
@@ -20,6 +22,7 @@ struct backup {
     struct tide_buf lost;   /* Names of blocks that cannot be copied, each between two newlines. */
     struct tide_buf states; /* A Backup with the state of series. */
     bool lacks_states;
+    struct tide_map copied; /* The objects that this backup has added. */
 };
 
 /* ---- The list of blocks ---- */
@@ -172,25 +175,34 @@ static enum tide_err download(struct backup *backup, const char *name, uint64_t 
     return err;
 }
 
+/* Copies a block, unless the repository has it. Of a link it stores the target. */
 static enum tide_err copy_block(struct backup *backup, const struct tide_block_entry *block,
-                                const char *name, struct tide_diag *diag)
+                                const char *name, const char *target, struct tide_diag *diag)
 {
     const struct tide_repository *repository = backup->options->repository;
+    const struct tide_slice key = tide_slice_str(target);
+    const struct tide_repository_object *existing = tide_repository_find(repository, key);
     struct tide_blob file;
-    enum tide_err err = download(backup, name, block->bytes, diag);
+    enum tide_err err;
 
+    if ((existing != NULL && existing->bytes == block->bytes) ||
+        tide_map_get(&backup->copied, key) != NULL)
+        return TIDE_OK;
+    err = download(backup, name, block->bytes, diag);
     if (err == TIDE_OK)
         err = tide_blob_open_file(repository->temp_path, &file, diag);
     if (err == TIDE_OK)
         err = tide__backup_verify_block(&backup->options->signals, &file, block, diag);
     if (err == TIDE_OK)
-        err = tide_objects_put(repository->objects, name, repository->temp_path, diag);
+        err = tide_objects_put(repository->objects, target, repository->temp_path, diag);
     (void)unlink(repository->temp_path);
     if (err != TIDE_OK)
         return err;
     backup->result->copied++;
     backup->result->copied_bytes += block->bytes;
-    return TIDE_OK;
+    return tide_map_add(&backup->copied, key, sizeof(struct tide_map_node)) == NULL
+               ? TIDE_ERR_NO_MEMORY
+               : TIDE_OK;
 }
 
 static void skip_block(struct backup *backup, const char *name, const struct tide_diag *why)
@@ -234,10 +246,9 @@ static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
 
     while (done < backup->result->manifest->n_blocks) {
         Backup__Backup *manifest = backup->result->manifest;
-        const struct tide_repository_object *existing;
         struct tide_diag cause = {""};
         struct tide_block_entry block;
-        struct tide_block_name name;
+        struct tide_block_name name, target;
         enum tide_err err = TIDE_OK;
 
         if (options->progress != NULL)
@@ -245,9 +256,13 @@ static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
         if (tide_block_entry_from_message(manifest->blocks[done], &block) != TIDE_OK)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server listed an invalid block");
         snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block.name));
-        existing = tide_repository_find(options->repository, block.name);
-        if ((existing == NULL || existing->bytes != block.bytes) && !is_skipped(backup, name.text))
-            err = copy_block(backup, &block, name.text, &cause);
+        if (tide_block_name_target(block.name, &target))
+            manifest->blocks[done]->name =
+                tide_proto_bytes(tide_arena_copy(backup->arena, tide_slice_str(target.text)));
+        if (manifest->blocks[done]->name.data == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        if (!is_skipped(backup, name.text))
+            err = copy_block(backup, &block, name.text, target.text, &cause);
         if (err == TIDE_ERR_NOT_FOUND) {
             err = handle_missing(backup, name.text, &cause, diag);
             if (err != TIDE_OK)
@@ -279,6 +294,7 @@ enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct
         err = copy_blocks(&backup, diag);
     if (err == TIDE_OK)
         err = manifest_add_states(&backup);
+    tide_map_clear(&backup.copied, tide_mem_free);
     tide_buf_deinit(&backup.states);
     tide_buf_deinit(&backup.response);
     tide_buf_deinit(&backup.lost);

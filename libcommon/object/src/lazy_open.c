@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/signal/block_name.h"
 
 #include <pthread.h>
 
@@ -96,31 +97,49 @@ static enum tide_err use(struct tide_objects *objects, struct tide_objects **out
     return err == TIDE_OK || err == TIDE_ERR_CANCELED ? err : TIDE_ERR_IO;
 }
 
+/* Gets the name of the object that holds `name` in the actual store. Returns whether they differ.
+ */
+static bool resolve(struct tide_objects *store, const char *name, struct tide_block_name *target)
+{
+    return !tide_objects_is_peerstore(store) &&
+           tide_block_name_target(tide_slice_str(name), target);
+}
+
 static enum tide_err lazy_put(struct tide_objects *objects, const char *name, const char *path,
                               struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
+    struct tide_block_name target;
     const enum tide_err err = use(objects, &store, diag);
 
-    return store != NULL ? store->kind->put(store, name, path, diag) : err;
+    if (store == NULL)
+        return err;
+    return store->kind->put(store, resolve(store, name, &target) ? target.text : name, path, diag);
 }
 
 static enum tide_err lazy_copy(struct tide_objects *objects, const char *from, const char *to,
                                struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
+    struct tide_block_name target;
     const enum tide_err err = use(objects, &store, diag);
 
-    return store != NULL ? store->kind->copy(store, from, to, diag) : err;
+    if (store == NULL)
+        return err;
+    return resolve(store, to, &target) ? TIDE_OK : store->kind->copy(store, from, to, diag);
 }
 
 static enum tide_err lazy_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
                                     struct tide_blob *out, struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
+    struct tide_block_name target;
     const enum tide_err err = use(objects, &store, diag);
 
-    return store != NULL ? tide_objects_backend_get(store, name, size, out, diag) : err;
+    if (store == NULL)
+        return err;
+    return tide_objects_backend_get(store, resolve(store, name, &target) ? target.text : name, size,
+                                    out, diag);
 }
 
 static enum tide_err lazy_get(struct tide_objects *objects, const char *name, struct tide_blob *out,

@@ -37,7 +37,16 @@ static enum tide_err migration_copy(struct tide_objects *objects, const char *fr
     while (true) {
         const uint64_t sets = atomic_load(&migration->sets);
         struct tide_diag why = {{0}};
-        enum tide_err err = current->kind->copy(current, from, to, &why);
+        struct tide_blob original = {0};
+        /* A copy to a link may succeed without the original. */
+        enum tide_err err = tide_objects_is_configured(previous)
+                                ? current->kind->get(current, from, &original, &why)
+                                : TIDE_OK;
+
+        if (err == TIDE_OK) {
+            tide_blob_close(&original);
+            err = current->kind->copy(current, from, to, &why);
+        }
 
         if (err == TIDE_ERR_NOT_FOUND && tide_objects_is_configured(previous)) {
             why.text[0] = '\0';

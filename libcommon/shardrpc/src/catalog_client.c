@@ -17,10 +17,10 @@ static uint32_t shard_count(void *context)
     return tide_shard_client_count(&(struct tide_shard_client){.view = catalog->view});
 }
 
-static enum tide_err list(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
-                          uint64_t *index, struct tide_diag *diag)
+enum tide_err tide_cluster_catalog_list(const struct tide_cluster_catalog *catalog, uint32_t shard,
+                                        const struct tide_catalog_sink *sink, uint64_t *index,
+                                        uint32_t *routing_epoch, struct tide_diag *diag)
 {
-    const struct tide_cluster_catalog *catalog = context;
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Request request;
     Shard__Response *response;
@@ -36,6 +36,7 @@ static enum tide_err list(void *context, uint32_t shard, const struct tide_catal
                                  arena, &response, diag);
     if (err == TIDE_OK) {
         *index = response->index;
+        *routing_epoch = response->routing_epoch;
         err = tide_catalog_decode(tide_proto_slice(response->catalog), sink);
     }
     tide_arena_free(arena);
@@ -43,6 +44,14 @@ static enum tide_err list(void *context, uint32_t shard, const struct tide_catal
     return err == TIDE_ERR_BUSY         ? TIDE_ERR_NOT_LEADER
            : err == TIDE_ERR_NOT_LEADER ? TIDE_ERR_UNAVAILABLE
                                         : err;
+}
+
+static enum tide_err list(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
+                          uint64_t *index, struct tide_diag *diag)
+{
+    uint32_t routing_epoch;
+
+    return tide_cluster_catalog_list(context, shard, sink, index, &routing_epoch, diag);
 }
 
 static enum tide_err replace(void *context, uint32_t shard, const Store__Replace *change,

@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Longest file name in a folder, because an object store may be a folder. */
 #define FOLDER_NAME_BYTES_MAX 255u
@@ -97,6 +98,52 @@ bool tide_block_name_in_shard(struct tide_slice name, uint32_t shard, struct tid
     return snprintf(out->text, sizeof(out->text), "%.*s/%" PRIu32 "%s",
                     (int)(tenant_end - from.text), from.text, shard,
                     strchr(tenant_end + 1, '/')) < (int)sizeof(out->text);
+}
+
+bool tide_block_name_target(struct tide_slice name, struct tide_block_name *out)
+{
+    char *file, *at;
+    uint32_t shard;
+
+    snprintf(out->text, sizeof(out->text), "%.*s", TIDE_SLICE_ARGS(name));
+    if (!tide_block_name_shard(out->text, &shard))
+        return false;
+    file = strrchr(out->text, '/') + 1;
+    at = file + strspn(file, "0123456789");
+    if (at == file || *at != '@')
+        return false;
+    *at = '/';
+    memmove(strchr(out->text, '/') + 1, file, strlen(file) + 1);
+    return true;
+}
+
+bool tide_block_name_link(struct tide_slice name, uint32_t shard, struct tide_block_name *out)
+{
+    struct tide_block_name target;
+    uint32_t origin;
+
+    (void)tide_block_name_target(name, &target);
+    return tide_block_name_shard(target.text, &origin) &&
+           snprintf(out->text, sizeof(out->text), "%.*s/%" PRIu32 "/%" PRIu32 "@%s",
+                    (int)strcspn(target.text, "/"), target.text, shard, origin,
+                    strrchr(target.text, '/') + 1) < (int)sizeof(out->text);
+}
+
+uint32_t tide_block_name_tenant_hash(const char *name)
+{
+    const size_t end = strcspn(name, "/");
+    uint8_t tenant[FOLDER_NAME_BYTES_MAX] = {0};
+    size_t len = 0;
+
+    for (size_t i = 0; i < end && len < sizeof(tenant); i++) {
+        if (name[i] == '%' && i + 2 < end) {
+            tenant[len++] = (uint8_t)strtoul((char[]){name[i + 1], name[i + 2], '\0'}, NULL, 16);
+            i += 2;
+        } else {
+            tenant[len++] = (uint8_t)name[i];
+        }
+    }
+    return tide_tenant_hash((struct tide_slice){tenant, len});
 }
 
 uint32_t tide_block_name_signal(const char *name)

@@ -93,9 +93,11 @@ struct tide_ingester_cluster {
                                 struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
     uint32_t (*leader)(void *context, uint32_t shard);
-    /* Lists the catalog of a shard at its leader. Blocks. */
+    /* Lists the catalog of a shard at its leader, and gets the routing epoch that the shard had
+     * afterwards. Blocks. */
     enum tide_err (*list_blocks)(void *context, uint32_t shard,
-                                 const struct tide_catalog_sink *sink, struct tide_diag *diag);
+                                 const struct tide_catalog_sink *sink, uint32_t *routing_epoch,
+                                 struct tide_diag *diag);
     /* Calls tide_ingester_quotas_update() on a node, which may be this one, or if `more` is set
      * tide_ingester_quotas_demand(). Blocks. */
     enum tide_err (*quotas)(void *context, uint32_t node, bool more,

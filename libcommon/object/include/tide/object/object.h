@@ -62,7 +62,10 @@ TIDE_CHECK_RESULT enum tide_err tide_objects_open(const struct tide_objects_opti
 /* Creates a store that gets its address later, from tide_objects_lazy_set(). Each call then opens
  * the actual store if it is not open yet. Without an address, and while opening fails, calls return
  * TIDE_ERR_IO with the reason. So a process can start, and recovers by itself, while its store is
- * unavailable. */
+ * unavailable.
+ *
+ * Unless it is TIDE_OBJECTS_CLUSTER, it has no objects for links (tide/signal/block_name.h): put
+ * and get use the target, a copy to a link does nothing, and removing a link leaves the target. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_lazy(struct tide_objects **out);
 /* Sets the address and all other options of a store from tide_objects_lazy(). If url is NULL, the
  * store has no address. Calls in progress finish with the old store. `unproven` is always on.

@@ -36,6 +36,19 @@ bool tide_block_name_shard(const char *name, uint32_t *shard);
  * block. */
 bool tide_block_name_in_shard(struct tide_slice name, uint32_t shard, struct tide_block_name *out);
 
+/* A link is the name TENANT/SHARD/ORIGIN@FILE, under which a shard lists the block
+ * TENANT/ORIGIN/FILE of an ancestor: its target. On the disks of ingesters it is a hard link. Other
+ * stores have only the target. */
+
+/* Creates the link to a block, or to the target of a link, for another shard. Returns false if
+ * `name` is not that of a block. */
+bool tide_block_name_link(struct tide_slice name, uint32_t shard, struct tide_block_name *out);
+/* Gets the target of a link, or else the name itself. Returns whether it is a link. */
+bool tide_block_name_target(struct tide_slice name, struct tide_block_name *out);
+
+/* Returns tide_tenant_hash() of the tenant in the name of a block. */
+uint32_t tide_block_name_tenant_hash(const char *name);
+
 /* Returns the id of the signal in the name of a block. It may be unknown to this program. */
 uint32_t tide_block_name_signal(const char *name);
 
