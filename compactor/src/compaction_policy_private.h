@@ -52,6 +52,7 @@ struct tide__plan_options {
     uint64_t bytes_max; /* Most bytes in one merge. */
     size_t blocks_max;  /* Most blocks in one merge, at least 2. */
     bool size_tiered;   /* See tide_block_ops.is_size_tiered. */
+    bool unshares;      /* Shared blocks do not wait. */
 };
 
 struct tide__plan {

@@ -23,6 +23,9 @@
 #define MERGE_BLOCKS_MAX 64u
 /* Interval between checks of a shard that has no work. Heads create blocks every two hours. */
 #define CHECK_MS 30000
+/* The same for MOVING_MS after a replica was added, which may wait for rewritten blocks. */
+#define CHECK_MOVING_MS 2000
+#define MOVING_MS 120000
 /* A check costs messages to other replicas, so the interval grows with the number of shards. */
 #define CHECK_PER_SHARD_MS 300
 #define CHECK_MS_MAX 300000
@@ -50,12 +53,14 @@ void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum t
     }
 }
 
-/* Returns how long a shard without work is left alone. A compactor in a process of its own always
- * waits CHECK_MS, because its checks show the ingesters that it is running. */
+/* Returns how long a shard without work is left alone. A compactor in a process of its own waits
+ * at most CHECK_MS, because its checks show the ingesters that it is running. */
 static int64_t pause_ms(const struct tide_compactor *c)
 {
     const int64_t all_ms = (int64_t)c->shard_count * CHECK_PER_SHARD_MS;
 
+    if (tide_clock_mono_ms() < c->moving_until_ms && all_ms < CHECK_MS)
+        return all_ms > CHECK_MOVING_MS ? all_ms : CHECK_MOVING_MS;
     if (c->env.catalog->changed == NULL || all_ms < CHECK_MS)
         return CHECK_MS;
     return all_ms < CHECK_MS_MAX ? all_ms : CHECK_MS_MAX;
@@ -119,6 +124,7 @@ static enum tide_err check_shard(struct tide_compactor *c, struct tide__shard *s
 
     pthread_mutex_lock(&c->lock);
     shard->until = shard->requested > shard->merged ? shard->requested : 0;
+    options.unshares = c->placement_version != 0;
     clear_backoff = shard->clear_backoff;
     shard->clear_backoff = false;
     pthread_mutex_unlock(&c->lock);
@@ -216,12 +222,25 @@ struct tide__shard *tide__shard_next_locked(struct tide_compactor *c, int64_t no
     return next;
 }
 
+static void placement_set_locked(struct tide_compactor *c, uint32_t version, int64_t now_ms)
+{
+    if (version != 0 && version != c->placement_version) {
+        for (uint32_t i = 0; now_ms >= c->moving_until_ms && i < c->shard_count; i++)
+            c->shards[i]->next_ms = now_ms;
+        c->moving_until_ms = now_ms + MOVING_MS;
+    }
+    c->placement_version = version;
+}
+
 static int64_t turn(void *context)
 {
     struct tide_compactor *c = context;
     const int64_t now_ms = tide_clock_mono_ms();
     /* Without the lock, because the catalog has its own. */
     const uint32_t count = c->env.catalog->shard_count(c->env.catalog->context);
+    const bool watches = c->options.placement_version != NULL;
+    const uint32_t version =
+        watches ? c->options.placement_version(c->options.on_demand_context) : 0;
     struct tide__shard *shard;
 
     tide_thread_background_priority();
@@ -230,12 +249,13 @@ static int64_t turn(void *context)
         pthread_mutex_unlock(&c->lock);
         return ERROR_WAIT_MS;
     }
+    placement_set_locked(c, version, now_ms);
     shard = tide__shard_next_locked(c, now_ms);
     if (c->stopping || shard == NULL || shard->next_ms > now_ms) {
         const int64_t wait_ms = c->stopping || shard == NULL ? CHECK_MS : shard->next_ms - now_ms;
 
         pthread_mutex_unlock(&c->lock);
-        return wait_ms;
+        return watches && wait_ms > CHECK_MOVING_MS ? CHECK_MOVING_MS : wait_ms;
     }
     TIDE_ASSERT(!shard->busy);
     shard->busy = true;

@@ -61,9 +61,11 @@ struct tide_compactor {
     uint32_t shard_count; /* 0 if not known yet. It rises when shards split. */
     struct tide_compactor_failure failures[TIDE_COMPACTOR_FAILURES_KEPT]; /* A ring buffer. */
     uint64_t failure_count;
-    unsigned merging;    /* Shards whose jobs are running. At most options.threads. */
-    uint64_t disk_bytes; /* The sum of their disk_bytes. */
-    uint64_t tickets;    /* The last ticket that was given to a shard. */
+    uint32_t placement_version; /* The last result of options.placement_version. */
+    int64_t moving_until_ms;    /* Until this monotonic time, shards are checked more often. */
+    unsigned merging;           /* Shards whose jobs are running. At most options.threads. */
+    uint64_t disk_bytes;        /* The sum of their disk_bytes. */
+    uint64_t tickets;           /* The last ticket that was given to a shard. */
     struct tide__slot slots[TIDE_COMPACTOR_THREADS_MAX];
     struct tide_worker *threads;
 };

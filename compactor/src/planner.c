@@ -440,7 +440,8 @@ static void shared_add(const struct tide__planner *planner, struct tide__job *jo
     const struct tide__planner_block *b = &planner->blocks[block->id];
 
     if (b->entry.share == 0 || block->merge != 0 ||
-        (!options->all && options->mono_ms - b->history.split_ms < TIDE__SHARED_WAIT_MS))
+        (!options->all && !options->unshares &&
+         options->mono_ms - b->history.split_ms < TIDE__SHARED_WAIT_MS))
         return;
     work->merges++;
     work->bytes += block->bytes;

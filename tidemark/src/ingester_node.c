@@ -383,6 +383,13 @@ static bool on_demand(void *context)
            tide_shard_service_has_compactor(self->shard_service);
 }
 
+static uint32_t placement_version(void *context)
+{
+    const struct node *self = context;
+
+    return process_placement_version(self->cluster_settings, self->view);
+}
+
 /* Starts merging the blocks of the shards that this node leads. */
 static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
 {
@@ -399,6 +406,7 @@ static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
         (struct tide_exemplar_traces){&self->exemplar_traces, exemplar_traces_list};
     options.temp_dir = dir;
     options.on_demand = on_demand;
+    options.placement_version = placement_version;
     options.on_demand_context = self;
     err = tide_compactor_new(&options, &self->compactor, diag);
     if (err != TIDE_OK)

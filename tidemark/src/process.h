@@ -79,6 +79,9 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
 struct tide_compactor_options process_compactor_options(const struct config *config,
                                                         struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed);
+/* Returns the result of tide_compactor_options.placement_version. */
+uint32_t process_placement_version(struct cluster_settings *cluster_settings,
+                                   struct tide_cluster_view *view);
 /* Returns the options of a source over heads and blocks, without its heads. Queriers and ingesters
  * have one each; if a process has both roles, they share the memory for blocks. */
 struct tide_storage_options process_source_options(const struct config *config,

@@ -261,6 +261,29 @@ static bool skips_compaction(void *context)
            tide_objects_is_peerstore(cluster_settings_objects(process->cluster_settings));
 }
 
+uint32_t process_placement_version(struct cluster_settings *cluster_settings,
+                                   struct tide_cluster_view *view)
+{
+    const struct tide_cluster_map *map;
+    uint32_t version;
+
+    if (!tide_objects_is_peerstore(cluster_settings_objects(cluster_settings)))
+        return 0;
+    map = tide_cluster_view_map(view);
+    if (map == NULL)
+        return 0;
+    version = map->split_count == 0 || tide_cluster_map_is_colocated(map) ? 0 : map->next_replica;
+    tide_cluster_view_release(view, map);
+    return version;
+}
+
+static uint32_t placement_version(void *context)
+{
+    const struct process *process = context;
+
+    return process_placement_version(process->cluster_settings, member_view(process->member));
+}
+
 static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
 {
     const struct config *c = process->config;
@@ -277,6 +300,8 @@ static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
     options.compactor.exemplar_traces =
         (struct tide_exemplar_traces){&process->exemplar_traces, exemplar_traces_list};
     options.compactor.on_demand = skips_compaction;
+    if (process->member != NULL)
+        options.compactor.placement_version = placement_version;
     options.compactor.on_demand_context = process;
     return tide_admin_new(&options, &process->admin, diag);
 }

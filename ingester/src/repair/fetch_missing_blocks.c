@@ -51,6 +51,37 @@ static enum tide_err copy_from(struct repair *repair, uint32_t node, uint32_t sh
     return err;
 }
 
+/* Makes the block a hard link to a file of this node, if that is an intact copy of it. */
+static bool link_from(struct repair *repair, const char *from, uint32_t shard,
+                      const struct repair_task *repair_task)
+{
+    const char *name = (const char *)repair_task->name.ptr;
+    struct tide_diag diag = {{0}};
+    struct tide_blob file;
+
+    return strcmp(from, name) != 0 && tide__repair_has(repair->folder, from, repair_task->bytes) &&
+           tide_objects_get(repair->folder, from, &file, &diag) == TIDE_OK &&
+           tide__block_verify(repair->ingester, shard, name, &file, &diag) == TIDE_OK &&
+           tide_objects_copy(repair->folder, from, name, &diag) == TIDE_OK;
+}
+
+/* Returns whether this node had the block for another shard, and now has it for this one, too. */
+static bool link_from_any(struct repair *repair, uint32_t shard,
+                          const struct repair_task *repair_task)
+{
+    struct tide_block_name other;
+
+    if (!tide_block_name_target(repair_task->name, &other) && !repair_task->shared)
+        return false;
+    if (link_from(repair, other.text, shard, repair_task))
+        return true;
+    for (uint32_t i = 0; i < repair->map->shard_count; i++)
+        if (tide__repair_holds(repair, i) && tide_block_name_link(repair_task->name, i, &other) &&
+            link_from(repair, other.text, shard, repair_task))
+            return true;
+    return false;
+}
+
 /* Tries the nodes one after another: first those with a replica of the shard, then all others,
  * which may have had one. Returns TIDE_ERR_NOT_FOUND if none has a good copy. Updates `unreachable`
  * of the task. */
@@ -119,6 +150,9 @@ static struct repair_task *choose(struct repair *repair, uint32_t *shard)
         if (repairs->count == 0 || !tide__repair_stays(repair, s))
             continue;
         for (size_t i = 0; i < repairs->count; i++) {
+            if (repairs->list[i].shared && !repairs->list[i].damaged &&
+                now_ms < repairs->rewrite_ms)
+                continue;
             /* Until the next comparison, the size of a block with new corruption is not known. */
             if (repairs->list[i].retry_ms > now_ms || repairs->list[i].bytes == 0 ||
                 (best != NULL && !is_more_urgent(&repairs->list[i], best)))
@@ -176,6 +210,11 @@ bool tide__repair_copy(struct repair *repair)
 
     if (repair_task == NULL)
         return false;
+    if (link_from_any(repair, shard, repair_task)) {
+        tide__repair_copy_done(repair, shard, (size_t)(repair_task - repair->repairs[shard].list),
+                               true);
+        return true;
+    }
     err = tide__disk_space_check(repair->ingester, repair_task->bytes, "a block", &diag);
     if (err == TIDE_OK)
         err = copy_from_any(repair, shard, repair_task, &diag);

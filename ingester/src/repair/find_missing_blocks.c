@@ -19,6 +19,12 @@
 #define NEW_BLOCK_MS 60000
 /* Entries that a replica may lack and still know which blocks its shard has. */
 #define LAG_MAX 100u
+/* How long compaction may take to rewrite the next shared block: to notice it, which takes longer
+ * with many shards, and to read it. */
+#define REWRITE_MS 15000
+#define REWRITE_PER_SHARD_MS 300
+#define REWRITE_BYTES_PER_MS 4096u
+#define REWRITE_MS_MAX 300000
 #define RATE_DEFAULT ((uint64_t)32 << 20)
 
 /* ---- Lists of files ---- */
@@ -72,8 +78,10 @@ static void gather(void *context, const struct tide_block_entry *block)
     if (name == NULL)
         g->err = TIDE_ERR_NO_MEMORY;
     else
-        repairs->list[repairs->count++] = (struct repair_task){
-            .name = tide_slice_str(name), .bytes = block->bytes, .newest_ms = block->max_ms};
+        repairs->list[repairs->count++] = (struct repair_task){.name = tide_slice_str(name),
+                                                               .bytes = block->bytes,
+                                                               .newest_ms = block->max_ms,
+                                                               .shared = block->share > 0};
 }
 
 void tide__repair_list_clear(struct repair_list *repairs)
@@ -240,6 +248,36 @@ bool tide__repair_is_current(struct tide_shard *shard)
            stats.applied_index + LAG_MAX >= stats.commit_index;
 }
 
+/* Returns the number of shared blocks in a list, and raises *bytes_max to the size of each. */
+static size_t count_shared(const struct repair_list *repairs, uint64_t *bytes_max)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < repairs->count; i++) {
+        count += repairs->list[i].shared;
+        if (repairs->list[i].shared && repairs->list[i].bytes > *bytes_max)
+            *bytes_max = repairs->list[i].bytes;
+    }
+    return count;
+}
+
+/* Compaction rewrites shared blocks once shards are on different nodes, and sends a new replica
+ * only its own keys. Returns how long the replica waits for that: as long as it makes progress. */
+static int64_t rewrite_deadline(const struct repair *repair, const struct repair_list *before,
+                                const struct repair_list *now)
+{
+    uint64_t bytes_max = 0;
+
+    if (count_shared(now, &bytes_max) == count_shared(before, &bytes_max))
+        return before->rewrite_ms;
+    if (tide_cluster_map_is_colocated(repair->map))
+        return 0;
+    return tide_clock_mono_ms() +
+           tide_min_i64(REWRITE_MS + (int64_t)repair->map->shard_count * REWRITE_PER_SHARD_MS +
+                            (int64_t)(bytes_max / REWRITE_BYTES_PER_MS),
+                        REWRITE_MS_MAX);
+}
+
 /* Finds out which blocks of the shard the folder lacks. */
 static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
 {
@@ -252,6 +290,7 @@ static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
     }
     repairs_reduce(repair, &now, repairs,
                    tide_clock_mono_ms() + (is_checked(shard) ? NEW_BLOCK_MS : 0));
+    now.rewrite_ms = rewrite_deadline(repair, repairs, &now);
     tide__repair_list_clear(repairs);
     if (now.count == 0)
         tide__repair_list_clear(&now);

@@ -18,6 +18,7 @@ struct repair_task {
     int64_t retry_ms;  /* Not copied before this time, by tide_clock_mono_ms(). */
     int64_t due_ms;    /* From this time on, the replica is incomplete without it. */
     uint32_t failures; /* Consecutive. */
+    bool shared;       /* It has data of other shards, too. */
     bool damaged;      /* The folder has it, and it is corrupted. */
     bool unreachable;  /* The replicas that respond lack it, too, but some node is silent. */
     bool lost;         /* No node has a good copy. */
@@ -30,6 +31,7 @@ struct repair_list {
     struct repair_task *list; /* By rising name. */
     size_t count;
     struct tide_arena *names;
+    int64_t rewrite_ms; /* Until this time, shared blocks wait to be rewritten instead of copied. */
 };
 
 /* Blocks on the disk, in any order. */

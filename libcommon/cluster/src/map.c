@@ -538,6 +538,21 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
 
 /* ---- Finding things ---- */
 
+bool tide_cluster_map_is_colocated(const struct tide_cluster_map *map)
+{
+    for (uint32_t s = 1; s < map->shard_count; s++) {
+        const struct tide_cluster_shard *shard = &map->shards[s];
+
+        if (shard->replica_count != map->shards[0].replica_count)
+            return false;
+        for (uint32_t i = 0; i < shard->replica_count; i++)
+            if (tide_cluster_shard_replica_on(&map->shards[0],
+                                              TIDE_RAFT_NODE_OF(shard->replicas[i].id)) == NULL)
+                return false;
+    }
+    return true;
+}
+
 uint32_t tide_cluster_map_child(const struct tide_cluster_map *map, uint32_t parent, uint32_t from)
 {
     for (uint32_t i = map->shard_count - map->split_count; i < map->shard_count; i++)

@@ -36,6 +36,11 @@ struct tide_compactor_options {
     /* Returns whether to merge only on request, because other compactors do the regular merges. The
      * result may change. NULL means no. Threads: called from any thread. */
     bool (*on_demand)(void *on_demand_context);
+    /* Returns 0 if a shared block takes its space only once. Otherwise shards keep their blocks on
+     * different disks, and it returns a number that changes with each new replica. Shared blocks
+     * are then rewritten at once, because new replicas wait for that. NULL means 0. Threads: any.
+     */
+    uint32_t (*placement_version)(void *on_demand_context);
     void *on_demand_context;
     /* Returns whether to downsample completed block ranges. The result may change. NULL means no.
      * Threads: called from any thread. */

@@ -142,6 +142,8 @@ static inline uint32_t tide_cluster_map_settled_count(const struct tide_cluster_
 {
     return map->shard_count - map->is_splitting;
 }
+/* Returns whether all shards have their replicas on the same nodes. */
+bool tide_cluster_map_is_colocated(const struct tide_cluster_map *map);
 /* Returns the node with this id, NULL if the map does not have it. */
 const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_map *map,
                                                       uint32_t id);
