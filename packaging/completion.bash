@@ -3,9 +3,9 @@ _tidemark() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} command=${COMP_WORDS[1]} words
     COMPREPLY=()
     if [ "$COMP_CWORD" -eq 1 ]; then
-        words="run demo cluster smoke-test backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
+        words="run demo cluster smoke-test backup restore import export block lost-blocks capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = cluster ]; then
-        words="status set drain activate decommission recover move transfer-leader digest --help"
+        words="status set drain activate decommission recover move split cancel-split transfer-leader digest --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = block ]; then
         words="inspect verify --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = bench ] && [[ $word != -* ]]; then
@@ -25,6 +25,7 @@ _tidemark() {
         cluster)
             words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --except --wait --timeout --json --force" ;;
         demo) words="--web.listen-address --alertmanager --rule-file" ;;
+        lost-blocks) words="--forget --url --http-config-file" ;;
         smoke-test) words="--url --query-url --tenant --http-config-file --timeout" ;;
         backup) words="--to --url --tenant --keep --path-style --http-config-file --timeout" ;;
         restore) words="--from --url --at --tenant --as --list --check --path-style --http-config-file --timeout" ;;

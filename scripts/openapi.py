@@ -161,6 +161,7 @@ PARAMETERS = {
     "dry_run": (BOOLEAN, "Delete nothing, and respond with the counts."),
     "spans-query": (STRING, "TraceQL.", "{}"),
     "deleted-trace_id": (STRINGS, "Instead of query: traces to delete. They need no start."),
+    "block": (STRING, "The name of a lost block."),
     "wait": (BOOLEAN, "Respond when the work is finished."),
     "version": (INTEGER, "Fail with 409 unless the stored dashboard has this version."),
     "extra_label": (STRINGS, "NAME=VALUE: a label for all that is written."),
@@ -463,6 +464,8 @@ OPERATIONS = {
     "admin": [
         Operation("/-/reload", "Reload the configuration"),
         Operation("/api/v1/admin/blocks", "Blocks of all tenants, and compactions", data({"type": ["object", "null"]})),
+        Operation("/api/v1/admin/blocks/lost", "Blocks that the object store lacks", data({"type": "array"})),
+        Operation("/api/v1/admin/blocks/forget", "Give up a lost block", None, "block!", status=204),
         Operation("/api/v1/admin/compact", "Flush and compact", None, "wait", status=204),
         Operation("/api/v1/admin/tsdb/delete_series", "Delete samples", None, "match[]! start end dry_run", status=204),
         Operation("/api/v1/admin/tsdb/clean_tombstones", "Erase deleted samples from blocks", status=204),

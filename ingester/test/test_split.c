@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "blocks/blocks_private.h"
 #include "support_blocks.h"
 #include "support_samples.h"
 
@@ -26,6 +27,25 @@ static uint64_t memory_room(void)
     return free_memory;
 }
 
+/* How the new shard responds to a sweep. */
+static struct {
+    _Atomic enum tide_err err;
+    _Atomic uint32_t epoch;
+    const char *_Atomic link; /* NULL: it has no block. */
+} child_catalog;
+
+static enum tide_err list_child(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
+                                uint32_t *epoch, struct tide_diag *diag)
+{
+    const char *link = child_catalog.link;
+
+    (void)context, (void)diag;
+    *epoch = shard == CHILD ? child_catalog.epoch : 0;
+    if (shard == CHILD && link != NULL)
+        sink->block(sink->context, &(struct tide_block_entry){.name = tide_slice_str(link)});
+    return child_catalog.err;
+}
+
 static int setup(void **unused)
 {
     (void)unused;
@@ -36,6 +56,7 @@ static int setup(void **unused)
     free_memory = UINT64_MAX;
     for (uint32_t node = 1; node <= 3; node++) {
         c->members[node - 1].options.memory_room = memory_room;
+        c->members[node - 1].self.list_blocks = list_child;
         cluster_open(c, node);
     }
     for (int n = 0; n < 40; n++)
@@ -250,11 +271,54 @@ static void test_split__a_compaction_is_rejected_only_if_it_was_not_made(void **
     tide_arena_free(arena);
 }
 
+/* ---- Links ---- */
+
+static bool may_be_linked(uint32_t parent_epoch)
+{
+    const _Atomic bool stop = false;
+    struct links *links = tide__links_new(ingester_of(1), &stop);
+    const bool may = tide__links_may_exist(links, PARENT, parent_epoch, "a/0/x.block");
+
+    tide__links_free(links);
+    return may;
+}
+
+static bool is_unlinked(struct cluster *unused, void *context)
+{
+    (void)unused, (void)context;
+    return !may_be_linked(CHILD);
+}
+
+static void test_split__a_target_stays_unless_it_surely_has_no_link(void **unused)
+{
+    static struct tide_block_name link;
+
+    (void)unused;
+    split();
+    assert_true(may_be_linked(CHILD)); /* The split is not complete. */
+    c->map.is_splitting = false;
+    cluster_map_next(c);
+    cluster_wait(c, is_unlinked, NULL, "the block may be deleted");
+    assert_true(may_be_linked(CHILD + 1));
+    child_catalog.err = TIDE_ERR_UNAVAILABLE;
+    assert_true(may_be_linked(CHILD));
+    child_catalog.err = TIDE_OK;
+    child_catalog.epoch = CHILD + 1;
+    assert_true(may_be_linked(CHILD));
+    child_catalog.epoch = 0;
+    assert_true(tide_block_name_link(TIDE_SLICE("a/1/0@x.block"), CHILD, &link));
+    child_catalog.link = link.text;
+    assert_true(may_be_linked(CHILD));
+    assert_int_equal(tide_block_name_tenant_hash("%2Ea%40/0/x.block"),
+                     tide_tenant_hash(TIDE_SLICE(".a@")));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_split__##name, setup, teardown)
     const struct CMUnitTest tests[] = {TEST(a_compaction_is_rejected_only_if_it_was_not_made),
                                        TEST(a_leader_that_cannot_split_steps_down),
+                                       TEST(a_target_stays_unless_it_surely_has_no_link),
                                        TEST(a_replica_reports_that_it_has_no_room),
                                        TEST(the_parent_takes_a_checkpoint_when_it_is_complete)};
 

@@ -1,10 +1,12 @@
 """Two of three ingesters are lost for good with their disks. A command continues with the third one."""
 import os
 import shutil
+import time
 import unittest
 
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from steps import Load
+from tidemark import v1_series
 from waiting import answered, eventually, wait_until
 
 
@@ -75,25 +77,69 @@ class Recover(unittest.TestCase):
             )
             cluster.wait_settled()
             cluster.compare_digests()
-            # A file in the place of the new shard's folder holds the split up before it is proposed.
+            # A folder in the place of a temporary file holds the split up on each replica.
             for node in cluster.ingesters:
-                open(os.path.join(node.data_dir, "blocks", "t", "1"), "w").close()
+                os.mkdir(os.path.join(node.data_dir, "shards", "0", "fetched-upper"))
             wait_until(lambda: cluster.cli("split", "0", check=False)[0] == 0 or len(cluster.status()["shards"]) > 1)
+            for node in cluster.ingesters:
+                node.wait_for_log("failed to split a replica")
             # It has the newest map.
             survivor = eventually(lambda: cluster.by_number(cluster.status()["controlLeader"]))
             others = [node for node in cluster.ingesters if node is not survivor]
             lost = [str(cluster.number_of(node)) for node in others]
             for node in others:
                 node.kill()
-            os.remove(os.path.join(survivor.data_dir, "blocks", "t", "1"))
 
             said = self.dry_run(cluster, 0, "shard 1 is being split off", *lost)
             self.assertNotIn("cannot be recovered", said)
-            self.assertIn("run the command again", cluster.cli("recover", "--force", *lost, check=False)[1])
+            os.rmdir(os.path.join(survivor.data_dir, "shards", "0", "fetched-upper"))
             self.dry_run(cluster, 0, "shard 1 has lost its quorum", *lost)
             self.assertIn("The cluster is recovered", cluster.cli("recover", "--force", *lost)[1])
             self.assertGreater(load.check(cluster.queriers[0].wait_for("/-/ready")), 0)
             wait_until(lambda: "split a shard" in survivor.whole_log())
+
+    def miss_splits(self, ingesters):
+        """The survivor stops as a split begins, and the others complete it."""
+        with Cluster(ingesters, distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            querier, now = cluster.queriers[0], int(time.time())
+
+            def write(second):
+                body = b"".join(v1_series({"__name__": "m", "n": str(n)}, [(second * 1000, 1.0)]) for n in range(100))
+                wait_until(lambda: cluster.distributors[0].write(body, tenant="t").status == 204)
+
+            write(now - 2)
+            self.assertEqual(answered(lambda: querier.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+            write(now - 1)
+            cluster.compare_digests()
+            nodes = [replica["node"] for replica in cluster.wait_settled()["shards"][0]["replicas"]]
+            survivor, *others = map(cluster.by_number, nodes)
+            obstacles = [os.path.join(node.data_dir, "blocks", "t", "1") for node in (survivor, *others)]
+            for path in obstacles:
+                open(path, "w").close()
+            wait_until(lambda: cluster.cli("split", "0", check=False)[0] == 0)
+            survivor.kill()
+            for path in obstacles:
+                os.remove(path)
+            wait_until(lambda: len((status := cluster.status())["shards"]) == 2 and "split" not in status["reason"])
+            write(now - 1)  # The distributor learns of the new shard.
+            for node in others:
+                node.kill()
+            survivor.launch()
+            eventually(
+                lambda: self.assertIn(
+                    "The cluster is recovered", cluster.cli("recover", "--force", *map(str, nodes[1:]), check=False)[1]
+                )
+            )
+            write(now)
+            eventually(
+                lambda: self.assertEqual(querier.query("sum(count_over_time(m[1h]))", now, "t")[0]["value"][1], "300")
+            )
+
+    def test_the_survivor_has_missed_a_split(self):
+        self.miss_splits(5)
+
+    def test_the_cluster_map_has_missed_it_too(self):
+        self.miss_splits(3)
 
 
 if __name__ == "__main__":

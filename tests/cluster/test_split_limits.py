@@ -240,20 +240,23 @@ class Blocks(SplitTest):
         obstacles = [node.data_dir + "/archive/copied.tmp" for node in self.cluster.ingesters]
         for path in obstacles:
             os.makedirs(path)
-        with Refusing(folder):
-            self.begin_split(0)
-            wait_until(lambda: any("failed to split a shard" in node.whole_log() for node in self.cluster.ingesters))
-            self.assertEqual([node.get("/-/ready").status for node in self.cluster.ingesters], [200] * 3)
-            # After a change of limits, a new tenant needs a round of quotas. The new shard has no leader that could
-            # answer it.
-            self.cluster.cli("set", "limits.max_global_series_per_user=300")
-            wait_until(lambda: (self.usage("new")["max"], self.usage("new")["applied"]) == (300, True))
-            self.assertEqual([self.offer(tenant, "y", 400) for tenant in ("a", "b", "c")], [300] * 3)
-            self.cluster.cli(
-                "set", "blocks.store=s3://blocks/split", "blocks.s3.endpoint=http://127.0.0.1:%d" % server.port
-            )
+        # These files keep the new shard from opening.
+        files = [node.data_dir + "/shards/1" for node in self.cluster.ingesters]
+        for path in files:
+            open(path, "w").close()
+        self.begin_split(0)
+        self.node.wait_for_log("failed to open a replica")
+        self.assertEqual([node.get("/-/ready").status for node in self.cluster.ingesters], [200] * 3)
+        self.cluster.cli(
+            "set", "blocks.store=s3://blocks/split", "blocks.s3.endpoint=http://127.0.0.1:%d" % server.port
+        )
+        for path in files:
+            os.remove(path)
         self.cluster.wait_settled()
-        self.assertNotEqual(glob.glob(folder + "/*/1/*.block"), [])
+        self.assertEqual(glob.glob(folder + "/*/1/*.block"), [])
+        self.cluster.cli("set", "limits.max_global_series_per_user=300")
+        wait_until(lambda: (self.usage("new")["max"], self.usage("new")["applied"]) == (300, True))
+        self.assertEqual([self.offer(tenant, "y", 400) for tenant in ("a", "b", "c")], [300] * 3)
         self.expect_all()
         for path in obstacles:
             os.rmdir(path)

@@ -72,6 +72,7 @@ def begin_split(cluster, shard):
     """The command is refused while a replica still copies blocks, or has not reported yet."""
     count = len(cluster.status()["shards"])
     wait_until(lambda: cluster.cli("split", str(shard), check=False)[0] == 0 or len(cluster.status()["shards"]) > count)
+    wait_until(lambda: len(cluster.status()["shards"]) > count)
 
 
 class Splits(unittest.TestCase):

@@ -20,6 +20,8 @@ int cluster_cli(int argc, char **argv);
 int bench_cli(int argc, char **argv);
 /* tidemark block: inspects and verifies block files. */
 int block_cli(int argc, char **argv);
+/* tidemark lost-blocks: lists and forgets lost blocks. Returns 3 if it lists some. */
+int lost_blocks_cli(int argc, char **argv);
 /* tidemark capacity: estimates the machines for a workload. */
 int capacity_cli(int argc, char **argv);
 /* tidemark export: exports samples as Prometheus blocks. */

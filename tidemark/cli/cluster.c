@@ -11,6 +11,8 @@
 #include "tide/base/text.h"
 #include "tide/shardrpc/client.h"
 
+#include "cluster.pb-c.h"
+
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -39,6 +41,7 @@ static const char usage_text[] =
     "  transfer-leader SHARD NODE\n"
     "                           Make a node the preferred leader of a shard.\n"
     "  split SHARD              Split a shard in two, while it serves.\n"
+    "  cancel-split SHARD       Cancel a split that is still being prepared.\n"
     "  digest [SHARD…]          Compare hashes of all replicas. Exits with 3 if they differ.\n"
     "NODE is a number from status, or the HOST:PORT that the node advertises.\n"
     "\n"
@@ -179,9 +182,11 @@ static bool is_command_done(const struct tide_cluster_command *order,
 
         return child != 0 && child < map->shard_count - map->is_splitting;
     }
+    case TIDE_CLUSTER_CANCEL_SPLIT:
+    case TIDE_CLUSTER_SPLIT_AGAIN:
     case TIDE_CLUSTER_SET:
     case TIDE_CLUSTER_MARK:
-        return true; /* The new map has the settings already. */
+        return true; /* The new map has the change already. */
     }
     return false;
 }
@@ -191,14 +196,20 @@ static int wait_for_command(struct cli *cli, const struct tide_cluster_command *
 {
     while (true) {
         struct tide_cluster_status status = {0};
-        bool done = false;
+        bool done = false, canceled = false;
 
         if (tide_cluster_status(cli->view, ASK_MS, &status, NULL) == TIDE_OK) {
             done = order->shard < status.map->shard_count && is_command_done(order, &status);
+            canceled = order->what == TIDE_CLUSTER_SPLIT && status.known->control_leader != 0 &&
+                       !tide_cluster_map_is_splitting(status.map, order->shard);
             tide_cluster_status_deinit(&status);
         }
         if (done)
             return EXIT_DONE;
+        if (canceled) {
+            fprintf(stderr, "tidemark cluster: the split was canceled\n");
+            return EXIT_REFUSED;
+        }
         if (tide_clock_mono_ms() >= deadline_ms) {
             fprintf(
                 stderr,
@@ -326,6 +337,15 @@ static int run_split(struct cli *cli)
         return failure(err, &diag);
     order.shard_count = status.map->shard_count;
     tide_cluster_status_deinit(&status);
+    return run_commands(cli, &order, 1);
+}
+
+static int run_cancel_split(struct cli *cli)
+{
+    struct tide_cluster_command order = {.what = TIDE_CLUSTER_CANCEL_SPLIT};
+
+    if (cli->arg_count != 1 || !number_arg(cli, 0, &order.shard))
+        return options_failure("cluster", "expected: cancel-split SHARD");
     return run_commands(cli, &order, 1);
 }
 
@@ -479,11 +499,17 @@ int cluster_cli(int argc, char **argv)
     static const struct {
         const char *name;
         int (*run)(struct cli *cli);
-    } commands[] = {{"status", run_status},     {"drain", run_drain},
-                    {"activate", run_activate}, {"decommission", run_decommission},
-                    {"move", run_move},         {"transfer-leader", run_lead},
-                    {"digest", run_digest},     {"set", run_set},
-                    {"recover", run_recover},   {"split", run_split}};
+    } commands[] = {{"status", run_status},
+                    {"drain", run_drain},
+                    {"activate", run_activate},
+                    {"decommission", run_decommission},
+                    {"move", run_move},
+                    {"transfer-leader", run_lead},
+                    {"digest", run_digest},
+                    {"set", run_set},
+                    {"recover", run_recover},
+                    {"split", run_split},
+                    {"cancel-split", run_cancel_split}};
     struct cli cli = {.timeout_ms = 600000};
     struct tide_diag diag = {{0}};
     int (*command)(struct cli * cli) = NULL;
@@ -496,9 +522,10 @@ int cluster_cli(int argc, char **argv)
         if (strcmp(argv[1], commands[i].name) == 0)
             command = commands[i].run;
     if (command == NULL)
-        return options_failure("cluster",
-                               "expected a command: status, set, drain, activate, "
-                               "decommission, recover, move, split, transfer-leader or digest");
+        return options_failure(
+            "cluster",
+            "expected a command: status, set, drain, activate, "
+            "decommission, recover, move, split, cancel-split, transfer-leader or digest");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     status = configure(argc - 1, argv + 1, &cli);
     if (status == EXIT_DONE) {

@@ -21,8 +21,13 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
 {
     for (uint32_t i = 0; i < plan->count; i++) {
         print_shard(plan->steps[i].shard);
-        printf(" has lost its quorum: node %" PRIu32 " has the most recent surviving replica\n",
-               plan->steps[i].node);
+        if (plan->steps[i].splits_again)
+            printf(" has no surviving replica: node %" PRIu32
+                   " has its data from before the split, and splits it off again\n",
+                   plan->steps[i].node);
+        else
+            printf(" has lost its quorum: node %" PRIu32 " has the most recent surviving replica\n",
+                   plan->steps[i].node);
     }
     if (plan->gone > 0)
         printf("%" PRIu32 " shards have no surviving replica and cannot be recovered: restore a "
@@ -61,6 +66,9 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
 
     for (uint32_t i = 0; err == TIDE_OK && i < lost_count; i++)
         err = decommission(view, lost[i], diag);
+    for (uint32_t i = 0; err == TIDE_OK && i < plan->count; i++)
+        if (plan->steps[i].splits_again)
+            err = tide_recovery_split_again(view, &plan->steps[i], ORDER_MS, diag);
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = with_control; i < plan->count; i++) {
@@ -80,6 +88,12 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
                              "%" PRIu32 " shards are not recovered yet. The lost nodes are "
                              "decommissioned: run the command again with their numbers",
                              left);
+    if (plan->gone > 0)
+        return tide_diag_err(
+            diag, TIDE_ERR_UNAVAILABLE,
+            "%" PRIu32
+            " shards are lost, and requests that need them fail. The others are recovered",
+            plan->gone);
     printf("\nThe cluster is recovered. Add ingesters now: until then, most shards have only one "
            "replica.\n");
     return TIDE_OK;

@@ -56,6 +56,7 @@ static const struct command {
     {"smoke-test", smoke_test_cli, "Write a sample to a running Tidemark and read it back."},
     {"backup", backup_cli, "Back up a running Tidemark to a directory or to S3."},
     {"restore", restore_cli, "Restore a backup into a running Tidemark."},
+    {"lost-blocks", lost_blocks_cli, "List the blocks that are lost, or give them up."},
     {"import", import_cli, "Import Prometheus TSDB blocks."},
     {"export", export_cli, "Export samples as Prometheus TSDB blocks."},
     {"block", block_cli, "Inspect or verify block files."},

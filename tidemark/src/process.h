@@ -10,6 +10,7 @@
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
+#include "tide/admin/lost_blocks.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/distributor/traces.h"
 #include "tide/ingester/ingester.h"
@@ -57,7 +58,8 @@ struct process {
     struct tide_kv stale_kv; /* The same store, which can also be read without a quorum. */
     struct tide_kv_failover *kv_failover; /* NULL without a cluster. */
     struct tide_metric_usage *usage;
-    struct tide_ruler *ruler;          /* NULL: this process has no rules. */
+    struct tide_ruler *ruler; /* NULL: this process has no rules. */
+    struct tide_lost_blocks lost_blocks;
     struct tide_backup_api *backup;    /* NULL without the role of a querier. */
     struct tide_dashboards dashboards; /* Used with the role of a querier. */
     struct tide_auth *auth;            /* NULL: connections are plain, and there are no users. */

@@ -410,6 +410,7 @@ static enum tide_err make_backup(struct process *process)
                                           : member_source(process->member),
         .sink = process->sink};
 
+    process->lost_blocks = (struct tide_lost_blocks){options.store.client, options.store.objects};
     return tide_backup_api_new(&options, &process->backup);
 }
 

@@ -59,7 +59,7 @@ static struct tide__stager *stager_take(struct tide__stagers *all, uint32_t shar
     s = all->idle;
     if (s != NULL)
         all->idle = s->next;
-    fits = s != NULL && s->limits_version == version && s->shard_count >= shard_count;
+    fits = s != NULL && s->limits_version == version && s->shard_count == shard_count;
     if (!fits)
         tide_tenant_relabel_ref(options.tenant_relabel);
     pthread_mutex_unlock(&all->lock);

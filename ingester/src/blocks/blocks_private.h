@@ -80,6 +80,14 @@ TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 
+/* ---- forget.c ---- */
+
+/* Removes a lost block from the catalog of a shard that this node leads. Errors with diag:
+ * TIDE_ERR_INVALID, the store has the block, or the format level is too low; TIDE_ERR_NOT_FOUND,
+ * the shard does not list it; TIDE_ERR_NOT_LEADER; those of the store and of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t shard,
+                                                   const char *name, struct tide_diag *diag);
+
 /* ---- gc_links.c ---- */
 
 /* What one sweep has learned about the links of other shards. Threads: one at a time. */
@@ -103,6 +111,7 @@ struct candidate {
     int64_t modified_ms;
     uint64_t bytes;          /* Only of replaced blocks, like epoch. */
     uint64_t epoch;          /* Queries that began later do not read it (struct readers). */
+    bool is_dropped;         /* The catalog has listed it, and no longer does. That is final. */
     uint32_t unshared_epoch; /* A routing epoch of the shard in which it had no links, or 0. */
     char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
 };
@@ -131,7 +140,7 @@ void tide__replaced_free(struct replaced *replaced); /* NULL is allowed. */
 void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
                          struct candidates *out);
 /* Takes over these blocks after the change. */
-void tide__replaced_add(struct tide_ingester *ingester, struct candidates *found);
+void tide__replaced_add(struct tide_shard *shard, struct candidates *found);
 struct replaced_use {
     bool in_cluster, in_peerstore;
     bool is_read_here;     /* A query on this node may read the block. */

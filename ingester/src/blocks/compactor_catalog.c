@@ -107,8 +107,8 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
     tide__item_write(TIDE__ITEM_REPLACE, change, &item);
     err = tide__shard_propose_wait(shard, &item, NULL);
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    tide__replaced_add(shard, &replaced);
     tide__shard_release(shard);
-    tide__replaced_add(context, &replaced);
     if (err == TIDE_OK) /* Now, so that the next compaction has their space. */
         tide__replaced_gc(context);
     if (err == TIDE_ERR_NOT_LEADER)

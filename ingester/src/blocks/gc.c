@@ -121,6 +121,16 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
 
 /* ---- Unreferenced objects ---- */
 
+static void remove_object(struct tide_ingester *ingester, const struct candidates *c, size_t i)
+{
+    struct tide_diag diag = {{0}};
+
+    if (tide_objects_remove(ingester->options.objects, c->list[i].name, &diag) == TIDE_OK)
+        tide_metric_add(&swept, !c->again);
+    else
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to delete an object", "error=%s", diag.text);
+}
+
 /* Returns whether another shard may need an object that the state does not list. */
 static bool is_linked(const struct shard_state *state, const struct candidate *block,
                       struct links *links)
@@ -141,8 +151,14 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
     struct tide_pinned pinned;
     uint64_t lacks = 0;
 
-    if (tide_ingester_pin(ingester, &select, NULL, &pinned, NULL) != TIDE_OK)
+    if (tide_ingester_pin(ingester, &select, NULL, &pinned, NULL) != TIDE_OK) {
+        /* Leaders change with each move. The sweep would free these disks only after an hour. */
+        for (size_t i = 0; i < c->count; i++)
+            if (c->list[i].shard == shard && c->list[i].is_dropped &&
+                tide_objects_is_peerstore(ingester->options.objects))
+                remove_object(ingester, c, i);
         return 0;
+    }
     TIDE_ASSERT(pinned.count == 1); /* Nothing is deleted without the catalog of the shard. */
     if (c->whole)
         lacks = count_missing(ingester, shard, pinned.pins[0].state, c);
@@ -150,7 +166,6 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
         const int64_t now_ms =
             atomic_load_explicit(&pinned.pins[0].state->now_ms, memory_order_relaxed);
         const char *name = c->list[i].name;
-        struct tide_diag diag = {{0}};
 
         if (c->list[i].shard != shard || now_ms == INT64_MIN ||
             c->list[i].modified_ms >= c->before_ms ||
@@ -159,11 +174,7 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
         if (is_named(pinned.pins[0].state, name) ||
             is_linked(pinned.pins[0].state, &c->list[i], c->links))
             continue;
-        if (tide_objects_remove(ingester->options.objects, name, &diag) == TIDE_OK)
-            tide_metric_add(&swept, !c->again);
-        else
-            tide_log(TIDE_LOG_WARN, "ingester", "failed to delete an object", "error=%s",
-                     diag.text);
+        remove_object(ingester, c, i);
     }
     tide_pinned_release(&pinned);
     return lacks;

@@ -97,12 +97,26 @@ void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
     tide__state_unref(state);
 }
 
-void tide__replaced_add(struct tide_ingester *ingester, struct candidates *found)
+static void mark_dropped(struct tide_shard *shard, struct candidates *found)
 {
+    struct shard_state *state = tide__shard_state(shard);
+
+    pthread_rwlock_rdlock(&state->lock);
+    for (size_t i = 0; i < found->count; i++)
+        found->list[i].is_dropped =
+            !tide__catalog_has(&state->blocks, tide_slice_str(found->list[i].name));
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+}
+
+void tide__replaced_add(struct tide_shard *shard, struct candidates *found)
+{
+    struct tide_ingester *ingester = shard->ingester;
     struct replaced *replaced = ingester->replaced;
     const uint64_t epoch = atomic_load(&ingester->readers.epoch);
     const int64_t now_ms = tide_clock_mono_ms();
 
+    mark_dropped(shard, found);
     if (replaced != NULL) {
         pthread_mutex_lock(&replaced->lock);
         for (size_t i = 0; i < found->count; i++) {

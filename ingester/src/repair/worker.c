@@ -22,14 +22,56 @@
 
 #define LOOK_SHARE 20
 
+struct listing {
+    struct repair *repair;
+    struct files *files;
+};
+
+/* Returns whether this node is in touch with its cluster, so that its map is not hours old. */
+static bool has_current_replica(const struct repair *repair)
+{
+    bool is_current = false;
+
+    for (uint32_t i = 0; !is_current && i < repair->map->shard_count; i++) {
+        struct tide_shard *shard = tide__shard_use(repair->ingester, i);
+
+        if (shard == NULL)
+            continue;
+        is_current = tide__repair_is_current(shard);
+        tide__shard_release(shard);
+    }
+    return is_current;
+}
+
+/* Returns whether a file is a link for a split that was canceled. It has no shard that would remove
+ * it. */
+static bool is_abandoned(struct repair *repair, const char *name, uint32_t shard,
+                         int64_t modified_ms)
+{
+    struct tide_block_name target;
+    struct tide_cluster_map *newer;
+    bool is_current;
+
+    if (shard != repair->map->shard_count || repair->map->planned_split != 0 ||
+        modified_ms >= tide_clock_wall_ms() - TIDE__ORPHAN_MS ||
+        !tide_block_name_target(tide_slice_str(name), &target))
+        return false;
+    newer = tide__map_newer(repair->ingester, repair->map);
+    is_current = newer == NULL && has_current_replica(repair);
+    tide_cluster_map_free(newer);
+    return is_current;
+}
+
 static bool see_file(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
-    struct files *files = context;
+    const struct listing *listing = context;
     uint32_t shard;
 
-    (void)modified_ms;
-    return !tide_block_name_shard(name, &shard) ||
-           tide__files_add(files, tide_slice_str(name), size, shard) == TIDE_OK;
+    if (!tide_block_name_shard(name, &shard) ||
+        (is_abandoned(listing->repair, name, shard, modified_ms) &&
+         tide_objects_remove(listing->repair->folder, name, NULL) == TIDE_OK))
+        return true;
+    return tide__files_add(listing->files, tide_slice_str(name), size, shard) == TIDE_OK;
 }
 
 /* Looks at all files: some may have vanished, it may be time to read some again, and some may be
@@ -45,7 +87,8 @@ static void look(struct repair *repair)
         repair->repairs[i].compare_ms = began_ms;
     if (began_ms >= repair->compare_all_ms)
         repair->compare_all_ms = began_ms + LOOK_MS;
-    if (tide_objects_list(repair->folder, "", see_file, &files, &diag) == TIDE_OK) {
+    if (tide_objects_list(repair->folder, "", see_file, &(struct listing){repair, &files}, &diag) ==
+        TIDE_OK) {
         tide__scrub_plan(repair, &files);
         if (tide__handoff(repair, &files))
             again_ms = LOOK_SOON_MS;

@@ -53,7 +53,8 @@ static bool is_initial(const struct slot *slot, uint64_t replica)
 static enum work work_of(const struct slot *slot, bool stale, uint64_t *replica)
 {
     *replica = wanted(slot);
-    if (slot->first_state != NULL && (slot->open || !is_initial(slot, *replica)))
+    if (slot->first_state != NULL &&
+        ((slot->open && slot->held == *replica) || !is_initial(slot, *replica)))
         return WORK_FORGET;
     /* Without the first state, a replica could vote, but none might ever be able to lead. */
     if (slot->awaits_split && slot->first_state == NULL && slot->checked && slot->held == 0)
@@ -194,6 +195,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     slot->open = true;
     tide__shard_register(shard);
     tide_worker_wake(ingester->splitter); /* The replica may have applied a split already. */
+    tide_worker_wake(ingester->replicas->splits.proposer);
     tide_log(TIDE_LOG_INFO, "ingester", "opened a replica", "shard=%u replica=%u index=%llu", id,
              (uint32_t)replica, (unsigned long long)stats.applied_index);
     return TIDE_OK;

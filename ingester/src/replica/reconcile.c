@@ -55,6 +55,34 @@ static void slot_set(struct slot *slot, const struct tide_cluster_shard *shard, 
     tide__slot_note_unknown(slot);
 }
 
+/* Returns whether a split is creating the shard: for the first time, or again in a recovery. */
+static bool is_pending(const struct tide_cluster_map *map, uint32_t id)
+{
+    const struct tide_cluster_shard *shard = &map->shards[id];
+
+    return id >= tide_cluster_map_settled_count(map) ||
+           (id >= map->shard_count - map->split_count && shard->replica_count == 1 &&
+            shard->replicas[0].state == TIDE_REPLICA_INITIAL);
+}
+
+static void pending_set_locked(struct tide_ingester *ingester, const struct tide_cluster_map *map)
+{
+    uint16_t children[TIDE_SHARDS_MAX] = {0};
+
+    for (uint32_t i = map->shard_count; i-- > 0;) { /* Children come before their parents. */
+        struct slot *slot = &ingester->replicas->slots[i];
+        const uint32_t parent = map->shards[i].split.parent;
+
+        slot->is_pending = is_pending(map, i);
+        slot->awaits_split =
+            slot->is_pending && tide_cluster_shard_replica_on(
+                                    &map->shards[parent], ingester->replicas->cluster.node) != NULL;
+        if (slot->is_pending)
+            children[parent] = (uint16_t)i;
+        ingester->pending_children[i] = children[i];
+    }
+}
+
 /* Makes the slots for the first map. Sets *out to NULL if they exist already. */
 static enum tide_err slots_make(struct tide_ingester *ingester, struct slot **out)
 {
@@ -103,11 +131,10 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     }
     atomic_store(&ingester->shard_count, map->shard_count);
     atomic_store(&ingester->complete_count, map->shard_count - map->is_splitting);
-    for (uint32_t i = 0; i < map->shard_count; i++) {
-        replicas->slots[i].awaits_split = map->is_splitting && i == map->shard_count - 1;
+    pending_set_locked(ingester, map);
+    for (uint32_t i = 0; i < map->shard_count; i++)
         slot_set(&replicas->slots[i], &map->shards[i], replicas->cluster.node,
                  stale ? UINT32_MAX : map->next_replica);
-    }
     replicas->stale = stale;
     replicas->map_version = map->version;
     pthread_mutex_unlock(&replicas->lock);
@@ -190,8 +217,10 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
     if (leads && tide__shard_settings_differ(shard))
         atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
     replicas->cluster.led(replicas->cluster.context, shard->id, term, leads);
-    if (leads)
+    if (leads) {
         tide_worker_wake(replicas->reconciler);
+        tide_worker_wake(replicas->splits.proposer);
+    }
 }
 
 /* Returns whether leadership may be transferred now. If so, notes that a transfer begins. */

@@ -21,7 +21,8 @@ struct slot {
     /* For a shard that a split has created: its first state, from the replica of its parent on this
      * node. NULL: that has not been split yet, or the state is no longer needed. */
     struct shard_state *first_state;
-    bool awaits_split; /* The map says that the split is not complete. */
+    bool is_pending;   /* A split is creating the shard, and no replica is known to have begun. */
+    bool awaits_split; /* It is pending, and this node has a replica of its parent. */
     bool open;
     bool busy;                /* A worker is opening or destroying a replica. */
     struct tide_shard *dying; /* No longer used, but not destroyed yet; or NULL. */
@@ -54,6 +55,9 @@ struct splits {
     bool copied_links;
     uint64_t *copied;
     size_t copied_count, copied_capacity;
+    uint64_t planned; /* The planned split that it has seen last; 0: none. */
+    uint32_t planned_parent;
+    uint32_t failures; /* To prepare it. */
 };
 
 #define TIDE__WORKERS_MAX 16u

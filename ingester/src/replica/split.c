@@ -1,5 +1,6 @@
 /* Carries out the split that the cluster map has begun (docs/design/cluster.md). The leader of the
- * parent copies the blocks for the new shard and proposes the entry. Each replica that has applied
+ * parent links the blocks while the split is planned, and proposes the entry once the map has
+ * the new shard. Each replica that has applied
  * it builds the two new states (shard/split.c), and passes one to the opener of the new shard.
  *
  * None of this is durable. The parent takes no checkpoint until a quorum of the new shard has its
@@ -21,6 +22,10 @@
 #define POLL_MS 100
 /* Pause after a failure. Each failure is logged. */
 #define RETRY_MS 2000
+/* After so many failures to prepare a split, it is canceled. */
+#define FAILURES_MAX 5u
+/* After a cancellation, the shard is not split automatically for this long. */
+#define BACKOFF_MS 60000
 
 TIDE_HISTOGRAM_SECONDS(split_seconds, "tide_ingester_split_duration_seconds", "",
                        "Time for which a split of a shard has paused a replica.");
@@ -70,6 +75,17 @@ static enum tide_err copy_block(struct tide_ingester *ingester, const char *name
     return err;
 }
 
+/* Returns whether the split that is being prepared, if any, is no longer planned. */
+static bool is_outdated(struct replicas *replicas)
+{
+    bool outdated;
+
+    pthread_mutex_lock(&replicas->lock);
+    outdated = replicas->splits.planned != replicas->map->planned_split;
+    pthread_mutex_unlock(&replicas->lock);
+    return outdated;
+}
+
 static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *state,
                                  Store__Split *split, struct tide_diag *diag)
 {
@@ -92,7 +108,8 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
         const char *name = (const char *)names.text.ptr + at;
 
         at += strlen(name) + 1;
-        err = tide_worker_stopping(splits->proposer) || !tide__shard_proposes(shard)
+        err = tide_worker_stopping(splits->proposer) || !tide__shard_proposes(shard) ||
+                      is_outdated(shard->ingester->replicas)
                   ? TIDE_ERR_NOT_LEADER
                   : copy_block(shard->ingester, name, split, diag);
     }
@@ -100,57 +117,159 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
     return err;
 }
 
-/* Errors: TIDE_ERR_CONFLICT, the blocks have changed meanwhile; those of the store and of the log.
- */
-static enum tide_err propose(struct tide_shard *shard, Store__Split *split, struct tide_diag *diag)
+/* Links the blocks for a split, and proposes it unless it is only planned. Returns false after a
+ * failure, which is logged. Otherwise it may still have to be repeated. */
+static bool advance(struct tide_shard *shard, uint32_t child, uint64_t position, uint64_t planned)
 {
     struct shard_state *state = tide__shard_state(shard);
+    Store__Split split = STORE__SPLIT__INIT;
+    struct tide_diag diag = {{0}};
     struct tide_buf item = {0};
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
-    if (tide__shard_proposes(shard) && state->routing_epoch < split->shard) {
-        pthread_rwlock_rdlock(&shard->ingester->publish_lock);
-        err = copy_blocks(shard, state, split, diag);
-        if (err == TIDE_OK) {
-            tide__item_write(split->links ? TIDE__ITEM_SPLIT_LINKS : TIDE__ITEM_SPLIT, split,
-                             &item);
-            err = tide__shard_propose_wait(shard, &item, NULL);
+    split.shard = child;
+    split.position = position;
+    pthread_rwlock_rdlock(&shard->ingester->publish_lock);
+    err = copy_blocks(shard, state, &split, &diag);
+    if (err == TIDE_OK && planned != 0) {
+        shard->prepared_split = planned;
+    } else if (err == TIDE_OK) {
+        tide__item_write(split.links ? TIDE__ITEM_SPLIT_LINKS : TIDE__ITEM_SPLIT, &split, &item);
+        err = tide__shard_propose_wait(shard, &item, NULL);
+    }
+    pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    tide__state_unref(state);
+    if (err == TIDE_OK || err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER)
+        return true;
+    tide_log(TIDE_LOG_WARN, "ingester", "failed to split a shard; retrying", "shard=%u error=%s",
+             shard->id, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    return false;
+}
+
+/* Returns a shard like tide__shard_use(), but only if this node leads it. */
+static struct tide_shard *use_led(struct tide_ingester *ingester, uint32_t id)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, id);
+
+    if (shard == NULL || tide__shard_proposes(shard))
+        return shard;
+    tide__shard_release(shard);
+    return NULL;
+}
+
+/* Notes that the map has another planned split, or none any more. */
+static void plan_change(struct tide_ingester *ingester, uint64_t planned, uint32_t parent)
+{
+    struct splits *splits = &ingester->replicas->splits;
+    struct tide_shard *shard =
+        splits->planned == 0 ? NULL : use_led(ingester, splits->planned_parent);
+
+    if (shard != NULL) {
+        if (shard->prepared_split != splits->planned) {
+            shard->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
+            /* The control leader may have begun again before it has heard of that. */
+            if (parent == shard->id)
+                shard->failed_split = planned;
         }
-        pthread_rwlock_unlock(&shard->ingester->publish_lock);
+        tide__shard_changed(shard);
+        tide__shard_release(shard);
+    }
+    if (planned != 0) /* The links of a canceled split are removed. */
+        splits->copied_count = 0;
+    splits->planned = planned;
+    splits->planned_parent = parent;
+    splits->failures = 0;
+}
+
+/* Prepares the planned split. Returns when to go on. */
+static int64_t prepare(struct tide_ingester *ingester, uint32_t child, struct tide_split split)
+{
+    struct splits *splits = &ingester->replicas->splits;
+    struct tide_shard *shard = use_led(ingester, split.parent);
+    bool ok = true;
+
+    if (shard == NULL)
+        return TIDE_WORKER_IDLE;
+    if (shard->prepared_split != splits->planned && shard->failed_split != splits->planned)
+        ok = advance(shard, child, split.position, splits->planned);
+    if (!ok && ++splits->failures >= FAILURES_MAX) {
+        shard->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
+        shard->failed_split = splits->planned;
+    }
+    tide__shard_changed(shard);
+    tide__shard_release(shard);
+    return ok ? POLL_MS : RETRY_MS;
+}
+
+/* Returns whether the parent may drop the keys of a child: that waits for them, or exists already.
+ */
+static bool takes_over(struct replicas *replicas, uint32_t child)
+{
+    bool is_pending;
+
+    pthread_mutex_lock(&replicas->lock);
+    is_pending = replicas->slots[child].is_pending;
+    pthread_mutex_unlock(&replicas->lock);
+    return is_pending || replicas->cluster.leader(replicas->cluster.context, child) != 0;
+}
+
+/* Proposes the split that follows a routing, if this node leads the parent and that is its next
+ * one. After a recovery, this may be any split of the past. Returns when to go on. */
+static int64_t propose(struct tide_ingester *ingester, const struct tide_routing *before)
+{
+    const uint32_t child = before->shard_count;
+    const struct tide_split split = tide_routing_split(before, child);
+    struct tide_shard *shard = use_led(ingester, split.parent);
+    struct shard_state *state;
+    int64_t wait_ms = TIDE_WORKER_IDLE;
+
+    if (shard == NULL)
+        return wait_ms;
+    state = tide__shard_state(shard);
+    if (tide__state_last_child(state) < child) {
+        const bool is_due = state->routing_epoch == tide_routing_epoch(before, split.parent) &&
+                            takes_over(ingester->replicas, child);
+
+        wait_ms = !is_due || advance(shard, child, split.position, 0) ? POLL_MS : RETRY_MS;
     }
     tide__state_unref(state);
-    return err;
+    tide__shard_release(shard);
+    return wait_ms;
 }
 
 static int64_t propose_turn(void *context)
 {
     struct tide_ingester *ingester = context;
     struct replicas *replicas = ingester->replicas;
-    Store__Split split = STORE__SPLIT__INIT;
-    struct tide_diag diag = {{0}};
-    struct tide_shard *shard;
-    uint32_t parent = 0;
-    enum tide_err err;
+    struct tide_split split = {0, 0};
+    struct tide_routing before;
+    int64_t wait_ms = TIDE_WORKER_IDLE;
+    uint64_t planned = 0;
+    uint32_t count = 0;
 
     pthread_mutex_lock(&replicas->lock);
-    if (replicas->map != NULL && replicas->map->is_splitting && !replicas->stale) {
-        split.shard = replicas->map->shard_count - 1;
-        split.position = replicas->map->shards[split.shard].split.position;
-        parent = replicas->map->shards[split.shard].split.parent;
+    if (replicas->map != NULL && replicas->map->version == replicas->map_version &&
+        !replicas->stale) {
+        count = replicas->map->shard_count;
+        planned = replicas->map->planned_split;
+        split = replicas->map->planned;
     }
     pthread_mutex_unlock(&replicas->lock);
-    if (split.shard == 0)
-        return TIDE_WORKER_IDLE;
-    shard = tide__shard_use(ingester, parent);
-    if (shard == NULL)
-        return POLL_MS;
-    err = propose(shard, &split, &diag);
-    tide__shard_release(shard);
-    if (err == TIDE_OK || err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER)
-        return POLL_MS;
-    tide_log(TIDE_LOG_WARN, "ingester", "failed to split a shard; retrying", "shard=%u error=%s",
-             parent, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-    return RETRY_MS;
+    if (count == 0)
+        return wait_ms;
+    if (planned != replicas->splits.planned)
+        plan_change(ingester, planned, split.parent);
+    if (planned != 0)
+        wait_ms = prepare(ingester, count, split);
+    before = tide_ingester_routing(ingester);
+    for (before.shard_count = before.initial_count; before.shard_count < count;
+         before.shard_count++) {
+        const int64_t own_ms = propose(ingester, &before);
+
+        if (wait_ms == TIDE_WORKER_IDLE || own_ms == RETRY_MS)
+            wait_ms = own_ms;
+    }
+    return wait_ms;
 }
 
 /* ---- Each replica ---- */

@@ -32,7 +32,8 @@ static uint64_t write_rate(struct tide_shard *shard)
 }
 
 /* Returns whether this node can hold two more copies of a state. A replica that cannot would stay
- * paused at the split. file_bytes: the most that a checkpoint of it takes. */
+ * paused at the split. file_bytes: the most that a checkpoint of it takes. The files of the
+ * halves may use half of the reserve, because a full disk needs a split most. */
 static bool has_room_to_split(const struct tide_ingester *ingester, uint64_t memory_bytes,
                               uint64_t file_bytes)
 {
@@ -42,7 +43,7 @@ static bool has_room_to_split(const struct tide_ingester *ingester, uint64_t mem
     return (options->memory_room == NULL || options->memory_room() / 2 >= memory_bytes) &&
            (atomic_load_explicit(&disk->bytes, memory_order_relaxed) == 0 ||
             atomic_load_explicit(&disk->free_bytes, memory_order_relaxed) >=
-                options->disk_free_bytes_min + 2 * file_bytes);
+                options->disk_free_bytes_min / 2 + file_bytes);
 }
 
 /* Adds what the shard has in memory, and on the disk. */
@@ -106,6 +107,17 @@ static void add_load(struct tide_shard *shard, Cluster__ShardReport *out)
     tide__state_unref(state);
 }
 
+static void add_splits(struct tide_shard *shard, Cluster__ShardReport *out)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    out->routing_epoch = tide__state_last_child(state);
+    out->prepared_split = shard->prepared_split;
+    out->failed_split = shard->failed_split;
+    out->split_backoff = tide_clock_mono_ms() < shard->split_after_ms;
+    tide__state_unref(state);
+}
+
 static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_arena *arena)
 {
     struct tide_raft_group_stats stats;
@@ -127,6 +139,7 @@ static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_
     }
     tide__repair_report_shard(shard, report);
     add_sizes(shard, report);
+    add_splits(shard, report);
     return report;
 }
 

@@ -132,6 +132,10 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         if (request->replace == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the replace request has no blocks");
         return catalog->replace(catalog->context, request->shard, request->replace, diag);
+    case SHARD__REQUEST__METHOD__FORGET_BLOCK:
+        if (request->n_files != 1)
+            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the forget request must name one block");
+        return tide__block_forget(ingester, request->shard, request->files[0]->name, diag);
     case SHARD__REQUEST__METHOD__BLOCKS_STATUS:
         return handle_held(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__KV_PUT:
@@ -171,9 +175,7 @@ static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Requ
     if (shard == NULL)
         return TIDE_ERR_NOT_LEADER;
     state = tide__shard_state(shard);
-    response->routing_epoch = state->routing_epoch;
-    if (response->routing_epoch == TIDE__EPOCH_RETIRED)
-        response->routing_epoch = state->split_shard;
+    response->routing_epoch = tide__state_last_child(state);
     tide__state_unref(state);
     tide__shard_release(shard);
     return TIDE_OK;

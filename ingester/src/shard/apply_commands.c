@@ -116,6 +116,20 @@ static enum tide_err apply_digest(struct tide_shard *shard, uint64_t index)
     return TIDE_OK;
 }
 
+static void apply_forget(struct tide_shard *shard, const Store__Forget *forget,
+                         enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+
+    pthread_rwlock_wrlock(&state->lock);
+    if (!tide__catalog_remove(&state->blocks, tide_proto_slice(forget->name)))
+        *outcome = TIDE_ERR_NOT_FOUND;
+    tide__tombstones_expire(&state->blocks);
+    pthread_rwlock_unlock(&state->lock);
+    tide__catalog_note_change(shard);
+    tide__state_prune(state);
+}
+
 static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uint8_t kind,
                                    const void *message, enum tide_err *outcome)
 {
@@ -142,6 +156,9 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_SPLIT:
     case TIDE__ITEM_SPLIT_LINKS:
         return tide__apply_split(shard, message, outcome);
+    case TIDE__ITEM_FORGET:
+        apply_forget(shard, message, outcome);
+        return TIDE_OK;
     case TIDE__ITEM_PUT:
         return tide__apply_put(shard, index, message, outcome);
     default:

@@ -169,6 +169,19 @@ static void block_free(struct catalog *blocks, struct block *block)
     tide_mem_free(block);
 }
 
+bool tide__catalog_remove(struct catalog *blocks, struct tide_slice name)
+{
+    const size_t at = place_of(blocks, name);
+
+    if (!is_at(blocks, at, name))
+        return false;
+    block_free(blocks, blocks->list[at]);
+    blocks->count--;
+    memmove(&blocks->list[at], &blocks->list[at + 1],
+            (blocks->count - at) * sizeof(struct block *));
+    return true;
+}
+
 /* ---- Downsampled blocks in place of raw blocks ---- */
 
 /* Returns whether the first block has the downsampled data of the second. */

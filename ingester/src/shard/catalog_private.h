@@ -62,6 +62,8 @@ bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name);
  * tenant could have. */
 bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice tenant,
                              struct tide_slice name, uint64_t index);
+/* Removes only this block. Returns whether it was there. */
+bool tide__catalog_remove(struct catalog *blocks, struct tide_slice name);
 /* Removes a block that is being replaced, and its downsampled blocks. */
 void tide__catalog_replace(struct catalog *blocks, struct tide_slice name);
 /* Gives sink the blocks that tide__catalog_replace() would remove. */

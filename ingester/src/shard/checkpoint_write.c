@@ -164,10 +164,12 @@ static void freeze(void *context, uint64_t applied)
     struct frozen_shard *frozen = context;
     struct tide_shard *shard = frozen->shard;
     const uint32_t epoch = shard->state->routing_epoch;
+    const uint32_t pending = shard->ingester->pending_children[shard->id];
     const int64_t start_ns = tide_clock_mono_ns();
 
     /* Until a split is complete, only the log before it has the data of the new shard. */
-    if (epoch > 0 && epoch >= shard->ingester->complete_count)
+    if (epoch > 0 &&
+        (epoch >= shard->ingester->complete_count || (pending != 0 && epoch >= pending)))
         return;
     freeze_state(frozen, shard->state, shard->id, applied);
     tide_metric_observe(&freeze_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);

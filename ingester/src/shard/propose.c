@@ -48,6 +48,8 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
     case TIDE__ITEM_SPLIT:
     case TIDE__ITEM_SPLIT_LINKS:
         return &store__split__descriptor;
+    case TIDE__ITEM_FORGET:
+        return &store__forget__descriptor;
     case TIDE__ITEM_PUT:
         return &store__put__descriptor;
     default:

@@ -128,6 +128,14 @@ static inline bool tide__state_is_retired(const struct shard_state *state)
     return state->routing_epoch == TIDE__EPOCH_RETIRED;
 }
 
+/* Returns the last shard that was split from the state, also if it is retired; 0: none. */
+static inline uint32_t tide__state_last_child(const struct shard_state *state)
+{
+    const uint32_t epoch = state->routing_epoch;
+
+    return epoch == TIDE__EPOCH_RETIRED ? state->split_shard : epoch;
+}
+
 #define TIDE__CHECKPOINT_NAME_BYTES 64u
 
 /* A manifest takes 16 bytes; newer programs may write more into it. */
@@ -211,6 +219,11 @@ struct tide_shard {
     _Atomic uint64_t written_bytes; /* Of the pushes applied in this process. Relaxed. */
     struct write_rate write_rate;   /* For numbered reports alone. */
     struct catalog_positions catalog_positions; /* Likewise. */
+
+    /* For reports: the planned splits that this replica has prepared and failed to prepare, and the
+     * monotonic time before which no automatic split should begin. */
+    _Atomic uint64_t prepared_split, failed_split;
+    _Atomic int64_t split_after_ms;
 
     /* While the object store is being changed, for reports. Marks are those of the previous store.
      */
@@ -348,6 +361,8 @@ struct tide_ingester {
     _Atomic uint32_t complete_count; /* shard_count without a shard that is being split off. */
     struct tide_worker *splitter;    /* Replaces retired states. NULL without a cluster. */
     _Atomic uint32_t local_count;    /* The shards that are here. Relaxed: a hint. */
+    /* For each shard: the first of its children that is not durable yet; 0: all are. */
+    _Atomic uint16_t pending_children[TIDE_SHARDS_MAX];
     struct changes changes;
     struct replicas *replicas;   /* NULL: no cluster. */
     _Atomic int64_t next_log_ms; /* No other rejected push is logged before this time, by
@@ -608,8 +623,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_EXPIRE 0x92u             /* Expire */
 #define TIDE__ITEM_DELETE_IDS 0x93u         /* Deletion: like DELETE, with item_ids */
 #define TIDE__ITEM_SPLIT_LINKS 0x94u        /* Split, with links */
+#define TIDE__ITEM_FORGET 0x95u             /* Forget */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_SPLIT_LINKS
+#define TIDE__ITEM_LAST TIDE__ITEM_FORGET
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

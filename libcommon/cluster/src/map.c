@@ -211,6 +211,10 @@ static const char *nodes_fault(const struct tide_cluster_map *map)
 /* Returns what is wrong with the splits, or NULL. */
 static const char *splits_fault(const struct tide_cluster_map *map)
 {
+    if (map->planned_split != 0 &&
+        (map->is_splitting || map->planned.parent >= map->shard_count ||
+         map->planned.position == 0 || map->shard_count >= TIDE_SHARDS_MAX))
+        return "it plans a split that is not possible";
     if (map->split_count == 0)
         return map->is_splitting ? "it is splitting a shard, but has no split" : NULL;
     if (map->split_count >= map->shard_count)
@@ -389,6 +393,9 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.store_mark = map->store_mark;
     message.split_count = map->split_count;
     message.is_splitting = map->is_splitting;
+    message.planned_split = map->planned_split;
+    message.planned_parent = map->planned.parent;
+    message.planned_position = map->planned.position;
     message.settings = tide_proto_bytes(tide_buf_view(&map->settings));
     message.previous_store = tide_proto_bytes(tide_buf_view(&map->previous_store));
     message.previous_store_mark = map->previous_store_mark;
@@ -485,6 +492,8 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     map->store_mark = from->store_mark;
     map->split_count = from->split_count;
     map->is_splitting = from->is_splitting;
+    map->planned_split = from->planned_split;
+    map->planned = (struct tide_split){from->planned_parent, from->planned_position};
     tide_buf_slice(&map->settings, tide_proto_slice(from->settings));
     tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
     map->previous_store_mark = from->previous_store_mark;

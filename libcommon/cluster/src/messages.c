@@ -4,7 +4,8 @@
 
 #define ID_BYTES 16u
 
-_Static_assert((int)TIDE_CLUSTER_SPLIT == CLUSTER__COMMAND__WHAT__SPLIT, "the same numbers");
+_Static_assert((int)TIDE_CLUSTER_SPLIT_AGAIN == CLUSTER__COMMAND__WHAT__SPLIT_AGAIN,
+               "the same numbers");
 
 static bool is_text(const char *text, size_t room)
 {
@@ -55,7 +56,7 @@ bool tide__command_read(const Cluster__Command *message, struct tide_cluster_com
                                          .replication = message->replication,
                                          .mark = message->mark,
                                          .settings = tide_proto_slice(message->settings)};
-    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__SPLIT &&
+    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__SPLIT_AGAIN &&
            tide_settings_valid(out->settings);
 }
 

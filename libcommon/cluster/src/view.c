@@ -108,6 +108,29 @@ void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_c
                  "version=%llu", (unsigned long long)map->version);
 }
 
+/* Begins the routing again if the map lacks a split of it: it was recovered from a node that had
+ * missed the split, or restored from an older copy. Without memory, the next map does that. */
+static void undo_splits_locked(struct tide_cluster_view *view)
+{
+    const struct tide_cluster_map *map = view->map;
+    struct tide_split_table *table;
+    uint32_t same = view->routing.initial_count;
+
+    while (same < view->routing.shard_count && same < map->shard_count &&
+           tide_routing_split(&view->routing, same).parent == map->shards[same].split.parent &&
+           tide_routing_split(&view->routing, same).position == map->shards[same].split.position)
+        same++;
+    if (same == view->routing.shard_count ||
+        tide_mem_grow((void **)&view->old_splits, &view->old_splits_capacity,
+                      view->old_splits_count + 1, sizeof(struct tide_split_table *)) != TIDE_OK ||
+        tide_split_table_new(&table) != TIDE_OK)
+        return;
+    memset(&view->leaders[same], 0, (view->routing.shard_count - same) * sizeof(view->leaders[0]));
+    view->old_splits[view->old_splits_count++] = view->splits;
+    view->splits = table;
+    view->routing = (struct tide_routing){0};
+}
+
 /* Makes the pending map the current one. */
 static void publish_locked(struct tide_cluster_view *view)
 {
@@ -116,6 +139,7 @@ static void publish_locked(struct tide_cluster_view *view)
     if (before != NULL && memcmp(before->cluster_id, map->cluster_id, sizeof(map->cluster_id)) != 0)
         memset(view->leaders, 0, sizeof(view->leaders));
     view->map = map;
+    undo_splits_locked(view);
     map_unref(before);
     tide_metric_set(&map_version, (int64_t)map->version);
     view->map_is_old = false;
@@ -307,8 +331,12 @@ struct tide_routing tide_cluster_view_routing(struct tide_cluster_view *view)
             map->shard_count - (map->is_splitting && view->leaders[map->shard_count - 1].term == 0);
 
         if (count > view->routing.shard_count) {
-            view->routing = tide_cluster_map_routing(map, view->splits);
-            view->routing.shard_count = count;
+            struct tide_cluster_map routed =
+                *map; /* The table must not get a split that may be undone unnoticed. */
+
+            routed.split_count -= map->shard_count - count;
+            routed.shard_count = count;
+            view->routing = tide_cluster_map_routing(&routed, view->splits);
         }
     }
     routing = view->routing;
@@ -1171,6 +1199,9 @@ void tide_cluster_view_free(struct tide_cluster_view *view)
     map_unref(view->pending);
     map_unref(view->saved);
     tide_split_table_free(view->splits);
+    for (size_t i = 0; i < view->old_splits_count; i++)
+        tide_split_table_free(view->old_splits[i]);
+    tide_mem_free(view->old_splits);
     tide_worker_free(view->saver);
     tide_worker_free(view->worker);
     pthread_cond_destroy(&view->published);

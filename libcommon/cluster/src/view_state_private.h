@@ -93,6 +93,9 @@ struct tide_cluster_view {
     bool hook_runs;
     uint8_t pin[16];
     struct tide_diag last_error;
+    /* Tables with splits that a recovery has undone. Requests may still use them. */
+    struct tide_split_table **old_splits;
+    size_t old_splits_count, old_splits_capacity;
     struct tide_diag excluded; /* Why this process can no longer take part; "": it can. */
     char dir[PATH_BYTES];      /* "": maps are not kept. */
 };

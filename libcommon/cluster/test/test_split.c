@@ -29,7 +29,7 @@ static struct {
     Cluster__ShardReport shards[NODES_MAX][SHARDS_MAX], *lists[NODES_MAX][SHARDS_MAX];
 } c;
 
-static const struct tide_placement_options options = {8, 2, 500000};
+static const struct tide_placement_options options = {8, 2, 500000, false};
 
 static void report_shard(const struct tide_routing *routing, uint32_t number)
 {
@@ -230,7 +230,7 @@ static void place(void)
     c.map = next;
 }
 
-static void a_split_delays_all_moves_but_those_from_decommissioned_nodes(void **state)
+static void a_split_delays_all_moves_but_repair(void **state)
 {
     uint32_t node;
 
@@ -239,12 +239,41 @@ static void a_split_delays_all_moves_but_those_from_decommissioned_nodes(void **
     assert_true(step());
     node = TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[1].id) - 1;
     c.map->nodes[node].state = TIDE_NODE_DRAINING;
-    c.nodes[node].dead = true;
     place();
     assert_int_equal(c.map->shards[0].replica_count, 3);
-    c.map->nodes[node].state = TIDE_NODE_REMOVED;
+    c.nodes[node].dead = true;
     place();
     assert_int_equal(c.map->shards[0].replica_count, 4);
+}
+
+static void a_planned_split_is_committed_or_canceled(void **state)
+{
+    enum { PREPARED, FAILED, NODE_DEAD, REPAIRED, OUTCOMES };
+
+    (void)state;
+    for (int outcome = 0; outcome < OUTCOMES; outcome++) {
+        Cluster__ShardReport *leader;
+
+        begin(3, 100000, 0);
+        c.map->format.level = TIDE_FORMAT_0_2;
+        leader = &c.shards[TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[0].id) - 1][0];
+        leader->split_backoff = true;
+        assert_false(step());
+        leader->split_backoff = false;
+        assert_true(step());
+        assert_true(tide_cluster_map_is_splitting(c.map, 0));
+        leader->prepared_split = leader->failed_split = c.map->planned_split - 1;
+        assert_false(step());
+
+        leader->prepared_split += outcome != FAILED;
+        leader->failed_split += outcome == FAILED;
+        c.nodes[1].dead = outcome == NODE_DEAD;
+        if (outcome == REPAIRED)
+            c.map->shards[0].replicas[2].state = TIDE_REPLICA_JOINING;
+        assert_true(step());
+        assert_int_equal(c.map->planned_split, 0);
+        assert_int_equal(c.map->shard_count, outcome == PREPARED ? 2 : 1);
+    }
 }
 
 /* A voter that restarts without a log is replaced, and would not build the shard again. */
@@ -275,7 +304,8 @@ int main(void)
         cmocka_unit_test(shards_follow_their_blocks),
         cmocka_unit_test(a_split_halves_what_caused_it),
         cmocka_unit_test(a_split_ends_when_the_new_shard_has_a_leader),
-        cmocka_unit_test(a_split_delays_all_moves_but_those_from_decommissioned_nodes),
+        cmocka_unit_test(a_split_delays_all_moves_but_repair),
+        cmocka_unit_test(a_planned_split_is_committed_or_canceled),
         cmocka_unit_test(a_new_replica_is_no_voter_before_its_log_is_durable),
         cmocka_unit_test(only_a_healthy_shard_is_split)};
 

@@ -130,7 +130,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, under_replicated, "replicas with missing blocks");
     problem_add(&problems, unchecked, "replicas that have not checked their blocks");
     problem_add(&problems, moving, "shards being moved");
-    problem_add(&problems, map->is_splitting, "shards being split");
+    problem_add(&problems, map->is_splitting || map->planned_split != 0, "shards being split");
     problem_add(&problems, misled, "shards not led by their preferred leader");
     problem_add(&problems, draining, "draining nodes");
     tide_diag_set(diag, "%s", problems.text);

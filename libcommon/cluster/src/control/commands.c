@@ -136,6 +136,63 @@ static enum tide_err lead(struct tide_cluster_map *map, const struct tide_cluste
     return TIDE_OK;
 }
 
+static enum tide_err cancel_split(struct tide_cluster_map *map, uint32_t shard, bool *changed,
+                                  struct tide_diag *diag)
+{
+    if (shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", shard);
+    if (!tide_cluster_map_is_splitting(map, shard))
+        return TIDE_OK; /* The same command may have come twice. */
+    if (map->is_splitting)
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "the split of shard %u can no longer be canceled: the new shard may have taken writes",
+            shard);
+    map->planned_split = 0;
+    *changed = true;
+    return TIDE_OK;
+}
+
+static enum tide_err split_again(struct tide_cluster_map *map,
+                                 const struct tide_cluster_command *command, bool *changed,
+                                 struct tide_diag *diag)
+{
+    struct tide_cluster_shard *shard;
+    uint32_t voters = 0;
+
+    if (command->shard >= map->shard_count || command->shard < map->shard_count - map->split_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no split has created shard %u",
+                             command->shard);
+    shard = &map->shards[command->shard];
+    if (shard->replica_count == 1 && TIDE_RAFT_NODE_OF(shard->replicas[0].id) == command->node)
+        return TIDE_OK; /* The same command came twice. */
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const struct tide_cluster_node *node =
+            node_in(map, TIDE_RAFT_NODE_OF(shard->replicas[i].id));
+
+        voters += shard->replicas[i].state == TIDE_REPLICA_VOTER && node != NULL &&
+                  node->state != TIDE_NODE_REMOVED;
+    }
+    if (2 * voters > shard->replica_count)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "shard %u has not lost its quorum",
+                             command->shard);
+    if (tide_cluster_shard_replica_on(&map->shards[shard->split.parent], command->node) == NULL ||
+        map->next_replica == UINT32_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "node %u has no replica of the parent of shard %u", command->node,
+                             command->shard);
+    *shard = (struct tide_cluster_shard){.copyset = shard->copyset,
+                                         .replica_count = 1,
+                                         .initial_count = 1,
+                                         .split = shard->split,
+                                         .unknown_fields = shard->unknown_fields};
+    shard->initial[0] = TIDE_RAFT_REPLICA(command->node, map->next_replica++);
+    shard->replicas[0] =
+        (struct tide_cluster_replica){.id = shard->initial[0], .state = TIDE_REPLICA_INITIAL};
+    *changed = true;
+    return TIDE_OK;
+}
+
 /* Sets the mark of the object store. The first one counts, and later ones change nothing. */
 static enum tide_err mark(struct tide_cluster_map *map, const struct tide_cluster_command *command,
                           bool *changed, struct tide_diag *diag)
@@ -216,6 +273,12 @@ enum tide_err tide__command_apply(const struct tide_cluster_map *map,
         break;
     case TIDE_CLUSTER_LEAD:
         err = lead(next, command, &changed, diag);
+        break;
+    case TIDE_CLUSTER_CANCEL_SPLIT:
+        err = cancel_split(next, command->shard, &changed, diag);
+        break;
+    case TIDE_CLUSTER_SPLIT_AGAIN:
+        err = split_again(next, command, &changed, diag);
         break;
     case TIDE_CLUSTER_MARK:
         err = mark(next, command, &changed, diag);

@@ -170,6 +170,7 @@ struct tide_control {
     int64_t reconciled_ms;   /* When its last turn was; 0: there was none. */
     int64_t step_at_ms;      /* When it next checks whether replicas should move. */
     uint64_t stable_hash;    /* Hash of what it saw when nothing was to be done. */
+    int64_t split_ms;        /* When a split last began, advanced or ended; 0: never. */
     int64_t stable_until_ms; /* Until then it does not check again unless that hash changes. */
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. It is not held in calls of the

@@ -25,6 +25,10 @@
 #define PAUSE_MS 8000
 /* How often a request is tried. Another leader may have changed the map in the meantime. */
 #define TRIES 5
+/* Splits come in series, and each move between two of them would have the blocks rewritten. So
+ * balancing waits this long for the next step of a split, and for the next split. */
+#define SPLIT_STEP_MS 10000
+#define SPLIT_GAP_MS 2000
 
 TIDE_COUNTER(steps_total, "tide_cluster_map_changes_total", "source=\"placement\"",
              "Changes of the cluster map made by this node, by source.");
@@ -48,7 +52,8 @@ static enum tide_err split(struct tide_control *control, const struct tide_clust
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
     enum tide_err err;
 
-    if (tide_cluster_map_child(map, command->shard, command->shard_count) != 0)
+    if (tide_cluster_map_child(map, command->shard, command->shard_count) != 0 ||
+        (map->planned_split != 0 && map->planned.parent == command->shard))
         return TIDE_OK; /* The same command came twice. */
     (void)tide__reports_known(control, map, known, kept, ms_ago);
     err = tide_placement_split(map, known, map->node_count, command->shard, out, diag);
@@ -235,6 +240,7 @@ static int64_t step(struct tide_control *control)
     const uint64_t term = tide__group0_term(control->group0);
     struct tide_cluster_map *map = tide__group0_map(control->group0), *next = NULL;
     enum tide_err err;
+    struct tide_placement_options options = control->placement;
     int64_t wait_ms = STEP_MS;
     uint64_t seen;
     bool is_known, is_stable;
@@ -254,8 +260,14 @@ static int64_t step(struct tide_control *control)
     if (is_known && !is_stable && err == TIDE_OK && next == NULL) {
         count(map, known);
         err = tide_placement_split_step(map, known, map->node_count, &control->placement, &next);
+        if (next != NULL)
+            control->split_ms = tide_clock_mono_ms();
+        options.defers_balancing =
+            control->split_ms != 0 &&
+            tide_clock_mono_ms() - control->split_ms <
+                (map->is_splitting || map->planned_split != 0 ? SPLIT_STEP_MS : SPLIT_GAP_MS);
         if (err == TIDE_OK && next == NULL)
-            err = tide_placement_step(map, known, map->node_count, &control->placement, &next);
+            err = tide_placement_step(map, known, map->node_count, &options, &next);
         if (err == TIDE_OK && next == NULL)
             err = tide__format_decide(control, map, &next);
         if (err == TIDE_OK && next == NULL)
@@ -269,6 +281,11 @@ static int64_t step(struct tide_control *control)
     if (err == TIDE_OK && next != NULL) {
         tide_metric_add(&steps_total, 1);
         tide__format_decided(control, map, next);
+        if (map->planned_split != 0 && next->planned_split == 0 && !next->is_splitting)
+            tide_log(TIDE_LOG_WARN, "cluster",
+                     "canceled a split: its leader could not link the blocks, or a replica is not "
+                     "healthy",
+                     "shard=%u", map->planned.parent);
         if (map->is_splitting && !next->is_splitting)
             tide_log(TIDE_LOG_INFO, "cluster", "split a shard", "shard=%u new_shard=%u",
                      next->shards[next->shard_count - 1].split.parent, next->shard_count - 1);

@@ -3,7 +3,8 @@
  * shard.
  *
  * Of the replicas that are left, the one with the most advanced log is chosen (tide/raft/node.h).
- * It goes on as the only member of its group, and the cluster map brings it new ones. */
+ * It goes on as the only member of its group, and the cluster map brings it new ones. If it has
+ * missed a split, it repeats that, and so also recovers a new shard of which nothing is left. */
 #include "control_private.h"
 
 #include "tide/base/clock.h"
@@ -33,6 +34,24 @@ static enum tide_err find_end(const struct tide_control *control, uint32_t group
     return err == TIDE_ERR_NOT_FOUND
                ? err
                : tide_diag_err(diag, TIDE_ERR_BUSY, "it has not opened its replica yet");
+}
+
+static enum tide_err add_epoch(const struct tide_control *control, uint32_t shard,
+                               Cluster__LogEnd *out)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Cluster__Report report = CLUSTER__REPORT__INIT;
+    const enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY : control->report(control->context, arena, &report);
+    const Cluster__ShardReport *own =
+        err == TIDE_OK ? tide_report_find_shard(&report, shard) : NULL;
+
+    if (own != NULL) {
+        out->routing_epoch = own->routing_epoch;
+        out->map_version = report.map_version;
+    }
+    tide_arena_free(arena);
+    return err == TIDE_OK && own == NULL ? TIDE_ERR_BUSY : err;
 }
 
 static enum tide_err answer(const struct tide_control *control,
@@ -67,8 +86,10 @@ static enum tide_err answer(const struct tide_control *control,
     for (uint32_t i = 0; i < end.members.count; i++)
         if (end.members.list[i].role == TIDE_RAFT_VOTER)
             voters[message.n_voters++] = end.members.list[i].replica;
+    if (request->wants_epoch)
+        err = add_epoch(control, request->shard, &message);
     tide_proto_write(&message, response);
-    return tide_buf_ok(response);
+    return err == TIDE_OK ? tide_buf_ok(response) : err;
 }
 
 void tide__recover_handle(struct tide_control *control, struct tide__job *job)
@@ -83,8 +104,15 @@ void tide__recover_handle(struct tide_control *control, struct tide__job *job)
 
 /* ---- Sending requests ---- */
 
+/* What a replica knows of splits. */
+struct epoch {
+    uint32_t routing_epoch;
+    uint64_t map_version; /* 0: its node is too old to say, and to repeat a split. */
+};
+
+/* out and epoch may be NULL. */
 static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverRequest *request,
-                         struct tide_raft_log_end *out, struct tide_diag *diag)
+                         struct tide_raft_log_end *out, struct epoch *epoch, struct tide_diag *diag)
 {
     struct tide_rpc_channel *channel = tide_cluster_view_channel(view, request->node);
     struct tide_buf bytes = {0}, response = {0};
@@ -99,10 +127,12 @@ static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverR
     if (err == TIDE_OK)
         err = tide_rpc_call_wait(channel, TIDE__CLUSTER_RECOVER, &bytes, REQUEST_TIMEOUT_MS,
                                  &response, diag);
-    if (err == TIDE_OK && out != NULL)
+    if (err == TIDE_OK)
         end = tide_proto_read_new(&cluster__log_end__descriptor, tide_buf_view(&response), &arena,
                                   &err);
-    if (end != NULL) {
+    if (end != NULL && epoch != NULL)
+        *epoch = (struct epoch){end->routing_epoch, end->map_version};
+    if (end != NULL && out != NULL) {
         *out = (struct tide_raft_log_end){
             end->replica, end->last_term, end->last_index, end->leader, {.count = 0}};
         for (size_t i = 0; i < end->n_voters && i < TIDE_RAFT_MEMBERS_MAX; i++)
@@ -123,7 +153,18 @@ static enum tide_err ask_end(struct tide_cluster_view *view, uint32_t node, uint
     cluster__recover_request__init(&request);
     request.node = node;
     request.shard = shard;
-    return ask(view, &request, out, diag);
+    return ask(view, &request, out, NULL, diag);
+}
+
+static enum tide_err ask_epoch(struct tide_cluster_view *view, uint32_t node, uint32_t shard,
+                               struct epoch *out, struct tide_diag *diag)
+{
+    Cluster__RecoverRequest request = CLUSTER__RECOVER_REQUEST__INIT;
+
+    request.node = node;
+    request.shard = shard;
+    request.wants_epoch = true;
+    return ask(view, &request, NULL, out, diag);
 }
 
 /* Returns whether the node itself has responded, also with a refusal. INVALID comes from another
@@ -144,6 +185,10 @@ struct planner {
     uint32_t silent[TIDE_CLUSTER_NODES_MAX]; /* They do not respond, but may come back. */
     uint32_t silent_count;
     int64_t until_ms; /* tide_clock_mono_ms() until which replicas may be opened. */
+    /* For each shard so far: the node with its best replica, or 0, and whether that is yet to be
+     * split off. */
+    uint32_t best_nodes[TIDE_SHARDS_MAX];
+    bool splits_again[TIDE_SHARDS_MAX];
     struct tide_recovery *out;
 };
 
@@ -209,19 +254,54 @@ static enum tide_err await_end(const struct planner *planner, uint32_t node, uin
     }
 }
 
+/* Gets the node whose replica of the parent still has the data of a shard; 0: there is none. */
+static enum tide_err find_unsplit(const struct planner *planner, uint32_t shard, uint32_t *node,
+                                  struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = planner->map;
+    struct epoch epoch = {0, 0};
+    uint32_t parent;
+    enum tide_err err;
+
+    *node = 0;
+    if (shard >= map->shard_count || shard < map->shard_count - map->split_count)
+        return TIDE_OK;
+    parent = map->shards[shard].split.parent;
+    *node = planner->best_nodes[parent];
+    if (*node == 0 || planner->splits_again[parent])
+        return TIDE_OK;
+    err = ask_epoch(planner->view, *node, parent, &epoch, diag);
+    if (epoch.map_version == 0 || epoch.routing_epoch >= shard)
+        *node = 0;
+    return err;
+}
+
 /* Handles a shard of which no replica was found. One that is being split off is still in the log of
  * its parent, which is on the same nodes. */
-static void plan_missing(struct planner *planner, uint32_t shard,
-                         const struct tide_cluster_shard *replicas)
+static enum tide_err plan_missing(struct planner *planner, uint32_t shard,
+                                  const struct tide_cluster_shard *replicas, struct tide_diag *diag)
 {
-    uint32_t left = 0;
+    const bool is_splitting = shard == tide_cluster_map_settled_count(planner->map);
+    struct tide_recovery *out = planner->out;
+    uint32_t left = 0, node = 0;
+    enum tide_err err;
 
     for (uint32_t i = 0; i < replicas->replica_count; i++)
         left += !is_lost(planner, TIDE_RAFT_NODE_OF(replicas->replicas[i].id));
-    if (left == 0 || shard != tide_cluster_map_settled_count(planner->map))
-        planner->out->gone++;
-    else if (2 * left <= replicas->replica_count)
-        planner->out->splitting = shard;
+    if (is_splitting && 2 * left > replicas->replica_count)
+        return TIDE_OK;
+    err = find_unsplit(planner, shard, &node, diag);
+    if (node != 0) {
+        planner->best_nodes[shard] = node;
+        planner->splits_again[shard] = true;
+        out->steps[out->count++] =
+            (struct tide_recovery_step){.shard = shard, .node = node, .splits_again = true};
+    } else if (is_splitting && left > 0) {
+        out->splitting = shard;
+    } else {
+        out->gone++;
+    }
+    return err;
 }
 
 static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
@@ -254,8 +334,10 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
         if (silent == node && !is_silent(planner, node))
             planner->silent[planner->silent_count++] = node;
         if (err == TIDE_OK && end.last_index > 0 && (best.node == 0 || is_better(&end, &best.end)))
-            best = (struct tide_recovery_step){shard, node, end};
+            best = (struct tide_recovery_step){shard, node, end, false};
     }
+    if (shard != TIDE_CLUSTER_CONTROL)
+        planner->best_nodes[shard] = best.node;
     if (best.node != 0 && has_majority(planner, &best.end.members, without, without_count))
         return TIDE_OK;
     if (silent != 0)
@@ -269,9 +351,8 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
                              "again, and check its log if this persists",
                              unsure, address_of(planner, unsure), why.text);
     if (best.node == 0)
-        plan_missing(planner, shard, replicas);
-    else
-        planner->out->steps[planner->out->count++] = best;
+        return plan_missing(planner, shard, replicas, diag);
+    planner->out->steps[planner->out->count++] = best;
     return TIDE_OK;
 }
 
@@ -324,6 +405,48 @@ void tide_recovery_deinit(struct tide_recovery *recovery)
     recovery->steps = NULL;
 }
 
+/* Returns whether the node follows a map from this version on. */
+static bool follows_map(struct tide_cluster_view *view, uint32_t node,
+                        const struct tide_cluster_map *map, uint32_t shard)
+{
+    struct epoch epoch = {0, 0};
+
+    /* Only an open replica responds, and the parent may be split off again, too. */
+    while (epoch.map_version == 0 && shard < map->shard_count &&
+           shard >= map->shard_count - map->split_count) {
+        shard = map->shards[shard].split.parent;
+        (void)ask_epoch(view, node, shard, &epoch, NULL);
+    }
+    return epoch.map_version >= map->version;
+}
+
+enum tide_err tide_recovery_split_again(struct tide_cluster_view *view,
+                                        const struct tide_recovery_step *step, int64_t timeout_ms,
+                                        struct tide_diag *diag)
+{
+    const struct tide_cluster_command command = {
+        .what = TIDE_CLUSTER_SPLIT_AGAIN, .shard = step->shard, .node = step->node};
+    const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
+    struct tide_cluster_status status = {0};
+    enum tide_err err = tide_cluster_command(view, &command, timeout_ms, diag);
+
+    if (err == TIDE_OK)
+        err = tide_cluster_status(view, timeout_ms, &status, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (status.known->control_leader == 0) /* Its map may be older than the command. */
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no control leader: try again");
+    while (err == TIDE_OK && !follows_map(view, step->node, status.map, step->shard)) {
+        if (tide_clock_mono_ms() >= until_ms)
+            err = tide_diag_err(diag, TIDE_ERR_TIMEOUT,
+                                "node %u has not received the new cluster map: try again",
+                                step->node);
+        tide_clock_sleep_ms(POLL_MS);
+    }
+    tide_cluster_status_deinit(&status);
+    return err;
+}
+
 /* Has the replica go on alone from this end of its log. */
 static enum tide_err force_new_group(struct tide_cluster_view *view,
                                      const struct tide_recovery_step *step,
@@ -340,7 +463,7 @@ static enum tide_err force_new_group(struct tide_cluster_view *view,
     request.node = step->node;
     request.shard = step->shard;
     request.alone = &alone;
-    return ask(view, &request, NULL, diag);
+    return ask(view, &request, NULL, NULL, diag);
 }
 
 enum tide_err tide_recovery_run(struct tide_cluster_view *view,
@@ -348,6 +471,7 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                 struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
+    bool is_new_group = step->splits_again;
     struct tide_diag why = {""};
 
     /* The replica may still take a lost one for its leader, and store its last entries. */
@@ -357,11 +481,15 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
         const bool is_alone =
             err == TIDE_OK && end.members.count == 1 && end.members.list[0].replica == end.replica;
 
-        if (is_alone && end.leader == end.replica)
+        /* The new group may have got further members already. */
+        if (err == TIDE_OK &&
+            (is_new_group ? end.leader != 0 : is_alone && end.leader == end.replica))
             return TIDE_OK;
-        if (err == TIDE_OK && !is_alone && end.leader == 0 && !is_better(&step->end, &end)) {
+        if (err == TIDE_OK && !is_new_group && !is_alone && end.leader == 0 &&
+            !is_better(&step->end, &end)) {
             why.text[0] = '\0';
             err = force_new_group(view, step, &end, &why);
+            is_new_group = err == TIDE_OK;
             if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_FORBIDDEN)
                 return tide_diag_err(diag, err, "node %u: %s", step->node, why.text);
         }

@@ -89,18 +89,34 @@ static void begin_move(struct tide__placement *p, uint32_t number, uint64_t with
 
 /* ---- Reasons ---- */
 
-/* Returns a replica of the shard on a node that is gone, 0 if there is none. A split needs the
- * replicas with which it began, so meanwhile only nodes count that cannot come back. */
+/* Returns whether a split is under way, and only this replica can still create the new shard. */
+static bool is_needed_for_split(const struct tide_cluster_map *map, uint32_t number,
+                                uint64_t replica)
+{
+    const struct tide_cluster_shard *child = &map->shards[map->shard_count - 1];
+
+    if (!map->is_splitting || child->split.parent != number)
+        return false;
+    for (uint32_t i = 0; i < child->replica_count; i++) {
+        const struct tide_cluster_replica *other = tide_cluster_shard_replica_on(
+            &map->shards[number], TIDE_RAFT_NODE_OF(child->replicas[i].id));
+
+        if (other != NULL && other->id != replica)
+            return false;
+    }
+    return true;
+}
+
+/* Returns a replica of the shard on a node that is gone, 0 if there is none. */
 static uint64_t on_gone_node(const struct tide__placement *p, uint32_t number)
 {
     const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
-    const bool is_splitting = tide_cluster_map_is_splitting(p->map, number);
 
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         uint32_t node = tide__placement_node_of(p->map, shard->replicas[i].id);
 
         if (node == UINT32_MAX || p->map->nodes[node].state == TIDE_NODE_REMOVED ||
-            (p->nodes[node].gone && !is_splitting))
+            (p->nodes[node].gone && !is_needed_for_split(p->map, number, shard->replicas[i].id)))
             return shard->replicas[i].id;
     }
     return 0;
@@ -353,6 +369,8 @@ void tide__placement_moves(struct tide__placement *p)
     for (uint32_t n = 0; n < p->map->node_count && p->moving < p->options.moves_max; n++)
         if (tide__placement_find_shedding_move(p, n, &number, &replica, &to))
             begin_move(p, number, replica, to);
+    if (p->options.defers_balancing)
+        return;
     for (uint32_t s = 0; s < p->map->shard_count && p->moving < p->options.moves_max; s++)
         gather(p, s, 2);
     while (p->moving < p->options.moves_max &&

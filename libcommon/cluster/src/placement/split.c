@@ -59,7 +59,7 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
     const struct tide_cluster_shard *shard = &map->shards[number];
     const Cluster__ShardReport *leader = leader_of(reports, number);
 
-    if (map->is_splitting)
+    if (map->is_splitting || map->planned_split != 0)
         return "another split is under way";
     if (map->previous_store_mark != 0)
         return "the object store is being changed";
@@ -82,7 +82,10 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
             return "one of its nodes is unhealthy";
         if (own->too_large_to_split)
             return "one of its nodes lacks the memory or disk space for two more copies of it";
-        if (own->blocks_under_replicated > 0 || node->blocks_missing > 0)
+        /* Since links, a block that is lost for good holds up no split. */
+        if (map->format.level >= TIDE_FORMAT_0_2
+                ? own->blocks != CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE
+                : own->blocks_under_replicated > 0 || node->blocks_missing > 0)
             return "blocks are missing on one of its nodes";
         /* An older report may describe the shard before its last split. */
         if (own == leader && node->map_version != map->version)
@@ -151,7 +154,58 @@ static enum tide_err split_begin(const struct reports *reports, struct tide_spli
         err = tide__cluster_map_copy_room(map, 0, 1, out);
     if (err != TIDE_OK)
         return err;
-    child_init(*out, split);
+    (*out)->version++;
+    if (map->format.level >= TIDE_FORMAT_0_2) {
+        (*out)->planned_split = (*out)->version;
+        (*out)->planned = split;
+    } else {
+        child_init(*out, split);
+    }
+    return TIDE_OK;
+}
+
+/* Returns whether the planned split has failed, or is in the way of something more urgent. */
+static bool must_cancel(const struct reports *reports)
+{
+    const struct tide_cluster_map *map = reports->map;
+    const struct tide_cluster_shard *shard = &map->shards[map->planned.parent];
+
+    for (uint32_t i = 0; i < reports->count; i++)
+        if (reports->nodes[i].dead &&
+            tide_cluster_shard_replica_on(shard, reports->nodes[i].id) != NULL)
+            return true;
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const struct tide_cluster_replica *replica = &shard->replicas[i];
+        const struct tide_cluster_node *node =
+            tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica->id));
+        const Cluster__ShardReport *own =
+            tide_report_find_shard(report_of(reports, replica->id), map->planned.parent);
+
+        if (replica->state != TIDE_REPLICA_VOTER || node == NULL ||
+            node->state == TIDE_NODE_REMOVED ||
+            (own != NULL && (own->failed_split == map->planned_split || own->too_large_to_split)))
+            return true;
+    }
+    return map->previous_store_mark != 0 ||
+           map->next_replica > UINT32_MAX - TIDE_CLUSTER_REPLICAS_MAX;
+}
+
+/* Commits the planned split once its leader has prepared it, or cancels it. */
+static enum tide_err planned_step(const struct reports *reports, struct tide_cluster_map **out)
+{
+    const struct tide_cluster_map *map = reports->map;
+    const Cluster__ShardReport *leader = leader_of(reports, map->planned.parent);
+    const bool cancels = must_cancel(reports);
+    enum tide_err err;
+
+    if (!cancels && (leader == NULL || leader->prepared_split != map->planned_split))
+        return TIDE_OK;
+    err = tide__cluster_map_copy_room(map, 0, 1, out);
+    if (err != TIDE_OK)
+        return err;
+    if (!cancels)
+        child_init(*out, map->planned);
+    (*out)->planned_split = 0;
     (*out)->version++;
     return TIDE_OK;
 }
@@ -295,7 +349,7 @@ static struct tide_split largest(const struct reports *reports, struct threshold
     for (uint32_t s = 0; s < reports->map->shard_count; s++) {
         const Cluster__ShardReport *leader = leader_of(reports, s);
 
-        if (leader == NULL)
+        if (leader == NULL || leader->split_backoff)
             continue;
         consider(reports, thresholds, leader, &best);
     }
@@ -312,7 +366,9 @@ enum tide_err tide_placement_split_step(const struct tide_cluster_map *map,
     enum tide_err err = TIDE_OK;
 
     *out = NULL;
-    if (map->is_splitting && leader_of(&reports, map->shard_count - 1) != NULL) {
+    if (map->planned_split != 0) {
+        err = planned_step(&reports, out);
+    } else if (map->is_splitting && leader_of(&reports, map->shard_count - 1) != NULL) {
         /* It has committed an entry, so a quorum has its first state on disk. */
         err = tide_cluster_map_copy(map, out);
         if (err == TIDE_OK) {

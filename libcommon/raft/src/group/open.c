@@ -229,7 +229,12 @@ static enum tide_err open_all(struct tide__group *group, const struct tide__stor
         return err;
     if (term > 0 && tide__patch_enabled(group, TIDE__PATCH_SINGLE) &&
         stored_members(stored, &members) && only_we_vote(group, &members)) {
-        term++;
+        /* A group that a recovery creates again must have higher terms than the lost one. */
+        const uint64_t clock = stored->is_new && group->hooks.wall_ms != NULL
+                                   ? group->hooks.wall_ms(group->hooks.context)
+                                   : 0;
+
+        term = clock > term ? clock : term + 1;
         vote = group->raft.id;
     }
     if (term != given->term) {

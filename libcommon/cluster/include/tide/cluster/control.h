@@ -33,11 +33,13 @@ enum tide_cluster_command_type {
                                   set. */
     TIDE_CLUSTER_MOVE,         /* Moves the replica of shard from node to to_node. */
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
-    TIDE_CLUSTER_SET,  /* Changes settings and replication. With force it also forgets which object
-                          store is in use, and the previous one, and abandons the blocks in them. */
-    TIDE_CLUSTER_MARK, /* Records the identity of the object store, unless the map has one. */
-    TIDE_CLUSTER_SPLIT /* Splits shard, unless that was done since the map had shard_count shards.
-                        */
+    TIDE_CLUSTER_SET,   /* Changes settings and replication. With force it also forgets which object
+                           store is in use, and the previous one, and abandons the blocks in them. */
+    TIDE_CLUSTER_MARK,  /* Records the identity of the object store, unless the map has one. */
+    TIDE_CLUSTER_SPLIT, /* Splits shard, unless that was done since the map had shard_count shards.
+                         */
+    TIDE_CLUSTER_CANCEL_SPLIT, /* Cancels the split of shard while it is being prepared. */
+    TIDE_CLUSTER_SPLIT_AGAIN   /* Replaces all replicas of shard by one on node. For a recovery. */
 };
 struct tide_cluster_command {
     enum tide_cluster_command_type what;
@@ -76,7 +78,7 @@ struct tide_control_options {
     /* Fills the report of this node with memory of arena. Called twice a second on a thread of
      * control, with `number` set. If `shards_unchanged_since` is set and no shard has changed since
      * the call with that number, it may leave out the shards; otherwise it sets
-     * `shards_unchanged_since` to 0. */
+     * `shards_unchanged_since` to 0. A recovery calls it on another thread, without `number`. */
     enum tide_err (*report)(void *context, struct tide_arena *arena, Cluster__Report *out);
     void *context;
 };
@@ -149,6 +151,9 @@ struct tide_recovery_step {
     uint32_t shard; /* TIDE_CLUSTER_CONTROL: group 0. */
     uint32_t node;
     struct tide_raft_log_end end;
+    /* No replica is left, and `end` is not set. The replica of its parent on the node has missed
+     * the split, and still has the data. */
+    bool splits_again;
 };
 struct tide_recovery {
     struct tide_recovery_step *steps; /* Group 0 comes first. */
@@ -167,6 +172,13 @@ TIDE_CHECK_RESULT enum tide_err tide_recovery_plan(struct tide_cluster_view *vie
                                                    struct tide_recovery *out,
                                                    struct tide_diag *diag);
 void tide_recovery_deinit(struct tide_recovery *recovery);
+/* Prepares a step with `splits_again`, and waits until its node knows that. Call it before the step
+ * of the parent is run, which would otherwise drop the data. Errors with diag: those of
+ * tide_cluster_command(); TIDE_ERR_TIMEOUT. It may be repeated. */
+TIDE_CHECK_RESULT enum tide_err tide_recovery_split_again(struct tide_cluster_view *view,
+                                                          const struct tide_recovery_step *step,
+                                                          int64_t timeout_ms,
+                                                          struct tide_diag *diag);
 /* Carries out a step, and waits until the replica leads. If lost members come back afterwards, they
  * could elect another leader: decommission them before, or after the step of group 0. Errors with
  * diag: TIDE_ERR_TIMEOUT, the replica does not lead yet; TIDE_ERR_UNSUPPORTED, its node has an

@@ -103,6 +103,10 @@ struct tide_cluster_map {
     /* The last shard is being split from its parent, which may still own its range. It is routed to
      * once it has had a leader. */
     bool is_splitting;
+    /* A split that is being prepared, and can still be canceled. Its new shard will be shard_count.
+     */
+    uint64_t planned_split; /* The version of the map that began it; 0: there is none. */
+    struct tide_split planned;
     struct tide_cluster_shard *shards;
     struct tide_cluster_shard control; /* Group 0 itself. */
     const void *unknown_fields;
@@ -122,11 +126,12 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
 TIDE_CHECK_RESULT enum tide_err tide_cluster_map_decode(struct tide_slice bytes,
                                                         struct tide_cluster_map **out,
                                                         struct tide_diag *diag);
-/* Returns whether a shard is being split, or is the new half. Its replicas must stay where they
- * are.
- */
+/* Returns whether a shard is being split, or is the new half. Only repair may move its
+ * replicas. */
 static inline bool tide_cluster_map_is_splitting(const struct tide_cluster_map *map, uint32_t shard)
 {
+    if (map->planned_split != 0)
+        return shard == map->planned.parent;
     return map->is_splitting && (shard == map->shard_count - 1 ||
                                  shard == map->shards[map->shard_count - 1].split.parent);
 }

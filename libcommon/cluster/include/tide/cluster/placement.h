@@ -31,6 +31,7 @@ struct tide_placement_options {
     uint32_t node_moves_max; /* How many replicas may join on one node at a time. */
     uint32_t
         split_series; /* A shard with more series is split. 0: no shard is split automatically. */
+    bool defers_balancing; /* No move begins that only evens the load. */
 };
 
 /* The state of a node, as the control leader knows it. */

@@ -1,0 +1,169 @@
+"""A split stores no block twice, moves only its keys, can be canceled, and is not held up by a lost block."""
+import contextlib
+import glob
+import os
+import subprocess
+import tempfile
+import time
+import unittest
+
+import backups
+import logs
+import traces
+from cluster import ONLY_LOAD_OF_TEST, Cluster
+from tidemark import PROGRAM, histogram, v1_series
+from traces import MS, Span
+from waiting import answered, eventually, wait_until
+
+NOW_S = int(time.time())
+OLD_MS = (NOW_S - 3600) * 1000
+COUNT = 60
+
+
+def names(store):
+    return {os.path.relpath(path, store) for path in glob.glob(store + "/*/*/*.block")}
+
+
+class SharedBlocks(unittest.TestCase):
+    def start(self, more="", tenants=("t",)):
+        """Starts a cluster in which each tenant has a block of each signal."""
+        self.cluster = self.enterContext(
+            Cluster(distributors=1, queriers=1, more=ONLY_LOAD_OF_TEST + "span_metrics: {interval: 0s}\n" + more)
+        )
+        self.querier, self.tenants, node = self.cluster.queriers[0], tenants, self.cluster.distributors[0]
+        samples = b"".join(v1_series({"__name__": "m", "n": str(n)}, [(OLD_MS, 1.0)]) for n in range(COUNT))
+        streams = [({"app": "a", "n": str(n)}, [(OLD_MS * MS, "line")]) for n in range(COUNT)]
+        for tenant in tenants:
+            wait_until(lambda: node.write(samples, tenant=tenant).status == 204)
+            wait_until(lambda: logs.push(node, streams, tenant).status == 204)
+            wait_until(
+                lambda: traces.push(node, [Span(n + 1, 1, OLD_MS * MS) for n in range(COUNT)], tenant).status == 200
+            )
+        self.compact()
+        self.cluster.wait_settled()
+
+    def compact(self):
+        self.assertEqual(answered(lambda: self.querier.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+
+    def split(self, shard):
+        wait_until(lambda: self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
+
+    def check(self, samples=COUNT):
+        def counts(tenant):
+            return (
+                len(self.querier.query("m[2h]", NOW_S, tenant)),
+                len(logs.entries(self.querier, '{app="a"}', OLD_MS * MS, NOW_S * 1000 * MS, tenant)),
+                len(traces.search(self.querier, (OLD_MS - 1000) * MS, NOW_S * 1000 * MS, tenant)),
+            )
+
+        for tenant in self.tenants:
+            eventually(lambda: self.assertEqual(counts(tenant), (samples, COUNT, COUNT)))
+
+    def backup(self):
+        """Returns the blocks of a new backup. Its flush also starts a sweep."""
+        with tempfile.TemporaryDirectory() as place:
+            backups.run("backup", self.querier, place)
+            return names(place)
+
+    def sweep(self, store):
+        """Makes all objects old, and waits until two sweeps of shard 0 have begun."""
+        for _ in range(2):
+            orphan = store + "/a/0/0-0-0-0000000000000000.block"
+            open(orphan, "w").close()
+            for name in names(store):
+                with contextlib.suppress(FileNotFoundError):
+                    os.utime(os.path.join(store, name), (1, 1))
+            wait_until(lambda: not os.path.exists(orphan) or not self.backup())
+
+    def migrate(self, store):
+        self.cluster.cli("set", "blocks.store=" + store)
+        wait_until(lambda: "storeMigration" not in self.cluster.status())
+
+    def test_an_object_store_and_a_backup_have_each_block_once(self):
+        first, second = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
+        self.start("blocks: {store: %s}" % first, "abc")  # One is cut, and one moves whole.
+        before = names(first)
+        for shard in (0, 1):
+            self.split(shard)
+        self.sweep(first)
+        self.assertEqual(names(first), before)
+        self.assertEqual(self.backup(), before)
+        self.check()
+
+        self.migrate("cluster")
+        self.check()
+        self.migrate(second)
+        self.assertEqual(names(second), before)
+        self.compact()
+        self.sweep(second)
+        self.assertEqual(names(second) & before, self.backup() & before)
+        self.assertLess(names(second) & before, before)
+        self.check()
+
+    def test_a_new_replica_gets_only_its_keys(self):
+        self.start()
+        self.split(0)
+        shared = names(self.cluster.ingesters[0].data_dir + "/blocks")
+        began = time.monotonic()
+        store = self.cluster.add("i4", "ingester").start().data_dir + "/blocks"
+        # It copies shared blocks only if compaction has made no progress for 15 seconds.
+        if wait_until(lambda: names(store)) & shared:
+            self.assertGreater(time.monotonic() - began, 15)
+        wait_until(lambda: len(names(store) - shared) >= 3)
+        self.cluster.wait_settled()
+        self.check()
+
+    def lost_blocks(self, *words):
+        url = "http://%s:%d" % (self.querier.host, self.querier.port)
+        done = subprocess.run([PROGRAM, "lost-blocks", "--url", url, *words], capture_output=True, text=True)
+        return done.returncode, done.stdout + done.stderr
+
+    def test_a_canceled_split_and_a_lost_block(self):
+        self.start()
+        stores = [node.data_dir + "/blocks" for node in self.cluster.ingesters]
+        for store in stores:
+            open(store + "/t/1", "w").close()  # No link can be made.
+        wait_until(lambda: self.cluster.cli("split", "0", check=False)[0] == 0)
+        self.cluster.cli("cancel-split", "0")
+        self.assertNotIn("split", self.cluster.status()["reason"])
+        eventually(lambda: self.assertIn("was canceled", self.cluster.cli("split", "0", "--wait", check=False)[1]))
+        self.assertEqual(len(self.cluster.wait_settled()["shards"]), 1)
+
+        (block,) = [name for name in names(stores[0]) if name.count(".") == 1]
+        self.assertEqual(self.lost_blocks(), (0, ""))
+        self.assertIn("is not lost", self.lost_blocks("--forget", block)[1])
+        self.assertIn("must be a name", self.lost_blocks("--forget", "../x")[1])
+        for store in stores:
+            os.remove(store + "/t/1")
+            os.remove(os.path.join(store, block))
+        self.split(0)
+        lost = [block, block.replace("/0/", "/1/0@")]
+        self.assertEqual(self.lost_blocks(), (3, "\n".join(lost) + "\n"))
+
+        self.cluster.ingesters[0].stop()  # It might have the block.
+        eventually(lambda: self.assertIn("cannot tell", self.lost_blocks("--forget", block)[1]))
+        self.cluster.ingesters[0].start()
+        wait_until(lambda: all([self.lost_blocks("--forget", name) for name in lost]) and self.lost_blocks() == (0, ""))
+        self.assertRegex(self.querier.whole_log(), "audit.*changed.*blocks/forget.*" + block)
+        self.check(samples=0)
+        self.compact()
+        self.cluster.compare_digests()
+
+    def test_each_half_of_a_large_head_has_all_kinds_of_samples(self):
+        self.start()
+        for ms in (OLD_MS + 2000, OLD_MS + 1000):  # The second ones are out of order.
+            body = b"".join(
+                v1_series({"__name__": "f", "n": str(n)}, [(ms, float(n))])
+                + v1_series({"__name__": "h", "n": str(n)}, [], histograms=[histogram(ms, n, n, zero=(n, 0))])
+                for n in range(1500)
+            )
+            reply = answered(lambda: self.cluster.distributors[0].write(body, tenant="t"))
+            self.assertEqual(reply.status, 204, reply)
+        before = self.querier.query('{n!=""}[2h]', NOW_S, "t")
+        self.split(0)
+        self.assertEqual(eventually(lambda: self.querier.query('{n!=""}[2h]', NOW_S, "t")), before)
+        self.cluster.compare_digests()
+
+
+if __name__ == "__main__":
+    unittest.main()
