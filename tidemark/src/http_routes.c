@@ -60,7 +60,7 @@ static void handle_influx_health(void *context, struct tide_http_exchange *x)
 static void handle_influx_query(void *context, struct tide_http_exchange *x)
 {
     tide_http_add_header(x, "X-Influxdb-Version", INFLUX_VERSION);
-    tide_influxql_handle(&((struct process *)context)->kv, x);
+    tide_influxql_handle(&((struct process *)context)->stale_kv, x);
 }
 
 static void handle_healthy(void *context, struct tide_http_exchange *x)
