@@ -96,6 +96,17 @@ class GrayFailures(unittest.TestCase):
             cluster.heal()
             wait_until(lambda: not gray.alarm(front, "unreachable_node") and not proxied_bytes_of_a_write())
 
+    @unittest.skipUnless(namespaces_allowed(), "needs network namespaces")
+    def test_a_node_that_only_raft_reaches_stops_leading(self):
+        with self.cluster(network=True) as cluster:
+            victim = cluster.by_number(cluster.wait_settled()["controlLeader"])
+            others = [node for node in cluster.ingesters if node is not victim]
+            for node in others:
+                cluster.network.block_connections(node.name, victim.name, "9095")
+            wait_until(lambda: "partial_partition" in gray.alarm(others[0], "unreachable_node"))
+            gray.write(others[0], "after")
+            self.assertEqual(gray.count(others[1], "after"), gray.SERIES)
+
     def test_no_disk_is_blamed_if_all_are_slow(self):
         with self.cluster() as cluster:
             cluster.wait_settled()

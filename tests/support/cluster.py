@@ -117,9 +117,9 @@ class Network:
             "permanent",
         )
 
-    def block_connections(self, caller, server):
+    def block_connections(self, caller, server, ports="9085-9095"):
         """Stops the connections from caller to the RPC ports of server for good. Those in the other direction work."""
-        rule = ("to", self.addresses[server], "ipproto", "tcp", "dport", "9085-9095", "blackhole")
+        rule = ("to", self.addresses[server], "ipproto", "tcp", "dport", ports, "blackhole")
         run("ip", "-n", self.namespace(caller), "rule", "add", *rule)
 
     def heal(self, sender, receiver):

@@ -27,6 +27,8 @@
 /* How often a node sends its clock to others, and how long a received clock is used. */
 #define CLOCK_MS 1000
 #define CLOCK_OLD_MS 10000
+/* A stream is opened again if other calls have not reached its node for this long. */
+#define UNREACHABLE_MS 1500
 
 TIDE_COUNTER(frames_sent, "tide_replication_frames_sent_total", "",
              "Raft frames sent to other nodes.");
@@ -60,6 +62,7 @@ struct peer {
     int64_t clock_sent_ms;   /* Monotonic, like the next two. */
     int64_t clock_heard_ms;  /* 0: never. */
     int64_t clock_offset_ms; /* The node's wall clock, less our monotonic one. */
+    int64_t unreachable_ms;  /* Since when only this stream has reached the node; 0: others do. */
 };
 
 struct tide_raft_rpc {
@@ -114,6 +117,24 @@ static bool gather_locked(struct peer *peer, struct tide_slice frame)
     return true;
 }
 
+/* A stream may outlive the DNS record or the firewall rule that it was opened with. Its node would
+ * then go on leading, although no client can reach it. A new stream fails as their calls do. */
+static void check_route_locked(struct peer *peer, int64_t now_ms)
+{
+    if (tide_cluster_view_is_reachable(peer->peers->view, peer->node)) {
+        peer->unreachable_ms = 0;
+    } else if (peer->unreachable_ms == 0) {
+        struct tide_rpc_channel *channel = tide_cluster_view_channel(peer->peers->view, peer->node);
+
+        peer->unreachable_ms = now_ms;
+        if (channel != NULL) /* The node may only have restarted. */
+            tide_rpc_channel_wake(channel);
+    } else if (now_ms - peer->unreachable_ms >= UNREACHABLE_MS) {
+        tide_rpc_channel_reset(peer->link.channel);
+        tide_rpc_link_cancel(&peer->link);
+    }
+}
+
 static void clock_add_locked(struct peer *peer, struct tide_buf *message)
 {
     const int64_t now = tide_clock_mono_ms();
@@ -122,6 +143,7 @@ static void clock_add_locked(struct peer *peer, struct tide_buf *message)
         return;
     tide__raft_wire_clock_add(message, tide_clock_wall_ms());
     peer->clock_sent_ms = now;
+    check_route_locked(peer, now);
 }
 
 /* ---- The link ---- */
@@ -160,6 +182,7 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     (void)detail;
     if (err == TIDE_ERR_UNAVAILABLE)
         tide_cluster_view_probe(peer->peers->view, peer->node);
+    peer->unreachable_ms = 0;
     drop_all_locked(peer);
 }
 

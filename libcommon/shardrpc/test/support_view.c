@@ -151,7 +151,9 @@ void tide_cluster_view_probe(struct tide_cluster_view *view, uint32_t node)
 
 bool tide_cluster_view_is_reachable(struct tide_cluster_view *view, uint32_t node)
 {
-    return tide_cluster_view_channel(view, node) != NULL;
+    (void)view;
+    (void)node;
+    return true;
 }
 
 struct tide_rpc_channel *tide_cluster_view_proxied_channel(struct tide_cluster_view *view,
