@@ -101,6 +101,31 @@ static void test_flush__moves_everything_into_blocks(void **state)
     assert_int_equal(count_blocks(a).blocks, STORE_SHARDS);
 }
 
+/* The clock of the store is behind, so a new block looks like an old orphan. */
+static void test_flush__no_orphan_is_removed_during_a_publication(void **state)
+{
+    struct flush_store *a = *state;
+    struct candidate block = {.name = "t/0/1-2-0-0123456789abcdef.block", .modified_ms = 1};
+    const struct candidates found = {.list = &block, .count = 1, .before_ms = 2};
+    struct tide_blob blob;
+    char path[128];
+    FILE *file;
+
+    fill(a, "x", flush_now_ms - 3 * HOUR_MS);
+    snprintf(path, sizeof(path), "%s/new-block", a->store.dir);
+    file = fopen(path, "w");
+    assert_non_null(file);
+    assert_true(fputs("block", file) >= 0 && fclose(file) == 0);
+    pthread_rwlock_rdlock(&a->store.ingester->publish_lock);
+    assert_int_equal(tide_objects_put(a->objects, block.name, path, NULL), TIDE_OK);
+    (void)tide__gc_shard(a->store.ingester, 0, &found);
+    assert_int_equal(tide_objects_get(a->objects, block.name, &blob, NULL), TIDE_OK);
+    tide_blob_close(&blob);
+    pthread_rwlock_unlock(&a->store.ingester->publish_lock);
+    (void)tide__gc_shard(a->store.ingester, 0, &found);
+    assert_int_equal(tide_objects_get(a->objects, block.name, &blob, NULL), TIDE_ERR_NOT_FOUND);
+}
+
 /* Any thread may have made them, and may not get work for this shard again. */
 static void test_flush__blocks_of_a_killed_process_are_removed(void **state)
 {
@@ -899,6 +924,8 @@ static void test_flush__replaced_blocks_wait_for_the_queries_of_other_nodes(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_flush__no_orphan_is_removed_during_a_publication,
+                                        flush_setup, flush_teardown),
         cmocka_unit_test(test_flush__replaced_blocks_wait_for_the_queries_of_other_nodes),
         cmocka_unit_test_setup_teardown(test_flush__moves_everything_into_blocks, flush_setup,
                                         flush_teardown),

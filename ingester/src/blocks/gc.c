@@ -15,6 +15,10 @@
 /* Limit for the blocks that are looked up one by one if a listing lacks them: they may be newer
  * than the listing. */
 #define SUSPECTS_MAX 100u
+/* How long the sweep of a shard waits for blocks that are being published. Flushes wait for it. */
+#define PUBLISH_WAIT_MS 500
+#define PUBLISH_POLL_MS 5
+
 TIDE_COUNTER(swept, "tide_ingester_gc_deleted_objects_total", "",
              "Unreferenced objects deleted by garbage collection.");
 
@@ -142,6 +146,34 @@ static bool is_linked(const struct shard_state *state, const struct candidate *b
            tide__links_may_exist(links, block->shard, epoch, block->name);
 }
 
+/* Removes an object that looks old, unless it has been published by now. It may in fact be new, if
+ * the clock of the store is wrong. A leader checks that a block exists and publishes it under
+ * publish_lock, so the block is either named here, or its publication fails and its sources stay.
+ * Returns false if the rest of the shard is left to the next sweep. */
+static bool remove_orphan(struct tide_ingester *ingester, struct shard_state *state,
+                          const struct candidates *c, size_t i)
+{
+    const struct tide_pin_request select = {.shards = &c->list[i].shard, .shard_count = 1};
+    const int64_t until_ms = tide_clock_mono_ms() + PUBLISH_WAIT_MS;
+    struct tide_pinned pinned;
+    bool is_current = false;
+
+    while (pthread_rwlock_trywrlock(&ingester->publish_lock) != 0) {
+        if (tide_clock_mono_ms() >= until_ms)
+            return false;
+        tide_clock_sleep_ms(PUBLISH_POLL_MS);
+    }
+    /* A sweep may take long, and another leader or state would not be bound by the lock. */
+    if (tide_ingester_pin(ingester, &select, NULL, &pinned, NULL) == TIDE_OK) {
+        is_current = pinned.pins[0].state == state;
+        if (is_current && !is_named(state, c->list[i].name))
+            remove_object(ingester, c, i);
+        tide_pinned_release(&pinned);
+    }
+    pthread_rwlock_unlock(&ingester->publish_lock);
+    return is_current;
+}
+
 /* After the store was listed, this node proves that it leads the shard. So it knows all blocks that
  * were published by then. Ages also count by the time of the Raft log, so that a clock that is
  * briefly wrong makes no object old. */
@@ -174,7 +206,10 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
         if (is_named(pinned.pins[0].state, name) ||
             is_linked(pinned.pins[0].state, &c->list[i], c->links))
             continue;
-        remove_object(ingester, c, i);
+        if (c->list[i].modified_ms == INT64_MIN) /* It was replaced, so it had been published. */
+            remove_object(ingester, c, i);
+        else if (!remove_orphan(ingester, pinned.pins[0].state, c, i))
+            break;
     }
     tide_pinned_release(&pinned);
     return lacks;
