@@ -43,9 +43,27 @@ static void test_split_position__cuts_a_tenant_for_bytes_but_not_for_blocks(void
     tide__catalog_deinit(&state.blocks);
 }
 
+static void test_split_position__waits_until_shared_blocks_are_rewritten(void **unused)
+{
+    const struct tide_block_entry shared = {.tenant = TIDE_SLICE("t"),
+                                            .name = TIDE_SLICE("t/0/shared.block"),
+                                            .bytes = 2000,
+                                            .share = TIDE_BLOCK_SHARE_WHOLE / 2};
+
+    (void)unused;
+    state.blocks = (struct catalog){0};
+    assert_int_equal(tide__catalog_add(&state.blocks, &shared), TIDE_OK);
+    add("t", 1, 100);
+    assert_int_equal(tide__split_position(&state, SPLIT_BY_STORED_BYTES), 0);
+    add("t", 1, 900);
+    assert_int_not_equal(tide__split_position(&state, SPLIT_BY_STORED_BYTES), 0);
+    tide__catalog_deinit(&state.blocks);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_split_position__waits_until_shared_blocks_are_rewritten),
         cmocka_unit_test(test_split_position__cuts_a_tenant_for_bytes_but_not_for_blocks)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

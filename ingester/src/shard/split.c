@@ -130,13 +130,35 @@ static uint64_t position_beside(struct tenant_weight median, uint64_t below, uin
                          : tide_position(median.hash, UINT32_MAX) + 1;
 }
 
+/* Returns whether over three quarters of the stored bytes are in shared blocks. Their sizes are
+ * estimates, and the more shards share a file, the more space it takes until all have rewritten it.
+ * A shard that has doubled since its last split stays below this. */
+static bool is_mostly_shared(struct shard_state *state)
+{
+    uint64_t own = 0;
+    bool is_shared;
+
+    pthread_rwlock_rdlock(&state->lock);
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
+
+        own += entry->share == 0 ? entry->bytes : 0;
+    }
+    is_shared = own < state->blocks.bytes / 4;
+    pthread_rwlock_unlock(&state->lock);
+    return is_shared;
+}
+
 uint64_t tide__split_position(struct shard_state *state, enum split_measure measure)
 {
     const struct tide_shard_range *range = &state->range;
     uint64_t total, below = 0, position = range->first + (range->last - range->first) / 2;
     size_t count, median = 0;
-    struct tenant_weight *list = weights_new(state, measure, &count, &total);
+    struct tenant_weight *list;
 
+    if (measure == SPLIT_BY_STORED_BYTES && is_mostly_shared(state))
+        return 0;
+    list = weights_new(state, measure, &count, &total);
     if (list == NULL)
         return 0;
     for (; median + 1 < count && below + list[median].weight <= total / 2; median++)

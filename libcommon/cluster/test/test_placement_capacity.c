@@ -112,6 +112,22 @@ static void test_capacity__a_drain_waits_for_disk_space(void **state)
     assert_int_equal(unplaced(TIDE_RESOURCE_DISK), 4);
 }
 
+static void test_capacity__a_huge_shard_moves_only_where_it_can_be_rewritten(void **state)
+{
+    const uint32_t node = TIDE_RAFT_NODE_OF(model.map->shards[0].replicas[0].id);
+    const uint32_t zone_peer = (node + 2) % 6 + 1;
+
+    (void)state;
+    model.nodes[zone_peer].memory_limit = 1000 * GIB;
+    model.disk_bytes[node] = 66 * GIB;
+    model_write(&model, 0, 60 * GIB);
+    settle();
+    assert_non_null(tide_cluster_shard_replica_on(&model.map->shards[0], node));
+    model.disk_bytes[zone_peer] = 140 * GIB;
+    settle();
+    assert_null(tide_cluster_shard_replica_on(&model.map->shards[0], node));
+}
+
 static void test_capacity__only_lasting_memory_pressure_moves_a_replica(void **state)
 {
     (void)state;
@@ -211,6 +227,8 @@ static void test_capacity__so_does_the_largest_cluster(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(
+            test_capacity__a_huge_shard_moves_only_where_it_can_be_rewritten, six_nodes, stop),
         cmocka_unit_test_setup_teardown(test_capacity__repair_waits_for_memory, six_nodes, stop),
         cmocka_unit_test_setup_teardown(test_capacity__a_drain_waits_for_disk_space, six_nodes,
                                         stop),

@@ -22,6 +22,7 @@ static struct {
     struct blocks {
         uint64_t bytes, count;
         uint64_t stream_bytes; /* Further bytes, which all have one key. */
+        uint64_t used_bytes;   /* Of each disk. */
         bool in_s3;
     } blocks;
     struct tide_placement_node nodes[NODES_MAX];
@@ -71,7 +72,8 @@ static void report(void)
     for (uint32_t i = 0; i < c.map->node_count; i++) {
         cluster__report__init(&c.reports[i]);
         c.reports[i].map_version = c.map->version;
-        c.reports[i].disk_bytes = c.reports[i].disk_free_bytes = 1000 * GIB;
+        c.reports[i].disk_bytes = 1000 * GIB;
+        c.reports[i].disk_free_bytes = 1000 * GIB - c.blocks.used_bytes;
         c.reports[i].shards = c.lists[i];
         c.nodes[i] = (struct tide_placement_node){i + 1, .alive = true, .report = &c.reports[i]};
     }
@@ -152,6 +154,8 @@ static void shards_follow_their_blocks(void **state)
     assert_int_equal(shards_with((struct blocks){.bytes = 900 * GIB, .in_s3 = true}), 1);
     assert_int_equal(shards_with((struct blocks){.bytes = 50000 * GIB, .in_s3 = true}), 32);
     assert_int_equal(shards_with((struct blocks){.count = 70000}), 4);
+    /* Rewriting the halves would fill the disks. */
+    assert_int_equal(shards_with((struct blocks){.bytes = 800 * GIB, .used_bytes = 800 * GIB}), 1);
     /* No split divides one stream. */
     assert_int_equal(shards_with((struct blocks){.bytes = 40 * GIB, .stream_bytes = 800 * GIB}), 4);
 }

@@ -51,6 +51,12 @@ void tide__placement_resources(struct tide__placement *p, const struct tide_plac
 
 /* ---- Room for a replica ---- */
 
+/* Returns the free part of a resource once the node has got more bytes. */
+static double free_part(const struct tide__placement_usage *usage, double more)
+{
+    return usage->capacity == 0 ? 1 : (usage->spare - usage->staying - more) / usage->capacity;
+}
+
 /* Returns whether the node keeps the headroom once it has got more bytes. */
 static bool has_free(const struct tide__placement_node *node, enum tide_resource resource,
                      double more, enum tide__headroom headroom)
@@ -73,6 +79,11 @@ bool tide__placement_has_room(const struct tide__placement *p, uint32_t shard, u
 
     if (resource == TIDE_RESOURCE_MEMORY && shard == p->map->shard_count)
         return true; /* Group 0 takes none to speak of, and all repair depends on it. */
+    /* A shard that nearly fills a disk would only fill the next one. It needs room there to be
+     * split and rewritten. */
+    if (resource == TIDE_RESOURCE_DISK && headroom == TIDE__HEADROOM_TARGET &&
+        free_part(&n->usage[resource], 2 * bytes) < 0)
+        return false;
     /* The new replica may be complete before the others have left. */
     return has_free(n, resource, bytes, headroom) &&
            has_free(n, resource, bytes + n->usage[resource].leaving + n->usage[resource].handoff,
@@ -84,12 +95,6 @@ bool tide__placement_fits(const struct tide__placement *p, uint32_t shard, uint3
 {
     return tide__placement_has_room(p, shard, node, TIDE_RESOURCE_DISK, headroom) &&
            tide__placement_has_room(p, shard, node, TIDE_RESOURCE_MEMORY, headroom);
-}
-
-/* Returns the free part of a resource once the node has got more bytes. */
-static double free_part(const struct tide__placement_usage *usage, double more)
-{
-    return usage->capacity == 0 ? 1 : (usage->spare - usage->staying - more) / usage->capacity;
 }
 
 bool tide__placement_may_balance(const struct tide__placement *p, uint32_t shard, uint32_t from,

@@ -285,6 +285,30 @@ static double stored_threshold(const struct reports *reports, uint32_t number)
     return threshold;
 }
 
+/* Returns whether the halves of a shard can rewrite their blocks: one of them first on the same
+ * disks, or after it has moved to other nodes. */
+static bool can_rewrite(const struct reports *reports, uint32_t number)
+{
+    const struct tide_cluster_shard *shard = &reports->map->shards[number];
+    uint32_t nodes_with_room = 0;
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const Cluster__ShardReport *own =
+            tide_report_find_shard(report_of(reports, shard->replicas[i].id), number);
+
+        if (own != NULL && own->disk_bytes > bytes)
+            bytes = own->disk_bytes;
+    }
+    for (uint32_t i = 0; i < reports->count; i++) {
+        const Cluster__Report *node = reports->nodes[i].report;
+
+        nodes_with_room += reports->nodes[i].alive && node != NULL &&
+                           node->disk_free_bytes >= node->disk_reserve_bytes + bytes / 2;
+    }
+    return nodes_with_room >= shard->replica_count;
+}
+
 /* Returns whether the split would cut a tenant whose bytes earlier cuts have failed to divide. They
  * are then in a few series or streams, and each cut would rewrite them for nothing. */
 static bool is_skewed(const struct reports *reports, struct tide_split split, double stored_bytes)
@@ -336,7 +360,8 @@ static void consider(const struct reports *reports, struct thresholds thresholds
     for (int i = 0; i < MEASURES; i++)
         if (by[i].split.position != 0 && by[i].excess > best->excess &&
             obstacle(reports, s) == NULL &&
-            (i != STORED_BYTES || !is_skewed(reports, by[i].split, stored_bytes)))
+            (i != STORED_BYTES ||
+             (can_rewrite(reports, s) && !is_skewed(reports, by[i].split, stored_bytes))))
             *best = by[i];
 }
 
