@@ -49,6 +49,7 @@ struct tide__wal {
     struct tide__db *db;  /* NULL while the log is broken and not open again. */
     uint32_t users;       /* Number of users of db, without the writer. */
     uint64_t generation;
+    int64_t reopen_ms; /* Monotonic time of the next attempt to open a broken log. */
     bool broken;
     bool probe_wanted, purge_wanted;
     struct tide__wal_timing timing;
@@ -184,6 +185,7 @@ static void end_generation_locked(struct tide__wal *wal)
 {
     wal->broken = true;
     wal->generation++;
+    wal->reopen_ms = tide_clock_mono_ms() + RETRY_MS;
 }
 
 /* Tries to open the log again. The caller holds the lock, which is released meanwhile. */
@@ -326,12 +328,14 @@ static void *writer_main(void *context)
         if (wal->purge_wanted && !wal->broken) {
             wal->purge_wanted = false;
             tide__db_purge(wal->db);
+        } else if (wal->broken && tide_clock_mono_ms() >= wal->reopen_ms) {
+            /* This comes before the operations, which fail and may be retried without a pause. */
+            try_recover_locked(wal);
+            wal->reopen_ms = tide_clock_mono_ms() + RETRY_MS;
         } else if (wal->first != NULL) {
             write_one_batch_locked(wal);
         } else if (wal->broken) {
-            tide_cond_wait_ms(&wal->work, &wal->lock, RETRY_MS);
-            if (!wal->stopping && wal->first == NULL)
-                try_recover_locked(wal);
+            (void)tide_cond_wait_until(&wal->work, &wal->lock, wal->reopen_ms);
         } else if (wal->probe_wanted) {
             probe_locked(wal);
         } else if (tide__db_is_purging(wal->db)) {
@@ -472,8 +476,7 @@ void tide__wal_probe(struct tide__wal *wal)
 {
     pthread_mutex_lock(&wal->lock);
     wal->probe_wanted = true;
-    if (!wal->broken) /* The signal would end the pause before the log is opened again. */
-        pthread_cond_signal(&wal->work);
+    pthread_cond_signal(&wal->work);
     pthread_mutex_unlock(&wal->lock);
 }
 
