@@ -63,12 +63,19 @@ static void *operate(void *context)
     return context;
 }
 
-/* Returns at a random moment of the operation, most often an early one. */
-static void start_operation(void)
+/* Returns at a random moment of the operation, or between two of its steps on the machine's disk.
+ */
+static void start_operation(struct sim_machine *machine)
 {
+    const int64_t deadline_us = sim_now() + 2 * SIM_SECOND;
+
     operations_running++;
     sim_spawn(operate, NULL);
-    sim_sleep(sim_between(0, SIM_MS << sim_between(5, 11)));
+    if (sim_one_in(3))
+        sim_sleep(sim_between(0, SIM_MS << sim_between(5, 11)));
+    else
+        for (int64_t changes = sim_between(1, 12); changes > 0; changes--)
+            sim_await_directory_change(machine, deadline_us);
 }
 
 /* ---- Faults ---- */
@@ -108,6 +115,17 @@ static void cut_from_gateway(struct sim_machine *machine)
     machine->cut_off |= 1u << (GATEWAY - sim_machines);
 }
 
+/* A majority of the clocks must be right, so this happens to only one ingester in a run. */
+static void set_clock(struct sim_machine *machine)
+{
+    static const struct sim_machine *chosen;
+
+    if (chosen == NULL && machine != GATEWAY)
+        chosen = machine;
+    if (machine == chosen)
+        machine->clock_offset_us = sim_between(-30 * SIM_DAY, 30 * SIM_DAY);
+}
+
 static const struct fault {
     const char *name;
     void (*inject)(struct sim_machine *machine); /* NULL: it is a fault of the disk. */
@@ -122,6 +140,7 @@ static const struct fault {
     {"partial partition", .inject = cut_from_ingesters},
     {"partition from the gateway", .inject = cut_from_gateway, .alarm = "unreachable_node"},
     {"connection resets", .inject = sim_reset_connections},
+    {"wrong clock", .inject = set_clock},
     {"slow disk", .disk = SIM_DISK_SLOW},
     {"stalled disk", .disk = SIM_DISK_STALLED, .alarm = "unhealthy_node"},
     {"frozen disk", .disk = SIM_DISK_FROZEN, .alarm = "unhealthy_node"},
@@ -146,6 +165,7 @@ static void heal(struct sim_machine *machine)
     sim_log("heal %s", machine->name);
     machine->is_paused = machine->is_stuck = false;
     machine->cut_off = 0;
+    machine->clock_offset_us %= 100 * SIM_MS;
     machine->disk_fault = SIM_DISK_HEALTHY;
     cluster_start(machine);
 }
@@ -163,7 +183,7 @@ void faults_inject_one(void)
     const struct fault *fault;
 
     if (!sim_one_in(3))
-        start_operation();
+        start_operation(machine);
     fault = inject(machine);
     sim_sleep(sim_between(12 * SIM_SECOND, 16 * SIM_SECOND));
     if (ingester_count == 3 && fault->alarm != NULL && !cluster_has_alarm(fault->alarm))
@@ -180,14 +200,16 @@ void faults_inject_many(int64_t duration_us)
 {
     workload_expect_service(false);
     for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
-        if (operations_running < 2 && sim_one_in(2))
-            start_operation();
+        struct sim_machine *machine = sim_one_in(10) ? GATEWAY : cluster_random_ingester();
+
+        if (operations_running < 2 && !sim_one_in(3))
+            start_operation(machine);
         if (sim_one_in(8)) {
             sim_log("all ingesters lose power");
             for (int i = 0; i < ingester_count; i++)
                 lose_power(&sim_machines[i]);
         } else {
-            inject(sim_one_in(10) ? GATEWAY : cluster_random_ingester());
+            inject(machine);
         }
         sim_sleep(sim_between(0, 3 * SIM_SECOND));
         for (int i = 0; i < ingester_count; i++)

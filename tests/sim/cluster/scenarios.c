@@ -112,6 +112,7 @@ static void many_faults(void)
 /* The low rate of repair stands for a large disk. */
 static void rolling_replacement(void)
 {
+    const int64_t pause_us = sim_between(0, 1) * 2 * SIM_SECOND;
     const struct client archive = {"archive", .is_logs = true, .series = 4, .padding_bytes = 20000,
                                    .interval_us = SIM_HOUR};
 
@@ -123,8 +124,10 @@ static void rolling_replacement(void)
     workload_add(archive, 12 * SIM_DAY, 12);
     cluster_compact();
     cluster_await_stable();
-    for (int64_t i = 0, first = sim_between(0, 2); i < 3; i++)
+    for (int64_t i = 0, first = sim_between(0, 2); i < 3; i++) {
         faults_replace(&sim_machines[(first + i) % 3]);
+        sim_sleep(pause_us);
+    }
     cluster_await_stable();
     check_all();
 }
@@ -140,7 +143,7 @@ static void retention(void)
     cluster_configure("retention=2d");
     cluster_configure("logs.retention_size=200KiB");
     create_random_cluster((int)sim_between(3, 4));
-    workload_add(lines, 10 * SIM_DAY, 10);
+    workload_add(lines, 100 * SIM_DAY, 10);
     workload_add(samples, 2 * SIM_DAY - SIM_HOUR, 24);
     cluster_compact();
     for (int64_t splits = sim_between(1, 3); splits > 0; splits--)

@@ -168,6 +168,12 @@ void directory_set(struct inode *directory, const char *name, struct inode *inod
         change->previous->journaled++;
     tide_list_push_back(&directory->disk->journal, &change->node);
     set_entry(directory, name, inode);
+    os_wake_all(&directory->disk->watchers);
+}
+
+void sim_await_directory_change(struct sim_machine *machine, int64_t deadline_us)
+{
+    os_wait(&disk_of(machine)->watchers, deadline_us);
 }
 
 /* ---- Durability ---- */

@@ -27,7 +27,7 @@ struct inode {
 
 struct disk {
     struct inode *root;
-    struct tide_list inodes, journal;
+    struct tide_list inodes, journal, watchers;
     uint64_t last_number;
 };
 

@@ -72,6 +72,8 @@ void sim_kill(struct sim_machine *machine);
 void sim_power_off(struct sim_machine *machine);
 /* Empties the disk of a machine without a process. */
 void sim_disk_replace(struct sim_machine *machine);
+/* Returns just after the process has created, renamed or removed a file, or at the deadline. */
+void sim_await_directory_change(struct sim_machine *machine, int64_t deadline_us);
 /* Breaks about half of the streams and calls of a machine. */
 void sim_reset_connections(struct sim_machine *machine);
 
