@@ -41,29 +41,41 @@ static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Method 
     return err;
 }
 
-/* Polls a replica for its digest until it has applied the digest request at index. */
-static void read_digest(struct tide_cluster_view *view, uint32_t shard, uint64_t index,
+static bool has_replica(struct tide_cluster_view *view, uint32_t shard, uint32_t node)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    const bool has = shard < map->shard_count &&
+                     tide_cluster_shard_replica_on(&map->shards[shard], node) != NULL;
+
+    tide_cluster_view_release(view, map);
+    return has;
+}
+
+/* Polls a replica for its digest until it has applied the digest request at index. Returns false if
+ * it has moved to another node meanwhile. */
+static bool read_digest(struct tide_cluster_view *view, uint32_t shard, uint64_t index,
                         int64_t deadline_ms, struct tide_replica_digest *out)
 {
-
     while (true) {
         out->err = ask(view, SHARD__REQUEST__METHOD__DIGEST, shard, deadline_ms, out, NULL);
         if (out->err == TIDE_OK && out->index >= index)
-            return;
+            return true;
         if (tide_clock_mono_ms() >= deadline_ms) {
             if (out->err == TIDE_OK)
                 out->err = TIDE_ERR_TIMEOUT;
-            return;
+            return true;
         }
+        if (!has_replica(view, shard, out->node))
+            return false;
         tide_clock_sleep_ms(POLL_MS);
     }
 }
 
-enum tide_err tide_shard_digests(struct tide_cluster_view *view, uint32_t shard, int64_t timeout_ms,
-                                 struct tide_replica_digest *digests, uint32_t *count, bool *same,
-                                 struct tide_diag *diag)
+/* Returns TIDE_END if a replica has moved before the deadline. */
+static enum tide_err compare(struct tide_cluster_view *view, uint32_t shard, int64_t deadline_ms,
+                             struct tide_replica_digest *digests, uint32_t *count, bool *same,
+                             struct tide_diag *diag)
 {
-    const int64_t deadline_ms = tide_clock_mono_ms() + timeout_ms;
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
     struct tide_replica_digest mark = {0};
     enum tide_err err;
@@ -90,10 +102,24 @@ enum tide_err tide_shard_digests(struct tide_cluster_view *view, uint32_t shard,
         return err;
     *same = true;
     for (uint32_t i = 0; i < *count; i++) {
-        read_digest(view, shard, mark.index, deadline_ms, &digests[i]);
+        if (!read_digest(view, shard, mark.index, deadline_ms, &digests[i]))
+            return TIDE_END;
         if (digests[i].err != TIDE_OK || digests[i].index != digests[0].index ||
             !tide_hash128_eq(digests[i].value, digests[0].value))
             *same = false;
     }
     return TIDE_OK;
+}
+
+enum tide_err tide_shard_digests(struct tide_cluster_view *view, uint32_t shard, int64_t timeout_ms,
+                                 struct tide_replica_digest *digests, uint32_t *count, bool *same,
+                                 struct tide_diag *diag)
+{
+    const int64_t deadline_ms = tide_clock_mono_ms() + timeout_ms;
+    enum tide_err err;
+
+    do
+        err = compare(view, shard, deadline_ms, digests, count, same, diag);
+    while (err == TIDE_END);
+    return err;
 }

@@ -77,17 +77,12 @@ static void add_random_clients(void)
 
 static void check_all(void)
 {
-    const int64_t deadline_us = sim_now() + SIM_MINUTE;
     int64_t peaks[SIM_RESOURCES] = {0};
 
     workload_verify();
     check_resources(peaks);
-    /* The command also fails if a replica moves meanwhile. Replicas that differ stay so. */
-    while (cluster_command("digest") != 0) {
-        if (sim_now() > deadline_us)
-            sim_fail("the replicas differ");
-        sim_sleep(5 * SIM_SECOND);
-    }
+    if (cluster_command("digest") != 0)
+        sim_fail("the replicas differ");
 }
 
 /* ---- Scenarios ---- */
@@ -135,15 +130,15 @@ static void rolling_replacement(void)
 /* A tenant uses two thirds of its size, all in one stream, while its shards are split. */
 static void retention(void)
 {
-    const struct client lines = {"tenant-0", .is_logs = true, .series = 1, .padding_bytes = 20000,
-                                 .interval_us = 1000 * SIM_DAY};
+    const struct client lines = {"tenant-0", .is_logs = true, .series = 1, .padding_bytes = 1000,
+                                 .interval_us = 20 * SIM_MINUTE};
     const struct client samples = {"tenant-0", .series = 30, .interval_us = SIM_SECOND,
                                    .retention_us = 2 * SIM_DAY};
 
     cluster_configure("retention=2d");
-    cluster_configure("logs.retention_size=200KiB");
+    cluster_configure("logs.retention_size=120KiB");
     create_random_cluster((int)sim_between(3, 4));
-    workload_add(lines, 100 * SIM_DAY, 10);
+    workload_add(lines, 100 * SIM_DAY, 100);
     workload_add(samples, 2 * SIM_DAY - SIM_HOUR, 24);
     cluster_compact();
     for (int64_t splits = sim_between(1, 3); splits > 0; splits--)
