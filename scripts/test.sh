@@ -153,6 +153,7 @@ step_sim() {
     say "Simulated clusters"
     build release sim_cluster
     build/release/bin/sim_cluster --first "${TEST_SEED:-1}" --seeds 200
+    build/release/bin/sim_cluster --first "${TEST_SEED:-1}" --scenario repair-without-memory
 }
 
 step_upgrade() {

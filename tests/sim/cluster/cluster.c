@@ -7,8 +7,6 @@
 #define SEEDS "n0:9095,n1:9095,n2:9095"
 #define POLL_US (500 * SIM_MS)
 #define REQUEST_US (6 * SIM_SECOND)
-/* For everything that needs no more than a healthy cluster. */
-#define PATIENCE_US (3 * SIM_MINUTE)
 
 int ingester_count;
 static struct tide_buf settings;
@@ -53,7 +51,7 @@ void cluster_start(struct sim_machine *machine)
 static void await_exit(const struct sim_machine *machine)
 {
     for (int64_t waited_us = 0; machine->is_running; waited_us += 50 * SIM_MS) {
-        if (waited_us > PATIENCE_US)
+        if (waited_us > RECOVERY_US_MAX)
             sim_fail("%s does not exit", machine->name);
         sim_sleep(50 * SIM_MS);
     }
@@ -124,17 +122,21 @@ struct sim_machine *cluster_random_ingester(void)
 
 int cluster_command(const char *format, ...)
 {
+    static bool is_busy;
     char command[256], line[512];
     va_list arguments;
 
     va_start(arguments, format);
     vsnprintf(command, sizeof(command), format, arguments);
     va_end(arguments);
-    await_exit(CONSOLE);
+    while (is_busy)
+        sim_sleep(50 * SIM_MS);
+    is_busy = true;
     sim_log("tidemark cluster %s", command);
     snprintf(line, sizeof(line), "cluster %s --timeout 2m --address " SEEDS, command);
     sim_exec(CONSOLE, line);
     await_exit(CONSOLE);
+    is_busy = false;
     return CONSOLE->exit_status;
 }
 
@@ -184,9 +186,9 @@ const json_t *cluster_status(void)
 
 static void await_success(struct sim_machine *machine, const char *path, const char *body)
 {
-    for (const int64_t deadline_us = sim_now() + PATIENCE_US;; sim_sleep(POLL_US)) {
+    for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;; sim_sleep(POLL_US)) {
         const struct response response =
-            cluster_request(machine, "operator", path, body, PATIENCE_US);
+            cluster_request(machine, "operator", path, body, RECOVERY_US_MAX);
 
         json_decref(response.json);
         if (response.status / 100 == 2)
@@ -223,7 +225,7 @@ void cluster_await_stable(void)
     for (int i = 0; i < SIM_MACHINES_MAX; i++)
         if (is_supervised[i])
             cluster_await_ready(&sim_machines[i]);
-    for (const int64_t deadline_us = sim_now() + PATIENCE_US;; sim_sleep(2 * POLL_US)) {
+    for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;; sim_sleep(2 * POLL_US)) {
         const json_t *status = cluster_status();
 
         if (json_is_true(json_object_get(status, "stable")))

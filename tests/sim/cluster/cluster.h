@@ -11,6 +11,8 @@
 #define INGESTERS_MAX (SIM_MACHINES_MAX - 2)
 #define GATEWAY (&sim_machines[INGESTERS_MAX])
 #define CONSOLE (&sim_machines[INGESTERS_MAX + 1])
+/* For everything that needs no more than a healthy cluster. */
+#define RECOVERY_US_MAX (3 * SIM_MINUTE)
 
 /* The number of machines that have become ingesters. */
 extern int ingester_count;

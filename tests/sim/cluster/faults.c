@@ -21,7 +21,7 @@ static int64_t random_shard(void)
 
 void faults_split(void)
 {
-    const int64_t deadline_us = sim_now() + 5 * SIM_MINUTE;
+    const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;
 
     while (cluster_command("split %" PRId64 " --wait", random_shard()) != 0) {
         if (sim_now() > deadline_us)
@@ -33,7 +33,7 @@ void faults_split(void)
 /* The cluster may refuse an operation. */
 static void *operate(void *context)
 {
-    const int64_t shard = random_shard();
+    const int64_t shard = random_shard(), deadline_us = sim_now() + RECOVERY_US_MAX;
     const char *node = cluster_random_ingester()->name, *other = cluster_random_ingester()->name;
 
     switch (sim_between(0, 7)) {
@@ -50,11 +50,18 @@ static void *operate(void *context)
     case 3:
         cluster_command("drain %s:9095", node);
         sim_sleep(sim_between(0, 10 * SIM_SECOND));
-        cluster_command("activate %s:9095", node);
+        while (cluster_command("activate %s:9095", node) != 0) {
+            if (sim_now() > deadline_us)
+                sim_fail("%s cannot be activated", node);
+            sim_sleep(SIM_SECOND);
+        }
         break;
     case 4:
     case 5:
-        cluster_command("split %" PRId64, shard);
+        if (cluster_command("split %" PRId64, shard) == 0 && sim_one_in(3)) {
+            sim_sleep(sim_between(0, SIM_MS << sim_between(0, 11)));
+            cluster_command("cancel-split %" PRId64, shard);
+        }
         break;
     default:
         cluster_compact();

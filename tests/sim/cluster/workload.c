@@ -101,6 +101,7 @@ static void write_batch(struct client *client, int64_t time_us)
         batch.sum += (client->is_logs ? add_line : add_sample)(client, i, batch.time_ms, &body);
     tide_buf_str(&body, client->is_logs ? "]}" : "");
     tide_buf_byte(&body, '\0');
+    client->batches_sent++;
     json_decref(request(client, client->is_logs ? "/loki/api/v1/push" : "/api/v1/import/prometheus",
                         (const char *)body.ptr));
     tide_buf_deinit(&body);
@@ -182,8 +183,13 @@ static void verify_batches(const struct client *client, int64_t first, int64_t l
 
 void workload_verify(void)
 {
-    for (size_t i = 0; i < client_count; i++)
-        verify_batches(&clients[i], 0, batch_count(&clients[i]) - 1);
+    for (size_t i = 0; i < client_count; i++) {
+        const int64_t sent = clients[i].batches_sent;
+
+        while (batch_count(&clients[i]) < sent)
+            sim_sleep(RETRY_US);
+        verify_batches(&clients[i], 0, sent - 1);
+    }
 }
 
 void workload_verify_deleted(const struct client *client, int64_t age_us)

@@ -17,7 +17,9 @@ struct client {
     int64_t lifetime_us;  /* Series are replaced at this interval. 0: never. */
     int64_t interval_us;  /* The mean pause between two batches. */
     int64_t retention_us; /* Older items are not checked. 0: all are. */
-    struct tide_buf batches;
+
+    struct tide_buf batches; /* Those that were acknowledged. */
+    int64_t batches_sent;
 };
 
 /* Copies a client, and writes batches that are spread over the last history_us. Then it goes on
@@ -26,7 +28,7 @@ struct client *workload_add(struct client client, int64_t history_us, int histor
 /* While this is on, each write and each query must succeed within ten seconds of retries. It begins
  * as on. */
 void workload_expect_service(bool is_expected);
-/* Checks all that each client has written. */
+/* Waits for the writes in progress, and checks all that each client has written. */
 void workload_verify(void);
 /* Checks the items with from_ms < timestamp <= to_ms, which must all have been acknowledged. */
 void workload_verify_range(const struct client *client, int64_t from_ms, int64_t to_ms);

@@ -7,6 +7,7 @@
 
 #define REGION_BYTES ((size_t)1 << 32)
 #define FIRST_REGION (16 * REGION_BYTES)
+#define PAGE_BYTES_MAX ((size_t)64 << 10)
 /* So much of freed memory is overwritten, which makes most uses after free() crash. */
 #define POISON_BYTES 1024u
 /* Follows each allocation. */
@@ -28,6 +29,23 @@ static int size_class(size_t bytes)
     return 64 - __builtin_clzll(bytes + sizeof(struct header));
 }
 
+/* Large arrays are often hardly used, so their pages are dropped rather than written. */
+static void clear(char *memory, size_t bytes)
+{
+    const size_t head = -(uintptr_t)memory % PAGE_BYTES_MAX;
+
+    if (bytes >= 8 * PAGE_BYTES_MAX) {
+        const size_t middle = (bytes - head) / PAGE_BYTES_MAX * PAGE_BYTES_MAX;
+
+        memset(memory, 0, head);
+        if (madvise(memory + head, middle, MADV_DONTNEED) != 0)
+            sim_fail("cannot drop pages");
+        memory += head + middle;
+        bytes -= head + middle;
+    }
+    memset(memory, 0, bytes);
+}
+
 static void *allocate(size_t bytes, bool is_zeroed)
 {
     struct heap *heap = &heaps[os_process->index];
@@ -46,7 +64,7 @@ static void *allocate(size_t bytes, bool is_zeroed)
     } else {
         heap->free_lists[size_class(bytes)] = header->next;
         if (is_zeroed)
-            memset(header + 1, 0, bytes);
+            clear((char *)(header + 1), bytes);
     }
     *header = (struct header){header, bytes};
     ((uint8_t *)(header + 1))[bytes] = CANARY;
