@@ -153,7 +153,8 @@ static void retention(void)
  * has no room for all its replicas. At 85 % an ingester begins to reject writes. */
 static void repair_without_memory(void)
 {
-    const int64_t limit_bytes = 64 * MIB;
+    /* Placement leaves a margin of 5 %, which must cover the 4 MiB of the buffer of the WAL. */
+    const int64_t limit_bytes = 192 * MIB;
     int overloaded_seconds[6] = {0};
     struct sim_machine *dead;
 
@@ -163,7 +164,9 @@ static void repair_without_memory(void)
     cluster_configure("cluster.dead_node_timeout=5s");
     cluster_create(6, true);
     for (int i = 0; i < 10; i++) {
-        struct client client = {.series = 500, .padding_bytes = 4000, .interval_us = SIM_HOUR};
+        /* The labels of each head nearly fill 1 MiB. Their table grows by doubling, and its
+         * untouched end counts as resident here, unlike on a real machine. */
+        struct client client = {.series = 1750, .padding_bytes = 4000, .interval_us = SIM_HOUR};
 
         snprintf(client.tenant, sizeof(client.tenant), "large-%d", i);
         workload_add(client, 0, 1);
