@@ -12,6 +12,7 @@
 #   bootstrap    what makes and boots a bare Debian
 #   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
+#   clients      virtual environments of Python
 #   coverage     llvm-cov
 #   arm64        the cross compiler and qemu-user
 #
@@ -40,6 +41,7 @@ for group in "$@"; do
     bootstrap) more="iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
+    clients) more="python3-venv" ;;
     coverage) more="llvm" ;;
     arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
     *)

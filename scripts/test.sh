@@ -13,6 +13,7 @@
 #   fuzz     each fuzzer for a few seconds
 #   sim      a minute of seeds of the cluster simulation
 #   upgrade  the previous release, built from the git history, in one cluster with this program
+#   clients  the real Collector, SDKs, Elastic's client, the newest Prometheus and Schemathesis, from Go modules and PyPI
 #   tidy     clang-tidy on all sources of the program
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
 #   coverage    the line coverage of each library by the tests of `unit` and `system`
@@ -113,7 +114,7 @@ step_format() {
 step_unit() {
     say "Unit tests, model tests, fuzz corpora and the simulator"
     build release
-    run_tests release $((3 * cores)) -LE system
+    run_tests release $((3 * cores)) -LE 'system|clients'
 }
 
 step_system() {
@@ -125,7 +126,7 @@ step_system() {
 step_asan() {
     say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
     build asan
-    run_tests asan $((cores + 1)) -LE system
+    run_tests asan $((cores + 1)) -LE 'system|clients'
     say "The API and the model of the whole program with the same sanitizers"
     run_tests asan $((2 * cores)) -L asan
 }
@@ -162,13 +163,20 @@ step_upgrade() {
     run_or_skip tests/deploy/upgrade.py
 }
 
+step_clients() {
+    say "Real clients"
+    build release system_tests
+    python3 tests/support/programs.py otelcol prometheus
+    run_tests release $((2 * cores)) -L clients
+}
+
 step_coverage() {
     say "Line coverage"
     build coverage
     rm -rf build/coverage/profiles
     code=0
     # These build or install the release, or limit the address space.
-    run_tests coverage $((3 * cores)) -E '^(scripts|packages|helm)/|^api/test_memory$' || code=$?
+    run_tests coverage $((3 * cores)) -E '^(scripts|packages|helm|clients)/|^api/test_memory$' || code=$?
     scripts/coverage_report.py build/coverage
     return "$code"
 }
@@ -249,6 +257,7 @@ for step in $steps; do
     kubernetes) packages="$packages kubernetes" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
+    clients) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

@@ -50,6 +50,13 @@ system_test(scripts/quickstart ${CMAKE_SOURCE_DIR}/scripts/quickstart.sh --once)
 system_test(scripts/cluster ${CMAKE_SOURCE_DIR}/scripts/cluster.sh --once)
 system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 
+# These need programs that Debian does not have, so they are a step of their own.
+system_test(clients/differential sh -c "PROMETHEUS3=$(python3 tests/support/programs.py prometheus) && export PROMETHEUS3 && \
+    exec python3 tests/conformance/test_differential.py")
+get_property(client_tests DIRECTORY PROPERTY TESTS)
+list(FILTER client_tests INCLUDE REGEX "^clients/")
+set_tests_properties(${client_tests} PROPERTIES LABELS clients)
+
 # It needs the default TCP port. Without network namespaces, an ingester of another test could take that.
 set_tests_properties(cluster/test_services PROPERTIES RUN_SERIAL ON)
 

@@ -114,7 +114,10 @@ function Welcome({ onLook }: { onLook(): void }) {
         <p>
           Add this to <code>prometheus.yml</code>, and reload Prometheus.
         </p>
-        <Copyable label="Configuration for Prometheus" text={`remote_write:\n  - url: ${base}/api/v1/write${header}`} />
+        <Copyable
+          label="Configuration for Prometheus"
+          text={`remote_write:\n  - url: ${base}/api/v1/write${header}\n    send_native_histograms: true\n    send_exemplars: true`}
+        />
       </section>
       <section>
         <h3>From a terminal</h3>
@@ -129,7 +132,7 @@ function Welcome({ onLook }: { onLook(): void }) {
         <p>Add this exporter to the collector's metrics pipeline.</p>
         <Copyable
           label="Configuration for an OpenTelemetry collector"
-          text={`exporters:\n  otlphttp:\n    metrics_endpoint: ${base}/api/v1/otlp/v1/metrics${header}`}
+          text={`exporters:\n  otlp_http:\n    metrics_endpoint: ${base}/api/v1/otlp/v1/metrics${header}`}
         />
       </section>
       <p role="status">

@@ -1,0 +1,93 @@
+"""Installs real clients and peers at the versions that tests/programs pins, once, into build/programs.
+
+    programs.py NAME...    prints the paths of Go programs
+
+All functions need the network the first time, so call them outside of a sandbox."""
+import fcntl
+import functools
+import hashlib
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+
+import conda
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SOURCES, FOLDER = ROOT / "tests/programs", ROOT / "build/programs"
+GO_VERSION = (1, 26, 8)  # As in the files go.mod.
+# The last arguments of `go build`. Optimization and the discovery of clouds would take minutes longer to compile.
+GO_BUILDS = {
+    "otelcol": ["-gcflags=all=-N -l -dwarf=false", "."],
+    "prometheus": ["-tags=remove_all_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
+}
+
+
+@functools.cache
+def go_command():
+    """Returns the machine's Go if it is new enough, which that of Debian 12 is not, and otherwise conda-forge's."""
+    found = shutil.which("go") and re.search(
+        r"go(\d+)\.(\d+)\.(\d+)", subprocess.check_output(["go", "version"], text=True)
+    )
+    if found and tuple(map(int, found.groups())) >= GO_VERSION:
+        return "go"
+    return conda.install("go", "go-nocgo>=%d.%d.%d" % GO_VERSION) / "go"
+
+
+def go(name, *arguments):
+    return subprocess.check_output(["env", "CGO_ENABLED=0", go_command(), *arguments], cwd=SOURCES / name, text=True)
+
+
+def installed(name, inputs, install):
+    """Returns FOLDER/name. Calls install() with it first, unless that has succeeded for the same input files."""
+    FOLDER.mkdir(parents=True, exist_ok=True)
+    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sorted(inputs))).hexdigest()
+    with open(FOLDER / (name + ".digest"), "a+", encoding="ascii") as stamp:
+        fcntl.flock(stamp, fcntl.LOCK_EX)
+        stamp.seek(0)
+        if stamp.read() != digest:
+            stamp.truncate(0)
+            install(FOLDER / name)
+            stamp.write(digest)
+    return FOLDER / name
+
+
+def go_program(name):
+    """Returns the path of a program of GO_BUILDS."""
+
+    def build(path):
+        go(
+            name,
+            "build",
+            "-buildvcs=false",
+            "-ldflags=-s -w",
+            "-gcflags=all=-dwarf=false",
+            "-o",
+            path,
+            *GO_BUILDS[name],
+        )
+
+    return str(installed(name, (SOURCES / name).iterdir(), build))
+
+
+def go_module(name, module):
+    """Returns the folder with the source of a module that the program `name` is built from."""
+    go(name, "mod", "download", module)
+    return pathlib.Path(go(name, "list", "-m", "-f", "{{.Dir}}", module).strip())
+
+
+def python_with(name):
+    """Returns the path of a Python that has the packages of tests/programs/NAME.txt."""
+    requirements = SOURCES / (name + ".txt")
+
+    def install(path):
+        subprocess.run([sys.executable, "-m", "venv", "--clear", path], check=True)
+        options = ["--quiet", "--disable-pip-version-check", "--no-compile"]
+        subprocess.run([path / "bin/python", "-m", "pip", "install", *options, "-r", requirements], check=True)
+
+    return str(installed(name, [requirements], install) / "bin/python")
+
+
+if __name__ == "__main__":
+    print(*map(go_program, sys.argv[1:]), sep="\n")
