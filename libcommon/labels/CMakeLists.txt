@@ -1,1 +1,1 @@
-tide_library(labels DEPS base)
+tide_library(labels DEPS base codec)

@@ -162,7 +162,7 @@ static void see_cover(const struct fill *r, struct column *column,
     for (size_t i = 0; i < s->count; i++) {
         int64_t end_ms = s->times_ms[i] + interval_ms;
 
-        if (tide__sample_is_marker(s, i))
+        if (tide_samples_is_stale(s, i))
             continue;
         if (i + 1 < s->count && s->times_ms[i + 1] > end_ms && is_regular_step(s, i))
             end_ms = s->times_ms[i + 1];
@@ -189,7 +189,7 @@ static enum tide_err see_stored(void *context, struct tide_labels labels,
         /* A rule of another group may have the same name. Its results have other times, and
          * continue. */
         if (s->times_ms[i] < r->first_ms)
-            column->had_value = !tide__sample_is_marker(s, i) &&
+            column->had_value = !tide_samples_is_stale(s, i) &&
                                 s->times_ms[i] == r->first_ms - r->group->interval_ms;
         if (m != SIZE_MAX)
             column->cells[m].is_stored = true;

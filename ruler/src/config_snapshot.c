@@ -60,7 +60,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, ignored_ms)},
         {"outage_grace_period", tide_yaml_duration, AT(grace_ms)},
         {"external_url", tide_yaml_string, AT(external_url)},
-        {"external_labels", tide__yaml_labels, AT(external_labels)},
+        {"external_labels", tide_yaml_labels, AT(external_labels)},
     };
     struct section from = {.settings = {.uses = 1,
                                         .arena = out->arena,
@@ -90,8 +90,8 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
             from.alertmanagers == in_file.alertmanagers ? &file->yaml : yaml, from.alertmanagers,
             &out->alertmanagers);
     if (err == TIDE_OK)
-        err = tide__yaml_relabel(from.relabel == in_file.relabel ? &file->yaml : yaml, from.relabel,
-                                 &out->relabel);
+        err = tide_yaml_relabel(from.relabel == in_file.relabel ? &file->yaml : yaml, from.relabel,
+                                &out->relabel);
     out->tenant = out->tenant.len > 0 ? out->tenant : TIDE_SLICE("anonymous");
     if (err == TIDE_OK && tide_tenant_check("ruler.tenant", out->tenant, &why) != TIDE_OK)
         return tide_yaml_fail(yaml, node, "%s", why.text);
@@ -108,6 +108,7 @@ static enum tide_err read_settings(struct tide_slice text,
     struct tide_ruler_settings *settings = tide_mem_new(sizeof(*settings));
     struct layer file = {.yaml = {.path = source->path,
                                   .expand_env = source->expand_env,
+                                  .advice = tide_sd_advice,
                                   .diag = file_diag,
                                   .where = "ruler: "}};
     struct layer flags = {.yaml = {.diag = flags_diag, .where = "ruler: "}};

@@ -274,12 +274,12 @@ static enum tide_err expand(const struct evaluation *e, const struct tide__named
 
 /* Sets the labels that the rule adds to an alert. */
 static enum tide_err expand_labels(struct evaluation *e, const struct tide_template_data *data,
-                                   struct tide__label_edit *edit)
+                                   struct tide_label_builder *edit)
 {
     const struct tide__rule *rule = e->rule;
     uint64_t bytes = 0;
 
-    tide__label_set(edit, TIDE_SLICE(TIDE_LABEL_METRIC), (struct tide_slice){0});
+    tide_label_builder_set(edit, TIDE_SLICE(TIDE_LABEL_METRIC), (struct tide_slice){0});
     for (size_t i = 0; i < rule->label_count; i++) {
         struct tide_slice text = {0};
         const enum tide_err err = expand(e, &rule->labels[i], data, &text);
@@ -295,9 +295,9 @@ static enum tide_err expand_labels(struct evaluation *e, const struct tide_templ
                                  "the labels of its alerts take more than 64 MiB");
         if (!tide__charge_raise(&e->state->charge, e->bytes + bytes, 100))
             return fail_quota(e);
-        tide__label_set(edit, rule->labels[i].name, text);
+        tide_label_builder_set(edit, rule->labels[i].name, text);
     }
-    tide__label_set(edit, TIDE_SLICE("alertname"), rule->name);
+    tide_label_builder_set(edit, TIDE_SLICE("alertname"), rule->name);
     return reserve(e, alert_bytes(rule, (struct tide_labels){edit->pairs, edit->count}), 100)
                ? TIDE_OK
                : fail_quota(e);
@@ -338,14 +338,15 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
                                       .canceled = &e->env->whole->canceled,
                                       .deadline_mono_ms = e->queries.env->deadline_mono_ms};
     const struct tide__rule *rule = e->rule;
-    struct tide__label_edit edit;
+    struct tide_label_builder edit;
     struct tide_label *notes;
     size_t note_count = rule->annotation_count;
     enum tide_err err;
 
     tide_arena_reset(e->arena);
     notes = tide_arena_new_array(e->arena, rule->annotation_count + 1, sizeof(*notes));
-    if (notes == NULL || !tide__labels_edit(data.labels, rule->label_count + 1, e->arena, &edit))
+    if (notes == NULL ||
+        !tide_label_builder_init(data.labels, rule->label_count + 1, e->arena, &edit))
         return TIDE_ERR_NO_MEMORY;
     err = tide__template_histogram_of(series, e->arena, &data.histogram);
     if (err == TIDE_OK)

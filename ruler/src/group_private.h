@@ -7,6 +7,8 @@
 #include "output_series_private.h"
 #include "tenant_memory_quota_private.h"
 
+#include "tide/model/push.h"
+#include "tide/model/series_visitor.h"
 #include "tide/promql/engine.h"
 
 #include <stdatomic.h>
@@ -155,28 +157,11 @@ TIDE_CHECK_RESULT enum tide_err
 tide__rule_group_restore_series(struct tide__group_state *state,
                                 const struct tide__eval_context *env, struct tide_diag *diag);
 
-/* Returns whether sample i of a series is a staleness marker. */
-static inline bool tide__sample_is_marker(const struct tide_series_samples *s, size_t i)
-{
-    return s->histograms == NULL || s->histograms[i] == NULL
-               ? tide_value_is_stale(s->values[i])
-               : tide_histogram_is_stale(s->histograms[i]);
-}
-
-/* Receives a series with at least one sample. Both are borrowed. An error ends the reading. */
-typedef enum tide_err (*tide__series_func)(void *context, struct tide_labels labels,
-                                           const struct tide_series_samples *samples);
-/* Reads the selected series. Errors with diag: those of the source and of `take`. */
-TIDE_CHECK_RESULT enum tide_err tide__series_read(const struct tide_source *source,
-                                                  const struct tide_select *select,
-                                                  struct tide_query_limits *limits,
-                                                  tide__series_func take, void *context,
-                                                  struct tide_diag *diag);
-/* Does the same for the series that have the name and the labels of a rule's results. */
+/* Reads the series that have the name and the labels of a rule's results. */
 TIDE_CHECK_RESULT enum tide_err
 tide__results_read(const struct tide__group *group, const struct tide__rule *rule,
                    const struct tide__eval_context *env, struct tide__time_range times,
-                   tide__series_func take, void *context, struct tide_diag *diag);
+                   tide_series_visitor take, void *context, struct tide_diag *diag);
 
 /* Returns the labels of the series ALERTS or ALERTS_FOR_STATE of an alert, in `arena`. Returns
  * false if there is no memory. */

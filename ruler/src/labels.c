@@ -15,46 +15,16 @@ enum tide_err tide__text_keep(struct tide_buf *text, struct tide_arena *arena,
     return failed || out->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-bool tide__labels_edit(struct tide_labels from, size_t more, struct tide_arena *arena,
-                       struct tide__label_edit *out)
-{
-    out->pairs = tide_arena_alloc(arena, (from.count + more + 1) * sizeof(*out->pairs));
-    out->count = from.count;
-    if (out->pairs != NULL && from.count > 0)
-        memcpy(out->pairs, from.pairs, from.count * sizeof(*out->pairs));
-    return out->pairs != NULL;
-}
-
-void tide__label_set(struct tide__label_edit *edit, struct tide_slice name, struct tide_slice value)
-{
-    size_t at = 0;
-    bool there;
-
-    while (at < edit->count && tide_slice_cmp(edit->pairs[at].name, name) < 0)
-        at++;
-    there = at < edit->count && tide_slice_eq(edit->pairs[at].name, name);
-    if (value.len == 0) {
-        if (there)
-            memmove(&edit->pairs[at], &edit->pairs[at + 1],
-                    (--edit->count - at) * sizeof(*edit->pairs));
-        return;
-    }
-    if (!there)
-        memmove(&edit->pairs[at + 1], &edit->pairs[at],
-                (edit->count++ - at) * sizeof(*edit->pairs));
-    edit->pairs[at] = (struct tide_label){name, value};
-}
-
 bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
                        struct tide_arena *arena, struct tide_labels *out)
 {
-    struct tide__label_edit edit;
+    struct tide_label_builder edit;
 
-    if (!tide__labels_edit(from, rule->label_count + 1, arena, &edit))
+    if (!tide_label_builder_init(from, rule->label_count + 1, arena, &edit))
         return false;
-    tide__label_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC), rule->name);
+    tide_label_builder_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC), rule->name);
     for (size_t i = 0; i < rule->label_count; i++)
-        tide__label_set(&edit, rule->labels[i].name, rule->labels[i].text);
+        tide_label_builder_set(&edit, rule->labels[i].name, rule->labels[i].text);
     *out = (struct tide_labels){edit.pairs, edit.count};
     return true;
 }

@@ -4,61 +4,26 @@
 
 #include "tide/base/clock.h"
 
-/* Series that are read at once. They may have samples of hours. */
-#define BATCH 64u
-
 bool tide__alert_series(const struct tide__rule *rule, const struct tide__alert *alert,
                         bool for_state, struct tide_arena *arena, struct tide_labels *out)
 {
-    struct tide__label_edit edit;
+    struct tide_label_builder edit;
 
-    if (!tide__labels_edit(alert->labels, rule->label_count + 3, arena, &edit))
+    if (!tide_label_builder_init(alert->labels, rule->label_count + 3, arena, &edit))
         return false;
     /* A label whose template gives nothing shows its template, as in Prometheus. */
     for (size_t i = 0; i < rule->label_count; i++)
         if (tide_labels_get(alert->labels, rule->labels[i].name).len == 0)
-            tide__label_set(&edit, rule->labels[i].name, rule->labels[i].text);
-    tide__label_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC),
-                    for_state ? TIDE_SLICE("ALERTS_FOR_STATE") : TIDE_SLICE("ALERTS"));
-    tide__label_set(&edit, TIDE_SLICE("alertname"), rule->name);
+            tide_label_builder_set(&edit, rule->labels[i].name, rule->labels[i].text);
+    tide_label_builder_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC),
+                           for_state ? TIDE_SLICE("ALERTS_FOR_STATE") : TIDE_SLICE("ALERTS"));
+    tide_label_builder_set(&edit, TIDE_SLICE("alertname"), rule->name);
     if (!for_state)
-        tide__label_set(&edit, TIDE_SLICE("alertstate"),
-                        alert->state == TIDE__ALERT_FIRING ? TIDE_SLICE("firing")
-                                                           : TIDE_SLICE("pending"));
+        tide_label_builder_set(&edit, TIDE_SLICE("alertstate"),
+                               alert->state == TIDE__ALERT_FIRING ? TIDE_SLICE("firing")
+                                                                  : TIDE_SLICE("pending"));
     *out = (struct tide_labels){edit.pairs, edit.count};
     return true;
-}
-
-enum tide_err tide__series_read(const struct tide_source *source, const struct tide_select *select,
-                                struct tide_query_limits *limits, tide__series_func take,
-                                void *context, struct tide_diag *diag)
-{
-    struct tide_batch batch = {.arena = tide_arena_new(0), .diag = diag, .keeps = true};
-    struct tide_series_set *set = NULL;
-    enum tide_err err = batch.arena == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : source->select(source->context, select, limits, &set, diag);
-
-    for (size_t first = 0; err == TIDE_OK && first < set->count; first += BATCH) {
-        const size_t count = set->count - first < BATCH ? set->count - first : BATCH;
-
-        batch.ahead = set->count - first - count;
-        err = set->ops->read(set, first, count, select->mint_ms, select->maxt_ms, &batch);
-        for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-            struct tide_labels labels;
-
-            if (batch.series[i].count == 0)
-                continue;
-            err = set->ops->labels(set, first + i, batch.arena, &labels);
-            if (err == TIDE_OK)
-                err = take(context, labels, &batch.series[i]);
-        }
-    }
-    tide_batch_end(&batch);
-    tide_arena_free(batch.arena);
-    if (set != NULL)
-        set->ops->free(set);
-    return err;
 }
 
 static bool is_template(const struct tide__named_text *label)
@@ -96,7 +61,7 @@ static enum tide_err make_matchers(const struct tide__rule *rule, struct tide_ar
 
 enum tide_err tide__results_read(const struct tide__group *group, const struct tide__rule *rule,
                                  const struct tide__eval_context *env,
-                                 struct tide__time_range times, tide__series_func take,
+                                 struct tide__time_range times, tide_series_visitor take,
                                  void *context, struct tide_diag *diag)
 {
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + env->timeout_ms};
@@ -114,7 +79,7 @@ enum tide_err tide__results_read(const struct tide__group *group, const struct t
                             : make_matchers(rule, arena, matchers, &select.matcher_count, diag);
 
     if (err == TIDE_OK)
-        err = tide__series_read(env->source, &select, &limits, take, context, diag);
+        err = tide_source_read_series(env->source, &select, &limits, take, context, diag);
     tide_matchers_release(matchers, select.matcher_count);
     tide_arena_free(arena);
     return err;
@@ -133,7 +98,7 @@ static enum tide_err remember(void *context, struct tide_labels labels,
 {
     const struct restoring *r = context;
 
-    if (tide__sample_is_marker(samples, 0) || !tide__names_cover(&r->outputs->names, labels))
+    if (tide_samples_is_stale(samples, 0) || !tide__names_cover(&r->outputs->names, labels))
         return TIDE_OK;
     return tide__outputs_remember(r->outputs, r->store, r->tenant, labels);
 }

@@ -1,5 +1,6 @@
 #include "yaml_compose_private.h"
 
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
@@ -204,6 +205,15 @@ static const struct tide_yaml_key *find_key(const yaml_node_t *name,
     return NULL;
 }
 
+static bool is_empty(const yaml_node_t *node)
+{
+    if (node->type == YAML_SEQUENCE_NODE)
+        return node->data.sequence.items.start == node->data.sequence.items.top;
+    if (node->type == YAML_MAPPING_NODE)
+        return node->data.mapping.pairs.start == node->data.mapping.pairs.top;
+    return scalar_of(node).len == 0 || tide_yaml_is_null(node);
+}
+
 enum tide_err tide_yaml_keys(struct tide_yaml *yaml, const yaml_node_t *node,
                              const struct tide_yaml_key *keys, size_t count, void *out)
 {
@@ -218,13 +228,20 @@ enum tide_err tide_yaml_keys(struct tide_yaml *yaml, const yaml_node_t *node,
 
         if (key == NULL && name->type != YAML_SCALAR_NODE)
             return tide_yaml_fail(yaml, name, "expected the name of a key");
+        if (key == NULL && yaml->advice != NULL && yaml->advice(scalar_of(name)) != NULL) {
+            if (is_empty(value))
+                continue;
+            return tide_yaml_fail(yaml, name, "%.*s is not supported: %s",
+                                  TIDE_SLICE_ARGS(scalar_of(name)), yaml->advice(scalar_of(name)));
+        }
         if (key == NULL)
             return tide_yaml_fail(yaml, name, "unknown key \"%.*s\"",
                                   TIDE_SLICE_ARGS(scalar_of(name)));
         if ((seen >> (key - keys) & 1) != 0)
             return tide_yaml_fail(yaml, name, "key \"%s\" occurs twice", key->name);
         seen |= UINT64_C(1) << (key - keys);
-        err = key->read(yaml, value, (uint8_t *)out + key->offset);
+        if (!yaml->skips_null || !tide_yaml_is_null(value))
+            err = key->read(yaml, value, (uint8_t *)out + key->offset);
     }
     return err;
 }
@@ -289,7 +306,7 @@ static enum tide_err expand_env(struct tide_yaml *yaml, const yaml_node_t *node,
                 tide_buf_str(out, value);
             else if (rest.ptr[len + 2] == ':')
                 tide_buf_add(out, rest.ptr + len + 3, used - len - 4);
-            else
+            else if (!yaml->allows_unset_env)
                 return tide_yaml_fail(yaml, node, "the environment variable %s is not set", name);
         } else {
             tide_buf_byte(out, rest.ptr[0]);
@@ -457,4 +474,52 @@ enum tide_err tide_yaml_globs(struct tide_yaml *yaml, const yaml_node_t *node, v
     for (size_t i = 0; i < texts->count && err == TIDE_OK; i++)
         err = resolve(yaml, "*?[\\", &texts->list[i]);
     return err;
+}
+
+enum tide_err tide_yaml_array(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                              tide_yaml_reader *read, size_t size, void **out, size_t *out_count)
+{
+    size_t count;
+    enum tide_err err = tide_yaml_items(yaml, node, &count);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = tide_arena_new_array(yaml->arena, count + 1, size);
+    if (*out == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = read(yaml, tide_yaml_item(yaml, node, i), (uint8_t *)*out + i * size);
+    *out_count = count;
+    return err;
+}
+
+enum tide_err tide_yaml_each(struct tide_yaml *yaml, const yaml_node_t *node,
+                             tide_yaml_reader *read, void *out)
+{
+    size_t count = 0;
+    enum tide_err err = tide_yaml_items(yaml, node, &count);
+
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = read(yaml, tide_yaml_item(yaml, node, i), out);
+    return err;
+}
+
+/* The depth of nodes is limited by TIDE_YAML_DEPTH_MAX. */
+uint64_t tide_yaml_hash(struct tide_yaml *yaml, const yaml_node_t *node, uint64_t seed)
+{
+    const yaml_node_t *key;
+    size_t count = 0;
+
+    if (node == NULL || node->type == YAML_SCALAR_NODE)
+        return node == NULL ? seed : tide_hash64(scalar_of(node), seed);
+    if (node->type == YAML_SEQUENCE_NODE && tide_yaml_items(yaml, node, &count) == TIDE_OK) {
+        for (size_t i = 0; i < count; i++)
+            seed = tide_yaml_hash(yaml, tide_yaml_item(yaml, node, i), seed);
+    } else if (tide_yaml_pairs(yaml, node, &count) == TIDE_OK) {
+        for (size_t i = 0; i < count; i++) {
+            seed = tide_yaml_hash(yaml, tide_yaml_pair(yaml, node, i, &key), seed);
+            seed = tide_yaml_hash(yaml, key, seed);
+        }
+    }
+    return seed + count;
 }

@@ -1,11 +1,11 @@
-/* The only file that uses libcurl. */
-#include "tide/http/client.h"
+#include "client_private.h"
 
+#include "tide/base/arena.h"
+#include "tide/base/ascii.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
-#include <curl/curl.h>
 #include <pthread.h>
 #include <stdio.h>
 
@@ -14,40 +14,30 @@
 /* How often `check` is called between two attempts. */
 #define POLL_MS 100
 #define REDIRECTS_MAX 10L
-
-struct tide_http_client {
-    CURL *curl;
-    struct tide_arena *arena; /* Texts of the current attempt. */
-    struct tide_buf error_body;
-    char reason[CURL_ERROR_SIZE];
-};
-
-struct attempt {
-    struct tide_http_client *client;
-    const struct tide_http_client_request *request;
-    struct tide_diag *diag;
-    struct curl_slist *headers; /* Its nodes are in the arena. */
-    size_t uploaded;            /* Position in the request's body. */
-    curl_off_t transferred;     /* Bytes in both directions at the last progress report. */
-    uint64_t received_bytes;
-    enum tide_err err; /* The first error of the preparation or of a callback. */
-};
+/* An error response that goes on after so many bytes may never end. */
+#define ERROR_RESPONSE_BYTES_MAX (16u << 20)
 
 static void init_curl(void)
 {
     curl_global_init(CURL_GLOBAL_DEFAULT);
 }
 
-enum tide_err tide_http_client_new(struct tide_http_client **out)
+void tide__curl_init(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, init_curl);
+}
+
+enum tide_err tide_http_client_new(struct tide_http_client **out)
+{
     struct tide_http_client *client = tide_mem_new(sizeof(*client));
 
     if (client == NULL)
         return TIDE_ERR_NO_MEMORY;
-    pthread_once(&once, init_curl);
+    tide__curl_init();
     client->curl = curl_easy_init();
-    client->arena = tide_arena_new(0);
+    client->arena = tide_arena_new_small();
     if (client->curl == NULL || client->arena == NULL) {
         tide_http_client_free(client);
         return TIDE_ERR_NO_MEMORY;
@@ -78,7 +68,7 @@ static int status_of(CURL *curl)
 
 static size_t on_upload(char *out, size_t size, size_t count, void *context)
 {
-    struct attempt *a = context;
+    struct tide__attempt *a = context;
     const size_t left = a->request->body.len - a->uploaded;
     const size_t len = left < size * count ? left : size * count;
 
@@ -91,7 +81,7 @@ static size_t on_upload(char *out, size_t size, size_t count, void *context)
 /* Called if a reused connection was closed, so that the body must be sent again on a new one. */
 static int on_seek(void *context, curl_off_t offset, int origin)
 {
-    struct attempt *a = context;
+    struct tide__attempt *a = context;
 
     if (origin != SEEK_SET || offset < 0 || (uint64_t)offset > a->request->body.len)
         return CURL_SEEKFUNC_FAIL;
@@ -101,7 +91,7 @@ static int on_seek(void *context, curl_off_t offset, int origin)
 
 static size_t on_download(char *bytes, size_t size, size_t count, void *context)
 {
-    struct attempt *a = context;
+    struct tide__attempt *a = context;
     const struct tide_http_client_request *request = a->request;
     const struct tide_slice part = {(const uint8_t *)bytes, size * count};
 
@@ -110,6 +100,10 @@ static size_t on_download(char *bytes, size_t size, size_t count, void *context)
         const size_t room = TIDE_HTTP_CLIENT_ERROR_BYTES_MAX - a->client->error_body.len;
 
         tide_buf_add(&a->client->error_body, bytes, part.len < room ? part.len : room);
+        if (a->received_bytes > ERROR_RESPONSE_BYTES_MAX)
+            a->err = tide_diag_err(a->diag, TIDE_ERR_TOO_LARGE,
+                                   "HTTP status %d, with a body of over %u MiB",
+                                   status_of(a->client->curl), ERROR_RESPONSE_BYTES_MAX >> 20);
     } else if (request->into != NULL && a->received_bytes > request->into_bytes_max) {
         a->err = tide_diag_err(a->diag, TIDE_ERR_TOO_LARGE, "the response is larger than %zu bytes",
                                request->into_bytes_max);
@@ -125,7 +119,7 @@ static size_t on_download(char *bytes, size_t size, size_t count, void *context)
 static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
                        curl_off_t upload_total, curl_off_t uploaded)
 {
-    struct attempt *a = context;
+    struct tide__attempt *a = context;
     const bool has_progressed =
         downloaded + uploaded > a->transferred && a->client->error_body.len == 0;
 
@@ -142,7 +136,7 @@ static int on_progress(void *context, curl_off_t download_total, curl_off_t down
 /* ---- Options ---- */
 
 /* Remembers the failure of an option. A request is never sent without one of its options. */
-static void check_option(struct attempt *a, CURLcode code)
+static void check_option(struct tide__attempt *a, CURLcode code)
 {
     if (code != CURLE_OK && a->err == TIDE_OK)
         a->err = code == CURLE_OUT_OF_MEMORY
@@ -154,7 +148,7 @@ static void check_option(struct attempt *a, CURLcode code)
 #define SET(a, option, value) check_option(a, curl_easy_setopt((a)->client->curl, option, value))
 
 /* Returns a text from the arena, or "" if its allocation has failed. */
-static const char *checked(struct attempt *a, const char *text)
+static const char *checked(struct tide__attempt *a, const char *text)
 {
     check_option(a, text == NULL ? CURLE_OUT_OF_MEMORY : CURLE_OK);
     return text == NULL ? "" : text;
@@ -162,12 +156,13 @@ static const char *checked(struct attempt *a, const char *text)
 
 #define FORMAT(a, ...) checked(a, tide_arena_printf((a)->client->arena, __VA_ARGS__))
 
-static const char *terminated(struct attempt *a, struct tide_slice text)
+static const char *terminated(struct tide__attempt *a, struct tide_slice text)
 {
     return text.len == 0 ? "" : FORMAT(a, "%.*s", TIDE_SLICE_ARGS(text));
 }
 
-static struct curl_slist *prepend(struct attempt *a, const char *text, struct curl_slist *list)
+static struct curl_slist *prepend(struct tide__attempt *a, const char *text,
+                                  struct curl_slist *list)
 {
     struct curl_slist *node = tide_arena_alloc(a->client->arena, sizeof(*node));
 
@@ -177,7 +172,7 @@ static struct curl_slist *prepend(struct attempt *a, const char *text, struct cu
     return node;
 }
 
-static void add_header(struct attempt *a, const char *line)
+static void add_header(struct tide__attempt *a, const char *line)
 {
     /* The value may be a secret, so only the name is reported. */
     if (strpbrk(line, "\r\n") != NULL && a->err == TIDE_OK)
@@ -188,7 +183,7 @@ static void add_header(struct attempt *a, const char *line)
 
 /* curl checks the certificate against the host of the URL. So with a server_name, the URL gets that
  * name, while the connection and the Host header keep the real address. */
-static void set_url(struct attempt *a, struct tide_slice name)
+static void set_url(struct tide__attempt *a, struct tide_slice name)
 {
     const char *url = a->request->url;
     const char *host = strstr(url, "://");
@@ -212,7 +207,7 @@ static void set_url(struct attempt *a, struct tide_slice name)
     add_header(a, FORMAT(a, "Host: %.*s", (int)address_len, host));
 }
 
-static void set_credentials(struct attempt *a, const struct tide_http_client_config *c)
+static void set_credentials(struct tide__attempt *a, const struct tide_http_client_config *c)
 {
     const struct tide_slice type =
         c->authorization_type.len > 0 ? c->authorization_type : TIDE_SLICE("Bearer");
@@ -230,7 +225,8 @@ static void set_credentials(struct attempt *a, const struct tide_http_client_con
     }
 }
 
-static void set_pem(struct attempt *a, CURLoption option, const struct tide_http_secret *secret)
+static void set_pem(struct tide__attempt *a, CURLoption option,
+                    const struct tide_http_secret *secret)
 {
     struct curl_blob blob = {(void *)secret->text.ptr, secret->text.len, CURL_BLOB_COPY};
 
@@ -243,7 +239,7 @@ static long tls_version(uint32_t version)
     return version == 0 ? CURL_SSLVERSION_DEFAULT : CURL_SSLVERSION_TLSv1_0 + (long)version - 10;
 }
 
-static void set_tls(struct attempt *a, const struct tide_http_client_config *c)
+static void set_tls(struct tide__attempt *a, const struct tide_http_client_config *c)
 {
     if (c->insecure_skip_verify) {
         SET(a, CURLOPT_SSL_VERIFYPEER, 0L);
@@ -261,7 +257,7 @@ static void set_tls(struct attempt *a, const struct tide_http_client_config *c)
     set_pem(a, CURLOPT_SSLKEY_BLOB, &c->key);
 }
 
-static void set_connection(struct attempt *a, const struct tide_http_client_config *c)
+static void set_connection(struct tide__attempt *a, const struct tide_http_client_config *c)
 {
     const struct tide_http_client_request *request = a->request;
 
@@ -271,9 +267,12 @@ static void set_connection(struct attempt *a, const struct tide_http_client_conf
     SET(a, CURLOPT_CONNECTTIMEOUT_MS, (long)request->connect_timeout_ms);
     SET(a, CURLOPT_LOW_SPEED_LIMIT, (long)(request->idle_timeout_ms > 0));
     SET(a, CURLOPT_LOW_SPEED_TIME, (long)((request->idle_timeout_ms + 999) / 1000));
+    if (c->unix_socket.len > 0)
+        SET(a, CURLOPT_UNIX_SOCKET_PATH, terminated(a, c->unix_socket));
     if (c->disable_http2)
         SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    if (c->follow_redirects) {
+    /* curl would send other secrets than Authorization on to any host. */
+    if (c->follow_redirects && !c->has_secret_headers) {
         SET(a, CURLOPT_FOLLOWLOCATION, 1L);
         SET(a, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
         SET(a, CURLOPT_MAXREDIRS, REDIRECTS_MAX);
@@ -285,7 +284,7 @@ static void set_connection(struct attempt *a, const struct tide_http_client_conf
     }
 }
 
-static void set_method(struct attempt *a)
+static void set_method(struct tide__attempt *a)
 {
     const char *method = a->request->method != NULL ? a->request->method : "GET";
     const struct tide_slice body = a->request->body;
@@ -311,11 +310,12 @@ static void set_method(struct attempt *a)
     }
 }
 
-static void prepare(struct attempt *a)
+void tide__attempt_begin(struct tide__attempt *a)
 {
     const struct tide_http_client_request *request = a->request;
     struct tide_http_client_config config = {.tls_min = 0};
 
+    a->into_len = request->into != NULL ? request->into->len : 0;
     if (request->config != NULL)
         config = *request->config;
     a->err = tide_http_client_config_load(&config, a->client->arena, a->diag);
@@ -324,6 +324,9 @@ static void prepare(struct attempt *a)
     for (size_t i = request->header_count; i-- > 0;)
         if (request->headers[i] != NULL && request->headers[i][0] != '\0')
             add_header(a, request->headers[i]);
+    for (size_t i = config.header_count; i-- > 0;)
+        add_header(a, FORMAT(a, "%.*s: %s", TIDE_SLICE_ARGS(config.headers[i].name),
+                             terminated(a, config.headers[i].value.text)));
     set_url(a, config.server_name);
     set_credentials(a, &config);
     set_tls(a, &config);
@@ -341,7 +344,7 @@ static void prepare(struct attempt *a)
 
 /* ---- Requests ---- */
 
-static enum tide_err transport_error(const struct attempt *a, CURLcode code)
+static enum tide_err transport_error(const struct tide__attempt *a, CURLcode code)
 {
     const char *reason = a->client->reason;
     const bool is_permanent = code == CURLE_URL_MALFORMAT || code == CURLE_UNSUPPORTED_PROTOCOL ||
@@ -362,45 +365,49 @@ static curl_off_t number_of(CURL *curl, CURLINFO info)
     return number;
 }
 
-static enum tide_err send_once(struct tide_http_client *client,
-                               const struct tide_http_client_request *request,
-                               struct tide_http_client_response *out, struct tide_diag *diag)
+enum tide_err tide__attempt_end(struct tide__attempt *a, CURLcode code,
+                                struct tide_http_client_response *out)
 {
-    struct attempt a = {.client = client, .request = request, .diag = diag};
-    const size_t len_before = request->into != NULL ? request->into->len : 0;
-    CURL *curl = client->curl;
-    CURLcode code = CURLE_OK;
+    CURL *curl = a->client->curl;
 
-    curl_easy_reset(curl); /* Keeps the connections. */
-    tide_arena_reset(client->arena);
-    tide_buf_reset(&client->error_body);
-    client->reason[0] = '\0';
-    prepare(&a);
-    if (a.err == TIDE_OK)
-        code = curl_easy_perform(curl);
     curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 1L); /* The attempt is about to go out of scope. */
     *out = (struct tide_http_client_response){.content_length = UINT64_MAX,
                                               .sent_bytes =
                                                   (uint64_t)number_of(curl, CURLINFO_SIZE_UPLOAD_T),
-                                              .received_bytes = a.received_bytes};
-    if (a.err == TIDE_OK && code != CURLE_OK) {
-        a.err = transport_error(&a, code);
-        out->is_transport_error = a.err != TIDE_ERR_NO_MEMORY;
-        out->is_retryable = a.err == TIDE_ERR_UNAVAILABLE;
+                                              .received_bytes = a->received_bytes};
+    if (a->err == TIDE_OK && code != CURLE_OK) {
+        a->err = transport_error(a, code);
+        out->is_transport_error = a->err != TIDE_ERR_NO_MEMORY;
+        out->is_retryable = a->err == TIDE_ERR_UNAVAILABLE;
     }
-    if (a.err == TIDE_OK) {
+    if (a->err == TIDE_OK) {
         const curl_off_t length = number_of(curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T);
         const curl_off_t after_s = number_of(curl, CURLINFO_RETRY_AFTER);
 
         out->status = status_of(curl);
-        out->error_body = tide_buf_view(&client->error_body);
+        out->error_body = tide_buf_view(&a->client->error_body);
         out->content_length = length < 0 ? UINT64_MAX : (uint64_t)length;
         out->retry_after_ms = after_s > 0 && after_s < INT32_MAX ? after_s * 1000 : 0;
         out->is_retryable = tide_http_status_is_retryable(out->status);
-    } else if (request->into != NULL) {
-        request->into->len = len_before;
+    } else if (a->request->into != NULL) {
+        a->request->into->len = a->into_len;
     }
-    return a.err;
+    return a->err;
+}
+
+static enum tide_err send_once(struct tide_http_client *client,
+                               const struct tide_http_client_request *request,
+                               struct tide_http_client_response *out, struct tide_diag *diag)
+{
+    struct tide__attempt a = {.client = client, .request = request, .diag = diag};
+
+    curl_easy_reset(client->curl); /* Keeps the connections. */
+    tide_arena_reset(client->arena);
+    tide_buf_reset(&client->error_body);
+    client->reason[0] = '\0';
+    tide__attempt_begin(&a);
+    return tide__attempt_end(&a, a.err == TIDE_OK ? curl_easy_perform(client->curl) : CURLE_OK,
+                             out);
 }
 
 static enum tide_err sleep_until(const struct tide_http_client_request *request, int64_t until_ms)
@@ -452,4 +459,16 @@ const char *tide_http_client_header(struct tide_http_client *client, const char 
     return curl_easy_header(client->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK
                ? header->value
                : "";
+}
+
+void tide_buf_query_escaped(struct tide_buf *out, struct tide_slice text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        const uint8_t c = text.ptr[i];
+
+        if (tide_is_alnum(c) || tide_is_one_of(c, "-_.~ "))
+            tide_buf_byte(out, c == ' ' ? '+' : c);
+        else
+            tide_buf_printf(out, "%%%02X", c);
+    }
 }

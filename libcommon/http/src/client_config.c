@@ -1,8 +1,11 @@
 #include "tide/http/client_config.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/file.h"
+#include "tide/base/hash.h"
 
 #define SECRET_BYTES_MAX ((size_t)1 << 20)
+#define HEADERS_MAX 64u
 #define AT(member) offsetof(struct tide_http_client_config, member)
 
 static const struct {
@@ -15,6 +18,79 @@ static const struct {
                {"cert", AT(cert)},
                {"key", AT(key)}};
 #define SECRET_COUNT (sizeof(secrets) / sizeof(secrets[0]))
+
+const struct tide_http_client_config tide_http_yaml_defaults = {.follow_redirects = true,
+                                                                .ignore_proxy_environment = true};
+
+/* ---- Copies and hashes ---- */
+
+#define TEXTS_MAX (2 * SECRET_COUNT + (size_t)3 * HEADERS_MAX + 5)
+
+/* Gets all texts of a config, and returns their number. */
+static size_t texts_of(struct tide_http_client_config *c, struct tide_slice *out[TEXTS_MAX])
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < SECRET_COUNT; i++) {
+        struct tide_http_secret *secret = (void *)((char *)c + secrets[i].offset);
+
+        out[count++] = &secret->text;
+        out[count++] = &secret->path;
+    }
+    for (size_t i = 0; i < c->header_count; i++) {
+        out[count++] = &c->headers[i].name;
+        out[count++] = &c->headers[i].value.text;
+        out[count++] = &c->headers[i].value.path;
+    }
+    out[count++] = &c->authorization_type;
+    out[count++] = &c->server_name;
+    out[count++] = &c->proxy_url;
+    out[count++] = &c->no_proxy;
+    out[count++] = &c->unix_socket;
+    return count;
+}
+
+static enum tide_err copy_headers(struct tide_http_client_config *c, struct tide_arena *arena)
+{
+    const struct tide_slice bytes = {(const uint8_t *)c->headers,
+                                     c->header_count * sizeof(*c->headers)};
+    void *copy;
+
+    if (bytes.len == 0)
+        return TIDE_OK;
+    copy = tide_arena_alloc(arena, bytes.len);
+    if (copy == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    c->headers = memcpy(copy, bytes.ptr, bytes.len);
+    return TIDE_OK;
+}
+
+enum tide_err tide_http_client_config_copy(struct tide_http_client_config *config,
+                                           struct tide_arena *arena)
+{
+    struct tide_slice *texts[TEXTS_MAX];
+    enum tide_err err = copy_headers(config, arena);
+
+    for (size_t i = texts_of(config, texts); i-- > 0 && err == TIDE_OK;) {
+        *texts[i] = tide_arena_copy(arena, *texts[i]);
+        err = texts[i]->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    return err;
+}
+
+uint64_t tide_http_client_config_hash(const struct tide_http_client_config *config)
+{
+    struct tide_http_client_config c = *config;
+    const uint32_t numbers[] = {c.tls_min,           c.tls_max,       c.insecure_skip_verify,
+                                c.follow_redirects,  c.disable_http2, c.ignore_proxy_environment,
+                                c.has_secret_headers};
+    struct tide_slice *texts[TEXTS_MAX];
+    uint64_t hash = tide_hash64((struct tide_slice){(const uint8_t *)numbers, sizeof(numbers)}, 0);
+
+    for (size_t i = texts_of(&c, texts); i-- > 0;)
+        hash = tide_hash64(*texts[i], hash);
+    return hash;
+}
 
 /* ---- Secrets ---- */
 
@@ -53,8 +129,10 @@ static enum tide_err load_secret(struct tide_http_secret *secret, struct tide_ar
 enum tide_err tide_http_client_config_load(struct tide_http_client_config *config,
                                            struct tide_arena *arena, struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = copy_headers(config, arena);
 
+    for (size_t i = 0; i < config->header_count && err == TIDE_OK; i++)
+        err = load_secret(&config->headers[i].value, arena, diag);
     for (size_t i = 0; i < SECRET_COUNT && err == TIDE_OK; i++)
         err = load_secret((void *)((char *)config + secrets[i].offset), arena, diag);
     return err;
@@ -121,6 +199,77 @@ enum tide_err tide_http_yaml_tls_config(struct tide_yaml *yaml, const struct yam
     };
 
     return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+}
+
+enum tide_err tide_http_yaml_negated(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                     void *out)
+{
+    const enum tide_err err = tide_yaml_bool(yaml, node, out);
+
+    *(bool *)out = !*(bool *)out;
+    return err;
+}
+
+/* The values of one header are being read. */
+struct header_values {
+    struct tide_http_client_config *config;
+    struct tide_slice name;
+    const struct yaml_node_s *values, *secrets, *files;
+};
+
+static enum tide_err add_headers(struct tide_yaml *yaml, const struct header_values *from,
+                                 const struct yaml_node_s *list)
+{
+    struct tide_http_client_config *c = from->config;
+    size_t count = 0;
+    enum tide_err err = tide_yaml_items(yaml, list, &count);
+
+    if (err == TIDE_OK && count > HEADERS_MAX - c->header_count)
+        return tide_yaml_fail(yaml, list, "there are more than %u headers", HEADERS_MAX);
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        struct tide_http_config_header *header = &c->headers[c->header_count++];
+        const struct yaml_node_s *item = tide_yaml_item(yaml, list, i);
+
+        header->name = from->name;
+        c->has_secret_headers |= list != from->values;
+        err = list == from->files ? tide_yaml_path(yaml, item, &header->value.path)
+                                  : tide_yaml_string(yaml, item, &header->value.text);
+    }
+    return err;
+}
+
+enum tide_err tide_http_yaml_headers(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                     void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"values", tide_yaml_node, offsetof(struct header_values, values)},
+        {"secrets", tide_yaml_node, offsetof(struct header_values, secrets)},
+        {"files", tide_yaml_node, offsetof(struct header_values, files)},
+    };
+    struct tide_http_client_config *c = out;
+    size_t count = 0;
+    enum tide_err err = tide_yaml_pairs(yaml, node, &count);
+
+    c->headers = tide_arena_new_array(yaml->arena, HEADERS_MAX, sizeof(*c->headers));
+    if (c->headers == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        struct header_values from = {.config = c};
+        const struct yaml_node_s *name;
+
+        err = TIDE_YAML_KEYS(yaml, tide_yaml_pair(yaml, node, i, &name), keys, &from);
+        if (err == TIDE_OK)
+            err = tide_yaml_string(yaml, name, &from.name);
+        if (err == TIDE_OK && tide_equal_fold_str(from.name, "authorization"))
+            err = tide_yaml_fail(yaml, name, "set this header with the key authorization");
+        if (err == TIDE_OK)
+            err = add_headers(yaml, &from, from.values);
+        if (err == TIDE_OK)
+            err = add_headers(yaml, &from, from.secrets);
+        if (err == TIDE_OK)
+            err = add_headers(yaml, &from, from.files);
+    }
+    return err;
 }
 
 enum tide_err tide_http_client_config_validate(struct tide_yaml *yaml,

@@ -380,8 +380,8 @@ static enum tide_err read_query_check(struct tide_yaml *yaml, const struct yaml_
     enum tide_err err = tide_yaml_keys(yaml, node, keys, 3, &from);
 
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.samples, read_sample, sizeof(*check->samples),
-                               (void **)&check->samples, &check->sample_count);
+        err = tide_yaml_array(yaml, from.samples, read_sample, sizeof(*check->samples),
+                              (void **)&check->samples, &check->sample_count);
     if (err != TIDE_OK)
         return err;
     check->time_ms = from.time_ms;
@@ -447,7 +447,7 @@ static enum tide_err read_test(struct tide_yaml *yaml, const struct yaml_node_s 
         {"alert_rule_test", tide_yaml_node, offsetof(struct test_node, alerts)},
         {"promql_expr_test", tide_yaml_node, offsetof(struct test_node, queries)},
         {"logql_expr_test", tide_yaml_node, offsetof(struct test_node, logql_queries)},
-        {"external_labels", tide__yaml_labels, offsetof(struct test_node, test.external_labels)},
+        {"external_labels", tide_yaml_labels, offsetof(struct test_node, test.external_labels)},
         {"external_url", tide_yaml_string, offsetof(struct test_node, test.external_url)},
     };
     struct test_node from = {.series = NULL};
@@ -456,23 +456,23 @@ static enum tide_err read_test(struct tide_yaml *yaml, const struct yaml_node_s 
 
     *test = from.test;
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.series, read_series, sizeof(*test->series),
-                               (void **)&test->series, &test->series_count);
+        err = tide_yaml_array(yaml, from.series, read_series, sizeof(*test->series),
+                              (void **)&test->series, &test->series_count);
     if (err == TIDE_OK)
         drop_repeated_series(test);
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.streams, tide__test_stream_read, sizeof(*test->streams),
-                               (void **)&test->streams, &test->stream_count);
+        err = tide_yaml_array(yaml, from.streams, tide__test_stream_read, sizeof(*test->streams),
+                              (void **)&test->streams, &test->stream_count);
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
-                               (void **)&test->alerts, &test->alert_count);
+        err = tide_yaml_array(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
+                              (void **)&test->alerts, &test->alert_count);
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.queries, read_query_check, sizeof(*test->queries),
-                               (void **)&test->queries, &test->query_count);
+        err = tide_yaml_array(yaml, from.queries, read_query_check, sizeof(*test->queries),
+                              (void **)&test->queries, &test->query_count);
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.logql_queries, read_query_check,
-                               sizeof(*test->logql_queries), (void **)&test->logql_queries,
-                               &test->logql_query_count);
+        err = tide_yaml_array(yaml, from.logql_queries, read_query_check,
+                              sizeof(*test->logql_queries), (void **)&test->logql_queries,
+                              &test->logql_query_count);
     return err;
 }
 
@@ -505,8 +505,8 @@ static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s 
                 return tide_yaml_fail(yaml, root, "group_eval_order has \"%.*s\" twice",
                                       TIDE_SLICE_ARGS(out->group_order.list[i]));
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.tests, read_test, sizeof(*out->tests),
-                               (void **)&out->tests, &out->test_count);
+        err = tide_yaml_array(yaml, from.tests, read_test, sizeof(*out->tests),
+                              (void **)&out->tests, &out->test_count);
     for (size_t i = 0; err == TIDE_OK && i < out->test_count; i++)
         if (out->tests[i].interval_ms <= 0)
             out->tests[i].interval_ms = out->interval_ms;

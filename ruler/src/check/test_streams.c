@@ -14,7 +14,7 @@ static enum tide_err read_entry(struct tide_yaml *yaml, const struct yaml_node_s
     static const struct tide_yaml_key keys[] = {
         {"time", tide_yaml_duration, offsetof(struct tide__test_entry, time_ms)},
         {"line", tide_yaml_string, offsetof(struct tide__test_entry, line)},
-        {"metadata", tide__yaml_labels, offsetof(struct tide__test_entry, metadata)},
+        {"metadata", tide_yaml_labels, offsetof(struct tide__test_entry, metadata)},
         {"count", tide_yaml_number, offsetof(struct tide__test_entry, count)},
         {"every", tide_yaml_duration, offsetof(struct tide__test_entry, every_ms)},
     };
@@ -51,8 +51,8 @@ enum tide_err tide__test_stream_read(struct tide_yaml *yaml, const struct yaml_n
     if (err == TIDE_OK && stream->labels.count == 0)
         return tide_yaml_fail(yaml, node, "an item of input_streams needs labels");
     if (err == TIDE_OK)
-        err = tide__yaml_array(yaml, from.entries, read_entry, sizeof(*stream->entries),
-                               (void **)&stream->entries, &stream->entry_count);
+        err = tide_yaml_array(yaml, from.entries, read_entry, sizeof(*stream->entries),
+                              (void **)&stream->entries, &stream->entry_count);
     return err;
 }
 

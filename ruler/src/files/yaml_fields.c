@@ -41,26 +41,6 @@ enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const struct yaml_n
     return TIDE_OK;
 }
 
-enum tide_err tide__yaml_labels(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
-{
-    struct tide__named_texts texts = {.count = 0};
-    struct tide_labels *labels = out;
-    struct tide_label *pairs;
-    enum tide_err err = tide__yaml_named_texts(yaml, node, &texts);
-
-    *labels = (struct tide_labels){NULL, 0};
-    if (err != TIDE_OK)
-        return err;
-    pairs = tide_arena_new_array(yaml->arena, texts.count + 1, sizeof(*pairs));
-    if (pairs == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < texts.count; i++)
-        if (texts.list[i].text.len > 0)
-            pairs[labels->count++] = (struct tide_label){texts.list[i].name, texts.list[i].text};
-    labels->pairs = pairs;
-    return TIDE_OK;
-}
-
 enum tide_err tide__named_texts_join(struct tide_yaml *yaml, const struct tide__named_texts *outer,
                                      struct tide__named_texts *inner)
 {
@@ -84,23 +64,4 @@ enum tide_err tide__named_texts_join(struct tide_yaml *yaml, const struct tide__
     }
     *inner = (struct tide__named_texts){list, count};
     return TIDE_OK;
-}
-
-enum tide_err tide__yaml_array(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                               enum tide_err (*read)(struct tide_yaml *yaml,
-                                                     const struct yaml_node_s *item, void *out),
-                               size_t size, void **out, size_t *out_count)
-{
-    size_t count;
-    enum tide_err err = tide_yaml_items(yaml, node, &count);
-
-    if (err != TIDE_OK)
-        return err;
-    *out = tide_arena_new_array(yaml->arena, count + 1, size);
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        err = read(yaml, tide_yaml_item(yaml, node, i), (uint8_t *)*out + i * size);
-    *out_count = count;
-    return err;
 }

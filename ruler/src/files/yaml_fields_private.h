@@ -4,6 +4,7 @@
 
 #include "rules_private.h"
 #include "tide/codec/yaml.h"
+#include "tide/labels/builder.h"
 
 /* Labels or annotations: names and texts, sorted by name. */
 struct tide__named_texts {
@@ -20,13 +21,5 @@ TIDE_CHECK_RESULT enum tide_err tide__named_texts_join(struct tide_yaml *yaml,
 
 enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                      void *out); /* struct tide__named_texts */
-enum tide_err tide__yaml_labels(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                void *out); /* struct tide_labels, without empty values */
-
-/* Reads a list into an array in the arena, whose elements have `size` bytes. */
-TIDE_CHECK_RESULT enum tide_err tide__yaml_array(
-    struct tide_yaml *yaml, const struct yaml_node_s *node,
-    enum tide_err (*read)(struct tide_yaml *yaml, const struct yaml_node_s *item, void *out),
-    size_t size, void **out, size_t *out_count);
 
 #endif

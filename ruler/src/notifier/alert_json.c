@@ -57,14 +57,14 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     const struct tide_relabel *relabels[] = {settings->relabel,
                                              config == NULL ? NULL : config->alert_relabel};
     const struct tide_labels more = settings->external_labels;
-    struct tide__label_edit edit;
+    struct tide_label_builder edit;
 
-    if (!tide__labels_edit(labels, more.count + 1, arena, &edit))
+    if (!tide_label_builder_init(labels, more.count + 1, arena, &edit))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < more.count; i++)
         if (tide_labels_get(labels, more.pairs[i].name).len == 0)
-            tide__label_set(&edit, more.pairs[i].name, more.pairs[i].value);
-    tide__label_set(&edit, TIDE_SLICE(TENANT_LABEL), tenant);
+            tide_label_builder_set(&edit, more.pairs[i].name, more.pairs[i].value);
+    tide_label_builder_set(&edit, TIDE_SLICE(TENANT_LABEL), tenant);
     *out = (struct tide_labels){edit.pairs, edit.count};
     for (size_t i = 0; i < 2; i++) {
         enum tide_err err =
@@ -73,9 +73,9 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
         if (err != TIDE_OK)
             return err;
     }
-    if (!tide__labels_edit(*out, 1, arena, &edit))
+    if (!tide_label_builder_init(*out, 1, arena, &edit))
         return TIDE_ERR_NO_MEMORY;
-    tide__label_set(&edit, TIDE_SLICE(TENANT_LABEL), (struct tide_slice){0});
+    tide_label_builder_set(&edit, TIDE_SLICE(TENANT_LABEL), (struct tide_slice){0});
     *out = (struct tide_labels){edit.pairs, edit.count};
     return TIDE_OK;
 }

@@ -5,34 +5,14 @@
 
 #include "files/yaml_fields_private.h"
 
+#include "tide/discovery/discovery.h"
 #include "tide/http/client_config.h"
-#include "tide/relabel/relabel.h"
-
-/* Addresses (HOST:PORT) that have the same labels. */
-struct tide__target_group {
-    struct tide_yaml_strings targets;
-    struct tide_labels labels;
-};
-struct tide__target_groups {
-    struct tide__target_group *list;
-    size_t count;
-};
-
-/* Where addresses are looked up periodically. */
-struct tide__sd_config {
-    struct tide_yaml_strings
-        files; /* Patterns of paths. If there are none, names are resolved by DNS. */
-    struct tide_yaml_strings names;
-    struct tide_slice type; /* SRV, A or AAAA. */
-    uint32_t port;          /* For A and AAAA. */
-    int64_t refresh_ms;
-};
+#include "tide/relabel/yaml.h"
 
 struct tide__alertmanager_config {
     struct tide_slice scheme, path_prefix;
-    struct tide__target_groups static_configs;
-    struct tide__sd_config *lookups; /* First those of files, then those of DNS. */
-    size_t lookup_count;
+    struct tide_slice address; /* Of the short form, which has no discovery. */
+    struct tide_sd_configs discovery;
     struct tide_relabel *relabel;       /* For addresses; NULL: none. */
     struct tide_relabel *alert_relabel; /* For alerts, after those for all Alertmanagers. */
 
@@ -51,13 +31,8 @@ struct tide__alertmanager_configs {
 enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml,
                                               const struct yaml_node_s *node, void *out);
 void tide__alertmanager_configs_deinit(struct tide__alertmanager_configs *configs);
-/* Reads a list of addresses with labels, as in file_sd_config and static_configs. `out` is a struct
- * tide__target_groups. */
-enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                       void *out);
 
-/* relabel_config.c: reads a list of relabeling rules. `out` is a struct tide_relabel *, which the
- * caller frees. */
-enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out);
+/* Returns whether a text is HOST:PORT or HOST, without a path and a user. */
+bool tide__is_address(struct tide_slice text);
 
 #endif

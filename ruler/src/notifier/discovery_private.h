@@ -1,5 +1,5 @@
-/* Finds the Alertmanagers of the configuration: fixed addresses, and those that files and DNS name
- * now. Source: Prometheus documentation, "Configuration", alertmanager_config. */
+/* Finds the Alertmanagers of the configuration, and passes their URLs to the notifier.
+ * Source: Prometheus documentation, "Configuration", alertmanager_config. */
 #ifndef TIDE_RULER_NOTIFIER_DISCOVERY_PRIVATE_H
 #define TIDE_RULER_NOTIFIER_DISCOVERY_PRIVATE_H
 
@@ -17,20 +17,5 @@ TIDE_CHECK_RESULT enum tide_err tide__discovery_apply_config(struct tide__discov
                                                              struct tide_ruler_settings *settings);
 /* Appends the fields activeAlertmanagers and droppedAlertmanagers. Threads: any. */
 void tide__discovery_write_json(struct tide__discovery *discovery, struct tide_json *json);
-
-/* ---- dns.c ---- */
-
-/* Looks up a name and sets its addresses, with the labels of Prometheus. *out is empty if the name
- * does not exist. Blocks for some seconds at most. Errors with diag: TIDE_ERR_UNAVAILABLE, no
- * usable response; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err
-tide__dns_lookup(struct tide_slice name, const struct tide__sd_config *lookup,
-                 struct tide_arena *arena, struct tide__target_groups *out, struct tide_diag *diag);
-/* Reads the response of a DNS server. *out borrows the name. Errors: as above. */
-TIDE_CHECK_RESULT enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
-                                               const struct tide__sd_config *lookup,
-                                               struct tide_arena *arena,
-                                               struct tide__target_groups *out,
-                                               struct tide_diag *diag);
 
 #endif

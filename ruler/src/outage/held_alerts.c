@@ -110,7 +110,7 @@ static int64_t lags_since(const struct tide_series_samples *s, struct tide__time
     const size_t before = time_ms < outage.to_ms ? count : count_before(s, outage.to_ms);
     int64_t interval_ms;
 
-    if (time_ms <= outage.from_ms || before < 2 || tide__sample_is_marker(s, count - 1))
+    if (time_ms <= outage.from_ms || before < 2 || tide_samples_is_stale(s, count - 1))
         return INT64_MIN;
     interval_ms = interval_of(s, before);
     if (outage.from_ms - s->times_ms[before - 1] > MISSED_MAX * interval_ms + JITTER_MS)
@@ -204,7 +204,7 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
         return TIDE_OK;
     err = tide__rule_query_begin(check->env, &limits, NULL);
     if (err == TIDE_OK)
-        err = tide__series_read(check->env->source, &select, &limits, see_series, scan, NULL);
+        err = tide_source_read_series(check->env->source, &select, &limits, see_series, scan, NULL);
     tide__rule_query_end(&limits, NULL);
     TIDE_MAP_EACH (struct change, change, &check->changes) {
         const uint64_t key = tide__influence_key(scan->influence, change->alert->labels);

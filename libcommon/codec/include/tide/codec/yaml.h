@@ -33,14 +33,23 @@ struct tide_yaml {
     /* Replaces ${VAR} and ${VAR:default} in strings with environment variables, and $${ with ${.
      * Only for files that the operator controls. */
     bool expand_env;
+    bool allows_unset_env; /* A variable that is not set is empty, instead of an error. */
+    bool skips_null; /* tide_yaml_keys() takes a key whose value is null as absent, as Go does. */
+    /* Returns what to do instead of a key that other programs have, or NULL for any other key.
+     * tide_yaml_keys() accepts such a key only with an empty value. May be NULL. */
+    const char *(*advice)(struct tide_slice key);
     struct tide_diag *diag;
     char where[256]; /* Comes before messages, such as "group \"a\": ". */
 };
 
+/* Reads a node into *out. Errors with the diag of yaml: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY. */
+typedef enum tide_err tide_yaml_reader(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                       void *out);
+
 /* A key of a mapping, and what reads its value into a member of a structure. */
 struct tide_yaml_key {
     const char *name;
-    enum tide_err (*read)(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out);
+    tide_yaml_reader *read;
     size_t offset; /* The place of the member. */
 };
 
@@ -68,6 +77,19 @@ TIDE_CHECK_RESULT enum tide_err tide_yaml_keys(struct tide_yaml *yaml,
                                                const struct yaml_node_s *node,
                                                const struct tide_yaml_key *keys, size_t count,
                                                void *out);
+#define TIDE_YAML_KEYS(yaml, node, keys, out)                                                      \
+    tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof((keys)[0]), out)
+/* Reads each item of a list with the same `out`. */
+TIDE_CHECK_RESULT enum tide_err tide_yaml_each(struct tide_yaml *yaml,
+                                               const struct yaml_node_s *node,
+                                               tide_yaml_reader *read, void *out);
+/* Reads a list into a zeroed array in the arena, whose elements have `size` bytes. */
+TIDE_CHECK_RESULT enum tide_err tide_yaml_array(struct tide_yaml *yaml,
+                                                const struct yaml_node_s *node,
+                                                tide_yaml_reader *read, size_t size, void **out,
+                                                size_t *out_count);
+/* Returns a hash of the content of a node, which may be NULL. Layout and comments do not count. */
+uint64_t tide_yaml_hash(struct tide_yaml *yaml, const struct yaml_node_s *node, uint64_t seed);
 /* Gets the line and column at which a node begins, counted from 1. */
 void tide_yaml_position(const struct yaml_node_s *node, size_t *line, size_t *column);
 /* Gets the name of a mapping's key, borrowed like the node. Errors with diag: TIDE_ERR_INVALID. */

@@ -82,6 +82,9 @@ TIDE_CHECK_RESULT enum tide_err tide_http_client_do(struct tide_http_client *cli
  * client's next request. Headers of "100 Continue" do not count. */
 const char *tide_http_client_header(struct tide_http_client *client, const char *name);
 
+/* Appends a name or a value for the query of a URL, as Go's url.QueryEscape() does. */
+void tide_buf_query_escaped(struct tide_buf *out, struct tide_slice text);
+
 /* Returns whether a request that got this status may succeed if it is sent again. */
 static inline bool tide_http_status_is_retryable(int status)
 {

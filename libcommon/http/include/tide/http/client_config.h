@@ -17,6 +17,11 @@ static inline bool tide_http_secret_is_set(const struct tide_http_secret *secret
     return secret->text.len > 0 || secret->path.len > 0;
 }
 
+struct tide_http_config_header {
+    struct tide_slice name;
+    struct tide_http_secret value;
+};
+
 /* A zeroed config has no credentials, trusts the system's certificate authorities, follows no
  * redirects, and uses the proxy that the environment names. All slices are borrowed. */
 struct tide_http_client_config {
@@ -36,6 +41,11 @@ struct tide_http_client_config {
     /* Uses the next two fields instead of the environment. An empty proxy_url means no proxy. */
     bool ignore_proxy_environment;
     struct tide_slice proxy_url, no_proxy;
+    struct tide_slice unix_socket; /* A path to connect to instead of the host. */
+
+    struct tide_http_config_header *headers; /* For each request. */
+    size_t header_count;
+    bool has_secret_headers; /* Then no redirect is followed. */
 };
 
 /* Reads the files of all secrets into their texts, without the white space around them. Inline
@@ -45,6 +55,12 @@ TIDE_CHECK_RESULT enum tide_err tide_http_client_config_load(struct tide_http_cl
                                                              struct tide_arena *arena,
                                                              struct tide_diag *diag);
 
+/* Moves all that a config borrows into arena, except ca_bundle_path. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_http_client_config_copy(struct tide_http_client_config *config,
+                                                             struct tide_arena *arena);
+/* Returns a hash of the same settings. */
+uint64_t tide_http_client_config_hash(const struct tide_http_client_config *config);
+
 /* ---- For tide_yaml_key.read. `out` is a struct tide_http_client_config. ---- */
 
 enum tide_err tide_http_yaml_basic_auth(struct tide_yaml *yaml, const struct yaml_node_s *node,
@@ -53,6 +69,27 @@ enum tide_err tide_http_yaml_authorization(struct tide_yaml *yaml, const struct 
                                            void *out);
 enum tide_err tide_http_yaml_tls_config(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                         void *out);
+tide_yaml_reader tide_http_yaml_headers;
+tide_yaml_reader tide_http_yaml_negated; /* `out` is a bool. */
+
+/* The rows of struct tide_yaml_key for all of http_config, and the config before they are read. */
+/* clang-format off */
+#define TIDE_HTTP_YAML_AT(at, member) ((at) + offsetof(struct tide_http_client_config, member))
+#define TIDE_HTTP_YAML_KEYS(at) \
+    {"basic_auth", tide_http_yaml_basic_auth, at}, \
+    {"authorization", tide_http_yaml_authorization, at}, \
+    {"bearer_token", tide_yaml_string, TIDE_HTTP_YAML_AT(at, credentials.text)}, \
+    {"bearer_token_file", tide_yaml_path, TIDE_HTTP_YAML_AT(at, credentials.path)}, \
+    {"tls_config", tide_http_yaml_tls_config, at}, \
+    {"http_headers", tide_http_yaml_headers, at}, \
+    {"follow_redirects", tide_yaml_bool, TIDE_HTTP_YAML_AT(at, follow_redirects)}, \
+    {"enable_http2", tide_http_yaml_negated, TIDE_HTTP_YAML_AT(at, disable_http2)}, \
+    {"proxy_url", tide_yaml_string, TIDE_HTTP_YAML_AT(at, proxy_url)}, \
+    {"no_proxy", tide_yaml_string, TIDE_HTTP_YAML_AT(at, no_proxy)}, \
+    {"proxy_from_environment", tide_http_yaml_negated, \
+     TIDE_HTTP_YAML_AT(at, ignore_proxy_environment)}
+/* clang-format on */
+extern const struct tide_http_client_config tide_http_yaml_defaults;
 
 /* Checks that the settings read from a node do not contradict each other. Errors with the diag of
  * yaml: TIDE_ERR_INVALID. */

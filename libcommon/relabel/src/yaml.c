@@ -1,5 +1,4 @@
-/* Reads a list of relabeling rules from YAML. */
-#include "config_private.h"
+#include "tide/relabel/yaml.h"
 
 struct relabel_node {
     struct tide_slice separator, regex, modulus, target_label, replacement, action;
@@ -12,8 +11,8 @@ static char *string_of(struct tide_yaml *yaml, struct tide_slice text)
     return text.ptr == NULL ? NULL : tide_arena_printf(yaml->arena, "%.*s", TIDE_SLICE_ARGS(text));
 }
 
-static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                       void *rule)
+enum tide_err tide_yaml_relabel_rule(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                     void *rule)
 {
     static const struct tide_yaml_key keys[] = {
         {"source_labels", tide_yaml_list, offsetof(struct relabel_node, source_labels)},
@@ -46,13 +45,13 @@ static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const struct yaml
     return out->source_labels == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+enum tide_err tide_yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     void *rules = NULL;
     struct tide_diag why = {{0}};
     size_t count = 0;
-    enum tide_err err = tide__yaml_array(yaml, node, read_relabel_rule,
-                                         sizeof(struct tide_relabel_rule), &rules, &count);
+    enum tide_err err = tide_yaml_array(yaml, node, tide_yaml_relabel_rule,
+                                        sizeof(struct tide_relabel_rule), &rules, &count);
 
     if (err == TIDE_OK && count > 0)
         err = tide_relabel_new(rules, count, out, &why);

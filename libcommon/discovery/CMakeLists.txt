@@ -1,0 +1,1 @@
+tide_library(discovery DEPS base codec labels http LIBS resolv)

@@ -1,0 +1,147 @@
+/* Gives the targets of an object the labels of their service, pod, node and namespace. */
+#include "kubernetes_private.h"
+
+#include "tide/base/arena.h"
+#include "tide/base/mem.h"
+#include "tide/base/text.h"
+
+struct join {
+    const struct tide__visit *v;
+    const struct tide__resource *resource;
+    struct tide_label_builder common; /* The labels for all targets of the object. */
+    struct tide_slice namespace;
+    struct tide_map pods; /* struct backend, by name. */
+};
+
+/* A pod behind endpoints. */
+struct backend {
+    struct tide_map_node node;
+    struct tide_buf ports; /* The numbers that endpoints use, each followed by a comma. */
+};
+
+static struct tide_slice label(const struct tide_label_builder *b, const char *name)
+{
+    const struct tide_slice value =
+        name == NULL ? TIDE_SLICE("")
+                     : tide_labels_get(tide_label_builder_view(b), tide_slice_str(name));
+
+    return value.len > 0 ? value : TIDE_SLICE("");
+}
+
+/* Adds the common labels of an object to b, and returns a reader of its targets. That has failed if
+ * the object is not known. */
+static struct tide_reader attach(const struct join *j, size_t provider, struct tide_slice name,
+                                 struct tide_label_builder *b)
+{
+    const struct tide__provider *p = j->v->providers[provider];
+    const struct tide_slice namespace = provider < TIDE__NODES ? j->namespace : TIDE_SLICE("");
+    const struct tide__group *group =
+        p == NULL
+            ? NULL
+            : tide_map_get(&p->groups, TIDE_LABEL_PRINTF(b, "%.*s/%.*s", TIDE_SLICE_ARGS(namespace),
+                                                         TIDE_SLICE_ARGS(name)));
+    struct tide_reader targets = {.failed = group == NULL};
+
+    if (group != NULL)
+        targets.rest = group->packed;
+    tide__group_next(&targets, b);
+    return targets;
+}
+
+/* Reads the labels of a pod's next port into b, and returns its number, which may be empty. */
+static struct tide_slice next_port(struct tide_reader *ports, struct tide_label_builder *b)
+{
+    b->count = 0;
+    tide__group_next(ports, b);
+    tide_label_builder_set(b, TIDE_SLICE(META "pod_container_id"), TIDE_SLICE(""));
+    return label(b, META "pod_container_port_number");
+}
+
+static void attach_pod(struct join *j, struct tide_slice name, struct tide_label_builder *target)
+{
+    struct tide_slice address = label(target, TIDE_LABEL_ADDRESS), number = address;
+    struct tide_reader ports = attach(j, TIDE__PODS, name, target);
+    struct tide_label_builder port = {.arena = target->arena};
+    struct backend *backend = tide_map_get(&j->pods, name);
+
+    while (address.len > 0)
+        number = tide_slice_split(&address, ':');
+    while (ports.rest.len > 0 && !port.failed)
+        if (tide_slice_eq(next_port(&ports, &port), number))
+            tide_label_builder_fill(target, tide_label_builder_view(&port));
+    if (backend == NULL)
+        backend = tide_map_add(&j->pods, name, sizeof(*backend));
+    if (backend != NULL)
+        tide_buf_printf(&backend->ports, "%.*s,", TIDE_SLICE_ARGS(number));
+    target->failed |= port.failed || backend == NULL || backend->ports.failed;
+}
+
+static enum tide_err visit_next(struct join *j, struct tide_reader *group)
+{
+    struct tide_label_builder target = {.arena = j->v->arena};
+    struct tide_slice kind, name;
+
+    tide__group_next(group, &target);
+    kind = label(&target, j->resource->target_kind_label);
+    name = label(&target, j->resource->target_name_label);
+    if (tide_slice_eq(kind, TIDE_SLICE("Pod")))
+        attach_pod(j, name, &target);
+    attach(j, TIDE__NODES,
+           tide_slice_eq(kind, TIDE_SLICE("Node")) ? name : label(&target, j->resource->node_label),
+           &target);
+    return tide__visit_target(j->v, &target, &j->common);
+}
+
+/* The ports of a pod that no endpoint uses are targets, too. */
+static enum tide_err visit_other_ports(const struct join *j, const struct backend *backend)
+{
+    struct tide_label_builder pod = {.arena = j->v->arena};
+    struct tide_reader ports = attach(j, TIDE__PODS, backend->node.key, &pod);
+    enum tide_err err = TIDE_OK;
+
+    tide_label_builder_fill(&pod, tide_label_builder_view(&j->common));
+    while (err == TIDE_OK && ports.rest.len > 0) {
+        const void *mark = tide_arena_mark(j->v->arena);
+        struct tide_label_builder port = {.arena = j->v->arena};
+        const struct tide_slice number = next_port(&ports, &port);
+
+        if (port.failed ||
+            (number.len > 0 && !tide_comma_list_has(tide_buf_view(&backend->ports), number)))
+            err = tide__visit_target(j->v, &port, &pod);
+        tide_arena_rewind(j->v->arena, mark);
+    }
+    return pod.failed ? TIDE_ERR_NO_MEMORY : err;
+}
+
+enum tide_err tide__kubernetes_visit(const struct tide__visit *v, struct tide_slice packed)
+{
+    struct join j = {.v = v,
+                     .resource = tide__resource_of(v->providers[TIDE__TARGETS]->spec.type),
+                     .common.arena = v->arena};
+    const struct tide__provider *nodes = v->providers[TIDE__NODES];
+    struct tide_reader group = tide_reader(packed);
+    enum tide_err err = tide__group_next(&group, &j.common) ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+    const struct tide_slice node = label(&j.common, j.resource->node_label);
+    const void *mark;
+
+    j.namespace = label(&j.common, META "namespace");
+    attach(&j, TIDE__NAMESPACES, j.namespace, &j.common);
+    attach(&j, TIDE__SERVICES, label(&j.common, j.resource->service_label), &j.common);
+    /* A selector of nodes also selects their pods. */
+    if (node.len > 0 && attach(&j, TIDE__NODES, node, &j.common).failed && nodes != NULL &&
+        nodes->spec.query.len > 0)
+        return j.common.failed ? TIDE_ERR_NO_MEMORY : err;
+    mark = tide_arena_mark(v->arena);
+    while (err == TIDE_OK && group.rest.len > 0) {
+        err = visit_next(&j, &group);
+        tide_arena_rewind(v->arena, mark);
+    }
+    TIDE_MAP_EACH (struct backend, backend, &j.pods) {
+        if (err == TIDE_OK)
+            err = visit_other_ports(&j, backend);
+        tide_arena_rewind(v->arena, mark);
+        tide_buf_deinit(&backend->ports);
+    }
+    tide_map_clear(&j.pods, tide_mem_free);
+    return err;
+}

@@ -1,0 +1,30 @@
+/* Kubernetes: a provider lists and watches one resource (watch.c), and keeps each object as a
+ * target group (resources.c). Labels of related objects are added when the targets are read
+ * (join.c). */
+#ifndef TIDE_DISCOVERY_KUBERNETES_PRIVATE_H
+#define TIDE_DISCOVERY_KUBERNETES_PRIVATE_H
+
+#include "provider_private.h"
+
+#define META "__meta_kubernetes_"
+
+struct tide__resource {
+    const char *role;
+    const char *api, *plural; /* Parts of its URL. */
+    bool is_namespaced;
+    /* Adds more labels of an object to p->labels, ends them, and appends its targets. */
+    void (*convert)(struct tide__provider *p, const struct tide_json_value *object);
+    /* The labels that name related objects; NULL: there are none. */
+    const char *service_label, *node_label, *target_kind_label, *target_name_label;
+};
+
+/* Returns the resource of a role. Its `role` is NULL if there is none. */
+const struct tide__resource *tide__resource_of(struct tide_slice role);
+/* Stores an object as the group NAMESPACE/NAME, or removes that. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide__object_put(struct tide__provider *p, const struct tide_json_value *object, bool is_deleted);
+/* Implements tide__provider_spec.refresh. Returns when the resource must be listed again. */
+enum tide_err tide__kubernetes_refresh(struct tide__provider *p, struct tide_diag *diag);
+tide__group_visitor tide__kubernetes_visit;
+
+#endif
