@@ -10,7 +10,7 @@ foreach(library IN LISTS libraries)
     get_filename_component(folder ${library} DIRECTORY)
     add_subdirectory(${folder})
 endforeach()
-foreach(folder IN ITEMS proto compactor ingester querier distributor ruler dashboards tidemark/admin bench/loadgen web
+foreach(folder IN ITEMS proto compactor ingester querier distributor scraper ruler dashboards tidemark/admin bench/loadgen web
                         tidemark packaging tests bench/micro)
     add_subdirectory(${folder})
 endforeach()

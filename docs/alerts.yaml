@@ -96,6 +96,15 @@ groups:
         expr: increase(tide_ingester_blocks_corrupted_total[1d]) > 0
         labels: {severity: warning}
         annotations: {summary: "An ingester has found corrupted blocks on its disk", runbook: "docs/alerts.md#tidemarkblockscorrupted"}
+      - alert: TidemarkDiscoveryFailing
+        expr: tide_scraper_jobs_with_failing_discovery > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The scrape targets of {{ $labels.instance }} may be outdated", runbook: "docs/alerts.md#tidemarkdiscoveryfailing"}
+      - alert: TidemarkScrapesDropped
+        expr: increase(tide_scraper_dropped_samples_total[15m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "The scraper {{ $labels.instance }} has dropped samples", runbook: "docs/alerts.md#tidemarkscrapesdropped"}
       - alert: TidemarkBlocksLost
         expr: tide_ingester_blocks_lost > 0
         for: 5m

@@ -157,11 +157,15 @@ PARAMETERS = {
     "consistency": (STRING, "strong (default), bounded, bounded:DURATION or any."),
     "token": (STRING, "The header X-Tidemark-Token of a write that the query must see."),
     "metric": (STRING, "The name of a metric."),
+    "scrapePool": (STRING, "The name of a scrape job.", "node"),
+    "match_target": (STRING, "A selector of target labels."),
     "limit_per_metric": (INTEGER, "The most records of each metric."),
     "dry_run": (BOOLEAN, "Delete nothing, and respond with the counts."),
     "spans-query": (STRING, "TraceQL.", "{}"),
     "deleted-trace_id": (STRINGS, "Instead of query: traces to delete. They need no start."),
     "block": (STRING, "The name of a lost block."),
+    "targets-state": (enum("active", "dropped", "any"), "Which targets to list."),
+    "targets-labels": (STRING, "The discovered labels, as a JSON object.", "{}"),
     "wait": (BOOLEAN, "Respond when the work is finished."),
     "version": (INTEGER, "Fail with 409 unless the stored dashboard has this version."),
     "extra_label": (STRINGS, "NAME=VALUE: a label for all that is written."),
@@ -401,6 +405,22 @@ OPERATIONS = {
             "The clients that write",
             data(array(record(address=STRING, userAgent=STRING, requests=INTEGER))),
         ),
+        Operation(
+            "/api/v1/targets",
+            "Scrape targets",
+            data(record(activeTargets=OBJECTS, droppedTargets=OBJECTS)),
+            "targets-state scrapePool",
+        ),
+        Operation(
+            "/api/v1/targets/metadata", "The metadata of each target", data(OBJECTS), "match_target metric limit"
+        ),
+        Operation(
+            "/api/v1/targets/relabel_steps",
+            "What each relabeling rule does to a target",
+            data(record(steps=OBJECTS)),
+            "scrapePool! targets-labels!",
+        ),
+        Operation("/api/v1/scrape_pools", "The names of the scrape jobs", data(record(scrapePools=STRINGS))),
         Operation(
             "/api/v1/status/top_queries",
             "The queries that took the most time",
@@ -680,7 +700,7 @@ OPERATIONS = {
     # What clients of other programs ask, and what has no effect here.
     "stubs": [
         Operation(
-            "/api/v1/notifications /api/v1/targets /api/v1/targets/metadata /api/v1/scrape_pools /api/v1/status/config /api/v1/status/walreplay",
+            "/api/v1/notifications /api/v1/status/config /api/v1/status/walreplay",
             "Prometheus' response, with nothing in it",
             data({}),
         ),

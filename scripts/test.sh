@@ -254,7 +254,7 @@ for step in $steps; do
     coverage) packages="$packages unit system quickstart clang coverage" ;;
     system) packages="$packages unit system quickstart package" ;;
     systemd | containers) packages="$packages package bootstrap" ;;
-    kubernetes) packages="$packages kubernetes" ;;
+    kubernetes) packages="$packages kubernetes quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
     clients) packages="$packages unit quickstart clients" ;;

@@ -33,8 +33,8 @@ class Setup:
     prefix: tuple = ()  # Words before Tidemark's command.
     env: dict = dataclasses.field(default_factory=dict)  # Further environment variables of Tidemark.
     rule_files: tuple = ()
-    scrape_configs: tuple = ()  # Of Prometheus.
     make_cluster: object = cluster.Cluster  # Takes the numbers of processes.
+    scrape_configs: tuple = ()  # As in prometheus.yml.
     sparse: bool = False  # Series have at most a sample a day.
 
 
@@ -96,6 +96,13 @@ class Store:
         """The probe whose reads are those of stored data."""
         return self.probe
 
+    def scrape_flags(self, flag, setup):
+        """Returns the arguments that make the store scrape, if the setup has jobs."""
+        if not setup.scrape_configs:
+            return []
+        (config := self.folder / "scrape.yml").write_text(json.dumps({"scrape_configs": setup.scrape_configs}))
+        return [f"{flag}={config}"]
+
     def roles(self):
         """Returns {role: processes}, if the store has several processes."""
         return {}
@@ -146,6 +153,7 @@ class Tidemark(Store):
         rules = {"ruler.rule_files": json.dumps(setup.rule_files)} if setup.rule_files else {}
         for key, value in {**rules, **setup.settings, **options}.items():
             node.args += ["--set", f"{key}={value}"]
+        node.args += self.scrape_flags("--prometheus.config", setup)
         node.program = self.program
         node.prefix += setup.prefix
         node.env.update(setup.env)
@@ -320,6 +328,7 @@ class VictoriaMetrics(Victoria):
         return super().flags(setup) + [
             "-retentionPeriod=100y",
             "-search.latencyOffset=0",  # It would hide the newest samples.
+            *self.scrape_flags("-promscrape.config", setup),
             "-search.disableCache",
             "-search.maxUniqueTimeseries=100000000",
             "-search.maxSeries=100000000",

@@ -10,6 +10,8 @@
 #include "tide/signal/consistency.h"
 #include "tide/tracing/trace.h"
 
+#include <pthread.h>
+
 /* The sender of a request. Slices are borrowed until the response. */
 struct tide__write_caller {
     void *context;
@@ -28,6 +30,18 @@ struct tide__write_caller {
 #define TIDE__TOKEN_HEADER "X-Tidemark-Token"
 /* Returns the sender of an HTTP request, which is the context of its functions. */
 struct tide__write_caller tide__http_caller(struct tide_http_exchange *x);
+
+/* A thread of this process that waits for its write. */
+struct tide__write_waiter {
+    pthread_mutex_t lock; /* A leaf. */
+    pthread_cond_t responded;
+    int status; /* 0: none yet. */
+};
+/* Returns its caller. sender is a static name. Each call needs one of tide__write_wait(), which
+ * returns the HTTP status. */
+struct tide__write_caller tide__waiting_caller(struct tide__write_waiter *waiter,
+                                               const char *sender);
+int tide__write_wait(struct tide__write_waiter *waiter);
 
 struct tide__request;
 

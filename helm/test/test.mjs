@@ -127,6 +127,7 @@ const sets = {
     dashboards: { configMap: "dashboards" },
     config: { ruler: { alertmanagers: ["http://alertmanager:9093"] } },
   },
+  scraping: { prometheus: { files: { "prometheus.yml": { scrape_configs: [{ job_name: "a" }] }, "b.yml": "{}\n" } } },
   autoscaling: { s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled },
   "one ingester": { ingester: { replicas: 1 }, config: { cluster: { replication_factor: 1 } } },
   "nine ingesters and five replicas": {

@@ -18,6 +18,10 @@ config: {}
 # Files with recording and alerting rules, by name: {node.yml: {groups: […]}}
 rules: {}
 
+prometheus:
+  files: {}                  # prometheus.yml and the files that it names, each as YAML or as text. With them, there are scrapers.
+  rbac: true                 # lets the service account discover targets in all namespaces
+
 # The name of a ConfigMap with dashboards in Grafana's JSON, one in each key that ends in .json. The web application shows them to the
 # tenant config.dashboards.tenant. Changes of the ConfigMap need no restart.
 dashboards: {configMap: ""}
@@ -85,6 +89,13 @@ ruler:
   replicas: 1
   autoscaling: {enabled: false, minReplicas: 1, maxReplicas: 4, targetCPUUtilizationPercentage: 70}
   resources: {requests: {cpu: 200m, memory: 512Mi}, limits: {memory: 1Gi}}
+  spread: ScheduleAnyway
+
+# Share the targets of prometheus.files.
+scraper:
+  replicas: 2
+  autoscaling: {enabled: false, minReplicas: 2, maxReplicas: 6, targetCPUUtilizationPercentage: 70}
+  resources: {requests: {cpu: 200m, memory: 512Mi}, limits: {memory: 2Gi}}
   spread: ScheduleAnyway
 
 single:

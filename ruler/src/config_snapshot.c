@@ -34,7 +34,7 @@ struct layer {
 };
 
 struct section {
-    struct tide_ruler_settings settings;
+    struct tide_ruler_settings settings; /* First, so that AT() holds for it, too. */
     const struct yaml_node_s *alertmanagers, *relabel;
     int64_t ignored_ms; /* For a key of 0.1.0 that has no effect any more. */
 };
@@ -62,13 +62,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"external_url", tide_yaml_string, AT(external_url)},
         {"external_labels", tide_yaml_labels, AT(external_labels)},
     };
-    struct section from = {.settings = {.uses = 1,
-                                        .arena = out->arena,
-                                        .interval_ms = INTERVAL_MS_DEFAULT,
-                                        .resend_ms = RESEND_MS_DEFAULT,
-                                        .wait_ms = WAIT_MS_DEFAULT,
-                                        .grace_ms = GRACE_MS_DEFAULT,
-                                        .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT}};
+    struct section from = {.settings = *out};
     const size_t key_count = sizeof(keys) / sizeof(keys[0]);
     struct layer *last = flags->node != NULL ? flags : file; /* Errors of values point there. */
     struct tide_yaml *yaml = &last->yaml;
@@ -80,12 +74,17 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     if (err == TIDE_OK)
         err = tide_yaml_keys(&flags->yaml, flags->node, keys, key_count, &from);
     *out = from.settings;
-    out->given = node != NULL;
+    out->given |= node != NULL;
     if (err == TIDE_OK && out->interval_ms <= 0)
         return tide_yaml_fail(yaml, node, "evaluation_interval must be above 0");
     if (err == TIDE_OK && out->wait_ms > TIDE__INGESTION_WAIT_MS_MAX)
         return tide_yaml_fail(yaml, node, "max_ingestion_wait must be at most 30s");
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && ((from.alertmanagers != NULL && out->alertmanagers.count > 0) ||
+                           (from.relabel != NULL && out->relabel != NULL)))
+        return tide_yaml_fail(
+            yaml, node,
+            "alerting is configured in the Prometheus configuration, too: keep one of them");
+    if (err == TIDE_OK && from.alertmanagers != NULL)
         err = tide__alertmanager_configs_read(
             from.alertmanagers == in_file.alertmanagers ? &file->yaml : yaml, from.alertmanagers,
             &out->alertmanagers);
@@ -99,11 +98,63 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     return err;
 }
 
+static enum tide_err read_alerting(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                   void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"alertmanagers", tide__alertmanager_configs_read, AT(alertmanagers)},
+        {"alert_relabel_configs", tide_yaml_relabel, AT(relabel)},
+    };
+
+    return TIDE_YAML_KEYS(yaml, node, keys, out);
+}
+
+/* Reads the ruler's part of a prometheus.yml. The scraper checks the other keys. */
+static enum tide_err read_prometheus(const char *path, struct tide_ruler_settings *out,
+                                     struct tide_diag *diag)
+{
+    static const struct {
+        bool is_global;
+        struct tide_yaml_key key;
+    } rows[] = {
+        {true, {"evaluation_interval", tide_yaml_duration, AT(interval_ms)}},
+        {true, {"rule_query_offset", tide_yaml_duration, AT(offset_ms)}},
+        {true, {"external_labels", tide_yaml_external_labels, AT(external_labels)}},
+        {false, {"rule_files", tide_yaml_globs, AT(prometheus_files)}},
+        {false, {"alerting", read_alerting, 0}},
+    };
+    struct tide_diag why = {""};
+    struct tide_yaml yaml = {.arena = out->arena,
+                             .path = path,
+                             .skips_null = true,
+                             .advice = tide_sd_advice,
+                             .diag = &why};
+    const struct yaml_node_s *root = NULL;
+    struct tide_buf text = {0};
+    enum tide_err err = tide_file_read(path, RULE_FILE_BYTES_MAX, &text, diag);
+
+    if (err == TIDE_OK)
+        err = tide_yaml_open(&yaml, tide_buf_view(&text), &root);
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]) && err == TIDE_OK; i++) {
+        const struct yaml_node_s *section =
+            rows[i].is_global ? tide_yaml_member(&yaml, root, "global") : root;
+        const struct yaml_node_s *node = tide_yaml_member(&yaml, section, rows[i].key.name);
+
+        if (!tide_yaml_is_null(node))
+            err = rows[i].key.read(&yaml, node, (uint8_t *)out + rows[i].key.offset);
+    }
+    out->given = true;
+    out->interval_ms = out->interval_ms > 0 ? out->interval_ms : INTERVAL_MS_DEFAULT;
+    tide_yaml_close(&yaml);
+    tide_buf_deinit(&text);
+    return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
+}
+
 /* text is that of source->path. Errors go to the diag of their layer. */
 static enum tide_err read_settings(struct tide_slice text,
                                    const struct tide_ruler_config_source *source,
                                    struct tide_ruler_settings **out, struct tide_diag *file_diag,
-                                   struct tide_diag *flags_diag)
+                                   struct tide_diag *flags_diag, struct tide_diag *prometheus_diag)
 {
     struct tide_ruler_settings *settings = tide_mem_new(sizeof(*settings));
     struct layer file = {.yaml = {.path = source->path,
@@ -117,9 +168,21 @@ static enum tide_err read_settings(struct tide_slice text,
 
     if (settings == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&settings->uses, 1);
+    *settings = (struct tide_ruler_settings){.uses = 1,
+                                             .interval_ms = INTERVAL_MS_DEFAULT,
+                                             .resend_ms = RESEND_MS_DEFAULT,
+                                             .wait_ms = WAIT_MS_DEFAULT,
+                                             .grace_ms = GRACE_MS_DEFAULT,
+                                             .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
     settings->arena = file.yaml.arena = flags.yaml.arena = tide_arena_new(0);
     err = settings->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&file.yaml, text, &root);
+    if (err == TIDE_OK && source->prometheus_path != NULL) {
+        settings->tenant =
+            tide_arena_copy(settings->arena, tide_slice_str(source->prometheus_tenant));
+        err = settings->tenant.ptr == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : read_prometheus(source->prometheus_path, settings, prometheus_diag);
+    }
     if (err == TIDE_OK && source->overrides.len > 0)
         err = tide_yaml_open(&flags.yaml, source->overrides, &flags.node);
     if (err == TIDE_OK) {
@@ -139,7 +202,8 @@ static enum tide_err read_settings(struct tide_slice text,
 enum tide_err tide_ruler_settings_read(struct tide_slice text, struct tide_ruler_settings **out,
                                        struct tide_diag *diag)
 {
-    return read_settings(text, &(struct tide_ruler_config_source){.path = NULL}, out, diag, diag);
+    return read_settings(text, &(struct tide_ruler_config_source){.path = NULL}, out, diag, diag,
+                         diag);
 }
 
 enum tide_err tide_ruler_settings_load(const struct tide_ruler_config_source *source,
@@ -152,7 +216,7 @@ enum tide_err tide_ruler_settings_load(const struct tide_ruler_config_source *so
         path == NULL ? TIDE_OK : tide_file_read(path, CONFIG_FILE_BYTES_MAX, &text, diag);
 
     if (err == TIDE_OK)
-        err = read_settings(tide_buf_view(&text), source, out, &in_file, &in_flags);
+        err = read_settings(tide_buf_view(&text), source, out, &in_file, &in_flags, diag);
     tide_buf_deinit(&text);
     if (err != TIDE_OK && in_file.text[0] != '\0')
         return tide_diag_err(diag, err, "%s: %s", path, in_file.text);
@@ -291,6 +355,8 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
         err = add_files(settings->logql_files.list[i], &logql, arena, out, diag);
     for (size_t i = 0; i < settings->rule_files.count && err == TIDE_OK; i++)
         err = add_files(settings->rule_files.list[i], &promql, arena, out, diag);
+    for (size_t i = 0; i < settings->prometheus_files.count && err == TIDE_OK; i++)
+        err = add_files(settings->prometheus_files.list[i], &promql, arena, out, diag);
     for (size_t i = 0; i < settings->slo_files.count && err == TIDE_OK; i++)
         err = add_files(settings->slo_files.list[i], &slo, arena, out, diag);
     tide_buf_deinit(&known);

@@ -47,7 +47,8 @@ static enum tide_err add_sample(struct tide_self_scrape *own, const struct tide_
     enum tide_err err;
 
     tide_arena_reset(arena);
-    err = tide_exposition_labels(series, arena, pairs, LABELS_MAX - 2, &count, &why);
+    err = tide_exposition_labels(TIDE_EXPOSITION_LENIENT, series, arena, pairs, LABELS_MAX - 2,
+                                 &count, &why);
     if (err != TIDE_OK)
         return err;
     pairs[count++] = (struct tide_label){TIDE_SLICE("job"), TIDE_SLICE("tidemark")};

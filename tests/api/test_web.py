@@ -3,9 +3,18 @@ import tempfile
 import unittest
 
 from cluster import Cluster, own_loopback
+from targets import Scraper
 from tidemark import Tidemark
 from web import WEB, run_in_browser, run_node
 
+JOB = {
+    "job_name": "shop",
+    "static_configs": [{"targets": ["127.0.0.1:1", "127.0.0.1:2"]}],
+    "relabel_configs": [
+        {"source_labels": ["__address__"], "regex": ".*:(.*)", "target_label": "port"},
+        {"source_labels": ["port"], "regex": "1", "action": "keep"},
+    ],
+}
 RULES = """groups:
 - name: pages
   interval: 1s
@@ -38,6 +47,7 @@ class Pages(unittest.TestCase):
                     config="ruler: {rule_files: [%s]}" % rules.name, args=["--self-scrape.interval", "1s"]
                 ) as ruler,
                 Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster,
+                Scraper(JOB) as scraper,
                 Tidemark() as signals,
                 Tidemark() as dashboards,
             ):
@@ -47,6 +57,7 @@ class Pages(unittest.TestCase):
                     "dashboards.test.mjs",
                     ALONE=alone,
                     RULER=ruler,
+                    SCRAPER=scraper,
                     CLUSTER=cluster.nodes["a1"],
                     DISTRIBUTOR=cluster.nodes["d1"],
                     SIGNALS=signals,

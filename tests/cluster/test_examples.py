@@ -70,6 +70,7 @@ FILES = {
     ".curlrc": "fail-with-body\n",  # Otherwise curl succeeds with any response.
     "empty.yml": "{}\n",
     "tidemark.yaml": (ROOT / "docs/tidemark.yaml").read_text(encoding="utf-8"),
+    "prometheus.yml": PROMETHEUS.partition("remote_write")[0],
     "group.yml": GROUP,
     "rules.yml": "groups:\n  - " + textwrap.indent(GROUP, "    ").lstrip(),
     "with-rules.yml": "ruler: {rule_files: [example.yml]}\n",

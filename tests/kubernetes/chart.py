@@ -23,18 +23,23 @@ import unittest
 import certificates
 import conda
 import object_store
+import oracle
+import programs
 import sandbox
+import scraping
 from alertmanager import Alertmanager
-from kubernetes import CONDA_PACKAGES, ROUTER, Kubernetes
+from kubernetes import CONDA_PACKAGES, API_PORT, ROUTER, Kubernetes, run
 from release import INGESTERS, NAME, ROOT, WAIT, Release, Service, address_of, is_ready
 from seed import SEED
-from waiting import wait_until
+from targets import scrape_times, targets_of
+from tidemark import Client
+from waiting import eventually, wait_until
 
 SOAK_SECONDS = int(os.environ.get("SOAK_SECONDS", "0"))
 # With these requests, five ingesters fit on four nodes with two cores, and all pods fit while a node is drained.
 SMALL = {
     role: {"resources": {"requests": {"cpu": "100m", "memory": "256Mi"}}}
-    for role in ("ingester", "distributor", "querier", "ruler", "compactor")
+    for role in ("ingester", "distributor", "querier", "ruler", "compactor", "scraper")
 }
 # Here, the Services learn at once of a pod that stops. This saves 24 s in each rolling upgrade.
 QUICK = {**SMALL, "config": {"http": {"shutdown_delay": "2s"}}}
@@ -288,6 +293,63 @@ class SecuredLater(Installed):
 
 
 @unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class Scraping(Installed):
+    maxDiff = None
+
+    @classmethod
+    def values(cls):
+        kubernetes.write("alertmanager.yml", {"route": {"receiver": "none"}, "receivers": [{"name": "none"}]})
+        kubernetes.serve(
+            "prometheus-alertmanager",
+            "--config.file=alertmanager.yml",
+            "--storage.path=alertmanager",
+            "--cluster.listen-address=",
+        )
+        run("kubectl", "create", "--filename=-", text=scraping.workload())
+        cls.addClassCleanup(run, "kubectl", "delete", "--filename=-", text=scraping.workload())
+        config = {
+            "global": {"scrape_interval": "5s", "evaluation_interval": "5s"},
+            "scrape_configs": scraping.jobs(),
+            "rule_files": ["rules.yml"],
+            "alerting": {"alertmanagers": [{"static_configs": [{"targets": [ROUTER + ":9093"]}]}]},
+        }
+        return {**QUICK, "prometheus": {"files": {"prometheus.yml": config, "rules.yml": json.dumps(scraping.RULES)}}}
+
+    def test_an_alert_reaches_the_alertmanager(self):
+        wait_until(lambda: b"HighErrorRate" in Client(ROUTER, 9093).get("/api/v2/alerts").body)
+
+    def test_no_scrape_is_lost_in_a_rollout(self):
+        wait_until(lambda: len(scrape_times(self.release.querier)) == 3)
+        self.release.kubectl("rollout", "restart", "deployment/%s-scraper" % NAME)
+        self.release.settle()
+        end = time.time()
+        wait_until(lambda: all(ups[-1][0] > end for ups in scrape_times(self.release.querier).values()))
+        for ups in scrape_times(self.release.querier).values():
+            self.assertEqual({round((b[0] - a[0]) / 5) for a, b in zip(ups, ups[1:])}, {1})
+
+    def test_targets_are_those_of_prometheus(self):
+        def listed(store):
+            found = [one["discoveredLabels"] for one in targets_of(store, "dropped")]
+            return {
+                json.dumps(labels, sort_keys=True) for labels in found + [one["labels"] for one in targets_of(store)]
+            }
+
+        def check():
+            self.assertEqual(len(targets_of(prometheus)), replicas)
+            self.assertEqual(listed(self.release.querier), listed(prometheus))
+
+        token = (kubernetes.folder / "tokens.csv").read_text().partition(",")[0]
+        tls = {"ca_file": str(kubernetes.folder / "authority.pem")}
+        jobs = scraping.jobs(api_server="https://%s:%d" % (ROUTER, API_PORT), bearer_token=token, tls_config=tls)
+        config = "global: {scrape_interval: 5s}\nscrape_configs: " + json.dumps(jobs)
+        process = self.enterContext(oracle.Prometheus(programs.go_program("prometheus-kubernetes"), config=config))
+        prometheus = Client("127.0.0.1", process.port)
+        for replicas in (4, 2):
+            run("kubectl", "scale", "deployment/shop", "--replicas=%d" % replicas)
+            eventually(check)
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
 class Single(Installed):
     @classmethod
     def values(cls):
@@ -506,6 +568,8 @@ def prepare():
     if sandbox.unavailable():
         raise unittest.SkipTest(sandbox.unavailable())
     os.environ["PATH"] = "%s:%s" % (conda.install("kubernetes", *CONDA_PACKAGES), os.environ["PATH"])
+    programs.go_program("prometheus-kubernetes")
+    programs.python_with("sdks")
     folder = ROOT / "build/kubernetes"
     shutil.rmtree(folder, ignore_errors=True)
     if not os.environ.get("PACKAGES"):

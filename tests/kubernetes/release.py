@@ -99,7 +99,7 @@ class Release:
     def pods(self, *roles):
         """Returns {name: object}, by default for all pods that run a role."""
         selector = "app.kubernetes.io/component in (%s)" % ",".join(
-            roles or ["ingester", "distributor", "querier", "ruler", "compactor", "single"]
+            roles or ["ingester", "distributor", "querier", "ruler", "compactor", "scraper", "single"]
         )
         return {
             pod["metadata"]["name"]: pod

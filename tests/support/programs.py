@@ -21,6 +21,10 @@ GO_VERSION = (1, 26, 8)  # As in the files go.mod.
 GO_BUILDS = {
     "otelcol": ["-gcflags=all=-N -l -dwarf=false", "."],
     "prometheus": ["-tags=remove_all_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
+    "prometheus-kubernetes": [
+        "-tags=remove_all_sd,enable_kubernetes_sd",
+        "github.com/prometheus/prometheus/cmd/prometheus",
+    ],
 }
 
 
@@ -54,11 +58,12 @@ def installed(name, inputs, install):
 
 
 def go_program(name):
-    """Returns the path of a program of GO_BUILDS."""
+    """Returns the path of a program of GO_BUILDS. Its name up to a hyphen is its folder."""
+    folder = name.partition("-")[0]
 
     def build(path):
         go(
-            name,
+            folder,
             "build",
             "-buildvcs=false",
             "-ldflags=-s -w",
@@ -68,7 +73,7 @@ def go_program(name):
             *GO_BUILDS[name],
         )
 
-    return str(installed(name, (SOURCES / name).iterdir(), build))
+    return str(installed(name, (SOURCES / folder).iterdir(), build))
 
 
 def go_module(name, module):

@@ -4,11 +4,13 @@
 
 #include "tide/auth/auth.h"
 #include "tide/dashboards/dashboards.h"
+#include "tide/scraper/scraper.h"
 
 #include <stdio.h>
 
 static const char check_usage[] =
     "Usage: tidemark check-config FILE [options]\n"
+    "       tidemark check-config --prometheus.config FILE [options]\n"
     "\n"
     "Validates a configuration file, and the rule files and web configuration that it names. Give\n"
     "it the same flags as `tidemark run`. Exits with 0 if everything is valid.\n"
@@ -49,15 +51,28 @@ static enum tide_err check_rules(const struct config *config, struct check *chec
     return err;
 }
 
+static void print_valid(const struct config *config, size_t rule_count, size_t job_count)
+{
+    const struct tide_ruler_config_source *files = &config->ruler;
+
+    printf("%s is valid: ", files->path != NULL ? files->path : files->prometheus_path);
+    if (files->prometheus_path != NULL)
+        printf("%zu job%s and ", job_count, job_count == 1 ? "" : "s");
+    printf("%zu rule%s found\n", rule_count, rule_count == 1 ? "" : "s");
+}
+
 static enum tide_err check_file(const struct config_flags *flags, struct check *check,
                                 struct tide_diag *diag)
 {
+    struct tide_scrape_config *jobs = NULL;
     struct config config;
     enum tide_err err = config_load(flags, &config, diag);
 
     if (err != TIDE_OK)
         return err;
-    err = check_rules(&config, check, diag);
+    err = tide_scrape_config_load(config.ruler.prometheus_path, false, &jobs, diag);
+    if (err == TIDE_OK)
+        err = check_rules(&config, check, diag);
     if (err == TIDE_OK && config.web_config_file != NULL)
         err = tide_auth_check(config.web_config_file, diag);
     if (err == TIDE_OK && config.dashboards_directory != NULL)
@@ -65,8 +80,8 @@ static enum tide_err check_file(const struct config_flags *flags, struct check *
     if (err == TIDE_OK && check->series != NULL)
         err = relabel_show(config.tenant_relabel, check->series, check->tenant, diag);
     else if (err == TIDE_OK && check->problems == 0)
-        printf("%s is valid: %zu rule%s found\n", flags->config_path, check->rule_count,
-               check->rule_count == 1 ? "" : "s");
+        print_valid(&config, check->rule_count, tide_scrape_config_job_count(jobs));
+    tide_scrape_config_unref(jobs);
     config_deinit(&config);
     return err;
 }
@@ -89,7 +104,9 @@ int check_config_cli(int argc, char **argv)
     if (config_flags_read(&flags, rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &file_count,
                           &diag) != TIDE_OK)
         return options_failure(argv[0], diag.text);
-    if (file_count + (flags.config_path != NULL) != 1)
+    if (file_count + (flags.config_path != NULL) > 1 ||
+        (file_count == 0 && flags.config_path == NULL &&
+         *config_flag(&flags, "scraper.config_file") == NULL))
         return options_failure(argv[0], "expected exactly one file");
     if (file_count == 1)
         flags.config_path = argv[1];

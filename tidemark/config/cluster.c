@@ -13,7 +13,8 @@ static const struct {
                   {"distributor", CONFIG_ROLE_DISTRIBUTOR},
                   {"querier", CONFIG_ROLE_QUERIER},
                   {"compactor", CONFIG_ROLE_COMPACTOR},
-                  {"ruler", CONFIG_ROLE_RULER}};
+                  {"ruler", CONFIG_ROLE_RULER},
+                  {"scraper", CONFIG_ROLE_SCRAPER}};
 
 static enum tide_err resolve_roles(struct config *c, struct tide_diag *diag)
 {
@@ -27,7 +28,7 @@ static enum tide_err resolve_roles(struct config *c, struct tide_diag *diag)
         if (found == 0)
             return config_fail(c->values, "target", diag,
                                "\"%.*s\" is not one of ingester, distributor, querier, compactor, "
-                               "ruler, all",
+                               "ruler, scraper, all",
                                (int)(len < 64 ? len : 64), text);
         c->roles |= found;
         text += len;

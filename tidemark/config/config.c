@@ -1,6 +1,7 @@
 /* Loads a configuration, and compares two of them. */
 #include "resolve.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/number.h"
@@ -48,6 +49,8 @@ static void set_computed_defaults(struct config *c)
     c->logs_share.memory_bytes_max =
         memory / 16 < BULK_HEAD_BYTES_MAX ? memory / 16 : BULK_HEAD_BYTES_MAX;
     c->traces_share.memory_bytes_max = c->logs_share.memory_bytes_max;
+    c->scraper_buffer_bytes =
+        (uint64_t)tide_min_i64(tide_max_i64((int64_t)(memory / 16), 32 << 20), 512 << 20);
     c->blocks_compaction_concurrency = compaction_cores();
 }
 
@@ -71,6 +74,7 @@ static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
 {
     const char *resolution = c->query_max_source_resolution, *endpoint = c->tracing_endpoint;
     const struct tide_slice tenant = tide_slice_str(c->jaeger_tenant);
+    const struct tide_slice scraped = tide_slice_str(c->scraper_tenant);
     struct tide_diag why = {""};
 
     if (c->http_cors_origins != NULL && !tide_http_origins_ok(c->http_cors_origins))
@@ -95,6 +99,9 @@ static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
     if (tide_tenant_check("the name", tenant, &why) != TIDE_OK ||
         tide_tenant_writable(tenant, &why) != TIDE_OK)
         return config_fail(c->values, "jaeger.tenant", diag, "%s", why.text);
+    if (tide_tenant_check("the name", scraped, &why) != TIDE_OK ||
+        tide_tenant_writable(scraped, &why) != TIDE_OK)
+        return config_fail(c->values, "scraper.tenant", diag, "%s", why.text);
     if (tide_tenant_check("the name", tide_slice_str(c->dashboards_tenant), &why) != TIDE_OK)
         return config_fail(c->values, "dashboards.tenant", diag, "%s", why.text);
     return resolve_otlp(c, diag);
@@ -117,6 +124,7 @@ static enum tide_err resolve_ruler(struct config *c)
             config_value_write(value->key, value, &yaml);
         tide_buf_byte(&yaml, '\n');
     }
+    c->ruler.prometheus_tenant = c->scraper_tenant;
     c->ruler.overrides = tide_arena_copy(c->arena, tide_buf_view(&yaml));
     err = yaml.len > 0 && c->ruler.overrides.ptr == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&yaml);
     tide_buf_deinit(&yaml);

@@ -31,7 +31,8 @@ enum config_role {
     CONFIG_ROLE_QUERIER = 4,
     CONFIG_ROLE_COMPACTOR = 8,
     CONFIG_ROLE_RULER = 16,
-    CONFIG_ROLES_ALL = 31
+    CONFIG_ROLE_SCRAPER = 32,
+    CONFIG_ROLES_ALL = 63
 };
 
 struct config_strings {
@@ -96,10 +97,13 @@ struct config {
     uint64_t query_samples_max, query_series_max;
     bool query_use_start_timestamps;
 
+    bool scraper_stores_external_labels;
     bool tracing_store;
     const char *tracing_endpoint;
     double tracing_sampling_fraction;
     int64_t self_scrape_interval_ms;
+    const char *scraper_tenant;
+    uint64_t scraper_buffer_bytes;
 
     uint32_t tenants_max, exemplars_per_tenant_max;
     int64_t future_skew_ms_max;

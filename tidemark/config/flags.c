@@ -33,7 +33,7 @@ static const struct {
     {"web.enable-otlp-receiver", "OTLP over HTTP is always accepted"},
     {"enable-feature", "exemplars and native histograms are always stored"},
     {"rules.alert.resend-delay", "use --set ruler.resend_delay=DURATION"},
-    {"promscrape.config", "Tidemark does not scrape; send it samples with remote_write"},
+    {"promscrape.config", "use --prometheus.config"},
     {"relabelConfig", "use write_relabel_configs in the configuration file"},
     {"dedup.minScrapeInterval", "to deduplicate HA pairs, use --set ha.replica_label=LABEL"},
     {"replicationFactor", "use --set cluster.replication_factor=N"},

@@ -78,7 +78,7 @@ static const struct config_key keys[] = {
      .flag = "--data-dir"},
     {"target", CONFIG_STRING, AT(role_names), "all", 0,
      .help = "The roles of this process, separated by commas: ingester, distributor, querier, "
-             "compactor, ruler, or all. Anything but all requires a cluster.",
+             "compactor, ruler, scraper, or all. Anything but all requires a cluster.",
      .flag = "--target", .also_known_as = "role"},
     {"shards", CONFIG_INTEGER, AT(shards), NULL,
      CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
@@ -504,6 +504,23 @@ static const struct config_key keys[] = {
      .help = "How many of a tenant's latest spans the shards remember together, to count a "
              "retried span once and to pair the ends of a call. Each takes about 100 bytes.",
      .tenant = "span_metrics_remembered_spans", .min = 1000, .max = 100000000},
+
+    /* ---- scraper ---- */
+
+    {"scraper.config_file", CONFIG_PATH, AT(ruler.prometheus_path), NULL, CONFIG_RELOADS,
+     .help = "A Prometheus configuration. Scrapers run its jobs, and rulers its rules and "
+             "alerting.",
+     .flag = "--prometheus.config"},
+    {"scraper.tenant", CONFIG_STRING, AT(scraper_tenant), "anonymous", 0,
+     .help = "The tenant of scraped samples. With a Prometheus configuration, it is also the "
+             "default of `ruler.tenant`."},
+    {"scraper.store_external_labels", CONFIG_BOOL, AT(scraper_stores_external_labels), "false",
+     CONFIG_RELOADS,
+     .help = "Adds the `external_labels` to scraped series, as Prometheus' remote write does."},
+    {"scraper.buffer_size", CONFIG_SIZE, AT(scraper_buffer_bytes), NULL, 0,
+     .help = "The memory for samples that wait for the store, and as much again for responses that "
+             "are being received. One response may have half of it.",
+     .min = 16 * MIB, .default_help = "1/16 of the memory, from 32MiB to 512MiB"},
 
     /* ---- self_scrape, tracing ---- */
 

@@ -195,7 +195,7 @@ static enum tide_err fail_unknown(struct reader *r, const struct yaml_node_s *no
     else if (strchr(leaf, '.') != NULL)
         hint = "; write sections as nested mappings, not with dots";
     else if (strcmp(name, "global") == 0 || strcmp(name, "scrape_configs") == 0)
-        hint = "; this looks like a Prometheus configuration, but Tidemark does not scrape";
+        hint = "; this looks like a Prometheus configuration: use --prometheus.config";
     return tide_yaml_fail(&r->yaml, node, "unknown key \"%.*s\"%s", shown, leaf, hint);
 }
 

@@ -220,16 +220,18 @@ static enum tide_err open_remote(struct member *member)
 
     /* Queriers backfill rules, and restore metadata and exemplars. Ingesters write span metrics.
      * Each process may write its own metrics. */
-    if ((member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER |
-                                  CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER)) != 0 ||
+    if ((member->config->roles &
+         (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER |
+          CONFIG_ROLE_SCRAPER)) != 0 ||
         member->config->self_scrape_interval_ms > 0 || member->config->tracing_store)
         err = tide_push_client_new(&sink, &member->sink);
     if (err == TIDE_OK &&
         ((member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0 || member->config->tracing_store))
         err = tide_push_client_new(&sink, &member->bulk_sink);
     /* Ingesters look for the span metrics of Collectors. */
-    if (err == TIDE_OK && (member->config->roles &
-                           (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER | CONFIG_ROLE_INGESTER)) != 0)
+    if (err == TIDE_OK &&
+        (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER | CONFIG_ROLE_INGESTER |
+                                  CONFIG_ROLE_SCRAPER)) != 0)
         err = tide_cluster_source_new(&source, &member->source);
     return err;
 }

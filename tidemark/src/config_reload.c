@@ -29,9 +29,9 @@ static void apply(struct process *process, const struct config *config)
     tide_log_setup((enum tide_log_level)config->log_level,
                    (enum tide_log_format)config->log_format);
     memory_limit_set(config->memory_bytes_max);
-    if (process->distributor != NULL) {
-        tide_distributor_limits_set(process->distributor, &write);
-        tide_distributor_relabel_set(process->distributor, config->tenant_relabel);
+    if (process->writer != NULL) {
+        tide_distributor_limits_set(process->writer, &write);
+        tide_distributor_relabel_set(process->writer, config->tenant_relabel);
     }
     if (process->engine != NULL)
         tide_engine_set_lookback(process->engine, config->query_lookback_ms);
@@ -54,15 +54,23 @@ static void report(const struct process *process, const struct config *config)
 
 enum tide_err process_reload(struct process *process, struct tide_diag *diag)
 {
+    struct tide_scrape_config *jobs = NULL;
     struct config config;
     enum tide_err err;
 
     pthread_mutex_lock(&process->reload_lock);
     err = config_load(process->flags, &config, diag);
     if (err == TIDE_OK) {
-        err = process_reload_rules(process, &config, diag);
+        config.roles = process->config->roles; /* These need a restart. */
+        config.ruler.prometheus_tenant = process->config->scraper_tenant;
+        err = process_load_jobs(&config, &jobs, diag);
+        if (err == TIDE_OK)
+            err = process_reload_rules(process, &config, diag);
         if (err == TIDE_OK && process->auth != NULL)
             err = tide_auth_reload(process->auth, diag);
+        if (err == TIDE_OK && process->scraper != NULL)
+            err = tide_scraper_apply(process->scraper, jobs);
+        tide_scrape_config_unref(jobs);
         if (err != TIDE_OK)
             config_deinit(&config);
     }

@@ -15,8 +15,9 @@
 
 #define ROUTES_MAX                                                                                 \
     (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
-     TIDE_LOST_BLOCKS_ROUTES_MAX + TIDE_DASHBOARDS_ROUTES_MAX + TIDE_DISTRIBUTOR_LOG_ROUTES_MAX +  \
-     TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX + TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + 48)
+     TIDE_LOST_BLOCKS_ROUTES_MAX + TIDE_SCRAPER_ROUTES_MAX + TIDE_DASHBOARDS_ROUTES_MAX +          \
+     TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX +                         \
+     TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + 48)
 /* The longest body of a request that needs none. Some clients send one with each request. */
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
@@ -420,6 +421,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         options.concurrent_max = tide_querier_concurrent_max;
         options.concurrent_context = process->querier;
     }
+    if (process->scraper != NULL)
+        count += tide_scraper_routes(process->scraper, &routes[count]);
     if (process->backup != NULL)
         count += tide_backup_api_routes(process->backup, &routes[count]);
     if (process->lost_blocks.client != NULL)

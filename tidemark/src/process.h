@@ -17,6 +17,7 @@
 #include "tide/querier/querier.h"
 #include "tide/ruler/ruler.h"
 #include "tide/ruler/self_scrape.h"
+#include "tide/scraper/scraper.h"
 #include "tide/shardrpc/client.h"
 #include "tide/shardrpc/kv_failover.h"
 #include "tide/source/storage.h"
@@ -63,6 +64,8 @@ struct process {
     struct tide_backup_api *backup;    /* NULL without the role of a querier. */
     struct tide_dashboards dashboards; /* Used with the role of a querier. */
     struct tide_auth *auth;            /* NULL: connections are plain, and there are no users. */
+    struct tide_scraper *scraper;      /* For scrapers and queriers. */
+    struct tide_distributor *writer;   /* `distributor`, or one without routes for a scraper. */
     struct tide_http_server *server;
     struct tide_self_scrape *own_metrics;     /* NULL: they are not stored. */
     struct tide_distributor *own_spans;       /* Writes them. NULL: they are not stored. */
@@ -122,6 +125,15 @@ TIDE_CHECK_RESULT enum tide_err process_make_ruler(struct process *process, stru
 /* Reads the rules again. After an error the old ones stay in force. */
 TIDE_CHECK_RESULT enum tide_err
 process_reload_rules(struct process *process, const struct config *config, struct tide_diag *diag);
+
+/* ---- scraper_setup.c ---- */
+
+/* Reads the jobs that a process with this configuration runs. */
+TIDE_CHECK_RESULT enum tide_err process_load_jobs(const struct config *config,
+                                                  struct tide_scrape_config **out,
+                                                  struct tide_diag *diag);
+/* Call it while `source` has only the heads. */
+TIDE_CHECK_RESULT enum tide_err process_make_scraper(struct process *process);
 
 /* ---- tenant_usage.c ---- */
 

@@ -435,6 +435,13 @@ enum tide_err process_make_roles(struct process *process, struct tide_diag *diag
     make_kv(process);
     if ((process->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
         err = make_distributor(process, CACHE_SERIES_MAX, &process->distributor);
+    process->writer = process->distributor;
+    if (err == TIDE_OK && process->distributor == NULL &&
+        (process->config->roles & CONFIG_ROLE_SCRAPER) != 0)
+        err = make_distributor(process, CACHE_SERIES_MAX, &process->writer);
+    if (err == TIDE_OK &&
+        (process->config->roles & (CONFIG_ROLE_SCRAPER | CONFIG_ROLE_QUERIER)) != 0)
+        err = process_make_scraper(process);
     if (err == TIDE_OK && process->config->tracing_store) /* Processes of all roles have spans. */
         err = make_distributor(process, 1, &process->own_spans);
     if (err == TIDE_OK)

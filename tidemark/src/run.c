@@ -196,6 +196,9 @@ static void stop_all(struct process *process)
     member_end_writes(process->member);
     process_span_metrics_stop(process);
     tide_tracing_stop();
+    tide_scraper_free(process->scraper);
+    if (process->writer != process->distributor)
+        tide_distributor_free(process->writer);
     tide_distributor_free(process->own_spans);
     tide_self_scrape_free(process->own_metrics);
     tide_auth_close(process->auth);
@@ -232,6 +235,7 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
                               .reload_lock = PTHREAD_MUTEX_INITIALIZER,
                               .stop = &signals.stop,
                               .lock = -1};
+    struct tide_scrape_config *jobs = NULL;
     enum tide_err err;
 
     tide_log_setup((enum tide_log_level)config->log_level,
@@ -242,6 +246,8 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
     if (err == TIDE_OK)
         err = memory_watch_start(config->memory_bytes_max);
     process.memory_watched = err == TIDE_OK;
+    if (err == TIDE_OK)
+        err = process_load_jobs(config, &jobs, diag);
     if (err == TIDE_OK)
         err = process_open_store(&process, diag);
     if (err == TIDE_OK)
@@ -258,6 +264,9 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
     }
     if (err == TIDE_OK)
         err = process_span_metrics_start(&process);
+    if (err == TIDE_OK && process.scraper != NULL)
+        err = tide_scraper_apply(process.scraper, jobs);
+    tide_scrape_config_unref(jobs);
     process_reload_metrics_register();
     if (err == TIDE_OK) /* Last, so that no request meets a process that is partly started. */
         err = tide_http_server_serve(process.server, diag);
@@ -274,6 +283,9 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
             companion->stop(companion->context);
         systemd_notify("STOPPING=1");
         tide_self_scrape_end(process.own_metrics); /* Others of a cluster may soon stop, too. */
+        pthread_mutex_lock(&process.reload_lock);
+        tide_scraper_stop(process.scraper);
+        pthread_mutex_unlock(&process.reload_lock);
         /* Load balancers must see at /-/ready that it stops, before the port closes. */
         tide_clock_sleep_ms(config->http_shutdown_delay_ms);
         /* It stopped itself. The exit status tells a supervisor that this was a failure. */

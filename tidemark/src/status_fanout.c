@@ -117,6 +117,8 @@ static void tell(void *context, const struct tide_cluster_request *asked, struct
     const struct tide_querier_list_request broadcast_request = {
         .about = asked->about, .tenant = asked->tenant, .item = asked->item};
 
+    if (process->scraper != NULL && tide_scraper_respond(process->scraper, asked, out))
+        return;
     if (strcmp(asked->about, SENDERS) == 0)
         write_senders(process, asked->tenant, out);
     else if (process->querier != NULL)

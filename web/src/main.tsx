@@ -30,6 +30,7 @@ const PAGES: Record<keyof typeof titles, Page> = {
   alerts: { page: lazy(async () => (await import("./alerts")).AlertsPage) },
   slos: { page: lazy(async () => (await import("./slos")).SlosPage) },
   explore: { page: lazy(async () => (await import("./explore")).ExplorePage) },
+  targets: { page: lazy(async () => (await import("./targets")).TargetsPage) },
   cardinality: { page: lazy(async () => (await import("./cardinality")).CardinalityPage) },
   activity: { page: lazy(async () => (await import("./activity")).ActivityPage), anywhere: true },
   storage: { page: lazy(async () => (await import("./storage")).StoragePage), anywhere: true },

@@ -1,5 +1,5 @@
 /* Uses the pages in a real browser as a person would. test_web.py starts the servers and sets their addresses: ALONE is an empty process,
- * CLUSTER a cluster with a DISTRIBUTOR, and RULER has an alert that always fires. */
+ * CLUSTER a cluster with a DISTRIBUTOR, RULER has an alert that always fires, and SCRAPER one target that is down and one that is dropped. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
@@ -17,7 +17,7 @@ import {
   write,
 } from "./browser.mjs";
 
-const { ALONE, CLUSTER, DISTRIBUTOR, RULER } = process.env;
+const { ALONE, CLUSTER, DISTRIBUTOR, RULER, SCRAPER } = process.env;
 
 /** Waits until the editor has replaced the plain field, which has no completion. */
 async function loadedEditor(page) {
@@ -294,6 +294,17 @@ test("queries and senders are listed while they are there", async (t) => {
     .locator("tr", { hasText: "max_global_series_per_user" })
     .waitFor();
   await checkAccess(page, "activity");
+});
+
+test("targets say why they are down or dropped", async (t) => {
+  const page = await open(t, SCRAPER + "/#targets");
+  await row(page, "Failed to connect");
+  await checkAccess(page, "targets");
+  await page.getByRole("button", { name: "Dropped (1)" }).click();
+  await page.locator("tr", { hasText: "127.0.0.1:2" }).getByRole("button", { name: "Show rules" }).click();
+  await row(page, /1\. replace.*port="2"/);
+  await row(page, /2\. keep.*"2".*drops the target/);
+  await checkAccess(page, "relabeling");
 });
 
 test("a cluster shows who writes to another process", async (t) => {

@@ -125,8 +125,8 @@ static enum tide_err add_sample(struct tide_recording *r, struct tide_arena *are
     struct tide_label pairs[TIDE_RECORDING_LABELS_MAX];
     struct recorded *series = NULL;
     size_t count;
-    enum tide_err err =
-        tide_exposition_labels(item->series, arena, pairs, TIDE_RECORDING_LABELS_MAX, &count, why);
+    enum tide_err err = tide_exposition_labels(TIDE_EXPOSITION_LENIENT, item->series, arena, pairs,
+                                               TIDE_RECORDING_LABELS_MAX, &count, why);
 
     if (err != TIDE_OK)
         return err;

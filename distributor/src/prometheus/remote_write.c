@@ -485,3 +485,27 @@ void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
                                                     &body.encoding, &diag);
     tide__write(context, &caller, &body, err, &diag);
 }
+
+static const char *write_nothing(void *caller, int status, const char *text,
+                                 const struct tide__write_outcome *outcome, struct tide_buf *body)
+{
+    (void)caller, (void)status, (void)text, (void)outcome, (void)body;
+    return "";
+}
+
+int tide_distributor_write_scraped(void *distributor, struct tide_slice tenant,
+                                   struct tide_slice bytes, enum tide_write_encoding encoding)
+{
+    static const struct tide__protocol protocol = {
+        .stage = stage_body, .print = print_series, .respond = write_nothing, .status_ok = 204};
+    const struct tide__write_body body = {.protocol = &protocol,
+                                          .tenant = tenant,
+                                          .bytes = bytes,
+                                          .version = TIDE_WRITE_V1,
+                                          .encoding = encoding};
+    struct tide__write_waiter waiter;
+    const struct tide__write_caller caller = tide__waiting_caller(&waiter, "scraper");
+
+    tide__write(distributor, &caller, &body, TIDE_OK, NULL);
+    return tide__write_wait(&waiter);
+}

@@ -19,8 +19,8 @@
 static enum tide_err read_labels(struct tide__lines *lines, const void *series, size_t *count,
                                  const char **why)
 {
-    return tide_exposition_labels(*(const struct tide_slice *)series, lines->arena, lines->pairs,
-                                  lines->pairs_max, count, why);
+    return tide_exposition_labels(TIDE_EXPOSITION_LENIENT, *(const struct tide_slice *)series,
+                                  lines->arena, lines->pairs, lines->pairs_max, count, why);
 }
 
 static size_t characters(struct tide_labels labels)
@@ -47,8 +47,8 @@ static enum tide_err read_exemplar(struct tide__lines *lines,
     pairs = tide_arena_new_array(arena, EXEMPLAR_CHARACTERS_MAX, sizeof(*pairs));
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err =
-        tide_exposition_labels(item->exemplar, arena, pairs, EXEMPLAR_CHARACTERS_MAX, &count, &why);
+    err = tide_exposition_labels(TIDE_EXPOSITION_LENIENT, item->exemplar, arena, pairs,
+                                 EXEMPLAR_CHARACTERS_MAX, &count, &why);
     if (err == TIDE_OK)
         why = tide_text_labels_validate(pairs, &count, &lines->s->limits);
     if (err != TIDE_OK && err != TIDE_ERR_INVALID)
@@ -131,8 +131,8 @@ static enum tide_err validate_text(struct tide__stager *s, struct tide_diag *dia
 
     if (!s->body->lines->is_families)
         return TIDE_OK;
-    err = tide_metric_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, &text,
-                                     &why);
+    err = tide_metric_families_print(tide_buf_view(&s->decoded), s->limits.decoded_bytes_max, NULL,
+                                     &text, &why);
     if (err == TIDE_OK) {
         const struct tide_buf messages = s->decoded;
 

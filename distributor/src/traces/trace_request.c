@@ -103,28 +103,11 @@ const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
 
 /* ---- Writes that wait ---- */
 
-struct waiter {
-    pthread_mutex_t lock; /* A leaf. */
-    pthread_cond_t responded;
-    int status; /* 0: none yet. */
-};
-
 static const char *write_nothing(int status, const char *text,
                                  const struct tide__bulk_outcome *outcome, struct tide_buf *body)
 {
     (void)status, (void)text, (void)outcome, (void)body;
     return "";
-}
-
-static void wake_waiter(void *context, int status, const char *content_type, struct tide_buf *body)
-{
-    struct waiter *waiter = context;
-
-    (void)content_type, (void)body;
-    pthread_mutex_lock(&waiter->lock);
-    waiter->status = status;
-    pthread_cond_signal(&waiter->responded);
-    pthread_mutex_unlock(&waiter->lock);
 }
 
 int tide__traces_write_and_wait(struct tide_distributor *distributor, const char *sender,
@@ -134,21 +117,11 @@ int tide__traces_write_and_wait(struct tide_distributor *distributor, const char
     static const struct tide__bulk_protocol protocol = {write_nothing, 200, 200, 429};
     const struct tide__traces_body body = {{&protocol, tenant, bytes, TIDE_ENCODING_IDENTITY},
                                            decode};
-    struct waiter waiter = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
-    const struct tide__write_caller caller = {.context = &waiter,
-                                              .respond = wake_waiter,
-                                              .address = tide_slice_str(sender),
-                                              .agent = tide_slice_str(sender),
-                                              .is_self = true};
+    struct tide__write_waiter waiter;
+    const struct tide__write_caller caller = tide__waiting_caller(&waiter, sender);
 
     tide__bulk_write(distributor, &tide__bulk_traces, &caller, &body.base, TIDE_OK, NULL);
-    pthread_mutex_lock(&waiter.lock);
-    while (waiter.status == 0)
-        pthread_cond_wait(&waiter.responded, &waiter.lock);
-    pthread_mutex_unlock(&waiter.lock);
-    pthread_cond_destroy(&waiter.responded);
-    pthread_mutex_destroy(&waiter.lock);
-    return waiter.status;
+    return tide__write_wait(&waiter);
 }
 
 bool tide_distributor_store_own_spans(void *distributor, struct tide_slice request)

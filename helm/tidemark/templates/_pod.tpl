@@ -43,6 +43,8 @@ join: {secret: {secretName: {{ . }}}}
 {{- /* Other roles do without the rules, so that they are not restarted for new ones. */ -}}
 {{- $hasRules := and .root.Values.rules (has .role (list "ruler" "single")) -}}
 {{- if $hasRules }}{{ $_ := set $files "rules" (dict "configMap" (dict "name" (printf "%s-rules" $name))) }}{{ end -}}
+{{- $hasPrometheus := and (.root.Values.prometheus).files (has .role (list "scraper" "ruler" "single")) -}}
+{{- if $hasPrometheus }}{{ $_ := set $files "prometheus" (dict "configMap" (dict "name" (printf "%s-prometheus" $name))) }}{{ end -}}
 {{- $hasDashboards := and .root.Values.dashboards.configMap (has .role (list "querier" "single")) -}}
 {{- if $hasDashboards }}{{ $_ := set $files "dashboards" (dict "configMap" (dict "name" .root.Values.dashboards.configMap)) }}{{ end -}}
 metadata:
@@ -55,10 +57,13 @@ metadata:
     {{- if $hasRules }}
     checksum/rules: {{ toJson $root.Values.rules | sha256sum }}
     {{- end }}
+    {{- if $hasPrometheus }}
+    checksum/prometheus: {{ toJson $root.Values.prometheus.files | sha256sum }}
+    {{- end }}
     {{- with $settings.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   serviceAccountName: {{ include "tidemark.serviceAccount" $root }}
-  automountServiceAccountToken: false
+  automountServiceAccountToken: {{ not (not $hasPrometheus) }}
   {{- with $root.Values.imagePullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -97,6 +102,9 @@ spec:
         {{- if has $role (list "ingester" "querier") }}
         - --zone=$(ZONE)
         {{- end }}
+        {{- if $hasPrometheus }}
+        - --prometheus.config=/etc/tidemark/prometheus/prometheus.yml
+        {{- end }}
         {{- if $hasDashboards }}
         - --set=dashboards.directory=/etc/tidemark/dashboards
         {{- end }}
@@ -111,7 +119,7 @@ spec:
         {{- end }}
         {{- with $root.Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- end }}
-      {{- $s3 := and $root.Values.s3.secret (ne $role "distributor") }}
+      {{- $s3 := and $root.Values.s3.secret (not (has $role (list "distributor" "scraper"))) }}
       {{- if or $s3 $root.Values.envFrom }}
       envFrom:
         {{- if $s3 }}

@@ -59,7 +59,7 @@ waits only for those that it has replaced. So the last one may be down, as it is
   {{- $labels := $pod.metadata.labels | default dict -}}
   {{- $config := dig "metadata" "annotations" "tidemark/config" "" $pod -}}
   {{- $hasEnded := or $pod.metadata.deletionTimestamp (has (dig "status" "phase" "" $pod) (list "Succeeded" "Failed")) -}}
-  {{- $hasRole := has (get $labels "app.kubernetes.io/component") (list "ingester" "distributor" "querier" "ruler" "compactor") -}}
+  {{- $hasRole := has (get $labels "app.kubernetes.io/component") (list "ingester" "distributor" "querier" "ruler" "compactor" "scraper") -}}
   {{- if and $config $hasRole (not $hasEnded) (deepEqual (pick $labels "app.kubernetes.io/name" "app.kubernetes.io/instance") $release) -}}
     {{- range $key, $old := include "tidemark.authentication" $config | fromJson -}}
       {{- $order := get $steps $key -}}

@@ -1,5 +1,7 @@
 {{- if eq .Values.mode "cluster" }}
-{{- range $role := list "ingester" "distributor" "querier" "ruler" }}
+{{- $roles := list "ingester" "distributor" "querier" "ruler" }}
+{{- if (.Values.prometheus).files }}{{ $roles = append $roles "scraper" }}{{ end }}
+{{- range $role := $roles }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

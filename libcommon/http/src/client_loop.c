@@ -136,6 +136,8 @@ void tide_http_client_loop_start(struct tide_http_client_loop *loop,
     curl = t->attempt.client->curl;
     curl_easy_setopt(curl, CURLOPT_PRIVATE, t);
     curl_easy_setopt(curl, CURLOPT_DNS_CACHE_TIMEOUT, DNS_CACHE_S);
+    /* With a directory of authorities, curl would parse their bundle again for each connection. */
+    curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* A timeout does not wait for a DNS lookup. */
     if (t->attempt.err != TIDE_OK || curl_multi_add_handle(loop->multi, curl) != CURLM_OK)
         finish(loop, t, CURLE_OUT_OF_MEMORY);

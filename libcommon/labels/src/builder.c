@@ -98,3 +98,12 @@ enum tide_err tide_yaml_labels(struct tide_yaml *yaml, const struct yaml_node_s 
     *(struct tide_labels *)out = tide_label_builder_view(&b);
     return err;
 }
+
+enum tide_err tide_yaml_external_labels(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                        void *out)
+{
+    struct tide_yaml expanding = *yaml;
+
+    expanding.expand_env = expanding.allows_unset_env = true;
+    return tide_yaml_labels(&expanding, node, out);
+}

@@ -1,4 +1,4 @@
-/* Endpoints for features that Tidemark does not have. For scraping they return the empty responses
+/* Endpoints for features that Tidemark does not have. They return the empty responses
  * of Prometheus. Also the list of features, for clients that check for a feature before they use
  * it. */
 #include "querier_private.h"
@@ -21,9 +21,6 @@ void tide__handle_unused(void *context, struct tide_http_exchange *x)
         const char *data;
     } answers[] = {
         {"/api/v1/notifications", "[]"},
-        {"/api/v1/targets",
-         "{\"activeTargets\":[],\"droppedTargets\":[],\"droppedTargetCounts\":{}}"},
-        {"/api/v1/scrape_pools", "{\"scrapePools\":[]}"},
         /* Our own configuration is not for everybody who can reach the port. */
         {"/api/v1/status/config", "{\"yaml\":\"\"}"},
         /* The log was replayed before the port opened. */
@@ -51,22 +48,6 @@ void tide__handle_unsupported(void *context, struct tide_http_exchange *x)
                                           "those that it sends alerts to"
                                         : "blocks cannot be uploaded: `tidemark import` sends "
                                           "their samples");
-}
-
-void tide__handle_targets_metadata(void *context, struct tide_http_exchange *x)
-{
-    struct call call;
-    uint64_t limit;
-    enum tide_err err;
-
-    if (tide__call_begin(&call, context, x) != TIDE_OK)
-        return;
-    err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
-    if (err == TIDE_OK)
-        respond_json(&call, "[]");
-    else
-        tide__call_fail(&call, err);
-    tide__call_finish(&call);
 }
 
 /* ---- features ---- */

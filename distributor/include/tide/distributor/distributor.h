@@ -82,6 +82,11 @@ void tide_distributor_free(struct tide_distributor *distributor);
 size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size_t body_bytes_max,
                                       bool with_grpc, struct tide_http_route *routes);
 
+/* Stores the body of a remote write 1.0 request for the scraper, waits for that, and returns the
+ * HTTP status. Threads: any. */
+int tide_distributor_write_scraped(void *distributor, struct tide_slice tenant,
+                                   struct tide_slice bytes, enum tide_write_encoding encoding);
+
 /* Writes the routes that receive logs, as docs/logs/sending.md describes them, and returns how many
  * there are. with_grpc: the server has a port for gRPC. */
 #define TIDE_DISTRIBUTOR_LOG_ROUTES_MAX 18u

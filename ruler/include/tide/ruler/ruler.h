@@ -25,6 +25,9 @@ struct tide_ruler_config_source {
     const char *path; /* The file, at whose directory relative paths start. NULL: there is none. */
     bool expand_env;  /* See struct tide_yaml. */
     struct tide_slice overrides; /* A YAML mapping with the keys that --set gives, or empty. */
+    /* A prometheus.yml with more rule files, and with defaults for the section. NULL: none. */
+    const char *prometheus_path;
+    const char *prometheus_tenant; /* With it, the default of `tenant`. */
 };
 /* Does the same with a configuration file. Errors: the same, and those of tide_file_read(). diag
  * names the file. */

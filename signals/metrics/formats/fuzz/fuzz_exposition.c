@@ -13,7 +13,8 @@ static void check_labels(struct tide_slice text, struct tide_arena *arena)
     const char *why = NULL;
     size_t count;
 
-    if (tide_exposition_labels(text, arena, pairs, 16, &count, &why) != TIDE_OK) {
+    if (tide_exposition_labels(TIDE_EXPOSITION_LENIENT, text, arena, pairs, 16, &count, &why) !=
+        TIDE_OK) {
         if (why == NULL)
             abort();
         return;

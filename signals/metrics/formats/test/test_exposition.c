@@ -16,7 +16,8 @@ static void put_labels(struct tide_slice text, struct tide_buf *out)
     const char *why = NULL;
     size_t count;
 
-    if (tide_exposition_labels(text, arena, pairs, 3, &count, &why) == TIDE_OK)
+    if (tide_exposition_labels(TIDE_EXPOSITION_LENIENT, text, arena, pairs, 3, &count, &why) ==
+        TIDE_OK)
         why = tide_text_series_validate(pairs, &count, &tide_write_limits_default);
     if (why == NULL)
         tide_labels_print((struct tide_labels){pairs, count}, out);

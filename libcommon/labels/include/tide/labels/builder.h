@@ -41,5 +41,8 @@ struct yaml_node_s;
 /* Reads a mapping, for tide_yaml_key.read. `out` is a struct tide_labels. Empty values are left
  * out, and a metric name is an error. */
 enum tide_err tide_yaml_labels(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out);
+/* Does the same for Prometheus' external_labels, in which ${VAR} is an environment variable. */
+enum tide_err tide_yaml_external_labels(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                        void *out);
 
 #endif

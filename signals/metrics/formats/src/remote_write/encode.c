@@ -198,20 +198,61 @@ void tide_write_encode_series(struct tide_buf *body, struct tide_labels labels,
     tide_buf_deinit(&records);
 }
 
+void tide_write_encode_sample(struct tide_buf *body, struct tide_slice label_records,
+                              struct tide_sample sample)
+{
+    const size_t inner = 10 + tide_uvarint_bytes((uint64_t)sample.ts_ms);
+    const size_t content = label_records.len + 2 + inner;
+    uint8_t *to = tide_buf_reserve(body, record_size(content));
+
+    if (to == NULL)
+        return;
+    *to++ = TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES);
+    to = tide_store_uvarint(to, content);
+    tide_copy(to, label_records.ptr, label_records.len);
+    to += label_records.len;
+    *to++ = TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES);
+    *to++ = (uint8_t)inner;
+    *to++ = TIDE_WIRE_TAG(1, TIDE_WIRE_64);
+    tide_store_le64(to, sample.bits);
+    to[8] = TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT);
+    body->len = (size_t)(tide_store_uvarint(to + 9, (uint64_t)sample.ts_ms) - body->ptr);
+}
+
+void tide_write_encode_histogram_run(struct tide_buf *body, struct tide_slice label_records,
+                                     const struct tide_write_histograms *histograms)
+{
+    const size_t series = tide_protobuf_begin(body, 1);
+
+    tide_buf_slice(body, label_records);
+    for (size_t i = 0; i < histograms->count; i++) {
+        const size_t record = tide_protobuf_begin(body, 4);
+
+        put_histogram(body, histograms->times_ms[i], &histograms->items[i], histograms->integers);
+        tide_protobuf_end(body, record);
+    }
+    tide_protobuf_end(body, series);
+}
+
 void tide_write_encode_histograms(struct tide_buf *body, struct tide_labels labels,
                                   const struct tide_write_histograms *histograms)
 {
-    struct tide_buf series = {0}, record = {0};
+    struct tide_buf records = {0};
 
-    tide_write_encode_labels(&series, labels);
-    for (size_t i = 0; i < histograms->count; i++) {
-        record.len = 0;
-        put_histogram(&record, histograms->times_ms[i], &histograms->items[i],
-                      histograms->integers);
-        tide_protobuf_bytes(&series, 4, tide_buf_view(&record));
-    }
-    tide_protobuf_bytes(body, 1, tide_buf_view(&series));
-    body->failed = body->failed || series.failed || record.failed;
-    tide_buf_deinit(&series);
-    tide_buf_deinit(&record);
+    tide_write_encode_labels(&records, labels);
+    tide_write_encode_histogram_run(body, tide_buf_view(&records), histograms);
+    body->failed = body->failed || records.failed;
+    tide_buf_deinit(&records);
+}
+
+void tide_write_encode_metadata(struct tide_buf *body, const struct tide_metadata *m)
+{
+    put_record(body, 3,
+               uvarint_size(m->kind) + bytes_size(m->metric) + bytes_size(m->help) +
+                   (m->unit.len > 0 ? bytes_size(m->unit) : 0));
+    put_uvarint(body, 1, m->kind);
+    tide_protobuf_bytes(body, 2, m->metric);
+    tide_protobuf_bytes(body, 4, m->help);
+    if (m->unit.len > 0)
+        tide_protobuf_bytes(body, 5, m->unit);
 }

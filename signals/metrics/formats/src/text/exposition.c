@@ -63,10 +63,35 @@ static struct tide_slice cut_series(struct tide_slice *rest)
     return series;
 }
 
-static bool read_time(struct tide_slice text, int64_t *out_ms)
+/* Does the same for a scrape. Without an exemplar, the labels end at the last brace, which is found
+ * much sooner. If that is wrong, tide_exposition_labels() fails. */
+static struct tide_slice cut_scraped_series(struct tide_slice *rest)
+{
+    size_t end = rest->len;
+    struct tide_slice series;
+
+    if (memchr(rest->ptr, '}', rest->len) == NULL || memchr(rest->ptr, '#', rest->len) != NULL)
+        return cut_series(rest);
+    while (rest->ptr[end - 1] != '}')
+        end--;
+    series = tide__cut(rest, end);
+    skip_blanks(rest);
+    return series;
+}
+
+static bool read_time(enum tide_exposition_syntax syntax, struct tide_slice text, int64_t *out_ms)
 {
     double seconds;
 
+    if (syntax == TIDE_EXPOSITION_TEXT)
+        return tide_is_digit(text.ptr[0]) && tide_number_parse_i64(text, out_ms);
+    if (syntax == TIDE_EXPOSITION_OPENMETRICS) {
+        if (!tide_number_parse(text, &seconds) || !isfinite(seconds))
+            return false;
+        /* Prometheus truncates. */
+        *out_ms = fabs(seconds) < 1e15 ? (int64_t)(seconds * 1000) : tide_seconds_to_ms(seconds);
+        return true;
+    }
     if (tide_number_parse_i64(text, out_ms)) {
         if (*out_ms > -SECONDS_BELOW && *out_ms < SECONDS_BELOW)
             *out_ms *= 1000;
@@ -79,8 +104,8 @@ static bool read_time(struct tide_slice text, int64_t *out_ms)
 }
 
 /* Reads a value, and a timestamp if there is one. Returns what is wrong, or NULL. */
-static const char *read_point(struct tide_slice *rest, uint64_t *bits, int64_t *ts_ms,
-                              bool *has_time)
+static const char *read_point(enum tide_exposition_syntax syntax, struct tide_slice *rest,
+                              uint64_t *bits, int64_t *ts_ms, bool *has_time)
 {
     const struct tide_slice value = cut_word(rest);
 
@@ -89,30 +114,52 @@ static const char *read_point(struct tide_slice *rest, uint64_t *bits, int64_t *
     if (!tide__read_number(value, bits))
         return "the value is not a number of type float64";
     *has_time = rest->len > 0 && rest->ptr[0] != '#';
-    if (*has_time && !read_time(cut_word(rest), ts_ms))
+    if (*has_time && !read_time(syntax, cut_word(rest), ts_ms))
         return "the timestamp is not a number, or out of range";
     return NULL;
 }
 
-/* Returns what is wrong with a line, or NULL. */
-static const char *read_sample(struct tide_slice line, struct tide_exposition_item *out)
+/* Returns whether the text from the end of labels up to `end` or the next brace consists of words,
+ * each after one space. */
+static bool has_single_spaces(struct tide_slice labels, const uint8_t *end)
 {
+    const uint8_t *at = labels.ptr + labels.len;
+
+    if (at == end || *at != ' ')
+        return false;
+    for (; at < end && *at != '{'; at++)
+        if (*at == '\t' || (*at == ' ' && (at + 1 == end || at[1] == ' ')))
+            return false;
+    return at == end || at[-1] == ' ';
+}
+
+/* Returns what is wrong with a line, or NULL. */
+static const char *read_sample(enum tide_exposition_syntax syntax, struct tide_slice line,
+                               struct tide_exposition_item *out)
+{
+    const char *const spacing = "expected a value, with single spaces between the parts";
+    const uint8_t *end = line.ptr + line.len;
     const char *why;
 
-    out->series = cut_series(&line);
+    out->series = syntax == TIDE_EXPOSITION_LENIENT ? cut_series(&line) : cut_scraped_series(&line);
     if (out->series.len == 0)
         return "the labels have no closing brace";
-    why = read_point(&line, &out->bits, &out->ts_ms, &out->has_time);
+    if (syntax == TIDE_EXPOSITION_OPENMETRICS && !has_single_spaces(out->series, end))
+        return spacing;
+    why = read_point(syntax, &line, &out->bits, &out->ts_ms, &out->has_time);
     if (why != NULL || line.len == 0)
         return why;
-    if (line.ptr[0] != '#')
+    if (line.ptr[0] != '#' || syntax == TIDE_EXPOSITION_TEXT)
         return "unexpected text after the timestamp";
     line = tide_slice_from(line, 1);
     skip_blanks(&line);
     out->exemplar = line.len > 0 && line.ptr[0] == '{' ? cut_series(&line) : (struct tide_slice){0};
     if (out->exemplar.len == 0)
         return "the exemplar has no labels in braces";
-    why = read_point(&line, &out->exemplar_bits, &out->exemplar_ts_ms, &out->exemplar_has_time);
+    if (syntax == TIDE_EXPOSITION_OPENMETRICS && !has_single_spaces(out->exemplar, end))
+        return spacing;
+    why = read_point(syntax, &line, &out->exemplar_bits, &out->exemplar_ts_ms,
+                     &out->exemplar_has_time);
     return why != NULL || line.len == 0 ? why : "unexpected text after the exemplar";
 }
 
@@ -148,38 +195,84 @@ static struct tide_slice unescape_help(struct tide_slice text, struct tide_buf *
 /* Reads the name of a metric family, which may be quoted. */
 static struct tide_slice cut_family(struct tide_slice *rest)
 {
-    struct tide_slice name = cut_word(rest);
+    const uint8_t *quote =
+        rest->len > 1 && rest->ptr[0] == '"' ? memchr(rest->ptr + 1, '"', rest->len - 1) : NULL;
+    struct tide_slice name;
 
-    if (name.len >= 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
-        name = (struct tide_slice){name.ptr + 1, name.len - 2};
-    return name;
+    if (quote == NULL)
+        return cut_word(rest);
+    name = tide__cut(rest, (size_t)(quote + 1 - rest->ptr));
+    skip_blanks(rest);
+    return (struct tide_slice){name.ptr + 1, name.len - 2};
+}
+
+/* The parts of "# WORD FAMILY TEXT". */
+struct comment {
+    struct tide_slice line, word, family, text;
+};
+
+/* Returns why a scrape does not accept a line of metadata, or NULL. */
+static const char *check_comment(const struct tide_exposition *in, const struct comment *c)
+{
+    const bool is_openmetrics = in->syntax == TIDE_EXPOSITION_OPENMETRICS;
+    const bool is_quoted = c->family.ptr[-1] == '"';
+    const uint8_t *name_end = c->family.ptr + c->family.len + is_quoted;
+    const enum tide_metric_kind kind = in->metadata.kind;
+
+    if (c->family.len == 0 || (!is_quoted && tide_is_digit(c->family.ptr[0])))
+        return "the metric name is missing or invalid";
+    if (is_openmetrics &&
+        (c->family.ptr - is_quoted != c->line.ptr + strlen("# TYPE ") || c->text.ptr == name_end ||
+         *name_end != ' ' || (!is_quoted && !tide_is_identifier(c->family, true))))
+        return "expected a metric name between single spaces";
+    if (c->word.ptr[0] == 'H')
+        return tide_slice_is_utf8(c->text) ? NULL : "the help is not valid UTF-8";
+    if (c->word.ptr[0] == 'U')
+        return c->text.len == 0 ||
+                       (c->family.len > c->text.len && tide_slice_ends(c->family, c->text) &&
+                        c->family.ptr[c->family.len - c->text.len - 1] == '_')
+                   ? NULL
+                   : "the metric name does not end with the unit";
+    if (c->text.ptr != name_end + 1 ||
+        !tide_slice_eq(c->text, tide_slice_str(kind == TIDE_KIND_UNKNOWN && !is_openmetrics
+                                                   ? "untyped"
+                                                   : tide_metric_kind_text(kind))) ||
+        (!is_openmetrics && (kind == TIDE_KIND_GAUGE_HISTOGRAM || kind > TIDE_KIND_SUMMARY)))
+        return "the type is invalid";
+    return NULL;
 }
 
 /* Adds what a comment says to the metadata of its family. Returns false if the metadata gathered so
- * far belongs to another one, and must be taken first. */
-static bool add_comment(struct tide_exposition *in, struct tide_slice line)
+ * far belongs to another one, and must be taken first. Sets *why if the line is malformed. */
+static bool add_comment(struct tide_exposition *in, struct tide_slice line, const char **why)
 {
     struct tide_metadata *metadata = &in->metadata;
-    struct tide_slice word, family;
+    struct comment c = {.line = line, .text = tide_slice_from(line, line.len > 0)};
 
-    line = tide_slice_from(line, 1);
-    skip_blanks(&line);
-    word = cut_word(&line);
-    if (!tide_slice_eq(word, TIDE_SLICE("HELP")) && !tide_slice_eq(word, TIDE_SLICE("TYPE")) &&
-        !tide_slice_eq(word, TIDE_SLICE("UNIT")))
+    skip_blanks(&c.text);
+    c.word = cut_word(&c.text);
+    if ((!tide_slice_eq(c.word, TIDE_SLICE("HELP")) && !tide_slice_eq(c.word, TIDE_SLICE("TYPE")) &&
+         (!tide_slice_eq(c.word, TIDE_SLICE("UNIT")) || in->syntax == TIDE_EXPOSITION_TEXT)) ||
+        (in->syntax != TIDE_EXPOSITION_LENIENT &&
+         (c.word.ptr == line.ptr + 1 || c.text.ptr == c.word.ptr + c.word.len))) {
+        if (in->syntax == TIDE_EXPOSITION_OPENMETRICS && !in->has_ended)
+            *why = "OpenMetrics allows no empty lines and no comments, and nothing after # EOF";
         return true;
-    family = cut_family(&line);
-    if (family.len == 0)
+    }
+    c.family = cut_family(&c.text);
+    if (c.family.len == 0 && in->syntax == TIDE_EXPOSITION_LENIENT)
         return true;
-    if (metadata->metric.len > 0 && !tide_slice_eq(metadata->metric, family))
+    if (metadata->metric.len > 0 && !tide_slice_eq(metadata->metric, c.family))
         return false;
-    metadata->metric = family;
-    if (word.ptr[0] == 'H')
-        metadata->help = unescape_help(line, &in->help);
-    else if (word.ptr[0] == 'T')
-        metadata->kind = read_kind(tide_slice_trim(line));
+    metadata->metric = c.family;
+    if (c.word.ptr[0] == 'H')
+        metadata->help = unescape_help(c.text, &in->help);
+    else if (c.word.ptr[0] == 'T')
+        metadata->kind = read_kind(c.text);
     else
-        metadata->unit = tide_slice_trim(line);
+        metadata->unit = c.text;
+    if (in->syntax != TIDE_EXPOSITION_LENIENT)
+        *why = check_comment(in, &c);
     return true;
 }
 
@@ -195,21 +288,33 @@ enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_expos
                                    const char **why)
 {
     *out = (struct tide_exposition_item){.is_metadata = false};
-    if (in->line == 0)
+    *why = NULL;
+    if (in->line == 0 && in->syntax == TIDE_EXPOSITION_LENIENT)
         tide__skip_bom(&in->rest);
     while (in->rest.len > 0) {
         struct tide_slice rest = in->rest;
-        struct tide_slice line = tide_slice_trim(tide__cut_line(&rest));
-        const bool is_sample = line.len > 0 && line.ptr[0] != '#';
+        struct tide_slice line = in->syntax == TIDE_EXPOSITION_LENIENT
+                                     ? tide_slice_trim(tide__cut_line(&rest))
+                                     : tide_slice_split(&rest, '\n');
+        bool is_sample;
 
-        if (is_sample ? in->metadata.metric.len > 0 : line.len > 0 && !add_comment(in, line))
+        if (in->syntax == TIDE_EXPOSITION_TEXT)
+            skip_blanks(&line);
+        is_sample = line.len > 0 && line.ptr[0] != '#';
+        in->has_ended = rest.len == 0 && tide_slice_eq(line, TIDE_SLICE("# EOF"));
+        if (is_sample ? in->metadata.metric.len > 0 : !add_comment(in, line, why))
             return give_metadata(in, out);
         in->rest = rest;
         in->line++;
-        if (is_sample) {
-            *why = read_sample(line, out);
+        if (is_sample)
+            *why = read_sample(in->syntax, line, out);
+        if (is_sample || *why != NULL)
             return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
-        }
+    }
+    if (in->syntax == TIDE_EXPOSITION_OPENMETRICS && !in->has_ended) {
+        in->has_ended = true;
+        *why = "the data does not end with # EOF";
+        return TIDE_ERR_INVALID;
     }
     return in->metadata.metric.len > 0 ? give_metadata(in, out) : TIDE_END;
 }
@@ -280,9 +385,22 @@ static const char *cut_label(struct tide_slice *rest, struct tide_arena *arena,
     return NULL;
 }
 
-enum tide_err tide_exposition_labels(struct tide_slice text, struct tide_arena *arena,
-                                     struct tide_label *pairs, size_t pairs_max, size_t *count,
-                                     const char **why)
+/* Returns whether there are blanks outside of quotes. */
+static bool has_blanks(struct tide_slice text)
+{
+    bool quoted = false;
+
+    for (size_t i = 0; i < text.len; i += quoted && text.ptr[i] == '\\' ? 2 : 1) {
+        quoted ^= text.ptr[i] == '"';
+        if (!quoted && tide_is_blank(text.ptr[i]))
+            return true;
+    }
+    return false;
+}
+
+enum tide_err tide_exposition_labels(enum tide_exposition_syntax syntax, struct tide_slice text,
+                                     struct tide_arena *arena, struct tide_label *pairs,
+                                     size_t pairs_max, size_t *count, const char **why)
 {
     struct tide_slice rest = text, name;
     enum tide_err err = TIDE_OK;
@@ -293,21 +411,26 @@ enum tide_err tide_exposition_labels(struct tide_slice text, struct tide_arena *
         len++;
     name = tide__cut(&rest, len);
     *why = name.len == 0 || tide_is_identifier(name, true) ? NULL : "the metric name is invalid";
+    if (syntax == TIDE_EXPOSITION_OPENMETRICS && has_blanks(text))
+        *why = "OpenMetrics allows no blanks between labels";
     if (name.len > 0 && pairs_max > 0)
         pairs[(*count)++] = (struct tide_label){TIDE_SLICE(TIDE_LABEL_METRIC), name};
     skip_blanks(&rest);
-    if (rest.len > 0)
-        rest = tide_slice_from(rest, 1); /* The brace. */
+    if (rest.len > 0 && tide__cut(&rest, 1).ptr[0] != '{')
+        *why = "the labels have no opening brace";
     skip_blanks(&rest);
     while (*why == NULL && rest.len > 0 && rest.ptr[0] != '}') {
         *why = *count == pairs_max ? TIDE__TOO_MANY
                                    : cut_label(&rest, arena, &pairs[(*count)++], &err);
-        if (*why == NULL && (rest.len == 0 || (rest.ptr[0] != ',' && rest.ptr[0] != '}')))
+        if (*why == NULL && (rest.len == 0 || (rest.ptr[0] != ',' && rest.ptr[0] != '}' &&
+                                               syntax != TIDE_EXPOSITION_TEXT)))
             *why = "there is no comma between two labels";
         if (*why == NULL && rest.ptr[0] == ',')
             rest = tide_slice_from(rest, 1);
         skip_blanks(&rest);
     }
+    if (*why == NULL && rest.len > 1)
+        *why = "unexpected text after the labels";
     if (err != TIDE_OK)
         return err;
     return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;

@@ -1,41 +1,9 @@
-#include "tide/formats/metric_family.h"
+#include "metric_family_private.h"
 
 #include "tide/base/number.h"
 #include "tide/base/text.h"
-#include "tide/codec/protobuf.h"
-#include "tide/model/sample.h"
 
 #include <math.h>
-
-/* ---- Fields ---- */
-
-/* A field of a message. Only the member for its wire type is set. */
-struct field {
-    uint32_t tag;
-    uint64_t bits;
-    struct tide_slice bytes;
-};
-
-#define NUMBER(field) TIDE_WIRE_TAG(field, TIDE_WIRE_VARINT)
-#define DOUBLE(field) TIDE_WIRE_TAG(field, TIDE_WIRE_64)
-#define BYTES(field) TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES)
-
-/* Reads the next field. Returns false at the end, and after an error, which sets w->why. */
-static bool next_field(struct tide_wire *w, struct field *out)
-{
-    if (w->at == w->end || !tide_wire_tag(w, &out->tag))
-        return false;
-    switch (out->tag & 7) {
-    case TIDE_WIRE_VARINT:
-        return tide_wire_uvarint(w, &out->bits);
-    case TIDE_WIRE_64:
-        return tide_wire_fixed64(w, &out->bits);
-    case TIDE_WIRE_BYTES:
-        return tide_wire_bytes(w, &out->bytes);
-    default:
-        return tide_wire_skip(w, out->tag);
-    }
-}
 
 /* ---- Text ---- */
 
@@ -45,10 +13,100 @@ struct printer {
     size_t end; /* The text must not go past it. */
     const char *why;
     bool too_large;
-    struct tide_slice name; /* Name of the family. */
-    struct tide_buf labels; /* Labels of the metric, each after a comma. */
-    int64_t ts_ms;          /* 0: there is none. */
+    struct tide_slice name;     /* Name of the family. */
+    struct tide_buf labels;     /* Labels of the metric, each after a comma. */
+    int64_t ts_ms;              /* 0: there is none. */
+    struct tide_slice exemplar; /* The message for the next sample. */
+    struct tide_buf exemplar_labels;
+    const struct tide_native_histogram_sink *natives;
+    struct tide__native_side sides[2];
+    bool is_gauge_histogram;
+    enum tide_err err; /* Of native histograms. */
 };
+
+static bool add_label(struct printer *p, struct tide_slice message, struct tide_buf *out)
+{
+    struct tide_wire w = tide_wire_of(message);
+    struct tide_slice name = {NULL, 0}, value = {NULL, 0};
+    struct field f;
+
+    while (next_field(&w, &f)) {
+        if (f.tag == BYTES(1))
+            name = f.bytes;
+        else if (f.tag == BYTES(2))
+            value = f.bytes;
+    }
+    tide_buf_str(out, ",\"");
+    tide_buf_escaped(out, name);
+    tide_buf_str(out, "\"=\"");
+    tide_buf_escaped(out, value);
+    tide_buf_byte(out, '"');
+    p->why = w.why;
+    return w.why == NULL;
+}
+
+/* Sets the exemplar of an item. It has none if the message has no labels. */
+static bool read_exemplar(struct printer *p, struct tide_slice message,
+                          struct tide_exposition_item *out)
+{
+    struct tide_buf *labels = &p->exemplar_labels;
+    struct tide_wire w = tide_wire_of(message), time = {0};
+    struct field f = {0};
+    double seconds = 0;
+
+    labels->len = 0;
+    while (next_field(&w, &f)) {
+        if (f.tag == BYTES(1) && !add_label(p, f.bytes, labels))
+            return false;
+        if (f.tag == DOUBLE(2))
+            out->exemplar_bits = f.bits;
+        else if (f.tag == BYTES(3))
+            time = tide_wire_of(f.bytes);
+    }
+    out->exemplar_has_time = time.at != time.end;
+    while (next_field(&time, &f))
+        if (f.tag == NUMBER(1) || f.tag == NUMBER(2))
+            seconds +=
+                f.tag == NUMBER(1) ? (double)(int64_t)f.bits : floor((double)f.bits / 1e6) / 1000;
+    out->exemplar_ts_ms = tide_seconds_to_ms(seconds);
+    if (labels->len > 0) {
+        labels->ptr[0] = '{';
+        tide_buf_byte(labels, '}');
+        out->exemplar = tide_buf_view(labels);
+    }
+    p->out->failed |= labels->failed;
+    p->why = w.why != NULL ? w.why : time.why;
+    return p->why == NULL;
+}
+
+static bool put_exemplar(struct printer *p)
+{
+    struct tide_exposition_item item = {.is_metadata = false};
+
+    if (!read_exemplar(p, p->exemplar, &item))
+        return false;
+    p->exemplar.len = 0;
+    if (item.exemplar.len == 0)
+        return true;
+    tide_buf_str(p->out, " # ");
+    tide_buf_slice(p->out, item.exemplar);
+    tide_buf_byte(p->out, ' ');
+    tide_buf_number(p->out, tide_value(item.exemplar_bits), tide_number_format_g);
+    if (item.exemplar_has_time)
+        tide_buf_printf(p->out, " %lld", (long long)item.exemplar_ts_ms);
+    return true;
+}
+
+/* Writes the name and the labels, without the closing brace. */
+static void put_series(struct printer *p, const char *suffix)
+{
+    tide_buf_str(p->out, "{\"");
+    tide_buf_escaped(p->out, p->name);
+    tide_buf_str(p->out, suffix);
+    tide_buf_byte(p->out, '"');
+    tide_buf_slice(p->out, tide_buf_view(&p->labels));
+    p->out->failed |= p->labels.failed;
+}
 
 /* Checks whether the text is too long. */
 static bool is_too_large(struct printer *p)
@@ -64,10 +122,7 @@ static bool put_sample(struct printer *p, const char *suffix, const char *label,
 {
     struct tide_buf *out = p->out;
 
-    tide_buf_str(out, "{\"");
-    tide_buf_escaped(out, p->name);
-    tide_buf_printf(out, "%s\"", suffix);
-    tide_buf_slice(out, tide_buf_view(&p->labels));
+    put_series(p, suffix);
     if (label != NULL) {
         tide_buf_printf(out, ",%s=\"", label);
         tide_buf_number(out, label_value, tide_number_format_g);
@@ -77,6 +132,8 @@ static bool put_sample(struct printer *p, const char *suffix, const char *label,
     tide_buf_number(out, value, tide_number_format_g);
     if (p->ts_ms != 0)
         tide_buf_printf(out, " %lld", (long long)p->ts_ms);
+    if (p->exemplar.len > 0 && !put_exemplar(p))
+        return false;
     tide_buf_byte(out, '\n');
     return !is_too_large(p);
 }
@@ -90,9 +147,12 @@ static bool put_value(struct printer *p, struct tide_slice message)
     struct field f;
     double value = 0;
 
-    while (next_field(&w, &f))
+    while (next_field(&w, &f)) {
         if (f.tag == DOUBLE(1))
             value = tide_value(f.bits);
+        else if (f.tag == BYTES(2))
+            p->exemplar = f.bytes;
+    }
     p->why = w.why;
     return w.why == NULL && put_sample(p, "", NULL, 0, value);
 }
@@ -109,7 +169,9 @@ static bool put_part(struct printer *p, struct tide_slice message, bool is_bucke
             first = tide_value(f.bits);
         else if (f.tag == DOUBLE(2))
             second = tide_value(f.bits);
-        else if (f.tag == NUMBER(1) || f.tag == DOUBLE(4))
+        else if (f.tag == BYTES(3))
+            p->exemplar = f.bytes;
+        else if (f.tag == NUMBER(1) || (f.tag == DOUBLE(4) && tide_value(f.bits) > 0))
             count = f.tag == DOUBLE(4) ? tide_value(f.bits) : (double)f.bits;
     }
     p->why = w.why;
@@ -142,28 +204,52 @@ static bool put_distribution(struct printer *p, struct tide_slice message, bool 
            put_sample(p, "_sum", NULL, 0, sum) && put_sample(p, "_count", NULL, 0, count);
 }
 
-/* ---- Metrics ---- */
-
-static bool add_label(struct printer *p, struct tide_slice message)
+/* Passes on the exemplars of a native histogram, or else those of its classic buckets. */
+static void pass_exemplars(struct printer *p, struct tide_slice message,
+                           const struct tide_exposition_item *series)
 {
-    struct tide_wire w = tide_wire_of(message);
-    struct tide_slice name = {NULL, 0}, value = {NULL, 0};
-    struct field f;
+    struct tide_wire w = tide_wire_of(message), probe = w;
+    const bool has_own = tide_wire_seek(&probe, 16);
 
-    while (next_field(&w, &f)) {
-        if (f.tag == BYTES(1))
-            name = f.bytes;
-        else if (f.tag == BYTES(2))
-            value = f.bytes;
+    for (struct tide_slice part = {0};
+         p->err == TIDE_OK && p->why == NULL && tide_wire_next(&w, has_own ? 16 : 3, &part);) {
+        struct tide_wire bucket = tide_wire_of(part);
+        struct tide_exposition_item item = *series;
+
+        if ((has_own || tide_wire_next(&bucket, 3, &part)) && read_exemplar(p, part, &item) &&
+            item.exemplar.len > 0 && item.exemplar_has_time)
+            p->err = p->natives->take(p->natives->context, &item, NULL);
     }
-    tide_buf_str(&p->labels, ",\"");
-    tide_buf_escaped(&p->labels, name);
-    tide_buf_str(&p->labels, "\"=\"");
-    tide_buf_escaped(&p->labels, value);
-    tide_buf_byte(&p->labels, '"');
-    p->why = w.why;
-    return w.why == NULL;
 }
+
+static bool put_histogram(struct printer *p, struct tide_slice message)
+{
+    struct tide_exposition_item item = {.ts_ms = p->ts_ms, .has_time = p->ts_ms != 0};
+    struct tide_wire buckets = tide_wire_of(message);
+    struct tide_histogram h;
+    const size_t start = p->out->len;
+    const enum tide_err err =
+        p->natives == NULL ? TIDE_END : tide__family_histogram_read(message, p->sides, &h, &p->why);
+
+    if (err == TIDE_END)
+        return put_distribution(p, message, true);
+    put_series(p, "");
+    tide_buf_byte(p->out, '}');
+    item.series = tide_slice_from(tide_buf_view(p->out), start);
+    h.reset = p->is_gauge_histogram ? TIDE_RESET_GAUGE : TIDE_RESET_UNKNOWN;
+    p->err = err != TIDE_OK ? err : tide_buf_ok(p->out);
+    if (p->err != TIDE_OK || is_too_large(p))
+        return false;
+    p->err = p->natives->take(p->natives->context, &item, &h);
+    pass_exemplars(p, message, &item);
+    p->out->len = start;
+    p->end -= item.series.len; /* It still counts as work. */
+    return p->err == TIDE_OK && p->why == NULL &&
+           (!p->natives->keeps_classic || !tide_wire_seek(&buckets, 3) ||
+            put_distribution(p, message, true));
+}
+
+/* ---- Metrics ---- */
 
 /* Writes a metric: first its labels are read, then its value. */
 static bool put_metric(struct printer *p, struct tide_slice message)
@@ -174,7 +260,7 @@ static bool put_metric(struct printer *p, struct tide_slice message)
     tide_buf_reset(&p->labels);
     p->ts_ms = 0;
     while (next_field(&w, &f)) {
-        if (f.tag == BYTES(1) && !add_label(p, f.bytes))
+        if (f.tag == BYTES(1) && !add_label(p, f.bytes, &p->labels))
             return false;
         if (f.tag == NUMBER(6))
             p->ts_ms = (int64_t)f.bits;
@@ -186,8 +272,8 @@ static bool put_metric(struct printer *p, struct tide_slice message)
     while (next_field(&w, &f)) {
         if ((f.tag == BYTES(2) || f.tag == BYTES(3) || f.tag == BYTES(5)) && !put_value(p, f.bytes))
             return false;
-        if ((f.tag == BYTES(4) || f.tag == BYTES(7)) &&
-            !put_distribution(p, f.bytes, f.tag == BYTES(7)))
+        if ((f.tag == BYTES(4) && !put_distribution(p, f.bytes, false)) ||
+            (f.tag == BYTES(7) && !put_histogram(p, f.bytes)))
             return false;
     }
     return true;
@@ -235,6 +321,7 @@ static bool put_family(struct printer *p, struct tide_slice message)
             unit = f.bytes;
     }
     p->why = w.why;
+    p->is_gauge_histogram = type == 5;
     if (w.why != NULL || !put_comment(p, "HELP", help) ||
         !put_comment(p, "TYPE", tide_slice_str(type_text(type))) || !put_comment(p, "UNIT", unit))
         return false;
@@ -246,9 +333,10 @@ static bool put_family(struct printer *p, struct tide_slice message)
 }
 
 enum tide_err tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
+                                         const struct tide_native_histogram_sink *natives,
                                          struct tide_buf *out, const char **why)
 {
-    struct printer p = {.out = out, .end = out->len + bytes_max};
+    struct printer p = {.out = out, .end = out->len + bytes_max, .natives = natives};
     struct tide_wire w = tide_wire_of(messages);
     struct tide_slice message;
     bool ok = true;
@@ -259,8 +347,15 @@ enum tide_err tide_metric_families_print(struct tide_slice messages, size_t byte
             ok = put_family(&p, message);
     }
     tide_buf_deinit(&p.labels);
+    tide_buf_deinit(&p.exemplar_labels);
+    for (size_t i = 0; i < 2; i++) {
+        tide_buf_deinit(&p.sides[i].spans);
+        tide_buf_deinit(&p.sides[i].counts);
+    }
     *why = w.why != NULL ? w.why : p.why;
     if (*why != NULL)
         return TIDE_ERR_CORRUPT;
+    if (p.err != TIDE_OK)
+        return p.err;
     return p.too_large ? TIDE_ERR_TOO_LARGE : tide_buf_ok(out);
 }

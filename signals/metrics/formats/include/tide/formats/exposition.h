@@ -1,14 +1,23 @@
 /* Reads the text formats in which programs expose metrics: Prometheus 0.0.4 and OpenMetrics 1.0.
- * One parser handles both: a timestamp with a decimal point, or one that would lie in the first
- * weeks of 1970, has seconds as in OpenMetrics; others have milliseconds.
  * Source: Prometheus, "Exposition formats"; the OpenMetrics specification. */
 #ifndef TIDE_FORMATS_EXPOSITION_H
 #define TIDE_FORMATS_EXPOSITION_H
 
 #include "tide/model/sample.h"
 
-/* Reads a body line by line. Set rest to the body, and the others to 0. */
+enum tide_exposition_syntax {
+    /* Either format, for pushes. A timestamp with a decimal point, or one that would lie in the
+     * first weeks of 1970, has seconds as in OpenMetrics; others have milliseconds. */
+    TIDE_EXPOSITION_LENIENT,
+    /* For scrapes. These accept what Prometheus 3.16 accepts. */
+    TIDE_EXPOSITION_TEXT,
+    TIDE_EXPOSITION_OPENMETRICS
+};
+
+/* Reads a body line by line. Set syntax, rest to the body, and the others to 0. */
 struct tide_exposition {
+    enum tide_exposition_syntax syntax;
+    bool has_ended;                /* The end of OpenMetrics was read, or reported as missing. */
     struct tide_slice rest;        /* Not read yet. */
     uint32_t line;                 /* The number of the line read last, from 1. */
     struct tide_metadata metadata; /* Gathered from the lines of one metric family. */
@@ -40,7 +49,8 @@ TIDE_CHECK_RESULT enum tide_err tide_exposition_next(struct tide_exposition *in,
 /* Reads labels such as x{a="b"}, {"x", a="b"} or {a="b"}, whose texts may be in arena. They are not
  * checked: see tide_text_series_validate(). Errors: TIDE_ERR_INVALID, with static text in *why,
  * also if there are more than pairs_max labels; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_exposition_labels(struct tide_slice text,
+TIDE_CHECK_RESULT enum tide_err tide_exposition_labels(enum tide_exposition_syntax syntax,
+                                                       struct tide_slice text,
                                                        struct tide_arena *arena,
                                                        struct tide_label *pairs, size_t pairs_max,
                                                        size_t *count, const char **why);

@@ -1,18 +1,30 @@
-/* Converts the protobuf messages that Pushgateway clients send, such as the Go client.
+/* Converts the protobuf messages of targets and of Pushgateway clients.
  * Source: prometheus/client_model, io/prometheus/client/metrics.proto. */
 #ifndef TIDE_FORMATS_METRIC_FAMILY_H
 #define TIDE_FORMATS_METRIC_FAMILY_H
 
-#include "tide/base/slice.h"
+#include "tide/formats/exposition.h"
+#include "tide/model/histogram.h"
 
-/* Appends the metrics in the text format. Of native histograms only count and sum are written;
- * exemplars and created timestamps are omitted.
+/* Receives native histograms, which have no text form. */
+struct tide_native_histogram_sink {
+    void *context;
+    /* Called with each histogram, whose schema may be up to 52, and then with NULL for each of its
+     * exemplars. Both are borrowed. An error ends the conversion. */
+    enum tide_err (*take)(void *context, const struct tide_exposition_item *item,
+                          const struct tide_histogram *histogram);
+    bool keeps_classic; /* The classic buckets of such a histogram are written, too. */
+};
+
+/* Appends the metrics as TIDE_EXPOSITION_LENIENT, without start timestamps.
  *
  * messages   MetricFamily messages, each prefixed with its length.
  * bytes_max  Size limit of the text, which repeats a name for each sample.
+ * natives    NULL: of native histograms only the classic buckets, count and sum are written.
  * Errors:    TIDE_ERR_CORRUPT, with static text in *why; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_metric_families_print(struct tide_slice messages,
-                                                           size_t bytes_max, struct tide_buf *out,
-                                                           const char **why);
+TIDE_CHECK_RESULT enum tide_err
+tide_metric_families_print(struct tide_slice messages, size_t bytes_max,
+                           const struct tide_native_histogram_sink *natives, struct tide_buf *out,
+                           const char **why);
 
 #endif

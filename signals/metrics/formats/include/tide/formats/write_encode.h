@@ -11,6 +11,9 @@ void tide_write_encode_labels(struct tide_buf *out, struct tide_labels labels);
 void tide_write_encode_run(struct tide_buf *body, struct tide_slice label_records,
                            const struct tide_sample *samples, size_t sample_count,
                            const struct tide_exemplar *exemplars, size_t exemplar_count);
+/* Does the same, faster, for one sample. */
+void tide_write_encode_sample(struct tide_buf *body, struct tide_slice label_records,
+                              struct tide_sample sample);
 /* Appends one TimeSeries. */
 void tide_write_encode_series(struct tide_buf *body, struct tide_labels labels,
                               const struct tide_sample *samples, size_t sample_count,
@@ -26,5 +29,11 @@ struct tide_write_histograms {
 /* Appends one TimeSeries with native histograms. */
 void tide_write_encode_histograms(struct tide_buf *body, struct tide_labels labels,
                                   const struct tide_write_histograms *histograms);
+
+/* Does the same with label records that were encoded before. */
+void tide_write_encode_histogram_run(struct tide_buf *body, struct tide_slice label_records,
+                                     const struct tide_write_histograms *histograms);
+/* Appends one MetricMetadata. */
+void tide_write_encode_metadata(struct tide_buf *body, const struct tide_metadata *metadata);
 
 #endif

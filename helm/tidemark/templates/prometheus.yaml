@@ -1,0 +1,37 @@
+{{- with (.Values.prometheus).files }}
+{{- $name := include "tidemark.fullname" $ }}
+{{- if not (hasKey . "prometheus.yml") }}{{ fail "prometheus.files needs the key prometheus.yml" }}{{ end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-prometheus
+  labels: {{- include "tidemark.labels" $ | nindent 4 }}
+data:
+  {{- range $file, $content := . }}
+  {{ $file }}: {{ ternary $content (toYaml $content) (kindIs "string" $content) | toJson }}
+  {{- end }}
+{{- if $.Values.prometheus.rbac }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $.Release.Namespace }}-{{ $name }}
+  labels: {{- include "tidemark.labels" $ | nindent 4 }}
+rules:
+  - {apiGroups: [""], resources: [endpoints, namespaces, nodes, pods, services], verbs: [list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [list, watch]}
+  # For the metrics of kubelets and of the API server.
+  - {apiGroups: [""], resources: [nodes/metrics], verbs: [get]}
+  - {nonResourceURLs: [/metrics], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $.Release.Namespace }}-{{ $name }}
+  labels: {{- include "tidemark.labels" $ | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $.Release.Namespace }}-{{ $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ include "tidemark.serviceAccount" $ }}, namespace: {{ $.Release.Namespace }}}
+{{- end }}
+{{- end }}

@@ -1,0 +1,66 @@
+/* The scraper runs the jobs of a Prometheus configuration, and writes their samples to the store.
+ * The scrapers of a cluster share the targets. docs/scraping.md describes the behaviour.
+ * Source: Prometheus 3.16 documentation, "Configuration", "Jobs and instances" and "Staleness". */
+#ifndef TIDE_SCRAPER_SCRAPER_H
+#define TIDE_SCRAPER_SCRAPER_H
+
+#include "tide/cluster/broadcast.h"
+#include "tide/codec/compression.h"
+#include "tide/http/server.h"
+#include "tide/model/source.h"
+
+/* The jobs of a prometheus.yml. The ruler reads rule_files and alerting from the same file. */
+struct tide_scrape_config;
+
+/* Reads a file, and its scrape_config_files. path may be NULL: there are no jobs.
+ * Errors with diag, which has file, line and column: TIDE_ERR_INVALID; those of tide_file_read().
+ */
+TIDE_CHECK_RESULT enum tide_err tide_scrape_config_load(const char *path,
+                                                        bool store_external_labels,
+                                                        struct tide_scrape_config **out,
+                                                        struct tide_diag *diag);
+void tide_scrape_config_unref(struct tide_scrape_config *config); /* NULL is allowed. */
+size_t tide_scrape_config_job_count(const struct tide_scrape_config *config);
+
+struct tide_scraper;
+
+/* Pointers are borrowed until free. */
+struct tide_scraper_options {
+    struct tide_slice tenant;
+    /* Stores the body of a remote write 1.0 request, waits for that, and returns its HTTP status.
+     */
+    int (*write)(void *context, struct tide_slice tenant, struct tide_slice body,
+                 enum tide_write_encoding encoding);
+    void *context;
+    const struct tide_source *source; /* The heads. They say which series need stale markers. */
+    struct tide_cluster_view *view;   /* NULL: there is no cluster. */
+    /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
+    enum tide_err (*tenant_of)(const struct tide_http_exchange *x, struct tide_slice *out,
+                               struct tide_diag *diag);
+    uint32_t threads; /* They parse responses. At least 2. */
+    /* The limit for all responses that are not parsed yet, and the same for the write queue. */
+    size_t buffer_bytes_max;
+};
+
+/* Makes a scraper without jobs and threads, which only serves the API. Errors: TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
+                                                 struct tide_scraper **out);
+/* Continues with a configuration, of which it takes a reference. Targets that stay keep their
+ * schedule and their series. Errors: TIDE_ERR_NO_MEMORY. Threads: one at a time, also with stop. */
+TIDE_CHECK_RESULT enum tide_err tide_scraper_apply(struct tide_scraper *scraper,
+                                                   struct tide_scrape_config *config);
+/* Hands the targets over to other scrapers, and writes what is queued. Takes some seconds at most,
+ * and writes no stale markers. NULL is allowed. */
+void tide_scraper_stop(struct tide_scraper *scraper);
+/* Waits for the writes that are running. NULL is allowed. */
+void tide_scraper_free(struct tide_scraper *scraper);
+
+/* Writes the routes of Prometheus' targets API, and returns their number. */
+#define TIDE_SCRAPER_ROUTES_MAX 4
+size_t tide_scraper_routes(struct tide_scraper *scraper, struct tide_http_route *routes);
+/* Handles a broadcast. Returns false if it is not for scrapers. Threads: any. */
+bool tide_scraper_respond(struct tide_scraper *scraper, const struct tide_cluster_request *request,
+                          struct tide_buf *out);
+
+#endif

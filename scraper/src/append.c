@@ -1,0 +1,484 @@
+#include "append_private.h"
+
+#include "tide/base/ascii.h"
+#include "tide/base/number.h"
+#include "tide/base/text.h"
+#include "tide/formats/metric_family.h"
+#include "tide/formats/write_encode.h"
+#include "tide/labels/builder.h"
+
+#include <math.h>
+
+/* The store's own limit is lower, but relabeling may still drop labels. */
+#define LABELS_MAX 512u
+#define QUOTED_BYTES_MAX 200
+#define NAME TIDE_SLICE(TIDE_LABEL_METRIC)
+
+static enum tide_err invalid(struct tide__appender *a, struct tide_slice series, const char *why)
+{
+    series = tide_slice_cut_utf8(series, QUOTED_BYTES_MAX);
+    if (!tide_slice_is_utf8(series))
+        series = TIDE_SLICE("a series");
+    tide_diag_set(a->diag, "%.*s: %s", TIDE_SLICE_ARGS(series), why);
+    return TIDE_ERR_INVALID;
+}
+
+/* ---- Labels ---- */
+
+enum tide_err tide__append_parse_labels(struct tide__appender *a, struct tide_slice text,
+                                        struct tide_labels *out)
+{
+    struct tide_label *pairs = tide_arena_alloc(a->arena, LABELS_MAX * sizeof(*pairs));
+    const char *why = NULL;
+    size_t count = 0;
+    enum tide_err err;
+
+    if (pairs == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (!tide_slice_is_utf8(text))
+        return invalid(a, text, "it is not valid UTF-8");
+    err = tide_exposition_labels(a->syntax, text, a->arena, pairs, LABELS_MAX, &count, &why);
+    if (err != TIDE_OK)
+        return err == TIDE_ERR_INVALID ? invalid(a, text, why) : err;
+    tide_labels_sort(pairs, count);
+    *out = (struct tide_labels){pairs, count};
+    return TIDE_OK;
+}
+
+/* Prometheus 3 stores le="1" as le="1.0", so that all formats give the same series. */
+static struct tide_slice normalized(const struct tide__appender *a, struct tide_label_builder *b,
+                                    struct tide_label label)
+{
+    const bool has_buckets =
+        a->family.kind == TIDE_KIND_HISTOGRAM ||
+        (a->family.kind == TIDE_KIND_GAUGE_HISTOGRAM && a->syntax == TIDE_EXPOSITION_LENIENT);
+    char text[TIDE_NUMBER_TEXT_MAX + 1];
+    double number;
+
+    if (!(has_buckets || a->family.kind == TIDE_KIND_SUMMARY) ||
+        !tide_slice_eq(label.name, has_buckets ? TIDE_SLICE("le") : TIDE_SLICE("quantile")) ||
+        !tide_number_parse(label.value, &number))
+        return label.value;
+    text[tide_number_format_g(number == 0 ? 0 : number, text)] = '\0';
+    return TIDE_LABEL_PRINTF(b, "%s%s", text,
+                             isfinite(number) && strpbrk(text, ".e") == NULL ? ".0" : "");
+}
+
+static void add_target_labels(const struct tide__appender *a, struct tide_labels scraped,
+                              struct tide_label_builder *b)
+{
+    const struct tide_labels target = a->in.target;
+
+    for (size_t i = 0; i < target.count; i++)
+        tide_label_builder_set(b, target.pairs[i].name, target.pairs[i].value);
+    for (size_t i = 0; i < scraped.count; i++)
+        if (a->in.job->honor_labels || tide_labels_get(target, scraped.pairs[i].name).len == 0)
+            tide_label_builder_set(b, scraped.pairs[i].name, normalized(a, b, scraped.pairs[i]));
+    /* Shorter names come first, so that they get the shorter prefix. */
+    for (size_t len = 0, next; !a->in.job->honor_labels && len != SIZE_MAX; len = next) {
+        next = SIZE_MAX;
+        for (size_t i = 0; i < target.count; i++) {
+            struct tide_slice name = target.pairs[i].name;
+            const struct tide_slice value = tide_labels_get(scraped, name);
+
+            if (value.len > 0 && name.len > len && name.len < next)
+                next = name.len;
+            if (value.len == 0 || name.len != len)
+                continue;
+            while (!b->failed && tide_labels_get(tide_label_builder_view(b), name).len > 0)
+                name = TIDE_LABEL_PRINTF(b, "exported_%.*s", TIDE_SLICE_ARGS(name));
+            tide_label_builder_set(b, name, value);
+        }
+    }
+}
+
+static bool exceeds(uint64_t value, uint32_t limit)
+{
+    return limit > 0 && value > limit;
+}
+
+/* Returns what is wrong with the final labels of a series, or NULL. */
+static const char *check_labels(const struct tide__job *job, struct tide_labels labels)
+{
+    const struct tide_slice name = tide_labels_get(labels, NAME);
+
+    if (name.len == 0 || (job->has_legacy_names && !tide_is_identifier(name, true)))
+        return "the metric name is missing or invalid";
+    if (exceeds(labels.count, job->labels_max))
+        return "label_limit exceeded";
+    for (size_t i = 0; i < labels.count; i++) {
+        const struct tide_label label = labels.pairs[i];
+
+        if (label.name.len == 0 ||
+            (job->has_legacy_names && !tide_is_identifier(label.name, false)))
+            return "the name of a label is invalid";
+        if (exceeds(label.name.len, job->label_name_bytes_max))
+            return "label_name_length_limit exceeded";
+        if (exceeds(label.value.len, job->label_value_bytes_max))
+            return "label_value_length_limit exceeded";
+    }
+    return NULL;
+}
+
+/* Gets the labels of a series. They are empty if a rule drops it. */
+static enum tide_err make_labels(struct tide__appender *a, struct tide_slice text,
+                                 struct tide_labels *out)
+{
+    struct tide_label_builder b = {.arena = a->arena};
+    struct tide_labels scraped = {0};
+    enum tide_err err = tide__append_parse_labels(a, text, &scraped);
+    const char *why;
+
+    for (size_t i = 1; i < scraped.count; i++)
+        if (tide_slice_eq(scraped.pairs[i - 1].name, scraped.pairs[i].name))
+            return invalid(a, text, "a label is repeated");
+    add_target_labels(a, scraped, &b);
+    *out = tide_label_builder_view(&b);
+    if (err != TIDE_OK || b.failed)
+        return b.failed ? TIDE_ERR_NO_MEMORY : err;
+    if (a->in.job->metric_relabel != NULL)
+        err = tide_relabel_apply(a->in.job->metric_relabel, *out, a->arena, out);
+    if (err == TIDE_END || (err == TIDE_OK && out->count == 0)) {
+        out->count = 0;
+        return TIDE_OK;
+    }
+    if (err == TIDE_ERR_NO_MEMORY)
+        return err;
+    why = err != TIDE_OK ? "relabeling makes too many labels, or too long a value"
+                         : check_labels(a->in.job, *out);
+    return why == NULL ? TIDE_OK : invalid(a, text, why);
+}
+
+/* ---- Series ---- */
+
+static enum tide_err add_series(struct tide__appender *a, uint64_t key, struct tide_labels labels,
+                                struct tide_labels defaults, struct tide__cached_series **out)
+{
+    const size_t offset = a->cache.records.len;
+    struct tide_label_builder b;
+
+    tide_label_builder_init(labels, defaults.count, a->arena, &b);
+    if (labels.count > 0)
+        tide_label_builder_fill(&b, defaults);
+    tide_write_encode_labels(&a->cache.records, tide_label_builder_view(&b));
+    *out = b.failed ? NULL : tide__series_cache_add(&a->cache, key, offset);
+    return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+static enum tide_err find_series(struct tide__appender *a, struct tide_slice text,
+                                 struct tide__cached_series **out)
+{
+    /* A series also takes memory in the cache's tables, even if it is dropped. */
+    const size_t overhead_bytes = 100;
+    const uint64_t key = tide_hash64(text, a->seed);
+    struct tide_labels labels = {0};
+    enum tide_err err;
+
+    *out = tide__series_cache_find(&a->cache, key);
+    if (a->request.len > a->in.bytes_max ||
+        a->cache.records.len + a->cache.count * overhead_bytes >
+            a->in.bytes_max + 2 * (size_t)a->in.state->series.unpacked_len)
+        return invalid(a, text, "the series of this scrape exceed scraper.buffer_size");
+    if (*out != NULL)
+        return TIDE_OK;
+    tide_arena_reset(a->arena);
+    err = make_labels(a, text, &labels);
+    if (err != TIDE_OK)
+        return err;
+    a->added += labels.count > 0 && !exceeds(a->kept + 1, a->in.job->samples_max);
+    return add_series(a, key, labels, a->in.job->external_labels, out);
+}
+
+/* ---- Samples ---- */
+
+static int compare_hashes(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(uint64_t));
+}
+
+static int64_t time_of(const struct tide__appender *a, const struct tide_exposition_item *item)
+{
+    return item->has_time && a->in.job->honor_timestamps ? item->ts_ms : a->in.ts_ms;
+}
+
+static enum tide_err append_exemplar(struct tide__appender *a, const struct tide__cached_series *s,
+                                     const struct tide_exposition_item *item)
+{
+    const struct tide_buf *last = &a->in.state->exemplars;
+    const uint64_t point[] = {s->key, item->exemplar_bits, (uint64_t)item->exemplar_ts_ms};
+    const uint64_t hash = tide_hash64(item->exemplar, tide_hash64(TIDE_MAP_KEY(point), 0));
+    struct tide_exemplar exemplar = {.bits = item->exemplar_bits,
+                                     .ts_ms = item->exemplar_has_time ? item->exemplar_ts_ms
+                                                                      : time_of(a, item)};
+    enum tide_err err;
+
+    tide_buf_add(&a->exemplars, &hash, sizeof(hash));
+    if (s->len == 0 || (last->len > 0 && bsearch(&hash, last->ptr, last->len / sizeof(hash),
+                                                 sizeof(hash), compare_hashes) != NULL))
+        return TIDE_OK;
+    tide_arena_reset(a->arena);
+    err = tide__append_parse_labels(a, item->exemplar, &exemplar.labels);
+    if (err == TIDE_OK)
+        tide_write_encode_run(&a->request, tide__series_labels(&a->cache, s), NULL, 0, &exemplar,
+                              1);
+    return err;
+}
+
+enum tide_err tide__append_exemplar(struct tide__appender *a,
+                                    const struct tide_exposition_item *item)
+{
+    struct tide__cached_series *s = NULL;
+    const enum tide_err err = find_series(a, item->series, &s);
+
+    return err == TIDE_OK ? append_exemplar(a, s, item) : err;
+}
+
+/* Merges buckets until the histogram is within the limits of the job. */
+static enum tide_err append_histogram(struct tide__appender *a, const struct tide__cached_series *s,
+                                      const struct tide_exposition_item *item,
+                                      struct tide_histogram h)
+{
+    const struct tide__job *job = a->in.job;
+    const int64_t ts_ms = time_of(a, item);
+
+    tide_arena_reset(a->arena);
+    while (h.schema > job->schema_max ||
+           exceeds((uint64_t)h.positive_count + h.negative_count, job->buckets_max)) {
+        const struct tide_histogram fine = h, coarse = {.reset = h.reset,
+                                                        .schema = h.schema - 1,
+                                                        .zero_threshold = h.zero_threshold};
+
+        if (h.schema <= TIDE_HISTOGRAM_SCHEMA_MIN ||
+            !tide_histogram_add(&fine, &coarse, a->arena, &h))
+            return invalid(a, item->series, "native_histogram_bucket_limit exceeded");
+        if (h.positive == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
+    tide_write_encode_histogram_run(&a->request, tide__series_labels(&a->cache, s),
+                                    &(struct tide_write_histograms){&ts_ms, &h, 1, false});
+    return TIDE_OK;
+}
+
+enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_exposition_item *item,
+                                  const struct tide_histogram *histogram)
+{
+    const struct tide__job *job = a->in.job;
+    const bool has_time = item->has_time && job->honor_timestamps;
+    struct tide__cached_series *s = NULL;
+    enum tide_err err = find_series(a, item->series, &s);
+    bool is_repeated;
+
+    a->scraped++;
+    if (err != TIDE_OK)
+        return err;
+    is_repeated = s->is_tracked && !has_time; /* The first value stays. */
+    tide__series_cache_see(&a->cache, s, !has_time || job->track_timestamps_staleness);
+    if (s->len == 0 || exceeds(++a->kept, job->samples_max) || is_repeated)
+        return TIDE_OK;
+    if (histogram != NULL)
+        err = append_histogram(a, s, item, *histogram);
+    else
+        tide_write_encode_sample(&a->request, tide__series_labels(&a->cache, s),
+                                 (struct tide_sample){time_of(a, item), item->bits});
+    return err == TIDE_OK && item->exemplar.len > 0 ? append_exemplar(a, s, item) : err;
+}
+
+/* ---- Bodies ---- */
+
+static enum tide_err append_native(void *context, const struct tide_exposition_item *item,
+                                   const struct tide_histogram *histogram)
+{
+    return histogram != NULL ? tide__append_sample(context, item, histogram)
+                             : tide__append_exemplar(context, item);
+}
+
+static enum tide_err append_item(struct tide__appender *a, const struct tide_exposition_item *item)
+{
+    enum tide_err err = TIDE_END;
+
+    if (item->is_metadata) {
+        a->family = item->metadata;
+        tide_write_encode_metadata(&a->metadata, &item->metadata);
+        return tide__classic_flush(a);
+    }
+    if (a->in.settings.convert_classic && a->family.kind == TIDE_KIND_HISTOGRAM)
+        err = tide__classic_add(a, item);
+    if (err == TIDE_END || (err == TIDE_OK && a->in.settings.always_classic))
+        err = tide__append_sample(a, item, NULL);
+    return err;
+}
+
+static enum tide_err append_text(struct tide__appender *a, struct tide_slice text)
+{
+    struct tide_exposition in = {.rest = text, .syntax = a->syntax};
+    struct tide_exposition_item item;
+    const char *why = NULL;
+    enum tide_err err;
+
+    do {
+        err = tide_exposition_next(&in, &item, &why);
+        if (err == TIDE_ERR_INVALID)
+            tide_diag_set(a->diag, "line %u: %s", in.line, why);
+        if (err == TIDE_OK)
+            err = append_item(a, &item);
+    } while (err == TIDE_OK);
+    tide_buf_deinit(&in.help);
+    return err == TIDE_END ? tide__classic_flush(a) : err;
+}
+
+static enum tide_err append_protobuf(struct tide__appender *a, struct tide_slice body)
+{
+    const struct tide_native_histogram_sink sink = {a, append_native,
+                                                    a->in.settings.always_classic};
+    const char *why = "their text exceeds scraper.buffer_size";
+    const char *malformed = NULL;
+    enum tide_err err;
+
+    tide_buf_reset(&a->text);
+    err = tide_metric_families_print(body, a->in.bytes_max,
+                                     a->in.settings.native_histograms ? &sink : NULL, &a->text,
+                                     &malformed);
+    if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_TOO_LARGE)
+        return invalid(a, TIDE_SLICE("invalid protobuf messages"),
+                       malformed != NULL ? malformed : why);
+    return err == TIDE_OK ? append_text(a, tide_buf_view(&a->text)) : err;
+}
+
+static void roll_back(struct tide__appender *a)
+{
+    tide_buf_reset(&a->request);
+    tide_buf_reset(&a->metadata);
+    tide_buf_reset(&a->exemplars);
+    tide_buf_reset(&a->classic.series);
+    tide__series_cache_load(&a->cache, &a->in.state->series);
+    a->family.kind = TIDE_KIND_UNKNOWN;
+    a->has_body = false;
+}
+
+enum tide_err tide__append_begin(struct tide__appender *a, const struct tide__scrape_input *in)
+{
+    a->in = *in;
+    a->seed =
+        tide_hash_keyed(TIDE_MAP_KEY(in->job->fingerprint)); /* Other rules give other keys. */
+    a->scraped = a->kept = a->added = 0;
+    if (a->arena == NULL)
+        a->arena = tide_arena_new(0);
+    roll_back(a);
+    return a->arena == NULL || a->cache.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+enum tide_err tide__append_body(struct tide__appender *a,
+                                const struct tide__scrape_protocol *protocol,
+                                struct tide_slice body, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    a->diag = diag;
+    a->syntax = protocol->syntax;
+    a->has_body = true;
+    err = a->syntax == TIDE_EXPOSITION_LENIENT ? append_protobuf(a, body) : append_text(a, body);
+    if (err == TIDE_OK && exceeds(a->kept, a->in.job->samples_max))
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "sample limit exceeded: %llu samples, and sample_limit is %u",
+                            (unsigned long long)a->kept, a->in.job->samples_max);
+    if (err != TIDE_OK)
+        roll_back(a);
+    return err;
+}
+
+/* ---- The end of a scrape ---- */
+
+enum tide_err tide__append_report(struct tide__appender *a, bool is_up, double duration_s,
+                                  double body_bytes)
+{
+    const struct {
+        const char *name;
+        double value;
+        bool is_extra;
+    } report[] = {
+        {"up", is_up, false},
+        {"scrape_duration_seconds", duration_s, false},
+        {"scrape_samples_scraped", (double)a->scraped, false},
+        {"scrape_samples_post_metric_relabeling", (double)a->kept, false},
+        {"scrape_series_added", (double)a->added, false},
+        {"scrape_timeout_seconds", (double)a->in.settings.timeout_ms / 1000, true},
+        {"scrape_sample_limit", a->in.job->samples_max, true},
+        {"scrape_body_size_bytes", body_bytes, true},
+    };
+
+    tide_arena_reset(a->arena);
+    for (size_t i = 0; i < sizeof(report) / sizeof(report[0]) &&
+                       (!report[i].is_extra || a->in.job->extra_metrics);
+         i++) {
+        struct tide__cached_series *s = tide__series_cache_find(&a->cache, a->seed + i);
+        struct tide_label_builder b;
+
+        if (s == NULL) {
+            tide_label_builder_init(a->in.target, 1, a->arena, &b);
+            tide_label_builder_set(&b, NAME, tide_slice_str(report[i].name));
+            if (b.failed || add_series(a, a->seed + i, tide_label_builder_view(&b),
+                                       a->in.job->external_labels, &s) != TIDE_OK)
+                return TIDE_ERR_NO_MEMORY;
+        }
+        tide__series_cache_see(&a->cache, s, true);
+        tide_write_encode_sample(
+            &a->request, tide__series_labels(&a->cache, s),
+            (struct tide_sample){a->in.ts_ms, tide_value_bits(report[i].value)});
+    }
+    return TIDE_OK;
+}
+
+enum tide_err tide__append_stored(struct tide__appender *a, struct tide_labels labels,
+                                  bool needs_marker)
+{
+    struct tide__cached_series *s;
+
+    tide_arena_reset(a->arena);
+    if (add_series(a, 0, labels, (struct tide_labels){0}, &s) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    s->was_tracked = needs_marker;
+    if (!needs_marker)
+        tide__series_cache_see(&a->cache, s, false);
+    return TIDE_OK;
+}
+
+enum tide_err tide__append_commit(struct tide__appender *a)
+{
+    struct tide__scrape_state *state = a->in.state;
+    /* A target that is down will probably come back with the same series. */
+    const enum tide_err err = tide__series_cache_commit(&a->cache, a->in.ts_ms, !a->has_body,
+                                                        &a->request, &state->series);
+
+    if (err == TIDE_OK && a->has_body) {
+        tide_sort(a->exemplars.ptr, a->exemplars.len / sizeof(uint64_t), sizeof(uint64_t),
+                  compare_hashes);
+        tide_buf_reset(&state->exemplars);
+        tide_buf_slice(&state->exemplars, tide_buf_view(&a->exemplars));
+    }
+    return err;
+}
+
+void tide__scrape_state_deinit(struct tide__scrape_state *state)
+{
+    tide_mem_free(state->series.bytes);
+    state->series = (struct tide__packed_cache){0};
+    tide_buf_deinit(&state->exemplars);
+}
+
+void tide__appender_deinit(struct tide__appender *a)
+{
+    struct tide_buf *const buffers[] = {&a->request,
+                                        &a->metadata,
+                                        &a->text,
+                                        &a->exemplars,
+                                        &a->classic.series,
+                                        &a->classic.next_series,
+                                        &a->classic.buckets,
+                                        NULL};
+
+    for (size_t i = 0; buffers[i] != NULL; i++)
+        tide_buf_deinit(buffers[i]);
+    tide__series_cache_deinit(&a->cache);
+    tide_arena_free(a->arena);
+    a->arena = NULL;
+}

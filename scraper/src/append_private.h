@@ -1,0 +1,92 @@
+/* Turns the response of a target into the body of a remote write request: its samples, the series
+ * that report on the scrape, and stale markers. It reads no clock and does no I/O. */
+#ifndef TIDE_SCRAPER_APPEND_PRIVATE_H
+#define TIDE_SCRAPER_APPEND_PRIVATE_H
+
+#include "config_private.h"
+#include "series_cache_private.h"
+
+/* What a target keeps between scrapes. A zeroed one is empty. */
+struct tide__scrape_state {
+    struct tide__packed_cache series;
+    struct tide_buf
+        exemplars; /* Sorted hashes of those in the last scrape, which are not repeated. */
+};
+void tide__scrape_state_deinit(struct tide__scrape_state *state);
+
+/* One scrape. Everything is borrowed. */
+struct tide__scrape_input {
+    const struct tide__job *job;
+    struct tide_labels target;
+    struct tide__scrape_settings settings;
+    struct tide__scrape_state *state;
+    int64_t ts_ms;
+    size_t bytes_max; /* For the request, and for the labels of all series. */
+};
+
+/* The buckets of a classic histogram that becomes a native one. */
+struct tide__classic_histogram {
+    struct tide_buf series, next_series; /* Without suffix and `le`. Empty: there is none. */
+    struct tide_buf buckets;             /* Pairs of doubles: bound and cumulative count. */
+    double sum, count;
+    int64_t ts_ms;
+    bool has_count, has_time;
+};
+
+/* A zeroed one is ready. It keeps its memory for the next scrape. */
+struct tide__appender {
+    struct tide_buf request;  /* The result. */
+    struct tide_buf metadata; /* The records of all metric families, which are not in `request`. */
+
+    struct tide__scrape_input in;
+    struct tide__series_cache cache;
+    struct tide_arena *arena; /* For one series. */
+    struct tide_buf text, exemplars;
+    struct tide__classic_histogram classic;
+    struct tide_metadata family; /* Only its name and kind are valid. */
+    enum tide_exposition_syntax syntax;
+    uint64_t seed;
+    uint64_t scraped, kept, added;
+    struct tide_diag *diag;
+    bool has_body;
+};
+void tide__appender_deinit(struct tide__appender *a);
+
+/* Errors of all these: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__append_begin(struct tide__appender *a,
+                                                   const struct tide__scrape_input *in);
+/* Appends all samples of a decompressed response, or none. Errors with diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err tide__append_body(struct tide__appender *a,
+                                                  const struct tide__scrape_protocol *protocol,
+                                                  struct tide_slice body, struct tide_diag *diag);
+/* Appends `up` and the other series about the scrape. body_bytes is -1 if there were too many. */
+TIDE_CHECK_RESULT enum tide_err tide__append_report(struct tide__appender *a, bool is_up,
+                                                    double duration_s, double body_bytes);
+/* Says of a stored series that it needs a stale marker unless this scrape has it, or that it must
+ * not get one. */
+TIDE_CHECK_RESULT enum tide_err tide__append_stored(struct tide__appender *a,
+                                                    struct tide_labels labels, bool needs_marker);
+/* Appends the stale markers, and updates the state. */
+TIDE_CHECK_RESULT enum tide_err tide__append_commit(struct tide__appender *a);
+
+/* ---- Between append.c and classic_histogram.c. Errors: those of tide__append_body(). ---- */
+
+/* Parses labels into a->arena, and sorts them. Empty values are kept. */
+TIDE_CHECK_RESULT enum tide_err tide__append_parse_labels(struct tide__appender *a,
+                                                          struct tide_slice text,
+                                                          struct tide_labels *out);
+/* Appends a sample of item->series, which is the histogram unless that is NULL, with its exemplar.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__append_sample(struct tide__appender *a,
+                                                    const struct tide_exposition_item *item,
+                                                    const struct tide_histogram *histogram);
+/* Appends only the exemplar. */
+TIDE_CHECK_RESULT enum tide_err tide__append_exemplar(struct tide__appender *a,
+                                                      const struct tide_exposition_item *item);
+/* Collects a sample of a histogram's family. Returns TIDE_END if it is no bucket, sum or count. */
+TIDE_CHECK_RESULT enum tide_err tide__classic_add(struct tide__appender *a,
+                                                  const struct tide_exposition_item *item);
+/* Appends the histogram that was collected, if there is one. */
+TIDE_CHECK_RESULT enum tide_err tide__classic_flush(struct tide__appender *a);
+
+#endif

@@ -1,0 +1,260 @@
+/* The schedule, and the requests to the targets. One thread does this, and never waits for a
+ * target. */
+#include "scraper_private.h"
+
+#include "tide/base/ascii.h"
+#include "tide/base/heap.h"
+#include "tide/base/integer.h"
+#include "tide/base/metrics.h"
+#include "tide/base/text.h"
+
+#include <stdio.h>
+
+/* A scrape that begins within this part of its interval, or this time, has the timestamp of its
+ * slot. That compresses best, and two scrapers that take the same slot write the same samples. */
+#define TOLERANCE_PART 10
+#define TOLERANCE_MS_MIN 500
+/* If a timeout is noticed so much too late, this process was not running. */
+#define STALL_MS 1000
+/* Responses are read after so many requests have been started. */
+#define STARTS_MAX 64
+/* Queries no longer see a series after this time, so it needs no stale marker. */
+#define LOOKBACK_MS 300000
+
+TIDE_HISTOGRAM_SECONDS(delay, "tide_scraper_delay_seconds", "",
+                       "Time from when a scrape was due until it began.");
+
+/* ---- The schedule ---- */
+
+static bool is_earlier(const void *context, const void *a, const void *b)
+{
+    (void)context;
+    return (*(struct tide__target *const *)a)->due_ms < (*(struct tide__target *const *)b)->due_ms;
+}
+
+int64_t tide__slot_at(const struct tide__target *t, int64_t wall_ms)
+{
+    const int64_t interval_ms = t->settings.interval_ms;
+    const int64_t phase_ms = (int64_t)(t->hash % (uint64_t)interval_ms);
+
+    return tide_floor_div(wall_ms - phase_ms, interval_ms) * interval_ms + phase_ms;
+}
+
+void tide__target_schedule_locked(struct tide_scraper *s, struct tide__target *t)
+{
+    const int64_t interval_ms = t->settings.interval_ms;
+
+    t->slot_ms += interval_ms;
+    /* The bound is for a wall clock that was set back. */
+    t->due_ms = tide_clock_mono_ms() + tide_min_i64(t->slot_ms - tide_clock_wall_ms(), interval_ms);
+    if (t->ended_ms != 0) /* A target that replaces it has then had its first scrape. */
+        t->due_ms += interval_ms / TOLERANCE_PART / 2;
+    tide_heap_push(s->schedule, s->schedule_count++, &t, sizeof(void *), is_earlier, NULL);
+    if (s->schedule[0] == t && !s->is_stopped)
+        tide_http_client_loop_wake(s->http);
+}
+
+/* Returns the scrape for a target that is due. NULL: there is none here in this slot, and the
+ * target was scheduled again or freed. */
+static struct tide__scrape *take_slot_locked(struct tide_scraper *s, struct tide__target *t)
+{
+    const int64_t now_ms = tide_clock_wall_ms(), interval_ms = t->settings.interval_ms;
+    const int64_t tolerance_ms = tide_max_i64(interval_ms / TOLERANCE_PART, TOLERANCE_MS_MIN);
+    const struct tide__pool *pool = tide_map_get(&s->pools, t->job->name);
+    const bool is_end = t->ended_ms != 0;
+    struct tide__scrape *scrape = NULL;
+    bool is_own;
+
+    if (now_ms - t->slot_ms >= interval_ms || now_ms - t->slot_ms < -tolerance_ms)
+        t->slot_ms = tide__slot_at(t, now_ms);
+    is_own = tide__owns_locked(s, t->job, t->hash, t->slot_ms);
+    if (is_end && (!is_own || now_ms - t->ended_ms > 2 * interval_ms + LOOKBACK_MS)) {
+        tide__target_free_locked(s, t);
+        return NULL;
+    }
+    if (!is_own) {
+        tide__target_reset_locked(s, t);
+        t->was_foreign = true;
+    }
+    if (t->sync == 0 && !is_end)
+        t->ended_ms = t->slot_ms;
+    else if (is_own)
+        scrape = tide_mem_new(sizeof(*scrape));
+    if (scrape == NULL) {
+        tide__target_schedule_locked(s, t);
+        return NULL;
+    }
+    *scrape = (struct tide__scrape){.scraper = s,
+                                    .target = t,
+                                    .job = tide__job_ref(t->job),
+                                    .ts_ms = is_end                                ? t->ended_ms
+                                             : now_ms - t->slot_ms <= tolerance_ms ? t->slot_ms
+                                                                                   : now_ms,
+                                    .previous_ms = t->last_ms,
+                                    .started_ns = tide_clock_mono_ns(),
+                                    .is_end = is_end,
+                                    .is_takeover = t->was_foreign};
+    atomic_fetch_add(&s->scrape_count, 1);
+    if (is_end)
+        return scrape;
+    tide_metric_observe(&delay, (double)(tide_clock_mono_ms() - t->due_ms) / 1000);
+    if (pool != NULL && t->job->targets_max > 0 && pool->target_count > t->job->targets_max)
+        scrape->err =
+            tide_diag_err(&scrape->diag, TIDE_ERR_LIMIT,
+                          "target_limit exceeded: the job has %zu targets, and the limit is %u",
+                          pool->target_count, t->job->targets_max);
+    return scrape;
+}
+
+/* ---- Requests ---- */
+
+size_t tide__body_bytes_max(const struct tide__scrape *scrape)
+{
+    const size_t half = scrape->scraper->options.buffer_bytes_max / 2;
+
+    return scrape->job->body_bytes_max > 0 && scrape->job->body_bytes_max < half
+               ? scrape->job->body_bytes_max
+               : half;
+}
+
+enum tide_err tide__body_too_large(const struct tide__scrape *scrape, struct tide_diag *diag)
+{
+    const size_t bytes_max = tide__body_bytes_max(scrape);
+
+    return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                         "body size limit exceeded: the response has more than %zu bytes (%s)",
+                         bytes_max,
+                         bytes_max == scrape->job->body_bytes_max ? "body_size_limit"
+                                                                  : "half of scraper.buffer_size");
+}
+
+static enum tide_err on_body(void *context, struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct tide__scrape *scrape = context;
+    struct tide_scraper *s = scrape->scraper;
+    const size_t len = scrape->body.len + bytes.len, total_max = s->options.buffer_bytes_max;
+
+    if (len > tide__body_bytes_max(scrape))
+        return tide__body_too_large(scrape, diag);
+    /* Each scrape may have an equal share, so that endless responses cannot displace the others. */
+    if (atomic_load(&s->body_bytes) > total_max && len > total_max / atomic_load(&s->scrape_count))
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                             "the responses of all targets exceed scraper.buffer_size, and this is "
+                             "one of the largest");
+    tide_buf_slice(&scrape->body, bytes);
+    if (!scrape->body.failed)
+        atomic_fetch_add(&s->body_bytes, bytes.len);
+    return tide_buf_ok(&scrape->body);
+}
+
+static void pass_to_parser(struct tide__scrape *scrape)
+{
+    struct tide_scraper *s = scrape->scraper;
+
+    pthread_mutex_lock(&s->lock);
+    /* The fault is probably in this machine's network, and another scraper has taken over. */
+    if (scrape->err == TIDE_ERR_UNAVAILABLE && tide__is_isolated_locked(s))
+        scrape->err = TIDE_ERR_CANCELED;
+    tide_list_push_back(&s->fetched, &scrape->node);
+    pthread_mutex_unlock(&s->lock);
+    pthread_cond_signal(&s->has_fetched);
+}
+
+static void read_headers(struct tide__scrape *scrape, struct tide_http_client *client)
+{
+    struct tide_slice header = tide_slice_str(tide_http_client_header(client, "Content-Encoding"));
+    struct tide_slice type;
+
+    scrape->encoding = tide_equal_fold_str(header, "gzip")   ? TIDE_ENCODING_GZIP
+                       : tide_equal_fold_str(header, "zstd") ? TIDE_ENCODING_ZSTD
+                                                             : TIDE_ENCODING_IDENTITY;
+    header = tide_slice_str(tide_http_client_header(client, "Content-Type"));
+    type = tide_slice_trim(tide_slice_split(&header, ';'));
+    scrape->protocol = scrape->job->fallback;
+    for (size_t i = 0; i < TIDE__SCRAPE_PROTOCOLS; i++)
+        if (tide_equal_fold_str(type, tide__scrape_protocols[i].media_type))
+            scrape->protocol = &tide__scrape_protocols[i];
+    if (scrape->protocol == NULL && scrape->body.len > 0)
+        scrape->err = tide_diag_err(&scrape->diag, TIDE_ERR_INVALID,
+                                    "the Content-Type \"%.*s\" is not a format of metrics: set "
+                                    "fallback_scrape_protocol in the job",
+                                    TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
+}
+
+void tide__fetch_done(void *context, enum tide_err err, const struct tide_diag *diag, int status,
+                      struct tide_http_client *client)
+{
+    struct tide__scrape *scrape = context;
+
+    scrape->duration_s = (double)(tide_clock_mono_ns() - scrape->started_ns) / 1e9;
+    scrape->err = err;
+    scrape->diag = *diag;
+    if (err == TIDE_ERR_UNAVAILABLE &&
+        scrape->duration_s * 1000 > (double)(scrape->target->settings.timeout_ms + STALL_MS))
+        scrape->err = TIDE_ERR_CANCELED;
+    else if (err == TIDE_OK && status != 200)
+        scrape->err = tide_diag_err(&scrape->diag, TIDE_ERR_INVALID,
+                                    "server returned HTTP status %d", status);
+    else if (err == TIDE_OK)
+        read_headers(scrape, client);
+    pass_to_parser(scrape);
+}
+
+static void start(struct tide__scrape *scrape)
+{
+    const struct tide__scrape_settings *settings = &scrape->target->settings;
+    /* A target whose timeout equals its interval must not drift away from its slots. */
+    const int64_t left_ms = scrape->ts_ms + settings->interval_ms - tide_clock_wall_ms();
+    const struct tide_http_client_request request = {
+        .url = tide__target_url(scrape->target),
+        .headers = scrape->headers,
+        .header_count = 3,
+        .config = &scrape->job->http,
+        .timeout_ms = tide_min_i64(
+            settings->timeout_ms,
+            tide_max_i64(left_ms, settings->timeout_ms - settings->timeout_ms / TOLERANCE_PART)),
+        .on_body = on_body,
+        .context = scrape};
+
+    if (scrape->is_end || scrape->err != TIDE_OK) {
+        pass_to_parser(scrape);
+        return;
+    }
+    snprintf(scrape->timeout_header, sizeof(scrape->timeout_header),
+             "X-Prometheus-Scrape-Timeout-Seconds: %.15g", (double)settings->timeout_ms / 1000);
+    scrape->headers[0] = scrape->job->accept;
+    scrape->headers[1] = scrape->job->enable_compression ? "Accept-Encoding: gzip" : NULL;
+    scrape->headers[2] = scrape->timeout_header;
+    tide_http_client_loop_start(scrape->scraper->http, &request);
+}
+
+int64_t tide__fetch_due(void *scraper)
+{
+    struct tide_scraper *s = scraper;
+    int64_t wait_ms = 0;
+
+    for (int i = 0; i < STARTS_MAX && wait_ms <= 0; i++) {
+        struct tide__scrape *scrape = NULL;
+
+        pthread_mutex_lock(&s->lock);
+        if (s->is_stopped) {
+            pthread_mutex_unlock(&s->lock);
+            return TIDE_WORKER_IDLE;
+        }
+        wait_ms =
+            s->schedule_count == 0 ? INT64_MAX : s->schedule[0]->due_ms - tide_clock_mono_ms();
+        if (wait_ms <= 0) {
+            struct tide__target *t = s->schedule[0];
+
+            s->schedule_count--;
+            tide_heap_replace(s->schedule, s->schedule_count, 0, &s->schedule[s->schedule_count],
+                              sizeof(void *), is_earlier, NULL);
+            scrape = take_slot_locked(s, t);
+        }
+        pthread_mutex_unlock(&s->lock);
+        if (scrape != NULL)
+            start(scrape);
+    }
+    tide_http_client_loop_run(s->http, wait_ms);
+    return 0;
+}

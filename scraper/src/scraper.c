@@ -1,0 +1,132 @@
+#include "scraper_private.h"
+
+#include "tide/base/cond.h"
+#include "tide/base/metrics.h"
+
+/* How long a stop waits for scrapes that are running, and then for their writes. */
+#define DRAIN_MS 5000
+#define DRAIN_POLL_MS 20
+
+TIDE_COUNTER(discovery_failures, "tide_scraper_discovery_failures_total", "",
+             "Failed attempts to discover targets.");
+
+enum tide_err tide_scraper_new(const struct tide_scraper_options *options,
+                               struct tide_scraper **out)
+{
+    struct tide_scraper *s = tide_mem_new(sizeof(*s));
+
+    if (s == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    s->options = *options;
+    s->leave_ms = INT64_MAX;
+    s->has_joined = options->view == NULL;
+    pthread_mutex_init(&s->lock, NULL);
+    pthread_mutex_init(&s->sync_lock, NULL);
+    tide_cond_init(&s->has_fetched);
+    tide_metrics_register("tide_scraper_");
+    *out = s;
+    return TIDE_OK;
+}
+
+static void on_change(void *context)
+{
+    const struct tide_scraper *s = context;
+
+    tide_worker_wake(s->syncer);
+}
+
+/* Starts what does not run yet. */
+static enum tide_err start(struct tide_scraper *s)
+{
+    const struct tide_discovery_options discovery = {"scraper", &discovery_failures, on_change, s};
+    enum tide_err err = s->queue != NULL ? TIDE_OK : tide__write_queue_new(&s->options, &s->queue);
+
+    if (err == TIDE_OK && s->http == NULL)
+        err = tide_http_client_loop_new(tide__fetch_done, &s->http);
+    if (err == TIDE_OK && s->discovery == NULL)
+        err = tide_discovery_new(&discovery, &s->discovery);
+    if (err == TIDE_OK && s->parsers == NULL)
+        err = tide_worker_new(tide__parse_fetched, s, s->options.threads, &s->parsers);
+    if (err == TIDE_OK && s->fetcher == NULL)
+        err = tide_worker_new(tide__fetch_due, s, 1, &s->fetcher);
+    if (err == TIDE_OK && s->heartbeat == NULL && s->options.view != NULL)
+        err = tide_worker_new(tide__heartbeat, s, 1, &s->heartbeat);
+    if (err == TIDE_OK && s->syncer == NULL)
+        err = tide_worker_new(tide__sync_targets, s, 1, &s->syncer);
+    return err;
+}
+
+enum tide_err tide_scraper_apply(struct tide_scraper *s, struct tide_scrape_config *config)
+{
+    enum tide_err err;
+
+    if (s->is_stopped || (s->syncer == NULL && config->jobs.count == 0))
+        return TIDE_OK;
+    err = start(s);
+    if (err != TIDE_OK)
+        return err;
+    TIDE_MAP_EACH (const struct tide__job, job, &config->jobs)
+        (void)!tide_discovery_require(s->discovery, &job->discovery); /* The job reports it. */
+    err = tide__pools_set(s, config);
+    tide_worker_wake(s->syncer);
+    tide_discovery_prune(s->discovery);
+    return err;
+}
+
+void tide_scraper_stop(struct tide_scraper *s)
+{
+    int64_t notice_ms;
+
+    if (s == NULL || s->is_stopped)
+        return;
+    pthread_mutex_lock(&s->lock);
+    notice_ms = s->peers.count > 0 ? TIDE__NOTICE_MS : 0;
+    s->leave_ms = tide_clock_wall_ms() + notice_ms;
+    pthread_mutex_unlock(&s->lock);
+    tide_clock_sleep_ms(notice_ms > 0 ? notice_ms + DRAIN_POLL_MS : 0);
+    for (int ms = 0; ms < DRAIN_MS && atomic_load(&s->scrape_count) > 0; ms += DRAIN_POLL_MS)
+        tide_clock_sleep_ms(DRAIN_POLL_MS);
+    tide_worker_stop(s->syncer);
+    tide_worker_stop(s->heartbeat);
+
+    pthread_mutex_lock(&s->lock);
+    s->is_stopped = true;
+    pthread_cond_broadcast(&s->has_fetched);
+    pthread_mutex_unlock(&s->lock);
+    if (s->http != NULL)
+        tide_http_client_loop_wake(s->http);
+    tide_worker_stop(s->fetcher);
+    tide_worker_stop(s->parsers);
+    tide_http_client_loop_free(s->http);
+    s->http = NULL;
+    tide__parse_fetched(s); /* It frees the scrapes that were canceled. */
+    for (int ms = 0;
+         ms < DRAIN_MS && s->queue != NULL && !tide__write_queue_is_flushed(s->queue, 0);
+         ms += DRAIN_POLL_MS)
+        tide_clock_sleep_ms(DRAIN_POLL_MS);
+}
+
+void tide_scraper_free(struct tide_scraper *s)
+{
+    if (s == NULL)
+        return;
+    tide_scraper_stop(s);
+    tide_discovery_free(s->discovery);
+    tide__write_queue_free(s->queue);
+    tide_worker_free(s->syncer);
+    tide_worker_free(s->heartbeat);
+    tide_worker_free(s->fetcher);
+    tide_worker_free(s->parsers);
+    (void)!tide__pools_set(s, NULL);
+    TIDE_MAP_EACH (struct tide__target, t, &s->targets)
+        tide__target_free_locked(s, t);
+    tide_map_clear(&s->pools, NULL);
+    tide_map_clear(&s->targets, NULL);
+    tide_map_clear(&s->metadata_sets, NULL);
+    tide_map_clear(&s->peers, tide_mem_free);
+    tide_mem_free(s->schedule);
+    pthread_cond_destroy(&s->has_fetched);
+    pthread_mutex_destroy(&s->sync_lock);
+    pthread_mutex_destroy(&s->lock);
+    tide_mem_free(s);
+}

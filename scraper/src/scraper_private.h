@@ -1,0 +1,164 @@
+/* The state of a scraper. README.md says which thread does what. */
+#ifndef TIDE_SCRAPER_SCRAPER_PRIVATE_H
+#define TIDE_SCRAPER_SCRAPER_PRIVATE_H
+
+#include "append_private.h"
+#include "write_queue_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/worker.h"
+#include "tide/http/client_loop.h"
+
+#include <pthread.h>
+
+/* A change of ownership is announced so long before it takes effect. Peers ask once a second. */
+#define TIDE__NOTICE_MS 3000
+/* The role that gets broadcasts, and the first byte of its responses. Processes of 0.1.0 respond
+ * with JSON. */
+#define TIDE__SCRAPER_ROLE "scraper"
+#define TIDE__RESPONSE_VERSION 1
+
+/* A scraper's offer to take targets of a job. It goes before others while its discovery works. */
+struct tide__claim {
+    uint64_t fingerprint;
+    int64_t healthy_from_ms, healthy_until_ms; /* Wall clock. Both 0: it has never worked. */
+};
+
+/* A job of the present configuration. */
+struct tide__pool {
+    struct tide_map_node node; /* By the name of the job. */
+    const struct tide__job *job;
+    struct tide__claim claim;
+    struct tide_discovery_status status; /* At the last sync. */
+    uint64_t sync;                       /* The number of its last sync. 0: the job has had none. */
+    size_t target_count, dropped_count;
+    struct tide_buf dropped; /* For some of them: packed labels, and an error with its length. */
+};
+
+/* The metadata of a response, which many targets share. */
+struct tide__metadata_set {
+    struct tide_map_node node; /* By hash. */
+    struct tide_buf records;
+    size_t refs;
+    int64_t write_ms; /* When it is written next, by the monotonic clock. */
+};
+
+/* Each scraper has all targets, and decides for each slot whether the scrape is its own. A target
+ * is either in the schedule, or has a struct tide__scrape. */
+struct tide__target {
+    struct tide_map_node node; /* Its key has the URL with a NUL, the packed labels, the settings,
+                                  and the name of the job. */
+    struct tide__scrape_settings settings;
+    uint64_t hash; /* Of URL and labels. It decides the slots and the owner. */
+
+    /* Guarded by the scraper's lock. */
+    const struct tide__job *job;
+    struct tide_buf discovered; /* Packed labels. */
+    uint64_t sync;              /* The last one that has found it. 0: it was removed. */
+    int64_t slot_ms;            /* The time of its next scrape, by the wall clock. */
+    int64_t due_ms;             /* The same by the monotonic clock. */
+    int64_t ended_ms;           /* The first slot after its removal, or 0. */
+    bool was_foreign;           /* Another scraper had its last slot. */
+    int64_t last_ms;            /* The timestamp of the last scrape here, or 0. */
+    double last_duration_s;
+    char *last_error; /* NULL: none. */
+    struct tide__metadata_set *metadata;
+
+    struct tide__scrape_state state; /* For the thread that has its scrape. */
+};
+
+static inline const char *tide__target_url(const struct tide__target *t)
+{
+    return (const char *)t->node.key.ptr;
+}
+/* Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__target_labels(const struct tide__target *t,
+                                                    struct tide_arena *arena,
+                                                    struct tide_labels *out);
+
+/* A scrape, or the stale markers of a removed target. */
+struct tide__scrape {
+    struct tide_list_node node;
+    struct tide_scraper *scraper;
+    struct tide__target *target;
+    const struct tide__job *job;
+    int64_t ts_ms, previous_ms, started_ns;
+    bool is_end, is_takeover;
+
+    const char *headers[3];
+    char timeout_header[80];
+    struct tide_buf body;
+    enum tide_write_encoding encoding;
+    const struct tide__scrape_protocol *protocol; /* NULL: the content type is unknown. */
+    double duration_s;
+    enum tide_err
+        err; /* TIDE_ERR_CANCELED, TIDE_ERR_NO_MEMORY: it says nothing about the target. */
+    struct tide_diag diag;
+};
+
+struct tide_scraper {
+    struct tide_scraper_options options;
+    /* These exist from the first job on. */
+    struct tide__write_queue *queue;
+    struct tide_discovery *discovery;
+    struct tide_http_client_loop *http;
+    struct tide_worker *fetcher, *parsers, *syncer, *heartbeat;
+    _Atomic size_t body_bytes;     /* Of all scrapes. */
+    _Atomic size_t scrape_count;   /* Scrapes that exist. */
+    _Atomic int64_t read_after_ms; /* The store is not read before, because that has failed. */
+
+    pthread_mutex_t sync_lock; /* Held with `lock` to change pools, and enough to read them. */
+    uint64_t sync_count;
+
+    pthread_mutex_t lock; /* Guards the rest. */
+    pthread_cond_t has_fetched;
+    struct tide_map pools, targets, metadata_sets, peers;
+    struct tide__target **schedule; /* A heap by due_ms, with room for all targets. */
+    size_t schedule_count, schedule_capacity;
+    struct tide_list fetched; /* Scrapes that wait for a parser. */
+    int64_t leave_ms;         /* It takes no slots from then on, by the wall clock. */
+    int64_t contact_ms;       /* The last heartbeat that succeeded, by the monotonic clock. */
+    bool has_joined;          /* The first heartbeat has ended, or there is no cluster. */
+    bool is_stopped;
+};
+
+/* ---- target_sync.c ---- */
+
+int64_t tide__sync_targets(void *scraper); /* A tide_worker_fn. */
+/* Replaces the pools by those of a configuration; NULL: by none. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__pools_set(struct tide_scraper *s,
+                                                const struct tide_scrape_config *config);
+/* The target must not be in the schedule. */
+void tide__target_free_locked(struct tide_scraper *s, struct tide__target *t);
+
+/* ---- fetch.c ---- */
+
+int64_t tide__fetch_due(void *scraper); /* A tide_worker_fn. */
+void tide__fetch_done(void *scrape, enum tide_err err, const struct tide_diag *diag, int status,
+                      struct tide_http_client *client);
+/* Returns the last slot of a target that is not after a time. */
+int64_t tide__slot_at(const struct tide__target *t, int64_t wall_ms);
+/* Puts a target into the schedule for the slot after slot_ms. */
+void tide__target_schedule_locked(struct tide_scraper *s, struct tide__target *t);
+/* Returns the limit for the decompressed body of a scrape, and reports that it is exceeded. */
+size_t tide__body_bytes_max(const struct tide__scrape *scrape);
+enum tide_err tide__body_too_large(const struct tide__scrape *scrape, struct tide_diag *diag);
+
+/* ---- scrape.c ---- */
+
+int64_t tide__parse_fetched(void *scraper); /* A tide_worker_fn. */
+/* Frees what a target has from its scrapes. */
+void tide__target_reset_locked(struct tide_scraper *s, struct tide__target *t);
+
+/* ---- sharding.c ---- */
+
+#define TIDE__ABOUT_CLAIMS "scrape_claims"
+int64_t tide__heartbeat(void *scraper); /* A tide_worker_fn. */
+void tide__claims_write_locked(const struct tide_scraper *s, struct tide_buf *out);
+/* Returns whether the slot of a job's target with this hash belongs to this scraper. */
+bool tide__owns_locked(const struct tide_scraper *s, const struct tide__job *job, uint64_t hash,
+                       int64_t slot_ms);
+/* Returns whether this scraper has peers, and has lost contact with the cluster. */
+bool tide__is_isolated_locked(const struct tide_scraper *s);
+
+#endif

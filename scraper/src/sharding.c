@@ -1,0 +1,166 @@
+/* Which scraper takes a slot of a target. Once a second, each scraper asks all others for their
+ * claims. That needs one reachable ingester, and no shard. Of the scrapers that have the same job,
+ * the one with the highest weight takes the slot (rendezvous hashing).
+ *
+ * Claims name the times from and until which they hold, and change with notice. So all scrapers
+ * give the same answer for a slot, and a planned handover has neither gap nor overlap. In doubt
+ * both scrape: their samples have the same timestamp, and the store keeps one. */
+#include "scraper_private.h"
+
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+#include <semaphore.h>
+
+#define PERIOD_MS 1000
+/* A peer is gone after it has not responded to so many heartbeats. */
+#define MISSES_MAX 3
+#define ISOLATED_MS 3500
+#define CLAIM_BYTES 24
+
+TIDE_GAUGE(peer_count, "tide_scraper_peers", "",
+           "Other scrapers with which this one shares the targets.");
+
+struct peer {
+    struct tide_map_node node; /* By id. */
+    uint64_t id;
+    int64_t leave_ms;
+    uint32_t misses;
+    size_t claim_count;
+    struct tide__claim claims[];
+};
+
+/* ---- Ownership ---- */
+
+static uint64_t weight(uint64_t id, const struct tide__claim *claim, uint64_t hash, int64_t slot_ms)
+{
+    /* Outdated targets are better than none. */
+    const uint64_t rank = claim->healthy_from_ms <= slot_ms && slot_ms < claim->healthy_until_ms
+                              ? 2
+                              : claim->healthy_until_ms != 0;
+
+    return rank << 62 | tide_hash64(TIDE_MAP_KEY(hash), id) >> 2;
+}
+
+bool tide__owns_locked(const struct tide_scraper *s, const struct tide__job *job, uint64_t hash,
+                       int64_t slot_ms)
+{
+    const struct tide__pool *pool = tide_map_get(&s->pools, job->name);
+    uint64_t own;
+
+    if (!s->has_joined || slot_ms >= s->leave_ms)
+        return false;
+    /* After a reload, the peers do not count on this scraper for the old job, nor it on them. */
+    if (s->peers.count == 0 || pool == NULL || pool->claim.fingerprint != job->fingerprint)
+        return true;
+    own = weight(tide_cluster_view_process_id(s->options.view), &pool->claim, hash, slot_ms);
+    TIDE_MAP_EACH (const struct peer, peer, &s->peers)
+        for (size_t i = 0; i < peer->claim_count && slot_ms < peer->leave_ms; i++)
+            if (peer->claims[i].fingerprint == job->fingerprint &&
+                weight(peer->id, &peer->claims[i], hash, slot_ms) > own)
+                return false;
+    return true;
+}
+
+bool tide__is_isolated_locked(const struct tide_scraper *s)
+{
+    return s->peers.count > 0 && tide_clock_mono_ms() - s->contact_ms > ISOLATED_MS;
+}
+
+/* ---- Heartbeats ---- */
+
+void tide__claims_write_locked(const struct tide_scraper *s, struct tide_buf *out)
+{
+    if (s->pools.count == 0 || !s->has_joined)
+        return;
+    tide_buf_byte(out, TIDE__RESPONSE_VERSION);
+    tide_buf_u64(out, tide_cluster_view_process_id(s->options.view));
+    tide_buf_u64(out, (uint64_t)s->leave_ms);
+    tide_buf_uvarint(out, s->pools.count);
+    TIDE_MAP_EACH (const struct tide__pool, pool, &s->pools) {
+        tide_buf_u64(out, pool->claim.fingerprint);
+        tide_buf_u64(out, (uint64_t)pool->claim.healthy_from_ms);
+        tide_buf_u64(out, (uint64_t)pool->claim.healthy_until_ms);
+    }
+}
+
+static void read_peer_locked(struct tide_scraper *s, struct tide_slice response)
+{
+    struct tide_reader r = tide_reader(response);
+    const uint8_t version = tide_get_byte(&r);
+    const uint64_t id = tide_get_u64(&r), leave_ms = tide_get_u64(&r);
+    const size_t count = tide_get_count(&r, CLAIM_BYTES);
+    struct peer *peer = tide_map_get(&s->peers, TIDE_MAP_KEY(id));
+
+    if (r.failed || version != TIDE__RESPONSE_VERSION)
+        return;
+    if (peer != NULL)
+        tide_map_remove(&s->peers, &peer->node);
+    tide_mem_free(peer);
+    peer =
+        tide_map_add(&s->peers, TIDE_MAP_KEY(id), sizeof(*peer) + count * sizeof(peer->claims[0]));
+    if (peer == NULL)
+        return;
+    peer->id = id;
+    peer->leave_ms = (int64_t)leave_ms;
+    peer->claim_count = count;
+    for (size_t i = 0; i < count; i++) {
+        peer->claims[i].fingerprint = tide_get_u64(&r);
+        peer->claims[i].healthy_from_ms = (int64_t)tide_get_u64(&r);
+        peer->claims[i].healthy_until_ms = (int64_t)tide_get_u64(&r);
+    }
+}
+
+static void update_peers_locked(struct tide_scraper *s,
+                                const struct tide_cluster_responses *responses)
+{
+    const size_t before = s->peers.count;
+
+    s->contact_ms = tide_clock_mono_ms();
+    for (size_t i = 0; i < responses->text_count; i++)
+        read_peer_locked(s, responses->texts[i]);
+    TIDE_MAP_EACH (struct peer, peer, &s->peers)
+        if (peer->misses++ == MISSES_MAX) {
+            tide_map_remove(&s->peers, &peer->node);
+            tide_mem_free(peer);
+        }
+    tide_metric_set(&peer_count, (int64_t)s->peers.count);
+    if (s->peers.count != before)
+        tide_log(TIDE_LOG_INFO, "scraper", "targets are reassigned among the scrapers",
+                 "scrapers=%zu", s->peers.count + 1);
+}
+
+struct heartbeat {
+    struct tide_scraper *s;
+    sem_t done;
+};
+
+static void on_responses(void *context, enum tide_err err, const struct tide_diag *diag,
+                         const struct tide_cluster_responses *responses)
+{
+    struct heartbeat *heartbeat = context;
+
+    (void)diag;
+    pthread_mutex_lock(&heartbeat->s->lock);
+    if (err == TIDE_OK) /* No peer counts as gone just because this process hears nothing. */
+        update_peers_locked(heartbeat->s, responses);
+    heartbeat->s->has_joined = true;
+    pthread_mutex_unlock(&heartbeat->s->lock);
+    sem_post(&heartbeat->done);
+}
+
+int64_t tide__heartbeat(void *scraper)
+{
+    const struct tide_cluster_request request = {.role = TIDE__SCRAPER_ROLE,
+                                                 .about = TIDE__ABOUT_CLAIMS};
+    struct heartbeat heartbeat = {.s = scraper};
+    int64_t wait_ms = tide_clock_mono_ms() + PERIOD_MS;
+
+    sem_init(&heartbeat.done, 0, 0);
+    tide_cluster_broadcast(heartbeat.s->options.view, &request, on_responses, &heartbeat);
+    while (sem_wait(&heartbeat.done) != 0)
+        continue;
+    sem_destroy(&heartbeat.done);
+    wait_ms -= tide_clock_mono_ms();
+    return wait_ms > 0 ? wait_ms : 1;
+}

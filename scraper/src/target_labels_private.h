@@ -1,0 +1,22 @@
+/* Turns the labels that discovery has found into a target. */
+#ifndef TIDE_SCRAPER_TARGET_LABELS_PRIVATE_H
+#define TIDE_SCRAPER_TARGET_LABELS_PRIVATE_H
+
+#include "config_private.h"
+
+struct tide__target_spec {
+    struct tide_labels discovered; /* With the defaults of the job, before relabeling. */
+    struct tide_labels labels;     /* For its samples. */
+    struct tide_slice url;
+    struct tide__scrape_settings settings;
+};
+
+/* The result is in arena, and borrows from the arguments. Returns TIDE_END if a rule drops the
+ * target. Errors: TIDE_ERR_INVALID with diag; TIDE_ERR_NO_MEMORY. out->discovered is always set. */
+TIDE_CHECK_RESULT enum tide_err tide__target_relabel(const struct tide__job *job,
+                                                     struct tide_labels found,
+                                                     struct tide_arena *arena,
+                                                     struct tide__target_spec *out,
+                                                     struct tide_diag *diag);
+
+#endif

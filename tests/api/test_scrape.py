@@ -1,0 +1,225 @@
+"""One process runs a Prometheus configuration. tests/clients/test_scraping.py compares it with Prometheus."""
+import gzip
+import itertools
+import json
+import pathlib
+import queue
+import ssl
+import subprocess
+import tempfile
+import time
+import unittest
+
+import certificates
+from alertmanager import Alertmanager
+from targets import Handler, Response, Scraper, Targets, scrape_times, targets_of, write_json
+from tidemark import PROGRAM
+from waiting import eventually, wait_until
+
+DROP_ALL = [{"action": "drop"}]
+
+
+class Test(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.server = self.enterContext(Targets({"a": "x 1\ny 1\n", "b": "x 2\n"}))
+        self.scripts = self.server.scripts
+
+    def start(self, *jobs, **options):
+        self.tide = self.enterContext(Scraper(*jobs, **options))
+
+    def expect(self, read, expected):
+        eventually(lambda: self.assertEqual(read(), expected))
+
+
+class Configuration(Test):
+    def check(self, text):
+        (path := self.folder / "p.yml").write_text(text)
+        done = subprocess.run([PROGRAM, "check-config", "--prometheus.config", path], capture_output=True, text=True)
+        return done.returncode, done.stdout + done.stderr
+
+    def test_errors_have_a_place_and_advice(self):
+        job = "scrape_configs:\n- job_name: a\n  "
+        for text, says in {
+            "remote_write: [{url: x}]": "p.yml: 1:1: remote_write is not supported: Tidemark does not forward",
+            job + "ec2_sd_configs: [{}]": "3:3: ec2_sd_configs is not supported: list these targets through",
+            job + "scrape_intervall: 1s": '3:3: unknown key "scrape_intervall"',
+            job + "scrape_timeout: 2m": "2:3: scrape_timeout is longer",
+            job + "kubernetes_sd_configs: [{role: pods}]": "3:27: kubernetes_sd_configs: the role must be",
+            job + "static_configs: [{targets: ['http://a']}]": "3:20: a target must be HOST:PORT",
+            job + "\n- job_name: a": '4:3: the job "a" occurs twice',
+            "alerting: {alertmanagers: [{scheme: ftp}]}": "p.yml: 1:28: the scheme must be",
+            "storage: {tsdb: {retention: {time: 1y}}}": "use --retention",
+        }.items():
+            code, output = self.check(text)
+            self.assertEqual(code, 1, text)
+            self.assertIn(says, output)
+
+    def test_empty_sections_and_included_files(self):
+        (self.folder / "more.yaml").write_text("scrape_configs: [{job_name: a}, {job_name: b}]")
+        code, output = self.check("global:\nrule_files:\nremote_write: []\nscrape_config_files: ['*.yaml']")
+        self.assertEqual((code, output.partition(" ")[2]), (0, "is valid: 2 jobs and 0 rules found\n"))
+
+    def test_a_sample_becomes_an_alert_of_its_tenant(self):
+        alertmanager = Alertmanager()
+        self.addCleanup(alertmanager.close)
+        self.scripts["sd"] = json.dumps([{"targets": ["127.0.0.1:%d" % alertmanager.port]}])
+        write_json(self.folder / "r.yml", {"groups": [{"name": "g", "rules": [{"alert": "X", "expr": "sum(x)"}]}]})
+        self.start(
+            self.server.job("a"),
+            args=["--set", "scraper.tenant=t", "--set", "scraper.store_external_labels=true"],
+            rule_files=[str(self.folder / "r.yml")],
+            alerting={"alertmanagers": [{"http_sd_configs": [{"url": "http://%s/sd" % self.server.address}]}]},
+            **{"global": {"scrape_interval": "1s", "evaluation_interval": "1s", "external_labels": {"site": "s"}}},
+        )
+        self.assertEqual(wait_until(lambda: alertmanager.told("X"))[0]["labels"], {"alertname": "X", "site": "s"})
+        self.expect(lambda: self.tide.now("x + up", "site", tenant="t"), {"s": 2})
+        self.assertEqual(len(self.tide.get("/api/v1/targets", tenant="t").json()["data"]["activeTargets"]), 1)
+        self.assertEqual(targets_of(self.tide), [])
+
+
+class Scrapes(Test):
+    def test_a_bad_target_costs_only_its_own_scrape(self):
+        bad = {
+            "hangs": (Handler.hang, "timed out"),
+            "endless": (lambda handler: handler.stream(itertools.repeat(b"x 1\n" * 65536)), "scraper.buffer_size"),
+            "bomb": (Response(gzip.compress(bytes(1 << 24)), headers={"Content-Encoding": "gzip"}), "body size limit"),
+            "malformed": ("x 1\ny one\n", "line 2: the value is not a number"),
+            "html": (Response("<p>", "text/html"), "fallback_scrape_protocol"),
+            "fails": (Response("x 1\n", status=503), "HTTP status 503"),
+        }
+        self.scripts |= {name: script for name, (script, _) in bad.items()}
+        self.start(self.server.job("all", "a", *bad), args=["--set", "scraper.buffer_size=16MiB"])
+        for name, (_, says) in bad.items():
+            eventually(
+                lambda: self.assertIn(
+                    says, {t["labels"]["instance"]: t["lastError"] for t in targets_of(self.tide)}.get(name, "")
+                )
+            )
+        self.expect(lambda: self.tide.now("up"), {"a": 1, **dict.fromkeys(bad, 0)})
+        self.assertEqual(self.tide.now("max_over_time(x[1h])"), {"a": 1})
+        self.assertEqual(self.tide.stop(), 0)
+
+    def test_a_replaced_target_marks_only_the_series_that_end(self):
+        def job(path):
+            rules = [{"target_label": "instance", "replacement": "pod"}]
+            return self.server.job("j", path, relabel_configs=rules, scrape_interval="3s")
+
+        self.start(job("a"))
+        self.expect(lambda: self.tide.now("y"), {"pod": 1})
+        self.assertEqual(self.tide.configure({"job_name": "j", "typo": 1}).status, 500)
+        start = time.time()
+        self.assertEqual(self.tide.configure(job("b")).status, 200)
+        self.expect(lambda: self.tide.query("y", start + 200), [])
+        gaps = self.tide.get("/api/v1/query_range", query="absent(up)", start=start, end=start + 60, step=0.01)
+        self.assertEqual(gaps.json()["data"]["result"], [])
+        self.assertEqual(self.tide.configure().status, 200)
+        self.expect(lambda: self.tide.query('{job="j"}', start + 250), [])
+
+    def test_a_stop_writes_all_scrapes_and_no_markers(self):
+        self.start(self.server.job("a", scrape_interval="2s"))
+        wait_until(lambda: self.server.requests["a", "tidemark"])
+        self.assertEqual(self.tide.stop(), 0)
+        self.tide.configure()
+        self.tide.start()
+        self.assertGreaterEqual(len(scrape_times(self.tide)["a"]), len(self.server.requests["a", "tidemark"]))
+        self.assertEqual(list(self.tide.now("up")), ["a"])
+
+    def test_tls_and_secrets_that_rotate(self):
+        ca, cert, token = (str(self.folder / name) for name in ("ca", "cert", "token"))
+        certificates.authority(ca, "ca")
+        certificates.certificate(cert, ca, 1)
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=ca + ".pem")
+        context.load_cert_chain(cert + ".pem", cert + ".key")
+        context.verify_mode = ssl.CERT_REQUIRED
+        server = self.enterContext(
+            Targets({"a": lambda h: 'x{got="%(Authorization)s %(X-Key)s"} 1\n' % h.headers}, context)
+        )
+        tls = {"ca_file": ca + ".pem", "cert_file": cert + ".pem", "key_file": cert + ".key", "server_name": "tidemark"}
+        secrets = {"authorization": {"credentials_file": token}, "http_headers": {"X-Key": {"files": [token]}}}
+        self.start(
+            server.job("a", scheme="https", tls_config=tls, **secrets), server.job("untrusted", "a", scheme="https")
+        )
+        for secret in (1, 2):
+            write_json(token, secret)
+            self.expect(lambda: self.tide.now("x", "got"), {"Bearer %d %d" % (secret, secret): 1})
+        self.expect(lambda: self.tide.now("up", "job"), {"a": 1, "untrusted": 0})
+
+
+class Discovery(Test):
+    """tests/kubernetes/scraping.py has a real API server. Here a script makes the failures that it does not."""
+
+    def found(self, *names):
+        targets = targets_of(self.tide, "dropped")
+        return sorted(" ".join(one["discoveredLabels"].get(name, "-") for name in names) for one in targets)
+
+    def warnings(self):
+        return " ".join(self.tide.get("/api/v1/targets").json().get("warnings", []))
+
+    def test_a_broken_file_keeps_its_targets(self):
+        for name in "ab":
+            write_json(self.folder / (name + ".json"), self.server.groups(name))
+        files = {"files": [str(self.folder / "*.json")], "refresh_interval": "1s"}
+        self.start({"job_name": "j", "file_sd_configs": [files], "relabel_configs": DROP_ALL})
+        self.expect(lambda: self.found("instance"), ["a", "b"])
+        (self.folder / "a.json").write_text("[{")
+        wait_until(lambda: "a.json" in self.warnings())
+        (self.folder / "b.json").unlink()
+        self.expect(lambda: self.found("instance"), ["a"])
+
+    def test_kubernetes_is_listed_again_when_a_watch_expires(self):
+        def pod(number):
+            spec = {"containers": [{"name": "c", "ports": [{"containerPort": 80}]}]}
+            metadata = {"name": "p%d" % number, "namespace": "n", "resourceVersion": str(number)}
+            return {"metadata": metadata, "spec": spec, "status": {"podIP": "fd00::%d" % number}}
+
+        def api(handler):
+            if "watch" in handler.params:
+                versions.append(handler.params["resourceVersion"][0])
+                return handler.stream(json.dumps(event).encode() + b"\n" for event in iter(events.get, None))
+            at = int(handler.params.get("continue", [0])[0])
+            metadata = {"resourceVersion": "9", "continue": str(at + 1) if at + 1 < len(pods) else ""}
+            return json.dumps({"metadata": metadata, "items": [pod(pods[at])]}) if pods else Response("no", status=403)
+
+        def expect(*numbers):
+            self.expect(lambda: self.found("__address__"), ["[fd00::%d]:80" % n for n in numbers for _ in "ab"])
+
+        pods, events, versions = [1, 2], queue.Queue(), []
+        self.scripts["api/v1/pods"] = api
+        config = [{"role": "pod", "api_server": "http://" + self.server.address}]
+        self.start(*({"job_name": name, "kubernetes_sd_configs": config, "relabel_configs": DROP_ALL} for name in "ab"))
+        expect(1, 2)
+        for event in ({"type": "DELETED", "object": pod(1)}, {"type": "ADDED", "object": pod(3)}, None):
+            events.put(event)
+        self.expect(lambda: versions, ["9", "3"])  # Both jobs share one watch.
+        pods.clear()
+        events.put({"type": "ERROR", "object": {"code": 410}})
+        wait_until(lambda: "HTTP status 403" in self.warnings())
+        expect(2, 3)
+        pods += [3, 4]
+        expect(3, 4)
+        self.assertEqual(self.tide.stop(), 0)
+
+    def test_docker(self):
+        def container(name, mode, networks, *ports):
+            endpoints = {network: {"NetworkID": network, "IPAddress": ip} for network, ip in networks.items()}
+            settings = {"HostConfig": {"NetworkMode": mode}, "NetworkSettings": {"Networks": endpoints}}
+            return {"Id": name, "Names": ["/" + name], "Labels": {"a.b": name}, "Ports": ports, **settings}
+
+        ports = [{"PrivatePort": 81, "Type": "tcp"}, {"PrivatePort": 53, "Type": "udp"}]
+        containers = [container("web", "z", {"z": "10.0.1.2", "b": "10.0.0.2"}, *ports)]
+        containers += [container("side", "container:web", {}), container("agent", "host", {"host": ""})]
+        self.scripts |= {"containers/json": json.dumps(containers), "networks": '[{"Id": "b", "Name": "back"}]'}
+        config = {"host": "tcp://" + self.server.address, "filters": [{"name": "label", "values": [v]} for v in "xy"]}
+        self.start({"job_name": "j", "docker_sd_configs": [config], "relabel_configs": DROP_ALL})
+        self.expect(
+            lambda: self.found("__meta_docker_container_label_a_b", "__address__", "__meta_docker_network_name"),
+            ["agent localhost -", "side 10.0.0.2:80 back", "web 10.0.0.2:81 back"],
+        )
+        self.assertEqual(self.server.requests["containers/json", "tidemark"][0][0]["filters"], ['{"label":["x","y"]}'])
+
+
+if __name__ == "__main__":
+    unittest.main()

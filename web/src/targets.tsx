@@ -1,0 +1,161 @@
+/* Scrape targets: why one is down, and which relabeling rule has dropped or changed it. */
+import { useState } from "preact/hooks";
+import { get, post, type Labels } from "./api";
+import { countText, numberText, seriesText, timeText } from "./format";
+import { Choice, Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
+import { exprHref, useParam, type Place } from "./place";
+
+const POLL_MS = 10000;
+
+interface Discovered {
+  scrapePool: string;
+  discoveredLabels: Labels;
+  /** Why it is invalid, if no rule has dropped it. */
+  error?: string;
+}
+interface Active extends Discovered {
+  labels: Labels;
+  scrapeUrl: string;
+  health: "up" | "down" | "unknown";
+  lastError: string;
+  lastScrape: string;
+  lastScrapeDuration: number;
+  scraper?: string;
+}
+interface Listed {
+  activeTargets: Active[];
+  droppedTargets: Discovered[];
+  droppedTargetCounts: Record<string, number>;
+}
+interface Step {
+  rule: { action: string; source_labels?: string[]; separator: string; regex: string; target_label?: string };
+  output: Labels;
+  keep: boolean;
+}
+
+/** Returns what each rule has read and done, up to the one that drops the target. */
+function explain(discovered: Labels, steps: Step[]) {
+  return steps.slice(0, steps.findIndex((step) => !step.keep) + 1 || undefined).map(({ rule, output, keep }, i) => {
+    const before = steps[i - 1]?.output ?? discovered;
+    const changes = Object.keys({ ...before, ...output })
+      .filter((name) => before[name] !== output[name])
+      .map((name) => (name in output ? `${name}=${JSON.stringify(output[name])}` : `removes ${name}`));
+    return {
+      rule: `${i + 1}. ${rule.action} ${rule.source_labels?.join(", ") ?? ""} =~ ${rule.regex}`,
+      input: rule.source_labels && JSON.stringify(rule.source_labels.map((name) => before[name]).join(rule.separator)),
+      effect: keep ? changes.join(", ") || "no change" : <b class="bad">drops the target</b>,
+    };
+  });
+}
+
+function Relabeling({ target, onClose }: { target: Discovered; onClose(): void }) {
+  const params = { scrapePool: target.scrapePool, labels: JSON.stringify(target.discoveredLabels) };
+  const { data, error } = useLoaded((signal) => post<{ steps: Step[] }>("targets/relabel_steps", params, signal), [target]);
+  return (
+    <Dialog title={`Relabeling of ${target.discoveredLabels.__address__ ?? "a target"}`} onClose={onClose}>
+      <Problem error={error ?? target.error} />
+      {data?.data.steps.length === 0 && <p class="note">The job has no relabel_configs.</p>}
+      {!!data?.data.steps.length && (
+        <Table label="Rules" rows={explain(target.discoveredLabels, data.data.steps)}
+          columns={[
+            { title: "rule", cell: (one) => <code>{one.rule}</code> },
+            { title: "read", cell: (one) => <code>{one.input}</code> },
+            { title: "effect", cell: (one) => one.effect },
+          ]}
+        />
+      )}
+      <Table label="Discovered labels" rows={Object.entries(target.discoveredLabels)}
+        columns={[
+          { title: "discovered label", cell: ([name]) => <code>{name}</code> },
+          { title: "value", cell: ([, value]) => <code>{value}</code> },
+        ]}
+      />
+    </Dialog>
+  );
+}
+
+const JOB: Column<Discovered> = { title: "job", by: (one) => one.scrapePool, cell: (one) => one.scrapePool };
+const ACTIVE: Column<Active>[] = [
+  { title: "state", by: (one) => one.health, cell: (one) => <span class={one.health === "down" ? "bad" : ""}>{one.health}</span> },
+  JOB,
+  {
+    title: "target",
+    by: (one) => one.scrapeUrl,
+    cell: (one) => (
+      <>
+        <code>{one.scrapeUrl}</code>
+        <div>
+          <a href={exprHref(seriesText({ __name__: "up", ...one.labels }))}>{seriesText(one.labels)}</a>
+        </div>
+        {one.lastError && <div class="bad">{one.lastError}</div>}
+      </>
+    ),
+  },
+  {
+    title: "last scrape",
+    by: (one) => one.lastScrape,
+    cell: (one) => (
+      <>
+        {one.health === "unknown" ? "not yet" : timeText(Date.parse(one.lastScrape) / 1000).slice(5)}
+        {one.scraper && <div class="quiet">by {one.scraper}</div>}
+      </>
+    ),
+  },
+  { title: "duration", number: true, by: (one) => one.lastScrapeDuration, cell: (one) => numberText(one.lastScrapeDuration, "seconds") },
+];
+const DROPPED: Column<Discovered>[] = [
+  JOB,
+  {
+    title: "target",
+    cell: ({ discoveredLabels: labels, error }) => (
+      <>
+        <code>{labels.__address__}</code> {labels.__meta_kubernetes_namespace} {labels.__meta_kubernetes_pod_name ?? labels.__meta_docker_container_name}
+        {error && <div class="bad">{error}</div>}
+      </>
+    ),
+  },
+];
+
+export function TargetsPage({ place }: { place: Place }) {
+  const [state, setState] = useParam(place, "state");
+  const [search, setSearch] = useParam(place, "search");
+  const [opened, open] = useState<Discovered>();
+  const { data, error } = useLoaded((signal) => get<Listed>("targets", { state: state || "active" }, signal), [state], POLL_MS);
+  if (!data) return <Problem error={error} />;
+  const { activeTargets, droppedTargets, droppedTargetCounts } = data.data;
+  const dropped = Object.values(droppedTargetCounts).reduce((a, b) => a + b, 0);
+  const matches = (one: Discovered) => !search || JSON.stringify(one).toLowerCase().includes(search.toLowerCase());
+  const details: Column<Discovered> = {
+    title: "relabeling",
+    cell: (one) => <button type="button" onClick={() => open(one)}>Show rules</button>,
+  };
+  return (
+    <>
+      {[error, ...(data.warnings ?? [])].map((text) => <Problem error={text} />)}
+      {Object.keys(droppedTargetCounts).length === 0 ? (
+        <Empty title="This tenant has no scrape jobs">
+          <p>Start Tidemark with <code>--prometheus.config prometheus.yml</code> to scrape targets.</p>
+        </Empty>
+      ) : (
+        <section class="card">
+          <div class="tools">
+            <Choice label="State" value={state} onChange={setState} options={[["", "Active"], ["dropped", `Dropped (${countText(dropped)})`]]} />
+            <input type="search" aria-label="Search" placeholder="Job, label or error" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+          </div>
+          {state === "dropped" ? (
+            <>
+              {droppedTargets.length < dropped && <p class="note">{countText(droppedTargets.length)} are listed. Raise <code>keep_dropped_targets</code> for more.</p>}
+              <Table key={state} label="Dropped targets" columns={[...DROPPED, details]} rows={droppedTargets.filter(matches)} />
+            </>
+          ) : (
+            <>
+              <p class="note">{countText(activeTargets.filter((one) => one.health === "up").length)} of {countText(activeTargets.length)} are up.</p>
+              <Table<Active> label="Active targets" columns={[...ACTIVE, details]} rows={activeTargets.filter(matches)} sort={0} ascending />
+            </>
+          )}
+        </section>
+      )}
+      {opened && <Relabeling target={opened} onClose={() => open(undefined)} />}
+    </>
+  );
+}
