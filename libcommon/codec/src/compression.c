@@ -9,9 +9,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
+#include <isa-l/igzip_lib.h>
 #include <lz4frame.h>
 #include <snappy-c.h>
-#include <zlib.h>
 #include <zstd.h>
 
 /* First buffer for output of unknown size. It doubles whenever it is full. */
@@ -129,7 +129,7 @@ static enum tide_err more_room(struct tide_buf *out, size_t start, size_t bytes_
         return too_large(bytes_max, diag);
     if (want - 1 > bytes_max - made)
         want = bytes_max - made + 1;
-    if (want > 1u << 30) /* zlib counts in unsigned int. */
+    if (want > 1u << 30) /* ISA-L counts in 32 bits. */
         want = 1u << 30;
     *to = tide_buf_reserve(out, want);
     *room = want;
@@ -189,47 +189,42 @@ static enum tide_err decompress_zstd(struct tide_slice body, size_t bytes_max, s
     return err;
 }
 
-static void *gzip_alloc(void *unused, unsigned items, unsigned size)
+/* Returns ISA-L's state for a body of less than 4 GiB, or NULL if there is no memory. wrapper is
+ * ISAL_GZIP, ISAL_ZLIB or ISAL_DEFLATE. */
+static struct inflate_state *inflate_new(uint32_t wrapper, struct tide_slice body)
 {
-    (void)unused;
-    return tide_mem_array(items, size);
+    struct inflate_state *z = tide_mem_alloc(sizeof(*z));
+
+    if (z == NULL)
+        return NULL;
+    isal_inflate_init(z);
+    z->crc_flag = wrapper;
+    z->next_in = (uint8_t *)body.ptr;
+    z->avail_in = (uint32_t)body.len;
+    return z;
 }
 
-static void gzip_free(void *unused, void *memory)
-{
-    (void)unused;
-    tide_mem_free(memory);
-}
-
-static enum tide_err gzip_stream(z_stream *z, const char *name, size_t bytes_max,
+static enum tide_err gzip_stream(struct inflate_state *z, const char *name, size_t bytes_max,
                                  struct tide_buf *out, struct tide_diag *diag)
 {
     size_t start = out->len;
 
-    for (;;) {
-        uint8_t *to = NULL;
+    while (z->block_state != ISAL_BLOCK_FINISH || z->avail_in > 0) {
         size_t room = 0;
         int status;
-        enum tide_err err = more_room(out, start, bytes_max, diag, &to, &room);
+        enum tide_err err = more_room(out, start, bytes_max, diag, &z->next_out, &room);
 
         if (err != TIDE_OK)
             return err;
-        z->next_out = to;
-        z->avail_out = (uInt)room;
-        status = inflate(z, Z_NO_FLUSH);
+        if (z->block_state == ISAL_BLOCK_FINISH) /* Another gzip member follows: RFC 1952, 2.2. */
+            isal_inflate_reset(z);
+        z->avail_out = (uint32_t)room;
+        status = isal_inflate(z);
         out->len += room - z->avail_out;
-        if (status == Z_MEM_ERROR)
-            return TIDE_ERR_NO_MEMORY;
-        if (status == Z_STREAM_END) {
-            if (z->avail_in == 0)
-                break;
-            /* Several gzip members may follow each other: RFC 1952, 2.2. */
-            if (inflateReset(z) != Z_OK)
-                return TIDE_ERR_INTERNAL;
-        } else if (status != Z_OK) {
+        if (status != ISAL_DECOMP_OK ||
+            (z->block_state != ISAL_BLOCK_FINISH && z->avail_out == room))
             return tide_diag_err(diag, TIDE_ERR_INVALID, "the %s body is %s", name,
-                                 status == Z_BUF_ERROR ? "cut off" : "broken");
-        }
+                                 status == ISAL_DECOMP_OK ? "cut off" : "broken");
     }
     return out->len - start > bytes_max ? too_large(bytes_max, diag) : TIDE_OK;
 }
@@ -250,20 +245,15 @@ static bool has_zlib_header(struct tide_slice body)
 static enum tide_err decompress_deflate(bool is_gzip, struct tide_slice body, size_t bytes_max,
                                         struct tide_buf *out, struct tide_diag *diag)
 {
-    z_stream z = {.zalloc = gzip_alloc, .zfree = gzip_free};
-    /* The largest window. The offset and the sign tell zlib which header to expect. */
-    const int window_bits = is_gzip ? 15 + 16 : has_zlib_header(body) ? 15 : -15;
     const char *name = is_gzip ? "gzip" : "deflate";
+    struct inflate_state *z;
     enum tide_err err;
 
     if (body.len > UINT32_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the %s body is over 4 GiB", name);
-    z.next_in = (z_const Bytef *)body.ptr;
-    z.avail_in = (uInt)body.len;
-    if (inflateInit2(&z, window_bits) != Z_OK)
-        return TIDE_ERR_NO_MEMORY;
-    err = gzip_stream(&z, name, bytes_max, out, diag);
-    inflateEnd(&z);
+    z = inflate_new(is_gzip ? ISAL_GZIP : has_zlib_header(body) ? ISAL_ZLIB : ISAL_DEFLATE, body);
+    err = z == NULL ? TIDE_ERR_NO_MEMORY : gzip_stream(z, name, bytes_max, out, diag);
+    tide_mem_free(z);
     return err;
 }
 
@@ -315,18 +305,18 @@ static enum tide_err decompress_lz4(struct tide_slice body, size_t bytes_max, st
  * tide_write_decompress() reports such bodies. */
 static size_t first_of_gzip(struct tide_slice body, uint8_t *first)
 {
-    z_stream z = {.zalloc = gzip_alloc, .zfree = gzip_free};
+    /* ISA-L decodes ahead, so it gets little more than the longest header of a block. */
+    struct inflate_state *z =
+        inflate_new(ISAL_GZIP, (struct tide_slice){body.ptr, body.len < 512 ? body.len : 512});
     size_t made;
 
-    z.next_in = (z_const Bytef *)body.ptr;
-    z.avail_in = body.len < UINT32_MAX ? (uInt)body.len : UINT32_MAX;
-    z.next_out = first;
-    z.avail_out = 1;
-    if (inflateInit2(&z, 15 + 16) != Z_OK)
+    if (z == NULL)
         return 0;
-    (void)inflate(&z, Z_SYNC_FLUSH);
-    made = 1 - z.avail_out;
-    inflateEnd(&z);
+    z->next_out = first;
+    z->avail_out = 1;
+    (void)isal_inflate(z);
+    made = 1 - z->avail_out;
+    tide_mem_free(z);
     return made;
 }
 
