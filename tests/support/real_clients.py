@@ -77,7 +77,7 @@ class ClientTest(unittest.TestCase):
         # A restart on a busy machine can take longer than the 10 s after which OpenTelemetry's SDK gives up.
         env = dict(os.environ, OTEL_SERVICE_NAME="shop", OTEL_EXPORTER_OTLP_TIMEOUT=str(TIMEOUT_S), **env)
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-        process = self.launch(programs.python_with(packages), script, str(argument), env=env, **pipes)
+        process = self.launch(programs.python_with(packages), "-I", script, str(argument), env=env, **pipes)
 
         def send(count):
             print(count, file=process.stdin, flush=True)
@@ -102,8 +102,8 @@ class ClientTest(unittest.TestCase):
 
     def spans(self, query):
         now = int(time.time())
-        reply = self.tide.get("/api/search", q=query, start=now - 3600, end=now + 60, limit=1000)
-        return sum(spans["matched"] for trace in reply.json().get("traces", []) for spans in trace["spanSets"])
+        reply = self.tide.get("/tempo/api/search", q=query, start=now - 3600, end=now + 60, limit=1000)
+        return sum(spans["matched"] for trace in reply.json()["traces"] for spans in trace["spanSets"])
 
     def expect(self, count, query, expected):
         eventually(lambda: self.assertEqual(count(query), expected, query))
