@@ -50,13 +50,18 @@ function explain(discovered: Labels, steps: Step[]) {
 
 function Relabeling({ target, onClose }: { target: Discovered; onClose(): void }) {
   const params = { scrapePool: target.scrapePool, labels: JSON.stringify(target.discoveredLabels) };
-  const { data, error } = useLoaded((signal) => post<{ steps: Step[] }>("targets/relabel_steps", params, signal), [target]);
+  const { data, error } = useLoaded(
+    (signal) => post<{ steps: Step[] }>("targets/relabel_steps", params, signal),
+    [target],
+  );
   return (
     <Dialog title={`Relabeling of ${target.discoveredLabels.__address__ ?? "a target"}`} onClose={onClose}>
       <Problem error={error ?? target.error} />
       {data?.data.steps.length === 0 && <p class="note">The job has no relabel_configs.</p>}
       {!!data?.data.steps.length && (
-        <Table label="Rules" rows={explain(target.discoveredLabels, data.data.steps)}
+        <Table
+          label="Rules"
+          rows={explain(target.discoveredLabels, data.data.steps)}
           columns={[
             { title: "rule", cell: (one) => <code>{one.rule}</code> },
             { title: "read", cell: (one) => <code>{one.input}</code> },
@@ -64,7 +69,9 @@ function Relabeling({ target, onClose }: { target: Discovered; onClose(): void }
           ]}
         />
       )}
-      <Table label="Discovered labels" rows={Object.entries(target.discoveredLabels)}
+      <Table
+        label="Discovered labels"
+        rows={Object.entries(target.discoveredLabels)}
         columns={[
           { title: "discovered label", cell: ([name]) => <code>{name}</code> },
           { title: "value", cell: ([, value]) => <code>{value}</code> },
@@ -76,7 +83,11 @@ function Relabeling({ target, onClose }: { target: Discovered; onClose(): void }
 
 const JOB: Column<Discovered> = { title: "job", by: (one) => one.scrapePool, cell: (one) => one.scrapePool };
 const ACTIVE: Column<Active>[] = [
-  { title: "state", by: (one) => one.health, cell: (one) => <span class={one.health === "down" ? "bad" : ""}>{one.health}</span> },
+  {
+    title: "state",
+    by: (one) => one.health,
+    cell: (one) => <span class={one.health === "down" ? "bad" : ""}>{one.health}</span>,
+  },
   JOB,
   {
     title: "target",
@@ -101,7 +112,12 @@ const ACTIVE: Column<Active>[] = [
       </>
     ),
   },
-  { title: "duration", number: true, by: (one) => one.lastScrapeDuration, cell: (one) => numberText(one.lastScrapeDuration, "seconds") },
+  {
+    title: "duration",
+    number: true,
+    by: (one) => one.lastScrapeDuration,
+    cell: (one) => numberText(one.lastScrapeDuration, "seconds"),
+  },
 ];
 const DROPPED: Column<Discovered>[] = [
   JOB,
@@ -109,7 +125,8 @@ const DROPPED: Column<Discovered>[] = [
     title: "target",
     cell: ({ discoveredLabels: labels, error }) => (
       <>
-        <code>{labels.__address__}</code> {labels.__meta_kubernetes_namespace} {labels.__meta_kubernetes_pod_name ?? labels.__meta_docker_container_name}
+        <code>{labels.__address__}</code> {labels.__meta_kubernetes_namespace}{" "}
+        {labels.__meta_kubernetes_pod_name ?? labels.__meta_docker_container_name}
         {error && <div class="bad">{error}</div>}
       </>
     ),
@@ -120,37 +137,81 @@ export function TargetsPage({ place }: { place: Place }) {
   const [state, setState] = useParam(place, "state");
   const [search, setSearch] = useParam(place, "search");
   const [opened, open] = useState<Discovered>();
-  const { data, error } = useLoaded((signal) => get<Listed>("targets", { state: state || "active" }, signal), [state], POLL_MS);
+  const { data, error } = useLoaded(
+    (signal) => get<Listed>("targets", { state: state || "active" }, signal),
+    [state],
+    POLL_MS,
+  );
   if (!data) return <Problem error={error} />;
   const { activeTargets, droppedTargets, droppedTargetCounts } = data.data;
   const dropped = Object.values(droppedTargetCounts).reduce((a, b) => a + b, 0);
   const matches = (one: Discovered) => !search || JSON.stringify(one).toLowerCase().includes(search.toLowerCase());
   const details: Column<Discovered> = {
     title: "relabeling",
-    cell: (one) => <button type="button" onClick={() => open(one)}>Show rules</button>,
+    cell: (one) => (
+      <button type="button" onClick={() => open(one)}>
+        Show rules
+      </button>
+    ),
   };
   return (
     <>
-      {[error, ...(data.warnings ?? [])].map((text) => <Problem error={text} />)}
+      {[error, ...(data.warnings ?? [])].map((text) => (
+        <Problem error={text} />
+      ))}
       {Object.keys(droppedTargetCounts).length === 0 ? (
         <Empty title="This tenant has no scrape jobs">
-          <p>Start Tidemark with <code>--prometheus.config prometheus.yml</code> to scrape targets.</p>
+          <p>
+            Start Tidemark with <code>--prometheus.config prometheus.yml</code> to scrape targets.
+          </p>
         </Empty>
       ) : (
         <section class="card">
           <div class="tools">
-            <Choice label="State" value={state} onChange={setState} options={[["", "Active"], ["dropped", `Dropped (${countText(dropped)})`]]} />
-            <input type="search" aria-label="Search" placeholder="Job, label or error" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+            <Choice
+              label="State"
+              value={state}
+              onChange={setState}
+              options={[
+                ["", "Active"],
+                ["dropped", `Dropped (${countText(dropped)})`],
+              ]}
+            />
+            <input
+              type="search"
+              aria-label="Search"
+              placeholder="Job, label or error"
+              value={search}
+              onInput={(event) => setSearch(event.currentTarget.value)}
+            />
           </div>
           {state === "dropped" ? (
             <>
-              {droppedTargets.length < dropped && <p class="note">{countText(droppedTargets.length)} are listed. Raise <code>keep_dropped_targets</code> for more.</p>}
-              <Table key={state} label="Dropped targets" columns={[...DROPPED, details]} rows={droppedTargets.filter(matches)} />
+              {droppedTargets.length < dropped && (
+                <p class="note">
+                  {countText(droppedTargets.length)} are listed. Raise <code>keep_dropped_targets</code> for more.
+                </p>
+              )}
+              <Table
+                key={state}
+                label="Dropped targets"
+                columns={[...DROPPED, details]}
+                rows={droppedTargets.filter(matches)}
+              />
             </>
           ) : (
             <>
-              <p class="note">{countText(activeTargets.filter((one) => one.health === "up").length)} of {countText(activeTargets.length)} are up.</p>
-              <Table<Active> label="Active targets" columns={[...ACTIVE, details]} rows={activeTargets.filter(matches)} sort={0} ascending />
+              <p class="note">
+                {countText(activeTargets.filter((one) => one.health === "up").length)} of{" "}
+                {countText(activeTargets.length)} are up.
+              </p>
+              <Table<Active>
+                label="Active targets"
+                columns={[...ACTIVE, details]}
+                rows={activeTargets.filter(matches)}
+                sort={0}
+                ascending
+              />
             </>
           )}
         </section>
