@@ -49,12 +49,16 @@ started=$(date +%s)
 mkdir -p build
 results=$(mktemp -d "$PWD/build/results.XXXXXX")
 tidy_pid=""
+programs_pid=""
 skipped=""
 run_count=0
+idle="chrt --idle 0"
+$idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the first one.
 
 finish() {
     status=$?
     [ -z "$tidy_pid" ] || kill "$tidy_pid" 2>/dev/null || true
+    [ -z "$programs_pid" ] || kill "$programs_pid" 2>/dev/null || true
     scripts/test_report.py "$results"
     [ ! -f "$results/steps" ] || {
         printf '\n== Minutes of the steps\n'
@@ -163,10 +167,21 @@ step_upgrade() {
     run_or_skip tests/deploy/upgrade.py
 }
 
+# Starts to build the Go programs of the step `clients`, in the time that the other steps leave.
+programs_start() {
+    # timeout passes a signal on to the compilers.
+    $idle timeout 2h python3 tests/support/programs.py otelcol prometheus >"$results/programs.log" 2>&1 &
+    programs_pid=$!
+}
+
 step_clients() {
     say "Real clients"
     build release system_tests
-    python3 tests/support/programs.py otelcol prometheus
+    wait "$programs_pid" || {
+        cat "$results/programs.log"
+        exit 1
+    }
+    programs_pid=""
     run_tests release $((2 * cores)) -L clients
 }
 
@@ -227,8 +242,6 @@ tidy_start() {
         nodes=${TIDY_NODES:-225000}
     fi
     cp build/release/compile_commands.json "$results" # Other steps write the file again.
-    idle="chrt --idle 0"
-    $idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the first one.
     # Each process checks one file. With several files, clang-tidy 14 reports false errors about va_list.
     $idle xargs -r -P "$cores" -n 1 clang-tidy --quiet -p "$results" --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang \
         --extra-arg="max-nodes=$nodes" <"$results/tidy.files" >"$results/tidy.log" 2>/dev/null &
@@ -269,5 +282,6 @@ for step in install $steps; do
     step_started=$(date +%s)
     "step_$step"
     case "$step $steps " in install*" tidy "*) tidy_start ;; esac
+    case "$step $steps " in install*" clients "*) programs_start ;; esac
     awk "BEGIN { printf \"%6.1f  $step\n\", ($(date +%s) - $step_started) / 60 }" >>"$results/steps"
 done

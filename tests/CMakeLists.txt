@@ -53,6 +53,7 @@ system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 # These need programs that Debian does not have, so they are a step of their own.
 system_test(clients/differential sh -c "PROMETHEUS3=$(python3 tests/support/programs.py prometheus) && export PROMETHEUS3 && \
     exec python3 tests/conformance/test_differential.py")
+system_test(clients/promql_scripts env PROMQLTEST_UPSTREAM=1 python3 tests/conformance/test_promqltest.py Upstream)
 get_property(client_tests DIRECTORY PROPERTY TESTS)
 list(FILTER client_tests INCLUDE REGEX "^clients/")
 set_tests_properties(${client_tests} PROPERTIES LABELS clients)
