@@ -12,7 +12,7 @@ _tidemark() {
         words="load report"
     else
         case $before in
-        --target) words="all ingester distributor querier compactor ruler" ;;
+        --target) words="all ingester distributor querier compactor ruler scraper" ;;
         --log.level) words="debug info warn error" ;;
         --log.format) words="logfmt json" ;;
         esac
@@ -20,7 +20,7 @@ _tidemark() {
     if [ -z "$words" ] && [[ $word == -* ]]; then
         case $command in
         run | check-config)
-            words="--config.file --config.expand-env --set --query.timeout --query.lookback-delta --query.max-concurrency --query.max-samples --data-dir --web.listen-address --web.config.file --retention --log.level --log.format --self-scrape.interval --target --seeds --rpc-listen --advertise --zone"
+            words="--config.file --config.expand-env --set --query.timeout --query.lookback-delta --query.max-concurrency --query.max-samples --data-dir --web.listen-address --web.config.file --retention --log.level --log.format --self-scrape.interval --prometheus.config --target --seeds --rpc-listen --advertise --zone"
             [ "$command" = run ] || words+=" --relabel --tenant --store" ;;
         cluster)
             words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --except --wait --timeout --json --force" ;;
