@@ -154,7 +154,7 @@ static void handle_forget(void *context, struct tide_http_exchange *x)
 {
     const struct tide_lost_blocks *api = context;
     Shard__Request request = SHARD__REQUEST__INIT;
-    Shard__File file = SHARD__FILE__INIT, *files = &file;
+    Shard__File file, *files = &file;
     struct tide_slice text = TIDE_SLICE("");
     struct tide_diag diag = {""};
     struct tide_block_name name;
@@ -162,6 +162,7 @@ static void handle_forget(void *context, struct tide_http_exchange *x)
 
     (void)tide_http_param(x, "block", &text);
     snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(text));
+    shard__file__init(&file);
     file.name = name.text;
     request.ask = SHARD__REQUEST__METHOD__FORGET_BLOCK;
     request.n_files = 1;

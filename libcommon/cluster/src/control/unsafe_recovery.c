@@ -40,12 +40,13 @@ static enum tide_err add_epoch(const struct tide_control *control, uint32_t shar
                                Cluster__LogEnd *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    Cluster__Report report = CLUSTER__REPORT__INIT;
-    const enum tide_err err =
-        arena == NULL ? TIDE_ERR_NO_MEMORY : control->report(control->context, arena, &report);
-    const Cluster__ShardReport *own =
-        err == TIDE_OK ? tide_report_find_shard(&report, shard) : NULL;
+    Cluster__Report report;
+    const Cluster__ShardReport *own;
+    enum tide_err err;
 
+    cluster__report__init(&report);
+    err = arena == NULL ? TIDE_ERR_NO_MEMORY : control->report(control->context, arena, &report);
+    own = err == TIDE_OK ? tide_report_find_shard(&report, shard) : NULL;
     if (own != NULL) {
         out->routing_epoch = own->routing_epoch;
         out->map_version = report.map_version;
