@@ -36,19 +36,6 @@ static struct tide_slice content_of(const struct tide_buf *body)
     return tide_get_bytes(&r);
 }
 
-void tide_write_encode_metadata(struct tide_buf *body, const struct tide_metadata *metadata)
-{
-    struct tide_buf record = {0};
-
-    put_uvarint(&record, 1, metadata->kind);
-    put_bytes(&record, 2, metadata->metric);
-    put_bytes(&record, 4, metadata->help);
-    put_bytes(&record, 5, metadata->unit);
-    put_bytes(body, 3, tide_buf_view(&record));
-    body->failed = body->failed || record.failed;
-    tide_buf_deinit(&record);
-}
-
 /* ---- 2.0 ---- */
 
 struct tide_write_v2_encoder {

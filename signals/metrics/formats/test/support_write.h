@@ -1,13 +1,8 @@
-/* Encodes what only tests send: metadata of remote_write 1.0, and remote_write 2.0. */
+/* Encodes what only tests send: remote_write 2.0. Symbols are collected while series are added. */
 #ifndef TIDE_FORMATS_SUPPORT_WRITE_H
 #define TIDE_FORMATS_SUPPORT_WRITE_H
 
 #include "tide/formats/write_encode.h"
-
-/* Appends one MetricMetadata to a body of version 1.0. */
-void tide_write_encode_metadata(struct tide_buf *body, const struct tide_metadata *metadata);
-
-/* ---- 2.0: symbols are collected while series are added ---- */
 
 struct tide_write_v2_encoder;
 /* Returns NULL if there is no memory. */

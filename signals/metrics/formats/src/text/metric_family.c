@@ -28,7 +28,7 @@ static bool add_label(struct printer *p, struct tide_slice message, struct tide_
 {
     struct tide_wire w = tide_wire_of(message);
     struct tide_slice name = {NULL, 0}, value = {NULL, 0};
-    struct field f;
+    struct field f = {0};
 
     while (next_field(&w, &f)) {
         if (f.tag == BYTES(1))
@@ -144,7 +144,7 @@ static bool put_sample(struct printer *p, const char *suffix, const char *label,
 static bool put_value(struct printer *p, struct tide_slice message)
 {
     struct tide_wire w = tide_wire_of(message);
-    struct field f;
+    struct field f = {0};
     double value = 0;
 
     while (next_field(&w, &f)) {
@@ -161,7 +161,7 @@ static bool put_value(struct printer *p, struct tide_slice message)
 static bool put_part(struct printer *p, struct tide_slice message, bool is_bucket, double *bound)
 {
     struct tide_wire w = tide_wire_of(message);
-    struct field f;
+    struct field f = {0};
     double first = 0, second = 0, count = 0;
 
     while (next_field(&w, &f)) {
@@ -184,7 +184,7 @@ static bool put_part(struct printer *p, struct tide_slice message, bool is_bucke
 static bool put_distribution(struct printer *p, struct tide_slice message, bool is_histogram)
 {
     struct tide_wire w = tide_wire_of(message);
-    struct field f;
+    struct field f = {0};
     double count = 0, sum = 0, bound = 0;
 
     while (next_field(&w, &f)) {
@@ -255,7 +255,7 @@ static bool put_histogram(struct printer *p, struct tide_slice message)
 static bool put_metric(struct printer *p, struct tide_slice message)
 {
     struct tide_wire w = tide_wire_of(message);
-    struct field f;
+    struct field f = {0};
 
     tide_buf_reset(&p->labels);
     p->ts_ms = 0;
@@ -307,7 +307,7 @@ static bool put_family(struct printer *p, struct tide_slice message)
     struct tide_wire w = tide_wire_of(message);
     struct tide_slice help = {NULL, 0}, unit = {NULL, 0};
     uint64_t type = 0; /* A counter, if the message does not say it. */
-    struct field f;
+    struct field f = {0};
 
     p->name = (struct tide_slice){NULL, 0};
     while (next_field(&w, &f)) {
