@@ -29,7 +29,7 @@ REFUSAL_SECONDS_MAX = 30
 def clock_entries(data):
     """How many entries with the time of now stand in data, under the number that the next level gives them."""
     found = 0
-    for match in re.finditer(rb"\x93\x08([\x80-\xff]{5}[\x01-\x7f])", data):
+    for match in re.finditer(rb"\x96\x08([\x80-\xff]{5}[\x01-\x7f])", data):
         number = sum((byte & 0x7F) << 7 * place for place, byte in enumerate(match.group(1)))
         found += abs(number // 2 - time.time() * 1000) < 3_600_000
     return found
@@ -46,7 +46,7 @@ def written(node):
         except FileNotFoundError:  # A checkpoint has replaced it.
             continue
         tenant = bytes([len(TENANT)]) + TENANT.encode()
-        for place, kind in enumerate((b"\x04", b"\x0c")):
+        for place, kind in enumerate((b"\x04", b"\x0d")):
             counts[place] += len(re.findall(kind + b"[\x01-\x3f]" + tenant, data))
         counts[2] += clock_entries(data)
     return counts
@@ -156,6 +156,7 @@ class Rolling(TwoVersions):
         deadline, counts = time.monotonic() + TIMEOUT_S, [[0, 0, 0]]
         while not all(min(count[1:]) > 0 for count in counts):
             self.assertLess(time.monotonic(), deadline, counts)
+            time.sleep(0.5)
             counts = [written(node) for node in self.cluster.ingesters]
         print("pushes of both kinds, and new entries, in the logs: %s" % counts)
 

@@ -50,6 +50,15 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                           : TIDE_OK;
 }
 
+enum tide_err tide_recovery_split_again(struct tide_cluster_view *view,
+                                        const struct tide_recovery_step *step, int64_t timeout_ms,
+                                        struct tide_diag *diag)
+{
+    (void)view, (void)timeout_ms, (void)diag;
+    tide_buf_printf(&cluster.calls, "split%u ", step->shard);
+    return TIDE_OK;
+}
+
 enum tide_err tide_cluster_command(struct tide_cluster_view *view,
                                    const struct tide_cluster_command *order, int64_t timeout_ms,
                                    struct tide_diag *diag)

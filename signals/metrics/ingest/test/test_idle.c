@@ -224,16 +224,16 @@ static void test_idle__sums_of_deltas_go_on(void **state)
     for (int flushes = 0; flushes < 3; flushes++) {
         assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
         assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
-        assert_int_equal(send_delta(store, 3000, 8), TIDE_ERR_DUPLICATE_TIMESTAMP);
+        assert_int_equal(send_delta(store, 3000, 8), TIDE_OK);
         assert_int_equal(send_delta(store, 2000, 1), TIDE_ERR_OUT_OF_ORDER);
         assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
-        assert_int_equal(send_histogram_delta(store, 1000, 5), TIDE_ERR_DUPLICATE_TIMESTAMP);
+        assert_int_equal(send_histogram_delta(store, 1000, 5), TIDE_OK);
         flush_and_restart(a);
     }
     assert_int_equal(send_delta(store, 4000, -5), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 4000, 1), TIDE_OK);
-    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:52\n");
-    assert_string_equal(read_all(store, "t", "h"), "h{n=\"0\"} 4000:{5,10}\n");
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:60\n");
+    assert_string_equal(read_all(store, "t", "h"), "h{n=\"0\"} 4000:{10,20}\n");
 }
 
 static void test_idle__a_long_push_of_deltas_counts_once_in_any_order(void **state)
@@ -493,18 +493,19 @@ static void test_idle__evicted_sums_go_on(void **state)
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
     assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
+    assert_int_equal(send_delta(store, 3000, 8), TIDE_OK);
     for (int evictions = 0; evictions < 2; evictions++) {
         evict_all(store);
         flush_and_restart(a);
         assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
-        assert_int_equal(send_delta(store, 3000, 8), TIDE_ERR_DUPLICATE_TIMESTAMP);
+        assert_int_equal(send_delta(store, 3000, 8), TIDE_OK);
         assert_int_equal(send_delta(store, 2000, 1), TIDE_ERR_OUT_OF_ORDER);
         assert_string_equal(read_all(store, "t", "x"), "");
         flush_and_restart(a);
     }
     assert_int_equal(send_delta(store, 4000, -5), TIDE_OK);
     assert_int_equal(send_histogram_delta(store, 4000, 1), TIDE_OK);
-    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:52\n");
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:60\n");
     assert_string_equal(read_all(store, "t", "h"), "h{n=\"0\"} 4000:{5,10}\n");
 }
 
