@@ -68,6 +68,36 @@ class Recover(unittest.TestCase):
             self.assertGreater(load.check(querier), 0)
             self.assertGreater(more.check(querier), 0)
 
+    def test_references_that_the_survivor_has_missed(self):
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
+            survivor, *others = cluster.ingesters
+            lost, now = [str(cluster.number_of(node)) for node in others], int(time.time())
+
+            def write(name, second, tenants=("old", "new")):
+                body = v1_series({"__name__": name, "job": "j"}, [(second * 1000, 1.0)])
+                for tenant in tenants:
+                    wait_until(lambda: cluster.distributors[0].write(body, tenant=tenant).status == 204)
+
+            write("kept", now - 9, ["old"])
+            cluster.wait_settled()
+            cluster.compare_digests()
+            survivor.kill()
+            write("missed", now - 8)
+            for node in others:
+                node.kill()
+            survivor.launch()
+            wait_until(lambda: "The cluster is recovered" in cluster.cli("recover", "--force", *lost, check=False)[1])
+            expected = {"later": [now - 2], "missed": [now - 1], "kept": [now]}
+            for name, (second,) in expected.items():
+                write(name, second)
+            survivor.kill()  # The replay of the log must give the same references.
+            survivor.launch()
+            for name, (second,) in expected.items():
+                write(name, second)
+            for tenant in ("old", "new"):
+                result = eventually(lambda: cluster.queriers[0].query('{job="j"}[5s]', now, tenant))
+                self.assertEqual({s["metric"]["__name__"]: [at for at, _ in s["values"]] for s in result}, expected)
+
     def test_during_a_split(self):
         with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
             with Load(cluster, writers=1, series=50, samples_per_second=2000, tenant="t") as load:

@@ -132,8 +132,12 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
 
     options.app.fetch = tide__shard_fetch;
     options.app.leadership = tide__shard_leadership;
-    if (slot->first_state != NULL && slot->held == 0)
+    if (slot->first_state != NULL && slot->held == 0) {
+        /* A recovery has repeated a complete split. No other replica builds this state. */
+        if (slot->initial_count == 1 && shard->id < shard->ingester->complete_count)
+            tide__state_invalidate_refs(slot->first_state);
         err = first_state_save(shard, slot->first_state, &manifest, diag);
+    }
     /* A shard from a split never begins empty. Without its first state, a replica fetches it. */
     if (is_initial(slot, shard->replica) &&
         (shard->id < shard->ingester->initial_count || manifest.len > 0)) {

@@ -152,6 +152,14 @@ static void shard_failed(void *context, void *token, enum tide_err err)
     tide__proposal_done(token, 0, &(struct tide_push_result){.err = err});
 }
 
+/* Implements tide_raft_app.recovery_item. */
+static void shard_recovery_item(void *context, struct tide_buf *item)
+{
+    (void)context;
+    if (tide_format() >= TIDE_FORMAT_0_2)
+        tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
+}
+
 struct tide_raft_app tide__shard_app(struct tide_shard *shard)
 {
     return (struct tide_raft_app){.context = shard,
@@ -161,5 +169,6 @@ struct tide_raft_app tide__shard_app(struct tide_shard *shard)
                                   .skipped = tide__entry_skipped,
                                   .restore = tide__checkpoint_restore,
                                   .failed = shard_failed,
+                                  .recovery_item = shard_recovery_item,
                                   .quiescent = tide__shard_quiescent};
 }

@@ -159,6 +159,9 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_FORGET:
         apply_forget(shard, message, outcome);
         return TIDE_OK;
+    case TIDE__ITEM_RECOVERY:
+        tide__state_invalidate_refs(shard->state);
+        return TIDE_OK;
     case TIDE__ITEM_PUT:
         return tide__apply_put(shard, index, message, outcome);
     default:

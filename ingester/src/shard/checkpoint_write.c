@@ -30,6 +30,7 @@ TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_duration_se
 struct frozen_head {
     struct head *head; /* Kept while it is frozen. */
     void *data;        /* From tide_signal.freeze; NULL if that has failed. */
+    uint32_t ref_base;
 };
 
 struct frozen_shard {
@@ -130,6 +131,7 @@ static enum tide_err freeze_head(struct frozen_shard *frozen, struct head *head)
         return TIDE_OK;
     one = &frozen->heads[frozen->count++];
     one->head = tide__state_head_ref(head);
+    one->ref_base = head->ref_base;
     err = head->signal->freeze(head->data, &one->data);
     if (err == TIDE_OK && head->signal->frozen_restrict != NULL &&
         !tide_keys_contain(keys, tide__state_keys(frozen->state, head->tenant)))
@@ -186,7 +188,7 @@ static enum tide_err write_head(struct tide_file_writer *writer, const struct fr
 
     tide_buf_byte(&start, (uint8_t)head->signal->id);
     tide_buf_bytes(&start, head->tenant);
-    tide_buf_u32(&start, head->ref_base);
+    tide_buf_u32(&start, frozen->ref_base);
     err = tide_buf_ok(&start);
     if (err == TIDE_OK)
         err = tide_file_writer_add(writer, tide_buf_view(&start), diag);

@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 struct head *tide__state_head_ref(struct head *head)
@@ -195,5 +196,30 @@ void tide__state_prune(struct shard_state *state)
         if (head->ref_base + refs > state->ref_bases[head->bucket])
             state->ref_bases[head->bucket] = head->ref_base + refs;
         tide__state_head_remove(state, head);
+    }
+}
+
+/* ---- Recovery ---- */
+
+/* How many series of one tenant the survivor of a quorum loss may have missed. */
+#define MISSED_REFS_MAX (INT64_C(1) << 26)
+
+void tide__state_invalidate_refs(struct shard_state *state)
+{
+    int64_t end = 0;
+    uint32_t base;
+
+    for (size_t i = 0; i < TIDE__HEAD_BUCKETS; i++)
+        end = tide_max_i64(end, state->ref_bases[i]);
+    TIDE__EACH_HEAD (head, state)
+        end = tide_max_i64(end, (int64_t)head->ref_base + tide__state_head_usage(head).refs);
+    /* It wraps after a billion references or 16 recoveries. Clients have replaced those since. */
+    base = (uint32_t)((end + MISSED_REFS_MAX) % TIDE__REF_BASE_MAX);
+    for (size_t i = 0; i < TIDE__HEAD_BUCKETS; i++)
+        state->ref_bases[i] = base;
+    TIDE__EACH_HEAD (head, state) {
+        head->ref_base = base;
+        if (head->signal->set_ref_base != NULL)
+            head->signal->set_ref_base(head->data, base);
     }
 }

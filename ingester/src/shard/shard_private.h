@@ -503,6 +503,9 @@ void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
 /* Removes the heads that have nothing left, so that they no longer count towards the limit on
  * tenants. For the applier, after it may have removed the last items of a head. */
 void tide__state_prune(struct shard_state *state);
+/* Invalidates all references that clients have cached, also those that lost replicas have given out
+ * after this state. For the applier. */
+void tide__state_invalidate_refs(struct shard_state *state);
 /* Removes a head. A later one of its tenant could repeat its references, unless ref_bases is
  * raised. */
 void tide__state_head_remove(struct shard_state *state, struct head *head);
@@ -624,8 +627,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_DELETE_IDS 0x93u         /* Deletion: like DELETE, with item_ids */
 #define TIDE__ITEM_SPLIT_LINKS 0x94u        /* Split, with links */
 #define TIDE__ITEM_FORGET 0x95u             /* Forget */
+#define TIDE__ITEM_RECOVERY 0x96u           /* Recovery */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_FORGET
+#define TIDE__ITEM_LAST TIDE__ITEM_RECOVERY
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

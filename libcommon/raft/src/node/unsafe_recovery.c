@@ -26,38 +26,67 @@ enum tide_err tide__replica_log_end(const struct tide_raft_group *group,
     return TIDE_OK;
 }
 
-/* Creates the operations that store the new term and the configuration. */
+/* Adds an entry unless it is empty, and frees bytes. */
+static enum tide_err add_entry(struct tide__op *append, struct tide__entry entry,
+                               struct tide_buf *bytes)
+{
+    enum tide_err err = tide_buf_ok(bytes);
+
+    if (err == TIDE_OK && bytes->len > 0) {
+        entry.payload = tide__payload_of_buf(bytes);
+        if (entry.payload == NULL)
+            err = TIDE_ERR_NO_MEMORY;
+        else
+            append->entries[append->entry_count++] = entry;
+    }
+    tide_buf_deinit(bytes);
+    return err;
+}
+
+static enum tide_err add_recovery_item(const struct tide_raft_app *app, uint64_t term,
+                                       struct tide__op *append)
+{
+    struct tide_buf item = {0}, command = {0};
+
+    if (app->recovery_item != NULL)
+        app->recovery_item(app->context, &item);
+    if (item.len > 0)
+        tide_buf_bytes(&command, tide_buf_view(&item));
+    command.failed |= item.failed;
+    tide_buf_deinit(&item);
+    return add_entry(append, (struct tide__entry){term, TIDE__ENTRY_COMMAND, NULL}, &command);
+}
+
+/* Creates the operations that store the new term, the application's item and the configuration. The
+ * configuration comes last, so that the replica never leads without the item. */
 static enum tide_err make_ops(const struct tide_raft_group *group,
                               const struct tide_raft_log_end *end, struct tide__op **meta,
                               struct tide__op **append)
 {
     const struct tide__members alone = {1, {{group->replica, TIDE__ROLE_VOTER}}};
     const uint64_t wall_ms = (uint64_t)tide_clock_wall_ms();
-    struct tide__payload *payload = NULL;
     struct tide__group_status status;
     struct tide_buf conf = {0};
-    enum tide_err err = tide__conf_encode(&alone, &conf);
+    enum tide_err err;
 
+    *meta = tide__op_new(group->core, TIDE__OP_META, 0);
+    *append = tide__op_new(group->core, TIDE__OP_APPEND, 2);
+    if (*meta == NULL || *append == NULL)
+        return TIDE_ERR_NO_MEMORY;
     tide__group_status(group->core, &status);
-    if (err == TIDE_OK) {
-        payload = tide__payload_of_buf(&conf);
-        *meta = tide__op_new(group->core, TIDE__OP_META, 0);
-        *append = tide__op_new(group->core, TIDE__OP_APPEND, 1);
-        err = payload == NULL || *meta == NULL || *append == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    }
-    tide_buf_deinit(&conf);
-    if (err != TIDE_OK) {
-        tide__payload_unref(payload);
-        return err;
-    }
     (*meta)->term = wall_ms > status.term ? wall_ms : status.term + 1;
     (*meta)->vote = (*meta)->replica = group->replica;
     (*append)->first = end->last_index + 1;
     (*append)->prev_term = end->last_term;
     (*append)->truncates = true;
-    (*append)->entry_count = 1;
-    (*append)->entries[0] = (struct tide__entry){(*meta)->term, TIDE__ENTRY_CHANGE, payload};
-    return TIDE_OK;
+    err = add_recovery_item(&group->app, (*meta)->term, *append);
+    if (err == TIDE_OK)
+        err = tide__conf_encode(&alone, &conf);
+    if (err == TIDE_OK)
+        err = add_entry(*append, (struct tide__entry){(*meta)->term, TIDE__ENTRY_CHANGE, NULL},
+                        &conf);
+    tide_buf_deinit(&conf);
+    return err;
 }
 
 enum tide_err tide__replica_recover(struct tide_raft_group *group,

@@ -65,6 +65,11 @@ static void usage(void *head, struct tide_head_usage *out)
                                     .mapped_bytes = tide_head_mapped_bytes(tenant->head)};
 }
 
+static void set_ref_base(void *head, uint32_t ref_base)
+{
+    ((struct tenant *)head)->ref_base = ref_base;
+}
+
 static bool is_empty(void *head, bool keeps_metadata)
 {
     struct tenant *tenant = head;
@@ -162,6 +167,7 @@ const struct tide_signal tide_metrics_signal = {
     .head_new = tide__tenant_new,
     .head_free = tide__tenant_free,
     .usage = usage,
+    .set_ref_base = set_ref_base,
     .is_empty = is_empty,
     .count_before = count_before,
     .count_series = count_series,

@@ -87,6 +87,9 @@ struct tide_raft_app {
     /* Called when the group quiesces, and when it wakes. In between nothing is
      * applied, and its term, its leader and its members stay the same. May be NULL. */
     void (*quiescent)(void *context, bool quiescent);
+    /* Called by tide_raft_recover(). It may write an item, which is applied after the entries that
+     * have survived, and before any new proposal. May be NULL. */
+    void (*recovery_item)(void *context, struct tide_buf *item);
 };
 
 /* The index of the checkpoint with which a new group may begin. If it were 1, libraft would never

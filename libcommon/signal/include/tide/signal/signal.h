@@ -179,6 +179,8 @@ struct tide_signal {
     enum tide_err (*head_new)(const struct tide_head_owner *owner, void **head);
     void (*head_free)(void *head);
     void (*usage)(void *head, struct tide_head_usage *out);
+    /* Replaces the ref_base of the head's owner. Optional if heads give out no references. */
+    void (*set_ref_base)(void *head, uint32_t ref_base);
     /* Returns whether nothing is left, so that the head may be removed. Metadata counts only if
      * keeps_metadata is set. On the applier. */
     bool (*is_empty)(void *head, bool keeps_metadata);
