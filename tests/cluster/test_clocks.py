@@ -5,7 +5,7 @@ import unittest
 from clocks import DAY, YEAR
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, answered
 
 SERIES = 40
 
@@ -38,6 +38,14 @@ class Clocks(unittest.TestCase):
     def count(self):
         result = self.cluster.nodes["q1"].query("count(r)", time.time())
         return int(result[0]["value"][1]) if result else 0
+
+    def test_current_samples_are_not_rejected_after_a_suspension(self):
+        """The monotonic clock of a suspended machine stands still, so its wall clock seems to jump."""
+        for days in (0, 1, 2):
+            for node in self.cluster.nodes.values():
+                node.clock.move(days * DAY)
+            reply = answered(lambda: self.cluster.nodes["d1"].write(series(now_ms() + days * DAY * 1000)))
+            self.assertEqual(reply.status, 204, reply)
 
     def test_one_wrong_clock_changes_nothing_and_most_do(self):
         start = now_ms()

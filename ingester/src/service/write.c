@@ -2,6 +2,7 @@
 #include "service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/tenant/tenant.h"
@@ -11,6 +12,8 @@ TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
 
 /* Log at most one rejected push in this time, so that a broken sender does not fill the log. */
 #define LOG_INTERVAL_MS 60000
+/* The reading of another clock usually arrives within this time. */
+#define CLOCK_DELAY_MS 1000
 
 enum tide_err tide__write_check(const struct tide_ingester *ingester, struct write *write,
                                 struct tide_diag *diag)
@@ -102,14 +105,41 @@ static enum tide_err check_deferred(struct tide_shard *shard, struct write *writ
     return err == TIDE_OK && write->summary.min_ms < cut_ms ? TIDE_ERR_OVERLOADED : err;
 }
 
-/* In a cluster, replaces the sender's clock in a push by the time of a quorum of the replicas. */
-static void set_clock(const struct tide_shard *shard, struct write *write)
+/* Returns whether a push may have items that are too new by the time of the quorum, but not by the
+ * clocks of both its sender and this node. After a suspension or a step of all clocks, the readings
+ * of the other replicas are out of date for some seconds. */
+static bool is_time_disputed(struct tide_shard *shard, const struct tide_push_summary *push,
+                             int64_t quorum_ms)
+{
+    const int64_t clock_ms = tide_min_i64(push->clock_ms, tide_clock_wall_ms());
+    struct shard_state *state;
+    int64_t skew_ms;
+
+    if (quorum_ms < 0 || clock_ms <= quorum_ms || clock_ms - quorum_ms <= CLOCK_DELAY_MS)
+        return false;
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->lock);
+    skew_ms = state->settings.future_skew_ms_max;
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return skew_ms > 0 && clock_ms - quorum_ms > skew_ms / 2 &&
+           push->max_ms > quorum_ms + skew_ms && push->min_ms <= clock_ms + skew_ms;
+}
+
+/* In a cluster, replaces the sender's clock in a push by the time of a quorum of the replicas.
+ * Errors: TIDE_ERR_CLOCK, the sender should retry. */
+static enum tide_err set_clock(struct tide_shard *shard, struct write *write)
 {
     const int64_t now_ms = shard->ingester->replicas == NULL ? INT64_MIN : tide__clock_now(shard);
 
-    if (now_ms != INT64_MIN && write->signal->set_clock(&write->bytes, now_ms) != TIDE_OK)
+    if (now_ms == INT64_MIN)
+        return TIDE_OK;
+    if (tide__shard_proposes(shard) && is_time_disputed(shard, &write->summary, now_ms))
+        return TIDE_ERR_CLOCK;
+    if (write->signal->set_clock(&write->bytes, now_ms) != TIDE_OK)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to set the cluster time in a push", "shard=%u",
                  shard->id);
+    return TIDE_OK;
 }
 
 /* Rejects what the signal has no room for, before the push is decoded: a flood must cost little. */
@@ -134,11 +164,10 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
         err = check_initialized(shard);
     if (err == TIDE_OK)
         err = check_deferred(shard, write);
-    if (err == TIDE_OK) {
-        set_clock(shard, write);
-        if (!tide__is_bulk(write->signal))
-            err = tide__admit(shard, write->signal, &write->bytes);
-    }
+    if (err == TIDE_OK)
+        err = set_clock(shard, write);
+    if (err == TIDE_OK && !tide__is_bulk(write->signal))
+        err = tide__admit(shard, write->signal, &write->bytes);
     bytes = write->bytes; /* The callback may free the write. */
     if (err == TIDE_OK) {
         tide__shard_propose_more(shard, &bytes, write->done, write->done_context);

@@ -104,8 +104,6 @@ void cluster_create(int ingesters, bool has_zones)
     /* These metrics would be most of the load, and come from the real machine. */
     cluster_configure("self_scrape.interval=0s");
     cluster_configure("http.admin=on");
-    /* A reading of a peer's clock that is on its way during a suspension arrives that much late. */
-    cluster_configure("limits.max_future_skew=1h");
     sim_spawn(supervise, NULL);
     cluster_start(GATEWAY);
     while (ingester_count < ingesters) {
