@@ -55,15 +55,22 @@ class Begin(unittest.TestCase):
 
 class EmptySeed(unittest.TestCase):
     def test_the_only_seed_joins_its_cluster_again(self):
-        with Cluster(ingesters=1, distributors=0, queriers=0, shards=1) as cluster:
-            (seed,) = cluster.ingesters
-            for name in ("i2", "i3"):
-                cluster.add(name, "ingester").launch()
-            before = cluster.wait_ready().wait_settled()["clusterId"]
+        cluster = Cluster(ingesters=1, distributors=0, queriers=0, shards=1)
+        (seed,) = cluster.ingesters
+        others = [cluster.add(name, "ingester") for name in ("i2", "i3")]
+        with cluster:
+            before = cluster.wait_settled()["clusterId"]
             seed.stop()
             shutil.rmtree(seed.data_dir)
             wait_until(lambda: cluster.cli("decommission", "1", "--force", check=False)[0] == 0)
-            seed.launch().wait_for("/-/ready")
+            for node in others:
+                node.suspend()
+            seed.launch()
+            # This is logged every five seconds, which is longer than it would listen for the others.
+            wait_until(lambda: seed.log().split("part of the cluster")[-1].count("does not create a cluster") >= 2)
+            for node in others:
+                node.resume()
+            seed.wait_for("/-/ready")
             self.assertEqual((identity(seed)["cluster"], identity(seed)["node"]), (before, "4"))
 
     def test_both_sides_notice_a_second_cluster(self):

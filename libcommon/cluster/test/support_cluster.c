@@ -227,7 +227,7 @@ void rig_up(struct rig *rig, uint32_t index)
                                            .seeds = rig->seeds,
                                            .seed_count = rig->seed_count,
                                            .shard_count = rig->shard_count,
-                                           .replication = 3,
+                                           .replication = rig->seed_count == 1 ? 1 : 3,
                                            .placement = {.moves_max = 8, .node_moves_max = 4},
                                            .dead_after_ms = rig->dead_after_ms,
                                            .report = node_report,

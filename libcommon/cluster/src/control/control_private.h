@@ -190,6 +190,7 @@ struct tide_control {
     char caller[TIDE_CLUSTER_ADDRESS_BYTES];
     int64_t called_ms;
     bool caller_is_foreign;
+    bool has_joiner; /* An ingester without a cluster has asked this one for its state. */
     struct tide__job *first_job, *last_job;
     uint32_t job_count;
     struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];

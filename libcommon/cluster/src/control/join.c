@@ -15,7 +15,8 @@
  * cluster.
  *
  * Empty seeds do not prove that there is no cluster: they may have lost their disks. The other
- * ingesters keep contacting them, and a seed that hears of one joins through it.
+ * ingesters keep contacting them, and a seed that hears of one joins through it. A single seed
+ * may also be cut off from them, so it waits for a second empty ingester.
  *
  * If there is a cluster, the node draws a token, saves it, and requests to join. The cluster
  * returns the same id for the same token. */
@@ -189,6 +190,7 @@ static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_
     hello.zone = control->zone;
     hello.cluster_id = tide_proto_bytes((struct tide_slice){id, sizeof(id)});
     pthread_mutex_lock(&control->lock);
+    control->has_joiner = true;
     hello.state = control->state;
     if (control->state == CLUSTER__HELLO__STATE__MEMBER) {
         memcpy(id, control->identity.cluster_id, sizeof(id));
@@ -516,6 +518,18 @@ static enum tide_err join_caller(struct joiner *joiner, struct tide_diag *diag)
     return err;
 }
 
+/* Returns whether the loss of a single disk would explain all that this seed sees, in a cluster
+ * that outlives such a loss. */
+static bool is_alone(struct tide_control *control)
+{
+    bool has_joiner;
+
+    pthread_mutex_lock(&control->lock);
+    has_joiner = control->has_joiner;
+    pthread_mutex_unlock(&control->lock);
+    return control->seed_count == 1 && control->replication > 1 && !has_joiner;
+}
+
 /* Contacts all seeds once and acts on their responses. Returns TIDE_OK if this node now has an
  * identity, and TIDE_ERR_UNAVAILABLE if it should retry. */
 static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
@@ -572,6 +586,11 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
         log_waiting(joiner, missing.text[0] != 0
                                 ? missing.text
                                 : "the first seed has not bootstrapped the cluster yet");
+        return TIDE_ERR_UNAVAILABLE;
+    }
+    if (is_alone(control)) {
+        log_waiting(joiner, "the only seed does not create a cluster alone: start a second "
+                            "ingester, or set cluster.replication_factor to 1");
         return TIDE_ERR_UNAVAILABLE;
     }
     /* With fewer seeds than replicas, the data of a cluster outlives all its seeds. */
