@@ -166,10 +166,10 @@ static enum tide_err targets_find(struct put *put, struct tide_diag *diag)
         const struct tide_cluster_node *node =
             tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica->id));
 
-        /* A decommissioned node has no original. Without this, a split would not end after a
-         * recovery. */
+        /* A decommissioned node stays in the map until it is replaced. If it counted, the survivor
+         * of a recovery could neither flush nor split. */
         if (replica->state == TIDE_REPLICA_LEAVING ||
-            (put->from != NULL && node != NULL && node->state == TIDE_NODE_REMOVED))
+            (node != NULL && node->state == TIDE_NODE_REMOVED))
             continue;
         put->targets[put->count++] =
             (struct target){.node = TIDE_RAFT_NODE_OF(replica->id),

@@ -267,6 +267,18 @@ static void test_peerstore__are_on_all_replicas(void **state)
     assert_int_equal(listed(), 1);
 }
 
+static void test_peerstore__decommissioned_nodes_do_not_count(void **state)
+{
+    (void)state;
+    node_stop(2);
+    node_stop(3);
+    map_nodes[2].state = TIDE_NODE_REMOVED;
+    assert_int_equal(put_in(store, "tenant/0/b.block", NULL), TIDE_ERR_UNAVAILABLE);
+    map_nodes[1].state = TIDE_NODE_REMOVED;
+    assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
+    assert_true(is_on(1, BLOCK));
+}
+
 static void test_peerstore__most_replicas_are_enough(void **state)
 {
     struct tide_diag diag = {{0}};
@@ -649,6 +661,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_peerstore__are_on_all_replicas, start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__most_replicas_are_enough, start, stop),
+        cmocka_unit_test_setup_teardown(test_peerstore__decommissioned_nodes_do_not_count, start,
+                                        stop),
         cmocka_unit_test_setup_teardown(test_peerstore__a_copy_needs_most_replicas_of_the_original,
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__a_former_replica_still_has_them, start,
