@@ -49,6 +49,7 @@ struct evaluation {
     uint64_t waiting_metrics[WAITING_RULES_MAX];
     size_t waiting_count;
     size_t waiting_series;
+    bool has_deferred; /* Results could not be stored, and are left to the backfill. */
     struct tide__template_queries queries; /* To queries of the rule's templates. */
     size_t label_bytes;      /* The rule has added this much to the labels of all its alerts, */
     size_t annotation_bytes; /* and this much to their annotations. */
@@ -501,27 +502,49 @@ bool tide__rule_error_is_transient(enum tide_err err)
            err == TIDE_ERR_SERIES_SCARCE || err == TIDE_ERR_NO_MEMORY;
 }
 
+static bool has_alerting_rules(const struct tide__group *group)
+{
+    for (size_t i = 0; i < group->rule_count; i++)
+        if (group->rules[i].alerts)
+            return true;
+    return false;
+}
+
+/* Adds the time of the evaluation to the backfill of its group. */
+static void defer_results(struct evaluation *e)
+{
+    struct tide__backfill *backfill = &e->group_state->backfill;
+
+    if (!tide__backfill_is_pending(backfill) || backfill->times.from_ms > e->data_ms)
+        backfill->times.from_ms = e->data_ms;
+    backfill->times.to_ms = e->data_ms + 1;
+    e->has_deferred = true;
+}
+
 /* Stores the results that wait for it. Errors: those of pushes, with diag. */
 static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
 {
     struct tide__outputs *list[WAITING_RULES_MAX] = {NULL};
-    bool may_drop = e->env->drops_alert_series;
+    bool records = false;
     uint64_t refused = 0;
-    enum tide_err err;
+    enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
     for (size_t i = 0; i < e->waiting_count; i++) {
         list[i] = &e->waiting[i]->outputs;
-        may_drop = may_drop && e->group->rules[e->waiting[i] - e->group_state->rules].alerts;
+        records = records || !e->group->rules[e->waiting[i] - e->group_state->rules].alerts;
     }
-    err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant, e->data_ms,
-                              true, &refused, diag);
+    if (!e->has_deferred) /* Later results may have been computed without their input. */
+        err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant,
+                                  e->data_ms, true, &refused, diag);
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
         e->waiting[i]->stored_ns = e->eval_time_ns;
     /* Otherwise the group would stay at this evaluation time, and never find new alerts. */
-    if (err != TIDE_OK && may_drop) {
+    if (err != TIDE_OK && records && e->env->defers_results && has_alerting_rules(e->group))
+        defer_results(e);
+    if (err != TIDE_OK && (e->has_deferred || (!records && e->env->drops_alert_series))) {
         for (size_t i = 0; i < e->waiting_count; i++)
             tide__outputs_abort(list[i]);
-        refused += e->waiting_series;
+        refused += records ? 0 : e->waiting_series;
         err = TIDE_OK;
     }
     e->waiting_count = e->waiting_series = 0;
@@ -655,6 +678,7 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     tide_arena_free(e.arena);
     if (err != TIDE_OK)
         return err;
+    state->has_deferred = e.has_deferred;
     state->eval_time_ns = eval_time_ns;
     state->evaluated_ns = tide_clock_wall_ms() * 1000000;
     state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns);

@@ -41,6 +41,8 @@ struct tide__eval_context {
     bool waits_for_memory;
     /* The evaluation succeeds even if the series ALERTS cannot be stored, as in Prometheus. */
     bool drops_alert_series;
+    /* The same for the results of recording rules in a group with alerts. They are backfilled. */
+    bool defers_results;
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
     _Atomic uint32_t *queries_begun;       /* Counts them. May be NULL. */
     bool is_incomplete;       /* Samples usually arrive later than this evaluation has waited. */
@@ -85,7 +87,8 @@ struct tide__group_state {
     /* Times in which senders may not have reached the store, the newest first. */
     struct tide__time_range outages[TIDE__OUTAGES_MAX];
     size_t outage_count;
-    struct tide__backfill backfill; /* Of a new objective. */
+    struct tide__backfill backfill; /* Of a new objective, or of deferred results. */
+    bool has_deferred;              /* The last evaluation has left results to the backfill. */
 };
 
 /* Makes the state of a group that was never evaluated. Errors: TIDE_ERR_NO_MEMORY. */

@@ -20,6 +20,8 @@
 #define INPUT_POLL_NS (100 * NS_MS)
 /* Delay before a backfill that has failed, or lacks its input, is retried. */
 #define BACKFILL_RETRY_NS (2000 * NS_MS)
+/* How long deferred results wait for the backfills of other groups. */
+#define BACKFILL_WAIT_MS_MAX 600000
 /* A group skips evaluations after this many slow evaluations in a row. A few may have waited for a
  * new leader of a shard. */
 #define SLOW_MAX 10u
@@ -30,6 +32,9 @@
 /* If an evaluation has been failing for this long, Alertmanagers are notified of the alerts that it
  * has. */
 #define FAILING_NS_MAX (1500 * NS_MS)
+/* After this time, a group with alerts goes on without storing its results. An election is shorter.
+ */
+#define DEFER_NS (3000 * NS_MS)
 /* If other rules use the memory for queries, a group is retried this many times, which takes
  * about ten seconds. */
 #define MEMORY_FAILURES_MAX 20u
@@ -350,6 +355,8 @@ struct tide__eval_context tide__run_eval_context(struct tide_ruler *ruler, struc
     env.is_incomplete = run->is_incomplete;
     env.ruler = ruler;
     env.drops_alert_series = run->failures > 0;
+    env.defers_results = run->state.has_deferred ||
+                         (run->failures > 0 && tide_clock_mono_ns() - run->tried_ns >= DEFER_NS);
     env.waits_for_memory = run->failures < MEMORY_FAILURES_MAX;
     return env;
 }
@@ -446,7 +453,7 @@ static bool take_stats(void *context, const union tide_source_response *response
     return true;
 }
 
-/* Backfills a batch for a new objective, but not before the first sample of its tenant. Rules such
+/* Backfills a batch, for an objective not before the first sample of its tenant. Rules such
  * as `vector(1)` would have results there. */
 static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
 {
@@ -461,7 +468,7 @@ static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
     enum tide_err err = env.source->request(env.source->context, &request, &limits,
                                             (struct tide_response_sink){&stats, take_stats}, &diag);
 
-    if (err == TIDE_OK && job->times.from_ms < stats.min_ms)
+    if (err == TIDE_OK && run->state.group->is_slo && job->times.from_ms < stats.min_ms)
         job->times.from_ms = stats.min_ms;
     if (err == TIDE_OK && tide__backfill_is_pending(job))
         err = tide__backfill_batch(job, &run->state, &env, &diag);
@@ -470,18 +477,28 @@ static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
     return err;
 }
 
+/* Returns whether a backfill need not wait for that of another group. Groups with deferred results
+ * may read each other, so their wait is limited. */
+static bool has_backfill_input(struct tide_ruler *ruler, const struct tide__group_state *state,
+                               int64_t now_ns)
+{
+    return (!state->group->is_slo && tide__data_ms(state->group, now_ns) >
+                                         state->backfill.times.to_ms + BACKFILL_WAIT_MS_MAX) ||
+           tide__input_progress(ruler, state->group).is_backfilled;
+}
+
 /* Backfills until the next evaluation time, once other evaluations have gone first. */
 static void use_pause(struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
 {
     const bool was_known = run->next_ns > now_ns;
 
     /* An evaluation must come first, since the group may be in quarantine. */
-    if (!tide__backfill_is_pending(&run->state.backfill) ||
+    if (!tide__backfill_is_pending(&run->state.backfill) || run->state.has_deferred ||
         run->state.evaluated_ns / NS_MS < run->state.loaded_ms)
         return;
     run->next_ns = run->due_ns;
-    if (!was_known || (tide__input_progress(ruler, run->state.group).is_backfilled &&
-                       backfill(ruler, run) == TIDE_OK))
+    if (!was_known ||
+        (has_backfill_input(ruler, &run->state, now_ns) && backfill(ruler, run) == TIDE_OK))
         run->due_ns = now_ns;
     else if (run->due_ns > now_ns + BACKFILL_RETRY_NS)
         run->due_ns = now_ns + BACKFILL_RETRY_NS;

@@ -9,10 +9,11 @@ import time
 import unittest
 
 import logs
+from alertmanager import Alertmanager
 from cluster import Cluster, mounts_allowed
 from steps import Load, Watcher
 from tidemark import Tidemark, v1_series
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S, eventually, wait_until
 
 
 def body(step):
@@ -66,6 +67,28 @@ class DiskFull(unittest.TestCase):
             os.unlink(self.filler)
             self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
             self.assertEqual(tide.block_stats()["logLines"], 320)
+
+    def test_alerts_go_on_and_recorded_results_are_backfilled(self):
+        with open(self.dir + "/rules.yaml", "w") as file:
+            file.write(
+                "groups: [{name: g, interval: 1s, rules: [{record: a, expr: time()}, {record: b, expr: a},"
+                " {alert: A, expr: vector(time()), labels: {at: '{{ $value }}'}}]}]"
+            )
+        manager = Alertmanager()
+        self.addCleanup(manager.close)
+        config = "storage: {min_free_disk_space: 200MiB}\nruler: {rule_files: [%s], alertmanagers: ['%s']}\n"
+        with Tidemark(data_dir=self.dir + "/data", config=config % (file.name, manager.url)) as tide:
+            wait_until(lambda: tide.query("b", time.time()))
+            fill(self.dir, 190 << 20)
+            wait_until(lambda: tide.write(body(1)).status == 503)
+            end = int(time.time()) + 4
+            wait_until(lambda: any(float(alert["labels"]["at"]) > end for alert in manager.told("A")))
+            os.unlink(self.filler)
+
+            def errors():
+                return [round(float(value) - at) for s in tide.query("b[4s]", end) for at, value in s["values"]]
+
+            eventually(lambda: self.assertEqual(errors(), [0] * 4))
 
     def run_against(self, leave_bytes, watermark):
         os.mkdir(self.dir + "/data")
