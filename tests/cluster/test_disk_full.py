@@ -2,6 +2,7 @@
 others take over.
 
 The tests mount a small tmpfs and are skipped if this is not allowed."""
+import glob
 import os
 import subprocess
 import tempfile
@@ -10,6 +11,7 @@ import unittest
 
 import logs
 from alertmanager import Alertmanager
+from clocks import DAY, MINUTE, PASSED_TIME, Clock
 from cluster import Cluster, mounts_allowed
 from steps import Load, Watcher
 from tidemark import Tidemark, v1_series
@@ -89,6 +91,25 @@ class DiskFull(unittest.TestCase):
                 return [round(float(value) - at) for s in tide.query("b[4s]", end) for at, value in s["values"]]
 
             eventually(lambda: self.assertEqual(errors(), [0] * 4))
+
+    def test_retention_frees_a_full_disk(self):
+        clock = Clock(PASSED_TIME)
+        self.addCleanup(clock.close)
+        config = "storage: {min_free_disk_space: 200MiB}\nlogs: {retention: %s}\n"
+        with Tidemark(data_dir=self.dir + "/data", config=config % "30d", env=clock.env) as tide:
+            lines = [(time.time_ns() - 5 * DAY * 10**9, os.urandom(50000).hex()) for _ in range(20)]
+            self.assertEqual(logs.push(tide, [({"app": "a"}, lines)]).status, 204)
+            self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            (block,) = glob.glob(tide.data_dir + "/blocks/*/*/*.1.block")
+        fill(self.dir, 190 << 20)
+        tide = Tidemark(data_dir=self.dir + "/data", config=config % "1d", env=clock.env)
+        try:
+            tide.launch().wait_for_log("free disk space is below the limit")
+            tide.wait_for("/metrics")
+            clock.pass_grace_period(tide)
+            wait_until(lambda: not os.path.exists(block) or clock.move(clock.seconds + MINUTE))
+        finally:
+            tide.close()
 
     def run_against(self, leave_bytes, watermark):
         os.mkdir(self.dir + "/data")

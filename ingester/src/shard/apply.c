@@ -160,6 +160,21 @@ static void shard_recovery_item(void *context, struct tide_buf *item)
         tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
 }
 
+/* Implements tide_raft_app.uses_reserve. Retention and compaction relieve a full disk. */
+static bool shard_uses_reserve(struct tide_slice item)
+{
+    switch (item.len == 0 ? 0 : item.ptr[0]) {
+    case TIDE__ITEM_CLOCK:
+    case TIDE__ITEM_SETTINGS:
+    case TIDE__ITEM_SETTINGS_TOTAL:
+    case TIDE__ITEM_EXPIRE:
+    case TIDE__ITEM_REPLACE:
+        return true;
+    default:
+        return false;
+    }
+}
+
 struct tide_raft_app tide__shard_app(struct tide_shard *shard)
 {
     return (struct tide_raft_app){.context = shard,
@@ -169,6 +184,7 @@ struct tide_raft_app tide__shard_app(struct tide_shard *shard)
                                   .skipped = tide__entry_skipped,
                                   .restore = tide__checkpoint_restore,
                                   .failed = shard_failed,
+                                  .uses_reserve = shard_uses_reserve,
                                   .recovery_item = shard_recovery_item,
                                   .quiescent = tide__shard_quiescent};
 }

@@ -221,12 +221,17 @@ static bool is_dropped(const struct tide_cluster_map *map, uint64_t replica)
     return find_replica(&map->control, replica) == NULL && (uint32_t)replica < map->next_replica;
 }
 
+/* If all disks are full, new nodes must still be able to join and to get replicas. */
+static bool uses_reserve(struct tide_slice item)
+{
+    (void)item;
+    return true;
+}
+
 static void open_replica(struct tide__group0 *group, const struct tide_cluster_map *map,
                          uint64_t replica, bool recreate, bool initial)
 {
-    /* If all disks are full, new nodes must still be able to join and to get replicas. */
-    struct tide_raft_group_options options = {
-        .id = GROUP_ID, .replica = replica, .uses_reserve = true};
+    struct tide_raft_group_options options = {.id = GROUP_ID, .replica = replica};
     struct tide_diag diag = {""};
     enum tide_err err;
 
@@ -238,6 +243,7 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
                                          .apply = apply,
                                          .restore = restore,
                                          .failed = failed,
+                                         .uses_reserve = uses_reserve,
                                          .fetch = fetch,
                                          .leadership = leadership,
                                          .quiescent = quiescent};

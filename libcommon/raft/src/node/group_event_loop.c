@@ -27,6 +27,8 @@
 /* Limit for received entries that are not durable yet. Further ones are dropped; the leader repeats
  * them. Reached when the disk stalls. */
 #define UNSYNCED_BYTES_MAX ((uint64_t)128 << 20)
+/* With less free space nothing is proposed, because a failed write would stop reads, too. */
+#define RESERVE_BYTES_MIN ((uint64_t)256 << 10)
 /* After a longer time without a turn, this process was paused, or very busy. Messages that it then
  * finds may be old, and more of them come for a while. */
 #define PAUSE_MS_MAX 500
@@ -274,6 +276,8 @@ static void check_disk(struct tide__loop *loop)
     if (tide__wal_free_bytes(node->wal, &free_bytes) != TIDE_OK)
         return;
     full = free_bytes < node->options.disk_free_bytes_min;
+    atomic_store_explicit(&node->reserve_exhausted, free_bytes < RESERVE_BYTES_MIN,
+                          memory_order_relaxed);
     was_full = atomic_exchange_explicit(&node->disk_full, full, memory_order_relaxed);
     if (full != was_full)
         tide_log(TIDE_LOG_WARN, "raft",

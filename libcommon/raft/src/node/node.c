@@ -61,6 +61,7 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
         node->options.election_timeout_ms = ELECTION_TIMEOUT_MS_DEFAULT;
     atomic_init(&node->closing, false);
     atomic_init(&node->disk_full, false);
+    atomic_init(&node->reserve_exhausted, false);
     atomic_init(&node->write_err, TIDE_OK);
     tide_metrics_register("tide_raft_");
     wal_options.hooks.context = node;
@@ -148,7 +149,6 @@ static struct tide_raft_group *group_new(struct tide_raft_node *node,
     group->id = options->id;
     group->loop = &node->loops[options->id % node->loop_count];
     group->app = options->app;
-    group->uses_reserve = options->uses_reserve;
     group->replica = options->replica != 0 ? options->replica : TIDE__REPLICA_ALONE;
     for (uint32_t i = 0; i < options->voter_count; i++)
         group->voters.list[group->voters.count++] =
@@ -370,13 +370,16 @@ enum tide_err tide__node_write_err(const struct tide_raft_node *node)
 }
 
 /* Returns why a proposal cannot be accepted now, or TIDE_OK. */
-static enum tide_err refusal(const struct tide_raft_group *group, size_t len)
+static enum tide_err refusal(const struct tide_raft_group *group, struct tide_slice item)
 {
     const struct tide_raft_node *node = group->node;
+    const size_t len = item.len;
 
     if (atomic_load_explicit(&node->closing, memory_order_relaxed))
         return TIDE_ERR_UNAVAILABLE;
-    if (atomic_load_explicit(&node->disk_full, memory_order_relaxed) && !group->uses_reserve)
+    if (atomic_load_explicit(&node->disk_full, memory_order_relaxed) &&
+        (atomic_load_explicit(&node->reserve_exhausted, memory_order_relaxed) ||
+         group->app.uses_reserve == NULL || !group->app.uses_reserve(item)))
         return TIDE_ERR_DISK_FULL;
     if (tide__node_write_err(node) != TIDE_OK)
         return tide__node_write_err(node);
@@ -390,7 +393,7 @@ static enum tide_err refusal(const struct tide_raft_group *group, size_t len)
 static void propose(struct tide_raft_group *group, struct tide_buf *item, void *token, bool wakes)
 {
     struct tide__item taken = {*item, token};
-    enum tide_err err = refusal(group, item->len);
+    enum tide_err err = refusal(group, tide_buf_view(item));
     bool first = false;
 
     TIDE_ASSERT(token != NULL);

@@ -83,7 +83,6 @@ struct tide_raft_group {
     struct tide_raft_node *node;
     struct tide__loop *loop;
     struct tide_raft_app app;
-    bool uses_reserve;
     uint32_t id;
     uint64_t replica;
     /* The first voters. If count is 0, the group waits for a leader. */
@@ -267,6 +266,7 @@ struct tide_raft_node {
     /* Relaxed, because the loop thread checks again what depends on them. */
     atomic_bool closing;
     atomic_bool disk_full;
+    atomic_bool reserve_exhausted;
     atomic_int write_err; /* Why the log cannot be written, or TIDE_OK. */
 };
 

@@ -87,6 +87,9 @@ struct tide_raft_app {
     /* Called when the group quiesces, and when it wakes. In between nothing is
      * applied, and its term, its leader and its members stay the same. May be NULL. */
     void (*quiescent)(void *context, bool quiescent);
+    /* Returns whether an item may be proposed with less than disk_free_bytes_min, because it helps
+     * to free space. NULL: none may. Threads: any. */
+    bool (*uses_reserve)(struct tide_slice item);
     /* Called by tide_raft_recover(). It may write an item, which is applied after the entries that
      * have survived, and before any new proposal. May be NULL. */
     void (*recovery_item)(void *context, struct tide_buf *item);
@@ -110,7 +113,6 @@ struct tide_raft_group_options {
      * and fetches it. */
     struct tide_slice manifest;
     struct tide_raft_app app;
-    bool uses_reserve; /* It takes proposals even with less than disk_free_bytes_min. */
 };
 
 /* Opens the log and starts the threads. Errors, with the reason in diag: TIDE_ERR_CORRUPT,
