@@ -542,7 +542,7 @@ static bool all_are_told_as_lost(struct cluster *c, void *context)
 
 /* A voter that comes back without what it had voted for and acknowledged takes no part. The cluster
  * hears of it, and replaces it. */
-static void test_cluster__a_voter_that_lost_its_log_does_not_begin_anew(void **state)
+static void test_cluster__a_voter_that_lost_its_log_does_not_start_empty(void **state)
 {
     struct cluster *c = *state;
     struct seat from = {.node = 1}, to = {.node = 4};
@@ -679,7 +679,7 @@ int main(void)
                                        TEST(one_that_is_far_behind_fetches_a_checkpoint),
                                        TEST(replicas_move_as_the_map_says),
                                        TEST(one_that_missed_its_removal_is_cleared),
-                                       TEST(a_voter_that_lost_its_log_does_not_begin_anew),
+                                       TEST(a_voter_that_lost_its_log_does_not_start_empty),
                                        TEST(an_older_map_destroys_nothing),
                                        TEST(a_slow_disk_destroys_nothing),
                                        TEST(a_replica_that_a_restored_map_does_not_know_is_kept),

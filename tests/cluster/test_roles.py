@@ -119,7 +119,7 @@ class Roles(unittest.TestCase):
             )
             self.assertEqual((code, self.cluster.leaders()[shard]), (0, other), text)
 
-        eventually(transfer)  # After a stall of a node, the cluster chooses leaders anew.
+        eventually(transfer)  # After a stall of a node, the cluster chooses new leaders.
         for words in (
             ("transfer-leader", "9999", "1"),
             ("transfer-leader", "0", "77"),

@@ -1,5 +1,5 @@
 """Three nodes share groups of rules, from a file and from a client. When one is killed, the others go on with its
-groups: no moment is missing, and no alert begins anew."""
+groups: no moment is missing, and no alert restarts."""
 import os
 import tempfile
 import time

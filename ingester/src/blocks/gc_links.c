@@ -3,7 +3,7 @@
  *
  * Nothing is counted. Only a split creates a link, and only from an entry of the parent. So if no
  * shard of the tenant has one, and none of them has been split meanwhile, there will never be one
- * again. In any doubt the block stays. */
+ * again. If a shard cannot be listed, the block stays. */
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"

@@ -37,7 +37,7 @@ static void test_format__a_level_begins_when_all_have_read_it_for_long_enough(vo
     assert_format(&format, 2, 3, 0);
 }
 
-static void test_format__who_goes_back_begins_the_wait_anew(void **state)
+static void test_format__a_downgrade_restarts_the_wait(void **state)
 {
     struct tide_format_state format = {.level = 1, .next = 3, .waited_ms = 20000};
 
@@ -66,7 +66,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_format__a_level_begins_when_all_have_read_it_for_long_enough),
-        cmocka_unit_test(test_format__who_goes_back_begins_the_wait_anew),
+        cmocka_unit_test(test_format__a_downgrade_restarts_the_wait),
         cmocka_unit_test(test_format__without_a_wait_a_level_begins_at_once),
     };
 

@@ -1,4 +1,4 @@
-/* The state of a view, which view.c and view_routes.c share. */
+/* The state of a view, which view.c, view_watches.c and view_routes.c share. */
 #ifndef TIDE_CLUSTER_VIEW_STATE_PRIVATE_H
 #define TIDE_CLUSTER_VIEW_STATE_PRIVATE_H
 
@@ -10,6 +10,8 @@
 
 #include <stdatomic.h>
 
+/* How often the thread looks after the streams. */
+#define TICK_MS 100
 #define PATH_BYTES 4096
 #define LEADERS (TIDE_SHARDS_MAX + 1u)
 
@@ -99,6 +101,23 @@ struct tide_cluster_view {
     struct tide_diag excluded; /* Why this process can no longer take part; "": it can. */
     char dir[PATH_BYTES];      /* "": maps are not kept. */
 };
+
+/* ---- view.c ---- */
+
+/* Takes over a map, and keeps it if it is newer. A map of another cluster is accepted only by a
+ * process that has no cluster yet, or that knows its cluster only from an old file. */
+void tide__view_offer_owned(struct tide_cluster_view *view, struct tide_cluster_map *map);
+
+/* ---- view_watches.c ---- */
+
+/* Adds the watches of the seeds, before the thread starts. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__view_watches_init(struct tide_cluster_view *view);
+/* Ends all streams, after the thread has stopped. */
+void tide__view_watches_deinit(struct tide_cluster_view *view);
+/* Opens the streams that are needed, and ends those that are silent or not needed. */
+void tide__view_keep_watches(struct tide_cluster_view *view);
+/* Returns the time until something can become due, unless the worker is woken. */
+int64_t tide__view_next_tick_ms(struct tide_cluster_view *view);
 
 /* ---- view_routes.c. The caller holds the lock. ---- */
 

@@ -72,7 +72,7 @@ static const struct tide_rpc_link_owner owner = {.method = "/test.Rig/Echoes",
                                                  .message = message,
                                                  .closed = closed};
 
-static void test_link__sends_in_order_and_opens_anew(void **state)
+static void test_link__sends_in_order_and_reopens(void **state)
 {
     struct sender s = {.upto = 20};
     struct rig rig;
@@ -153,7 +153,7 @@ static void test_link__only_the_wanted_node_responds(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_link__sends_in_order_and_opens_anew),
+        cmocka_unit_test(test_link__sends_in_order_and_reopens),
         cmocka_unit_test(test_link__only_the_wanted_node_responds),
     };
 

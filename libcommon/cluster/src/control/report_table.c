@@ -63,7 +63,7 @@ static struct tide__node_report entry_after(const struct tide__node_report *last
         entry.fault_ms = last->fault_ms;
     else if (report->fault[0] != 0)
         entry.fault_ms = last->fault_ms + passed_ms;
-    /* The memory of a replica that has left is freed with a delay, so the time begins anew. */
+    /* The memory of a replica that has left is freed with a delay, so the timer restarts. */
     if (report->memory_bytes >
             report->memory_limit_bytes / 100 * TIDE_PLACEMENT_MEMORY_PERCENT_MAX &&
         report->n_shards == last->kept->report->n_shards)
