@@ -2,22 +2,29 @@
 import contextlib
 import glob
 import os
+import re
 import subprocess
 import tempfile
 import time
 import unittest
+import urllib.parse
 
 import backups
 import logs
+import object_store
 import traces
 from cluster import ONLY_LOAD_OF_TEST, Cluster
-from tidemark import PROGRAM, histogram, v1_series
+from tidemark import PROGRAM, Tidemark, histogram, v1_series
 from traces import MS, Span
 from waiting import answered, eventually, wait_until
 
 NOW_S = int(time.time())
 OLD_MS = (NOW_S - 3600) * 1000
 COUNT = 60
+S3 = """blocks:
+  store: s3://blocks
+  s3: {endpoint: 'http://127.0.0.1:%d', access_key_id: 'test:tester', secret_access_key: testing}
+"""
 
 
 def names(store):
@@ -48,12 +55,14 @@ class SharedBlocks(unittest.TestCase):
     def split(self, shard):
         wait_until(lambda: self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
 
-    def check(self, samples=COUNT):
+    def check(self, samples=COUNT, node=None):
+        node = node or self.querier
+
         def counts(tenant):
             return (
-                len(self.querier.query("m[2h]", NOW_S, tenant)),
-                len(logs.entries(self.querier, '{app="a"}', OLD_MS * MS, NOW_S * 1000 * MS, tenant)),
-                len(traces.search(self.querier, (OLD_MS - 1000) * MS, NOW_S * 1000 * MS, tenant)),
+                len(node.query("m[2h]", NOW_S, tenant)),
+                len(logs.entries(node, '{app="a"}', OLD_MS * MS, NOW_S * 1000 * MS, tenant)),
+                len(traces.search(node, (OLD_MS - 1000) * MS, NOW_S * 1000 * MS, tenant)),
             )
 
         for tenant in self.tenants:
@@ -99,6 +108,40 @@ class SharedBlocks(unittest.TestCase):
         self.assertEqual(names(second) & before, self.backup() & before)
         self.assertLess(names(second) & before, before)
         self.check()
+
+    def test_deletion_and_restore_with_s3(self):
+        server = self.enterContext(contextlib.closing(object_store.Server()))
+        proxy = self.enterContext(contextlib.closing(object_store.Proxy(server.port)))
+        self.start(S3 % proxy.port, "abc")  # One is cut, and one moves whole.
+
+        def objects(method):
+            paths = {request.path.removeprefix("/blocks/") for request in proxy.seen(method)}
+            return {path for path in paths if path.endswith(".block")}
+
+        def age(status, headers, body):
+            for name in before:
+                body = re.sub(b"(%s</Key>.*?<LastModified>)20" % name.encode(), rb"\g<1>19", body)
+            return status, headers, body
+
+        before = objects("PUT")
+        proxy.always["GET"] = object_store.change_answer(age)  # Only links protect them from the sweep.
+        for shard in (0, 1):
+            self.split(shard)
+        for tenant in self.tenants:
+            path = "/api/v1/admin/tsdb/delete_series?match[]=" + urllib.parse.quote('m{n=~"1."}')
+            reply = answered(lambda: self.querier.request("POST", path, headers={"X-Scope-OrgID": tenant}))
+            self.assertEqual(reply.status, 204, reply)
+        with tempfile.TemporaryDirectory() as place, Tidemark() as restored:
+            backups.run("backup", self.querier, place)
+            backups.run("restore", restored, place)
+            self.check(COUNT - 10, restored)
+
+        self.compact()
+        listed = self.backup()
+        self.assertEqual({name.count(".") for name in listed & before}, {2})  # Only logs and traces.
+        wait_until(lambda: before - listed <= objects("DELETE") or not self.backup())
+        self.assertEqual(objects("DELETE") & listed, set())
+        self.check(COUNT - 10)
 
     def test_a_new_replica_gets_only_its_keys(self):
         self.start()
