@@ -45,10 +45,9 @@ struct tide_compactor_options {
     /* Returns whether to downsample completed block ranges. The result may change. NULL means no.
      * Threads: called from any thread. */
     bool (*downsamples)(void *context);
-    /* Returns the most bytes that a tenant's blocks of a signal may have in a shard before the
-     * oldest are dropped. 0 means no limit. Merges create blocks of at most an eighth of it, so
-     * that little is dropped at once. NULL means that no tenant has a limit. Threads: called from
-     * any thread. */
+    /* Returns a shard's part of the size limit for a tenant's blocks of a signal. 0 means no limit.
+     * Merges create blocks of at most an eighth of it, so that little is dropped at once. NULL
+     * means that no tenant has a limit. Threads: called from any thread. */
     uint64_t (*tenant_bytes_max)(void *context, uint32_t shard, struct tide_slice tenant,
                                  enum tide_signal_id signal);
     /* Returns the time before which a tenant's exemplars have expired. NULL means that none do.
