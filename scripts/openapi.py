@@ -770,7 +770,12 @@ def describe(operation, tag, method, permission, parameters):
         "responses": {
             str(operation.status): usual,
             **(
-                {"200": {"description": "The counts of a dry run.", "content": data(mapping(INTEGER))}}
+                {
+                    "200": {
+                        "description": "The counts of a dry run, or with warnings.",
+                        "content": data(mapping(INTEGER)),
+                    }
+                }
                 if "dry_run" in operation.parameters
                 else {}
             ),

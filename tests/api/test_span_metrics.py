@@ -120,6 +120,18 @@ class SpanMetrics(unittest.TestCase):
         self.expect({"service": 6, "last": 1}, CALLS, "service", "users")
         self.assertEqual(texts(), {"operation", "7", 'GET "a-b"', "shared"})
 
+    def test_a_deletion_of_spans_keeps_the_counts_of_expired_ones(self):
+        last_month = int(time.time()) - 30 * 86400
+        self.tide.write(v1_series({"__name__": CALLS, "span_name": "monthly"}, [(last_month * 1000, 5.0)]))
+        traces.store(self.tide, [span(name="monthly"), span(name="once")])
+        self.expect({"monthly": 1, "once": 1}, CALLS, "span_name")
+        self.admin("compact?wait=true")
+        reply = self.tide.request("POST", "/api/v1/admin/traces/delete?start=0&query={}")
+        self.assertEqual(self.values(CALLS, "span_name", at=last_month), {"monthly": 5})
+        self.assertEqual(self.values(CALLS, "span_name"), {"monthly": 1})
+        self.assertEqual(reply.json()["data"], {"spans": 2})
+        self.assertEqual([text.split()[3] for text in reply.json()["warnings"]], ['span_name="monthly"'])
+
 
 if __name__ == "__main__":
     unittest.main()

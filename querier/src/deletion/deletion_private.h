@@ -16,7 +16,8 @@ struct deletion {
     struct tide_tombstone scope; /* The signal, the tenant and the time range. */
     int64_t start_ns, end_ns;    /* That range for the engines of logs and traces. */
     int64_t retry_until_ms;      /* Monotonic. */
-    uint64_t items, series;      /* The result of a dry run. */
+    uint64_t items, series;      /* What a dry run or a search has found. */
+    struct list warnings;        /* struct tide_slice. With any, the response has a body. */
 };
 
 /* Handles a request. `serve` deletes, or sets the result of a dry run. */
@@ -32,7 +33,7 @@ TIDE_CHECK_RESULT enum tide_err tide__deletion_apply(const struct deletion *dele
                                                      const struct tide_tombstone *tombstone);
 
 /* Adds the items that a request selects to `matches`. It may be called again after an error. */
-typedef enum tide_err (*tide__deletion_search)(const struct deletion *deletion,
+typedef enum tide_err (*tide__deletion_search)(struct deletion *deletion,
                                                struct tide_matches *matches,
                                                struct tide_diag *diag);
 /* Searches for items, and then deletes them by their ids; a dry run counts them. With more than
@@ -49,9 +50,11 @@ TIDE_CHECK_RESULT enum tide_err tide__deletion_by_ids(struct deletion *deletion,
 TIDE_CHECK_RESULT enum tide_err tide__span_metrics_end_series(const struct deletion *deletion,
                                                               const struct tide_select *select);
 /* Deletes the series with a name, dimension or peer that only the spans of these queries have. No
- * span may match two of them. Errors: with diag. */
-TIDE_CHECK_RESULT enum tide_err tide__span_metrics_erase(const struct deletion *deletion,
+ * span may match two of them, and the first starts at first_ns. Series that earlier spans have
+ * begun stay, with a warning. Errors: with diag. */
+TIDE_CHECK_RESULT enum tide_err tide__span_metrics_erase(struct deletion *deletion,
                                                          const struct tide_slice *queries,
-                                                         size_t count, struct tide_diag *diag);
+                                                         size_t count, int64_t first_ns,
+                                                         struct tide_diag *diag);
 
 #endif

@@ -114,7 +114,7 @@ static enum tide_err tombstone_of(const struct tide_logql_log *log, struct call 
 
 /* ---- Requests ---- */
 
-static enum tide_err search(const struct deletion *deletion, struct tide_matches *matches,
+static enum tide_err search(struct deletion *deletion, struct tide_matches *matches,
                             struct tide_diag *diag)
 {
     struct call *call = deletion->call;

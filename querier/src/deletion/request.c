@@ -108,16 +108,18 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
                              TIDE_FORMAT_0_2);
     for (;;) {
         diag.text[0] = '\0';
+        tide__list_empty(&deletion->warnings);
         tide_matches_init(&matches, deletion->is_dry_run ? 0 : ids_max, &call->limits);
         err = search(deletion, &matches, &diag);
         if (!tide__deletion_retry(deletion, &err))
             break;
         tide_matches_deinit(&matches);
     }
+    deletion->items = matches.count;
     if (err != TIDE_OK)
         err = tide__evaluation_error(call, err, &diag);
     else if (deletion->is_dry_run)
-        deletion->items = matches.count;
+        err = TIDE_OK;
     else if (!tide_matches_overflow(&matches))
         err = apply_ids(deletion, matches.ids, matches.id_count);
     else if (fallback != NULL)
@@ -161,14 +163,17 @@ static void respond_counts(const struct deletion *deletion)
         tide_json_field_u64(&response.json, "series", deletion->series);
     tide_json_field_u64(&response.json, item_names[deletion->scope.signal], deletion->items);
     tide_json_object_end(&response.json);
-    tide__response_end(&response, NULL, 0, NULL, 0);
+    tide__response_end(&response, deletion->warnings.items, deletion->warnings.count, NULL, 0);
 }
 
 void tide__deletion_handle(struct tide_querier *querier, struct tide_http_exchange *x,
                            enum tide_signal_id signal, enum tide_err (*serve)(struct deletion *))
 {
     struct call call;
-    struct deletion deletion = {.call = &call, .scope.signal = signal};
+    struct deletion deletion = {
+        .call = &call,
+        .scope.signal = signal,
+        .warnings = {.call = &call, .item_bytes = sizeof(struct tide_slice)}};
     enum tide_err err;
 
     if (!tide__admin_begin(&call, querier, x))
@@ -176,9 +181,10 @@ void tide__deletion_handle(struct tide_querier *querier, struct tide_http_exchan
     err = begin(&deletion);
     if (err == TIDE_OK)
         err = serve(&deletion);
-    if (err == TIDE_OK && deletion.is_dry_run)
+    if (err == TIDE_OK && (deletion.is_dry_run || deletion.warnings.count > 0))
         respond_counts(&deletion);
     else
         tide__admin_respond(&call, err);
+    tide__list_deinit(&deletion.warnings);
     tide__call_finish(&call);
 }

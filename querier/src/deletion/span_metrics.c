@@ -7,6 +7,7 @@
 #include "tide/base/compare.h"
 #include "tide/base/format.h"
 #include "tide/base/number.h"
+#include "tide/base/units.h"
 #include "tide/spanmetrics/deletion.h"
 #include "tide/tracemodel/span_metrics.h"
 #include "tide/traceql/parse.h"
@@ -22,6 +23,8 @@
 #define SEARCHED_SPANS_MAX 10000u
 /* Of the values in one tombstone. */
 #define ALTERNATION_BYTES_MAX 16384u
+/* Of a response. */
+#define WARNINGS_MAX 1000u
 #define FIELDS_MAX (1 + TIDE_SPAN_DIMENSIONS_MAX + TIDE_SPAN_PEER_KEYS)
 
 static void add_fingerprint(struct list *fingerprints, struct tide_labels labels)
@@ -134,7 +137,8 @@ struct value {
 };
 
 struct erasure {
-    const struct deletion *deletion;
+    struct deletion *deletion;
+    int64_t first_ms; /* No series has an earlier sample because of the deleted spans. */
     struct call *call;
     struct tide_diag *diag;
     struct tide_traces_params all_times;
@@ -282,7 +286,13 @@ static enum tide_err count_stored(struct erasure *e)
     return err;
 }
 
-/* Leaves only the values that no other span has, and makes the shards forget them. */
+static void drop_shared_values(struct label *label)
+{
+    TIDE_MAP_EACH (struct value, value, &label->values)
+        if (value->stored > value->deleted)
+            tide_map_remove(&label->values, &value->node);
+}
+
 static enum tide_err forget_values(struct erasure *e)
 {
     struct list fingerprints = {.call = e->call, .item_bytes = sizeof(uint64_t)};
@@ -292,10 +302,7 @@ static enum tide_err forget_values(struct erasure *e)
         TIDE_MAP_EACH (struct value, value, &label->values) {
             const struct tide_label pair = {tide_slice_str(label->name), value->node.key};
 
-            if (value->stored > value->deleted)
-                tide_map_remove(&label->values, &value->node);
-            else
-                add_fingerprint(&fingerprints, (struct tide_labels){&pair, 1});
+            add_fingerprint(&fingerprints, (struct tide_labels){&pair, 1});
         }
     }
     err = forget(&fingerprints);
@@ -304,6 +311,59 @@ static enum tide_err forget_values(struct erasure *e)
 }
 
 /* ---- Deletions of spans: their series ---- */
+
+static bool is_damage(enum tide_err err)
+{
+    return err == TIDE_ERR_CORRUPT || err == TIDE_ERR_IO;
+}
+
+static void warn_of_kept(struct erasure *e, struct tide_slice name, struct tide_slice value)
+{
+    struct list *warnings = &e->deletion->warnings;
+    struct tide_slice text = TIDE_SLICE("more span metrics were kept than are listed here");
+
+    if (warnings->count > WARNINGS_MAX)
+        return;
+    if (warnings->count < WARNINGS_MAX) {
+        tide_buf_reset(&e->text);
+        tide_buf_printf(&e->text, "span metrics with %.*s=", TIDE_SLICE_ARGS(name));
+        tide_print_quoted(&e->text, value);
+        tide_buf_str(
+            &e->text,
+            " were kept, because they may count earlier spans: delete_series deletes them");
+        text = tide__list_text(warnings, tide_buf_view(&e->text));
+    }
+    (void)tide__list_add(warnings, &text);
+}
+
+/* Leaves only the values whose series begin with the deleted spans. The others also count spans
+ * that have expired, of which they are the only record. */
+static enum tide_err drop_older_values(struct erasure *e, struct label *label,
+                                       struct tide_source_request request)
+{
+    struct list older = {.call = e->call, .item_bytes = sizeof(struct tide_slice)};
+    const struct tide_slice *texts;
+    enum tide_err err;
+
+    request.select.mint_ms = -TIDE_TIME_MS_MAX;
+    request.select.maxt_ms = e->first_ms - 1;
+    request.select.present = true;
+    err = tide__list_fetch(&older, &request, tide__take_text);
+    texts = tide__list_sort_texts(&older);
+    TIDE_MAP_EACH (struct value, value, &label->values) {
+        if (err == TIDE_OK &&
+            (older.count == 0 || bsearch(&value->node.key, texts, older.count, sizeof(*texts),
+                                         tide_compare_slices) == NULL))
+            continue;
+        warn_of_kept(e, request.name, value->node.key);
+        tide_map_remove(&label->values, &value->node);
+    }
+    tide__list_deinit(&older);
+    if (err != TIDE_OK && !is_damage(err))
+        return err;
+    e->call->diag.text[0] = '\0';
+    return e->deletion->warnings.err;
+}
 
 /* Deletes the series of a request whose label matches e->text. `matchers` has room for one more. */
 static enum tide_err delete_alternation(struct erasure *e,
@@ -353,7 +413,10 @@ static enum tide_err delete_values(struct erasure *e, const struct label *label,
     return err;
 }
 
-static enum tide_err delete_series(struct erasure *e, const struct label *label)
+enum step { DROP_OLDER_VALUES, DELETE_VALUES };
+
+/* Runs a step on the span metrics that can have a label. */
+static enum tide_err run_step(struct erasure *e, struct label *label, enum step step)
 {
     /* Series with the label job or failed are those of a Collector. */
     static const struct condition {
@@ -377,30 +440,33 @@ static enum tide_err delete_series(struct erasure *e, const struct label *label)
         .select = {.tenant = e->call->tenant,
                    .matchers = matchers,
                    .matcher_count = count,
-                   .mint_ms = e->deletion->scope.min_ms - EARLY_MS,
+                   .mint_ms = e->first_ms,
                    .maxt_ms = TIDE_TIME_MS_MAX},
         .name = tide_slice_str(is_peer ? "server" : label->name)};
     enum tide_err err = TIDE_OK;
 
+    if (label->values.count == 0)
+        return TIDE_OK;
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err =
             tide_matcher_init(&matchers[i], conditions[i].op, tide_slice_str(conditions[i].name),
                               tide_slice_str(conditions[i].value), e->call->memory.arena, e->diag);
     if (err == TIDE_OK)
-        err = delete_values(e, label, &request, matchers);
+        err = step == DELETE_VALUES ? delete_values(e, label, &request, matchers)
+                                    : drop_older_values(e, label, request);
     for (size_t i = 0; i < count; i++)
         tide_matcher_release(&matchers[i]);
     return err;
 }
 
-enum tide_err tide__span_metrics_erase(const struct deletion *deletion,
-                                       const struct tide_slice *queries, size_t count,
-                                       struct tide_diag *diag)
+enum tide_err tide__span_metrics_erase(struct deletion *deletion, const struct tide_slice *queries,
+                                       size_t count, int64_t first_ns, struct tide_diag *diag)
 {
     struct call *call = deletion->call;
     const struct tide_slice dimensions = tide_limits_dimensions(
         call->querier->options.tenant_limits, call->tenant, call->memory.arena);
     struct erasure e = {.deletion = deletion,
+                        .first_ms = first_ns / TIDE_NS_PER_MS - EARLY_MS,
                         .call = call,
                         .diag = diag,
                         .all_times = {.tenant = call->tenant,
@@ -421,17 +487,21 @@ enum tide_err tide__span_metrics_erase(const struct deletion *deletion,
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = count_by_scan(&e, queries[i], true);
-    if (err == TIDE_OK && ((err = count_stored(&e)) == TIDE_ERR_CORRUPT || err == TIDE_ERR_IO)) {
+    if (err == TIDE_OK && is_damage(err = count_stored(&e))) {
         /* A damaged block of an earlier time must not prevent the deletion. */
-        e.all_times.start_ns = deletion->start_ns;
+        e.all_times.start_ns = e.first_ms > 0 ? e.first_ms * TIDE_NS_PER_MS : 0;
         diag->text[0] = '\0';
         err = count_stored(&e);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < e.label_count; i++) {
+        drop_shared_values(&e.labels[i]);
+        err = run_step(&e, &e.labels[i], DROP_OLDER_VALUES);
     }
     if (err == TIDE_OK)
         err = forget_values(&e);
     for (size_t i = 0; i < e.label_count; i++) {
-        if (err == TIDE_OK && e.labels[i].values.count > 0)
-            err = delete_series(&e, &e.labels[i]);
+        if (err == TIDE_OK)
+            err = run_step(&e, &e.labels[i], DELETE_VALUES);
         tide_map_clear(&e.labels[i].values, NULL);
     }
     tide_buf_deinit(&e.text);

@@ -8,7 +8,7 @@
 /* Each is a lookup of its own. */
 #define TRACE_IDS_MAX 1000u
 
-static enum tide_err search(const struct deletion *deletion, const struct tide_slice *queries,
+static enum tide_err search(struct deletion *deletion, const struct tide_slice *queries,
                             size_t count, struct tide_matches *matches, struct tide_diag *diag)
 {
     struct call *call = deletion->call;
@@ -26,10 +26,13 @@ static enum tide_err search(const struct deletion *deletion, const struct tide_s
     if (err != TIDE_OK || deletion->is_dry_run || matches->count == 0 ||
         tide_matches_overflow(matches))
         return err;
-    return tide__span_metrics_erase(deletion, queries, count, diag);
+    tide_item_ids_sort_by_time(matches->ids, matches->id_count);
+    return tide__span_metrics_erase(
+        deletion, queries, count,
+        tide_item_ids_at((struct tide_slice){matches->ids, TIDE_ITEM_ID_BYTES}, 0).time_ns, diag);
 }
 
-static enum tide_err search_by_query(const struct deletion *deletion, struct tide_matches *matches,
+static enum tide_err search_by_query(struct deletion *deletion, struct tide_matches *matches,
                                      struct tide_diag *diag)
 {
     const struct tide_slice query = tide__param_text(deletion->call, "query");
@@ -63,7 +66,7 @@ static enum tide_err read_ids(struct call *call, struct tide_trace_id ids[TRACE_
     return TIDE_OK;
 }
 
-static enum tide_err search_by_ids(const struct deletion *deletion, struct tide_matches *matches,
+static enum tide_err search_by_ids(struct deletion *deletion, struct tide_matches *matches,
                                    struct tide_diag *diag)
 {
     struct tide_trace_id ids[TRACE_IDS_MAX];
