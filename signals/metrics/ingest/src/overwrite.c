@@ -7,6 +7,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
+#include <math.h>
 #include <stdlib.h>
 
 TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
@@ -90,6 +91,10 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
         if (err != TIDE_OK)
             return err;
     }
+    /* Below format level 7, replicas of 0.1.0 apply the same push. They keep a positive NaN. */
+    if (push->raises && !push->generated && isnan(s->values[at]) && !signbit(s->values[at]) &&
+        !tide_value_is_stale(s->values[at]))
+        return TIDE_OK;
     if (push->raises && !tide_sample_wins(value, h, s->values[at], s->histograms[at]))
         return TIDE_OK;
     if (s->starts_ms != NULL)

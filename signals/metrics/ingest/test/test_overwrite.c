@@ -11,6 +11,7 @@
 
 #include "tide/source/storage.h"
 
+#include <math.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -100,6 +101,26 @@ static void test_overwrite__a_push_that_raises_keeps_the_higher_value(void **sta
         send(&request, MINUTE_MS, 0);
     }
     assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 1:2 2:5 3:6\n");
+    store_close(store);
+}
+
+static void test_overwrite__only_a_push_of_level_7_raises_nan(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    for (int i = 0; i < 3; i++) {
+        struct request request;
+
+        request_init(&request, store, "t");
+        for (size_t shard = 0; shard < STORE_SHARDS; shard++) {
+            request.builders[shard].raises = true;
+            request.builders[shard].generated = i == 2;
+        }
+        request_sample(&request, "x", 0, 1, i == 0 ? (double)NAN : 7);
+        send(&request, MINUTE_MS, 0);
+        assert_int_equal(strstr(read_all(store, "t", "x"), " 1:7") != NULL, i == 2);
+    }
     store_close(store);
 }
 
@@ -383,6 +404,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_overwrite__the_last_value_counts, store_setup,
                                         store_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__a_push_that_raises_keeps_the_higher_value,
+                                        store_setup, store_teardown),
+        cmocka_unit_test_setup_teardown(test_overwrite__only_a_push_of_level_7_raises_nan,
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__samples_in_blocks_stay, flush_setup,
                                         flush_teardown),
