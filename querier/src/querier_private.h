@@ -169,6 +169,9 @@ TIDE_CHECK_RESULT enum tide_err tide__call_consistency(struct call *call);
 /* Reads the parameter partial_response. If it is set, the source reports missing shards and does
  * not fail. Errors: TIDE_ERR_INVALID, explained in call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__call_partial(struct call *call);
+/* After the error of a damaged or lost block, prepares a partial response and returns true, unless
+ * the parameter partial_response has decided. */
+bool tide__call_retry_partial(struct call *call, enum tide_err err);
 /* Returns whether the caller must retry the whole call: it failed for a shard that has no leader
  * now, there is time left, and nothing of the response has been sent. Then this function has waited
  * and reset the counts. If it returns false, *err is the result of the call. */

@@ -90,16 +90,31 @@ static void note_missing(void *context, uint32_t shard, enum tide_err why, const
     pthread_mutex_unlock(&call->missing_lock);
 }
 
+static void allow_missing(struct call *call)
+{
+    call->partial = true;
+    call->limits.missing = note_missing;
+    call->limits.missing_context = call;
+}
+
 enum tide_err tide__call_partial(struct call *call)
 {
     enum tide_err err =
         tide_http_api_param_bool(call->x, "partial_response", &call->partial, &call->diag);
 
-    if (err != TIDE_OK || !call->partial)
-        return err;
-    call->limits.missing = note_missing;
-    call->limits.missing_context = call;
-    return TIDE_OK;
+    if (err == TIDE_OK && call->partial)
+        allow_missing(call);
+    return err;
+}
+
+bool tide__call_retry_partial(struct call *call, enum tide_err err)
+{
+    if ((err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO) || call->partial ||
+        tide__param_text(call, "partial_response").len > 0)
+        return false;
+    forget(call);
+    allow_missing(call);
+    return true;
 }
 
 void tide__missing_forget(struct call *call)

@@ -55,6 +55,10 @@ class DamagedBlocks(unittest.TestCase):
                 if damage is not os.remove:  # Those queries would first wait for the blocks.
                     for path, status in statuses(tide, OLD).items():
                         self.assertEqual(status, 500, path)
+                    for path, texts in ("/api/v1/labels", ["__name__"]), ("/api/v1/label/__name__/values", ["m"]):
+                        listed = tide.get(path).json()
+                        self.assertEqual((listed.get("data"), "block" in listed["warnings"][0]), (texts, True))
+                        self.assertEqual(tide.get(path, partial_response="false").status, 500)
                     deletion = "/api/v1/admin/traces/delete?start=%d&trace_id=%x" % (NOW, NOW + 1)
                     self.assertEqual(tide.request("POST", deletion).status, 204)
 

@@ -189,9 +189,11 @@ static void respond_strings(struct call *call, struct tide_slice name)
     if (err == TIDE_OK)
         err = tide__call_partial(call);
     if (err == TIDE_OK) {
+        /* Clients complete queries from the lists of all times, which one block must not fail. */
         do
             err = gather_strings(name, start_ms, end_ms, limit, &strings);
-        while (tide__call_retry(call, &err));
+        while (tide__call_retry(call, &err) ||
+               (tide__param_text(call, "start").len == 0 && tide__call_retry_partial(call, err)));
     }
     if (err == TIDE_END)
         write_strings(&strings, limit);
