@@ -6,12 +6,15 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
+#include "tide/blockfile/disk_reserve.h"
 
 /* When a block that could not be read is tried again. */
 #define RETRY_MS 1000
 #define RETRY_CORRUPT_MS 60000
 /* The tables of this many chunks are requested from the object store together. */
 #define PREFETCH_CHUNKS 32u
+/* What a fragment takes on disk until obsolete entries are dropped. */
+#define FRAGMENT_BYTES 34u
 
 TIDE_COUNTER(added, "tide_traces_index_added_fragments_total", "",
              "Fragments of traces that were added to the index of trace ids.");
@@ -185,8 +188,13 @@ static enum tide_err add(struct adding *adding, const struct tide_block_entry *e
                          struct tide_diag *cause)
 {
     struct tide_block_index_reader reader = {.diag = cause};
-    enum tide_err err = tide_open_blocks_get(adding->index->blocks, entry, &reader.block, cause);
+    /* RocksDB writes later, and cannot be stopped then. */
+    enum tide_err err = tide_disk_reserve_check(
+        adding->index->dir, 0,
+        adding->fragments * FRAGMENT_BYTES + tide__lsm_compaction_bytes(adding->index->lsm), cause);
 
+    if (err == TIDE_OK)
+        err = tide_open_blocks_get(adding->index->blocks, entry, &reader.block, cause);
     if (err != TIDE_OK)
         return err;
     adding->batch = tide__lsm_batch_new();

@@ -8,6 +8,8 @@
 #define MEMORY_BYTES_MIN ((uint64_t)1 << 20)
 #define OPEN_FILES_MAX 128
 #define FILE_BYTES ((uint64_t)32 << 20)
+/* A compaction merges a file with about ten of the next level. */
+#define COMPACTION_BYTES (11 * FILE_BYTES)
 #define BLOOM_BITS_PER_KEY 10
 #define MANIFEST_BYTES_MAX ((size_t)4 << 20)
 
@@ -227,6 +229,13 @@ static uint64_t property(struct lsm *lsm, const char *name)
 uint64_t tide__lsm_disk_bytes(struct lsm *lsm)
 {
     return property(lsm, "rocksdb.total-sst-files-size");
+}
+
+uint64_t tide__lsm_compaction_bytes(struct lsm *lsm)
+{
+    const uint64_t bytes = tide__lsm_disk_bytes(lsm);
+
+    return bytes < COMPACTION_BYTES ? bytes : COMPACTION_BYTES;
 }
 
 uint64_t tide__lsm_memory_bytes(struct lsm *lsm)

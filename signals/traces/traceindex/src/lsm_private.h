@@ -51,6 +51,8 @@ TIDE_CHECK_RESULT enum tide_err tide__lsm_flush(struct lsm *lsm, struct tide_dia
 void tide__lsm_compact(struct lsm *lsm, struct tide_slice first, struct tide_slice last);
 
 uint64_t tide__lsm_disk_bytes(struct lsm *lsm);
+/* Estimates the space that a compaction needs while it runs. */
+uint64_t tide__lsm_compaction_bytes(struct lsm *lsm);
 uint64_t tide__lsm_memory_bytes(struct lsm *lsm);
 
 #endif

@@ -13,6 +13,7 @@
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/blockfile/disk_reserve.h"
 #include "tide/traceblock/block_ops.h"
 
 #include <dirent.h>
@@ -444,6 +445,21 @@ static void test_index__names_a_block_that_it_cannot_read(void **state)
     tide_traces_index_view_close(&view);
 }
 
+static void test_index__stays_out_of_the_reserve_of_the_disk(void **state)
+{
+    struct tide_traces_index_view view;
+
+    (void)state;
+    list_all(true);
+    world.blocks[3].entry.series = 1000000;
+    tide_disk_reserve_set(UINT64_C(1) << 62);
+    assert_int_equal(open_view(TIDE_TRACES_INDEX_COMPLETE, &view), BLOCKS - 1);
+    tide_disk_reserve_set(0);
+    assert_int_equal(view.blocks[0].failure, TIDE_ERR_DISK_FULL);
+    expect_view(&view);
+    tide_traces_index_view_close(&view);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(test_index__##name, setup, teardown)
 
 int main(void)
@@ -456,6 +472,7 @@ int main(void)
         TEST(is_rebuilt_if_it_is_damaged),
         TEST(recovers_from_failed_writes),
         TEST(names_a_block_that_it_cannot_read),
+        TEST(stays_out_of_the_reserve_of_the_disk),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
