@@ -40,6 +40,13 @@ groups:
           )
         labels: {severity: warning}
         annotations: {summary: "Some {{ $labels.signal }} of the tenant {{ $labels.tenant }} were rejected and are lost: {{ $labels.reason }}", runbook: "docs/alerts.md#tidemarkitemsrejected"}
+      - alert: TidemarkItemsUnaccounted
+        expr: |
+          sum by (instance, tenant, signal) (tide_distributor_received_items_total)
+          != sum by (instance, tenant, signal) ({__name__=~"tide_distributor_(stored|duplicate|rejected)_items_total"})
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The counts of {{ $labels.signal }} of the tenant {{ $labels.tenant }} do not add up", runbook: "docs/alerts.md#tidemarkitemsunaccounted"}
       - alert: TidemarkDatagramsDropped
         expr: increase(tide_distributor_jaeger_dropped_datagrams_total[15m]) > 0
         labels: {severity: warning}

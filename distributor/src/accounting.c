@@ -81,15 +81,13 @@ static size_t request_reason(const struct tide__sent *sent)
 
 static void count(uint64_t counters[COUNTERS], const struct tide__sent *sent)
 {
-    counters[RECEIVED] += sent->stored + sent->duplicates + sent->relabeled + sent->unavailable;
+    counters[RECEIVED] += sent->received;
     counters[STORED] += sent->stored;
     counters[DUPLICATES] += sent->duplicates;
     counters[RELABELED] += sent->relabeled;
     counters[UNAVAILABLE] += sent->unavailable;
-    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++) {
-        counters[RECEIVED] += sent->errors->rejected[i];
+    for (size_t i = 0; i < TIDE__CLIENT_ERROR_COUNT; i++)
         counters[CLIENT_ERRORS + i] += sent->errors->rejected[i];
-    }
     if (sent->has_failed)
         counters[REQUESTS + request_reason(sent)]++;
 }

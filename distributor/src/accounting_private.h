@@ -15,7 +15,9 @@ struct tide__sent {
     bool has_failed;      /* As a whole, not because of some of its items. */
     bool is_rate_limited; /* Not every protocol has a status for that. */
     uint64_t bytes;       /* Size of the request's body as it was received. */
-    /* Each item that was decoded is in one of these, or in errors->rejected. */
+    uint64_t received;    /* The items that were decoded. */
+    /* Each is in one of these, or in errors->rejected. They are counted apart from `received`, so
+     * that an item that is lost on its way shows as a difference. */
     uint64_t stored, duplicates;
     uint64_t relabeled;   /* Dropped by a rule. */
     uint64_t unavailable; /* Not confirmed by their shard. The sender retries. */

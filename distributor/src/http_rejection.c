@@ -25,7 +25,9 @@ static enum tide_signal_id signal_of(const struct tide_http_route *route)
         return TIDE_SIGNALS;
     if (route->pool == TIDE_HTTP_POOL_WRITE)
         return TIDE_SIGNAL_METRICS;
-    return has(tide_slice_str(route->path), "trace") ? TIDE_SIGNAL_TRACES : TIDE_SIGNAL_LOGS;
+    return has(tide_slice_str(route->path), "trace") || has(tide_slice_str(route->path), "spans")
+               ? TIDE_SIGNAL_TRACES
+               : TIDE_SIGNAL_LOGS;
 }
 
 static void report(struct tide_distributor *distributor, const struct tide_http_exchange *x,

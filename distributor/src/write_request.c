@@ -125,6 +125,7 @@ static void respond(struct write_request *request, int status, const char *text)
         .has_failed = request->base.has_failed || request->err != TIDE_OK || status >= 500,
         .is_rate_limited = request->base.is_rate_limited,
         .bytes = request->body.bytes.len,
+        .received = outcome->samples_received,
         .stored = stored,
         .duplicates = written - stored + outcome->samples_superseded,
         .relabeled = outcome->samples_dropped + outcome->histograms_dropped,

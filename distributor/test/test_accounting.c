@@ -16,7 +16,7 @@ static void test_accounting__tenants_beyond_the_limit_count_together(void **stat
 {
     static const struct tide__client_errors none;
     const struct tide__sent sent = {
-        .signal = TIDE_SIGNAL_LOGS, .status = 204, .stored = 2, .errors = &none};
+        .signal = TIDE_SIGNAL_LOGS, .status = 204, .received = 3, .stored = 2, .errors = &none};
     struct tide__accounting accounting;
     struct tide_buf text = {0};
 
@@ -36,6 +36,8 @@ static void test_accounting__tenants_beyond_the_limit_count_together(void **stat
         strstr((const char *)text.ptr, "stored_items_total{tenant=\"\",signal=\"logs\"} 20\n"));
     assert_non_null(
         strstr((const char *)text.ptr, "stored_items_total{tenant=\"t0\",signal=\"logs\"} 4\n"));
+    assert_non_null(
+        strstr((const char *)text.ptr, "received_items_total{tenant=\"t0\",signal=\"logs\"} 6\n"));
     tide_buf_deinit(&text);
     tide__accounting_deinit(&accounting);
 }

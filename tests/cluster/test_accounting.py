@@ -91,6 +91,28 @@ class Accounting:
             node.write(v1_series({"__name__": "a", "cluster": "c", "replica": str(n)}, [(NOW_MS + n, 1.0)]), tenant="h")
         self.assertEqual(self.counts("h", "metrics"), dict(received=2, stored=1, duplicate=1))
 
+    def test_each_sample_of_a_rejected_point_or_line_counts(self):
+        def attributes(**values):
+            return traces.json_attributes(values)
+
+        point = {"timeUnixNano": NOW_NS, "count": 2, "sum": 3, "explicitBounds": [1], "bucketCounts": [1, 1]}
+        points = [point, {**point, "attributes": attributes(long="x" * 5000)}]
+        metric = {"name": "h", "histogram": {"aggregationTemporality": 2, "dataPoints": points}}
+        resource = {"attributes": attributes(host="h", **{"service.name": "s"})}
+        body = {"resourceMetrics": [{"resource": resource, "scopeMetrics": [{"metrics": [metric]}]}]}
+        logs.post(self.first, "/v1/metrics", json.dumps(body), JSON, tenant="p")
+        self.assertEqual(self.counts("p", "metrics"), dict(received=9, stored=5, labels_invalid=4))
+        logs.post(self.first, "/write", "m a=1,b=2\nm,long=%s a=1,b=2\nm" % ("x" * 5000), tenant="i")
+        logs.post(self.first, "/api/v1/import/prometheus", "# TYPE a gauge\na 1\nb\nunwanted 1", tenant="i")
+        self.assertEqual(self.counts("i", "metrics"), dict(received=8, stored=3, line_invalid=4, relabeling=1))
+
+    def test_zipkin(self):
+        body = json.dumps([{"traceId": "1", "id": "1", "timestamp": NOW_MS}])
+        reply = logs.post(self.first, "/api/v2/spans", body, JSON, tenant="z")
+        self.assertIn(b"seems to be in milliseconds, but must be in microseconds", reply.body)
+        logs.post(self.first, "/api/v2/spans", b"x" * 20000, JSON, tenant="z")
+        self.assertEqual(self.counts("z", "traces"), {"received": 1, "time_unit": 1, "too_large requests": 1})
+
     def test_log_entries(self):
         entries = [(NOW_NS, "a"), (NOW_NS, "a"), (NOW_NS, "b"), (NOW_NS + DAY_NS, "c")]
         for node in self.first, self.second:

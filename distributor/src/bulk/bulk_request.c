@@ -39,7 +39,7 @@ struct bulk_request {
     /* The pushes of this round without a result, and one for their sender. The thread that takes
      * the last sees what the others wrote (acq_rel), and continues the request. */
     atomic_size_t pending;
-    _Atomic uint64_t stored; /* Records that were new to their shards. Ordered by `pending`. */
+    _Atomic uint64_t stored, duplicates; /* Records that shards confirmed. Ordered by `pending`. */
 };
 
 /* ---- Responses ---- */
@@ -58,20 +58,21 @@ static void send_token(const struct bulk_request *request)
 static struct tide__sent outcome_of(const struct bulk_request *request, int status,
                                     const char *text)
 {
-    struct tide__sent sent = {.signal = request->signal->id,
-                              .status = status,
-                              .text = text,
-                              .has_failed = request->base.has_failed,
-                              .is_rate_limited = request->base.is_rate_limited,
-                              .bytes = request->body_bytes,
-                              .stored =
-                                  atomic_load_explicit(&request->stored, memory_order_relaxed),
-                              .errors = &request->outcome.client_errors};
+    struct tide__sent sent = {
+        .signal = request->signal->id,
+        .status = status,
+        .text = text,
+        .has_failed = request->base.has_failed,
+        .is_rate_limited = request->base.is_rate_limited,
+        .bytes = request->body_bytes,
+        .received = request->outcome.accepted + request->outcome.rejected,
+        .duplicates = request->outcome.repeated +
+                      atomic_load_explicit(&request->duplicates, memory_order_relaxed),
+        .stored = atomic_load_explicit(&request->stored, memory_order_relaxed),
+        .errors = &request->outcome.client_errors};
 
     if (sent.has_failed)
-        sent.unavailable = request->outcome.accepted - sent.stored;
-    else
-        sent.duplicates = request->outcome.accepted - sent.stored;
+        sent.unavailable = request->outcome.accepted - sent.stored - sent.duplicates;
     return sent;
 }
 
@@ -198,12 +199,16 @@ static void push_done(void *context, const struct tide_push_result *result)
     tide__push_span_end(&push->span, push->position.shard, result->err);
     push->err = result->err;
     push->position.index = result->index;
-    if (result->err == TIDE_OK && result->duplicate_count < push->record_count)
-        atomic_fetch_add_explicit(&push->request->stored,
-                                  push->record_count - result->duplicate_count,
+    if (result->err == TIDE_OK) {
+        const uint64_t duplicates = result->duplicate_count < push->record_count
+                                        ? result->duplicate_count
+                                        : push->record_count;
+
+        atomic_fetch_add_explicit(&push->request->stored, push->record_count - duplicates,
                                   memory_order_relaxed);
-    if (result->err == TIDE_OK)
+        atomic_fetch_add_explicit(&push->request->duplicates, duplicates, memory_order_relaxed);
         tide_buf_deinit(&push->bytes);
+    }
     release_pending(push->request);
 }
 

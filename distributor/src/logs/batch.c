@@ -506,8 +506,10 @@ static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_st
         struct tide_logs_entry entry = event->entry;
 
         if (event->position > 0 &&
-            (event->id_hash != 0 || batch->drops_repeats || !batch->has_event_ids))
+            (event->id_hash != 0 || batch->drops_repeats || !batch->has_event_ids)) {
+            batch->base.outcome->repeated++;
             continue;
+        }
         if (event->position > 0 || event->id_hash != 0) {
             tide__logs_pack_event_id(event, &batch->scratch);
             entry.metadata = take_scratch(batch);

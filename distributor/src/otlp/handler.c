@@ -73,7 +73,10 @@ static void refuse(struct tide__otlp_stage *otlp, struct tide_slice metric, uint
 static void refused(void *context, const struct tide_otlp_metric *metric, uint32_t count,
                     const char *why)
 {
-    refuse(context, metric->name, count, TIDE__CLIENT_ERROR_POINT_INVALID, why);
+    struct tide__otlp_stage *otlp = context;
+
+    otlp->s->outcome->samples_received += count;
+    refuse(otlp, metric->name, count, TIDE__CLIENT_ERROR_POINT_INVALID, why);
 }
 
 /* Counts a data point whose labels cannot be stored. */
@@ -114,6 +117,8 @@ static bool rejects_time(struct tide__otlp_stage *otlp, const struct tide_otlp_s
 static enum tide_err count_dropped(struct tide__write_outcome *outcome,
                                    const struct tide_otlp_sample *sample, enum tide_err err)
 {
+    if (sample->point == UINT32_MAX)
+        outcome->samples_received += err == TIDE_OK || err == TIDE_END; /* See take_sample(). */
     if (err == TIDE_END && sample->histogram != NULL)
         outcome->histograms_dropped++;
     else if (err == TIDE_END)
@@ -152,8 +157,11 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
         return TIDE_END;
     if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
-    if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused)
+    if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused) {
+        s->outcome->client_errors.rejected[TIDE__CLIENT_ERROR_LABELS_INVALID] +=
+            sample->point != UINT32_MAX;
         return TIDE_END; /* Its other series have the same error, or the response names them. */
+    }
     err = add_series(otlp, sample, shard, ref, &diag);
     otlp->skips_info = sample->point == UINT32_MAX && err != TIDE_OK;
     if (err == TIDE_ERR_TOO_LARGE)
@@ -248,6 +256,8 @@ static enum tide_err take_sample(void *context, const struct tide_otlp_sample *s
     struct tide__otlp_stage *otlp = context;
     enum tide_err err;
 
+    /* No sender has sent target_info, so it counts only once it has valid labels. */
+    otlp->s->outcome->samples_received += sample->point != UINT32_MAX;
     if (sample->histogram != NULL || sample->exemplar_count > 0) {
         err = stage_waiting(otlp);
         return err == TIDE_OK ? stage_sample(otlp, sample) : err;

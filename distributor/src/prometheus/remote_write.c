@@ -320,6 +320,7 @@ static enum tide_err stage_item(struct tide__stager *s, const struct tide_write_
     struct tide_hash128 key = {0, 0};
     enum tide_err err = TIDE_OK;
 
+    s->outcome->samples_received += item->sample_count + item->histogram_count;
     if (item->has_unknown_symbol) {
         refuse_unknown_symbol(s, item);
         return TIDE_OK;
@@ -348,6 +349,7 @@ static bool stage_known(struct tide__stager *s, const struct tide__lookup *looku
         !tide__time_is_ordinary(series->sample.ts_ms) ||
         !tide__stager_cached(s, lookup->key, &shard, &ref))
         return false;
+    s->outcome->samples_received++;
     if (ref == TIDE__REF_DROPPED) {
         s->outcome->samples_dropped++;
         return true;

@@ -53,6 +53,7 @@ struct tide__write_body {
 /* Counts what became of a request's samples. Staging counts what it rejects itself; the sender of
  * the pushes adds the responses of the shards. */
 struct tide__write_outcome {
+    uint64_t samples_received; /* With histograms. Counted as they are decoded. */
     uint64_t samples_written;
     uint64_t histograms_written;
     uint64_t exemplars_written;

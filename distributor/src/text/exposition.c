@@ -109,6 +109,8 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
     lines->s->outcome->has_only_arrival_times = true;
     while (err == TIDE_OK) {
         err = tide_exposition_next(&in, &item, &why);
+        lines->s->outcome->samples_received +=
+            err == TIDE_ERR_INVALID || (err == TIDE_OK && !item.is_metadata);
         if (err == TIDE_ERR_INVALID) {
             tide__lines_reject(lines, in.line, 1, why);
             err = TIDE_OK;

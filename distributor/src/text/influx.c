@@ -54,6 +54,8 @@ static enum tide_err read_body(struct tide__lines *lines, struct tide_slice body
 
     while (err == TIDE_OK) {
         err = tide_influx_next(&in, &why);
+        lines->s->outcome->samples_received +=
+            err == TIDE_OK ? in.field_count + in.invalid_count : (size_t)(err == TIDE_ERR_INVALID);
         if (err == TIDE_OK && in.invalid_count > 0)
             tide__lines_reject(lines, in.line, (uint32_t)in.invalid_count, why);
         if (err == TIDE_OK)

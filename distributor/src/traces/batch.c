@@ -230,19 +230,38 @@ static enum tide_err end_push(struct tide__traces_batch *batch, uint32_t shard,
     return err;
 }
 
+/* Counts the duplicates among the spans that were added to the builder. */
+static enum tide_err count_repeated(const struct tide__traces_batch *batch, size_t added)
+{
+    const struct tide_trace *traces = NULL;
+    size_t count = 0;
+    const enum tide_err err = tide_traces_builder_finish(batch->builder, &traces, &count);
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        added -= traces[i].span_count;
+    batch->base.outcome->repeated += added;
+    return err;
+}
+
 enum tide_err tide__traces_batch_encode(struct tide__traces_batch *batch, tide__bulk_push_sink sink,
                                         void *context)
 {
     const struct tide_tenant_routing *routing = batch->base.rules.routing;
     enum tide_err err = TIDE_OK;
+    size_t added = 0;
 
     for (uint32_t i = 0; batch->shards != NULL && i < routing->count; i++) {
         for (const struct entry *entry = batch->shards[i].first; err == TIDE_OK && entry != NULL;
              entry = entry->next) {
             err = tide_traces_builder_add(batch->builder, entry->trace_id, &entry->span);
-            if (err == TIDE_OK &&
-                (entry->next == NULL ||
-                 tide_traces_builder_bytes(batch->builder) >= TIDE_TRACES_PUSH_BYTES_TARGET))
+            added++;
+            if (err != TIDE_OK ||
+                (entry->next != NULL &&
+                 tide_traces_builder_bytes(batch->builder) < TIDE_TRACES_PUSH_BYTES_TARGET))
+                continue;
+            err = count_repeated(batch, added);
+            added = 0;
+            if (err == TIDE_OK)
                 err = end_push(batch, routing->shards[i].shard, sink, context);
         }
     }

@@ -185,6 +185,7 @@ void tide__traces_decode_zipkin(struct tide__traces_batch *batch, struct tide_sl
     const struct tide_span_resource *resource = NULL;
     const struct tide_json_value *spans = NULL;
 
+    base->time_unit_ns = 1000;
     tide__bulk_fail(base, tide_json_read(base->json, body, &spans, base->diag));
     if (base->err != TIDE_OK)
         return;
