@@ -488,9 +488,10 @@ static void test_logs__recent_keys_are_limited_and_expire(void **state)
                  {"a", 1, 4, 0},
                  {"a", 3, TIDE__RECENT_KEYS_MS + 1, TIDE__RECENT_KEYS_MS + 1},
                  {"a", 2, TIDE__RECENT_KEYS_MS + 1, -1},
-                 /* The fourth key displaces the least recently used one. */
-                 {"b", 5, TIDE__RECENT_KEYS_MS + 2, TIDE__RECENT_KEYS_MS + 2},
-                 {"b", 4, TIDE__RECENT_KEYS_MS + 2, TIDE__RECENT_KEYS_MS + 2}};
+                 /* A fourth key displaces one of a, although that of b is older. */
+                 {"c", 5, TIDE__RECENT_KEYS_MS + 2, TIDE__RECENT_KEYS_MS + 2},
+                 {"b", 4, TIDE__RECENT_KEYS_MS + 2, 3},
+                 {"a", 1, TIDE__RECENT_KEYS_MS + 2, TIDE__RECENT_KEYS_MS + 2}};
     struct tide__recent_keys recent;
 
     (void)state;
