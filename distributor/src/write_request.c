@@ -150,6 +150,13 @@ static void respond(struct write_request *request, int status, const char *text)
     caller.respond(caller.context, status, type, &body);
 }
 
+static int status_of(const struct write_request *request, enum tide_err err)
+{
+    return err == TIDE_ERR_MEMORY_SHORT && request->body.protocol->drops_new_series
+               ? 400
+               : tide_err_http_status(err);
+}
+
 static void respond_error(struct write_request *request, enum tide_err err)
 {
     char text[sizeof(request->outcome.diag.text)];
@@ -157,7 +164,9 @@ static void respond_error(struct write_request *request, enum tide_err err)
     snprintf(text, sizeof(text), "%s",
              request->outcome.diag.text[0] != '\0' ? request->outcome.diag.text
                                                    : tide_err_text(err));
-    respond(request, tide_err_http_status(err), text);
+    /* A push that has failed as a whole is always worth a retry. */
+    respond(request, request->err == TIDE_OK ? status_of(request, err) : tide_err_http_status(err),
+            text);
 }
 
 /* Rejects a whole request: nothing of it was stored. */
@@ -333,9 +342,9 @@ static void run(struct write_request *request)
  * reason that lets the sender try again goes first; else the first series decides. */
 static bool goes_first(const struct write_request *request, uint32_t item, enum tide_err why)
 {
-    const bool again = tide_err_http_status(why) == 503;
+    const bool again = status_of(request, why) == 503;
     const bool had_again =
-        request->refused_why != TIDE_OK && tide_err_http_status(request->refused_why) == 503;
+        request->refused_why != TIDE_OK && status_of(request, request->refused_why) == 503;
 
     return again == had_again ? item < request->first_refused : again;
 }
@@ -373,7 +382,7 @@ static void count_refused(struct write_request *request, const struct tide__stag
         refused++;
         histograms_refused += reject->index >= push->sample_count;
         request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
-        if (reject->why == TIDE_ERR_NOT_FOUND || tide_err_http_status(reject->why) >= 500)
+        if (reject->why == TIDE_ERR_NOT_FOUND || status_of(request, reject->why) >= 500)
             request->outcome.samples_unavailable++;
         else
             request->outcome.client_errors.rejected[tide__client_error_of(reject->why)]++;

@@ -498,8 +498,11 @@ static const char *write_nothing(void *caller, int status, const char *text,
 int tide_distributor_write_scraped(void *distributor, struct tide_slice tenant,
                                    struct tide_slice bytes, enum tide_write_encoding encoding)
 {
-    static const struct tide__protocol protocol = {
-        .stage = stage_body, .print = print_series, .respond = write_nothing, .status_ok = 204};
+    static const struct tide__protocol protocol = {.stage = stage_body,
+                                                   .print = print_series,
+                                                   .respond = write_nothing,
+                                                   .status_ok = 204,
+                                                   .drops_new_series = true};
     const struct tide__write_body body = {.protocol = &protocol,
                                           .tenant = tenant,
                                           .bytes = bytes,

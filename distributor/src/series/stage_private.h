@@ -31,6 +31,8 @@ struct tide__protocol {
     bool may_store_part; /* It is also the status if some samples were rejected permanently. */
     /* Another value for the millisecond of a sample replaces it, instead of being rejected. */
     bool last_write_wins;
+    /* New series that are rejected under memory pressure are no reason to send the body again. */
+    bool drops_new_series;
 };
 extern const struct tide__protocol tide__remote_write;
 extern const struct tide__protocol tide__otlp;

@@ -83,7 +83,8 @@ size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size
                                       bool with_grpc, struct tide_http_route *routes);
 
 /* Stores the body of a remote write 1.0 request for the scraper, waits for that, and returns the
- * HTTP status. Threads: any. */
+ * HTTP status. New series under memory pressure give 400, because retries would hold up the samples
+ * of all other targets. Threads: any. */
 int tide_distributor_write_scraped(void *distributor, struct tide_slice tenant,
                                    struct tide_slice bytes, enum tide_write_encoding encoding);
 
