@@ -11,6 +11,9 @@
 /* A thread gives back buffers that have grown beyond this size, or that it has not used so long. */
 #define KEEP_BYTES_MAX ((size_t)4 << 20)
 #define KEEP_MS 5000
+/* Responses that are larger when decompressed are parsed one at a time. So their memory does not
+ * multiply by the number of threads, and the other threads stay free for other targets. */
+#define LARGE_BODY_BYTES ((size_t)16 << 20)
 #define METADATA_INTERVAL_MS 600000
 /* Reading the store holds up other scrapes. After a failure, it is not tried for a while. */
 #define READ_TIMEOUT_MS 1000
@@ -31,6 +34,7 @@ struct parser {
     struct tide__scrape *scrape;
     struct tide__appender appender;
     struct tide_buf decoded;
+    bool has_large; /* Its scrape is from the list of large ones. */
 };
 
 /* ---- Stale markers that depend on the store ----
@@ -95,23 +99,36 @@ static enum tide_err read_stored(struct parser *p, struct tide_arena *arena)
 
 /* ---- Samples ---- */
 
+/* Decompresses the response. Returns false if it has to wait for its turn among the large ones. */
+static bool decode(struct parser *p)
+{
+    struct tide__scrape *scrape = p->scrape;
+    const size_t bytes_max = tide__body_bytes_max(scrape);
+    const bool may_wait = !p->has_large && bytes_max > LARGE_BODY_BYTES;
+    struct tide_diag why = {""};
+    enum tide_err err;
+
+    tide_buf_reset(&p->decoded);
+    if (scrape->err != TIDE_OK)
+        return true;
+    if (scrape->encoding == TIDE_ENCODING_IDENTITY)
+        return !may_wait || scrape->body.len <= LARGE_BODY_BYTES;
+    err = tide_write_decompress(scrape->encoding, tide_buf_view(&scrape->body),
+                                may_wait ? LARGE_BODY_BYTES : bytes_max, &p->decoded, &why);
+    if (err == TIDE_ERR_TOO_LARGE && may_wait)
+        return false;
+    scrape->err = err == TIDE_ERR_TOO_LARGE ? tide__body_too_large(scrape, &scrape->diag) : err;
+    tide_diag_set(&scrape->diag, "%s", why.text);
+    return true;
+}
+
 /* Returns an error only if nothing can be said about the target. Its own are in the scrape. */
 static enum tide_err append_response(struct parser *p)
 {
     struct tide__scrape *scrape = p->scrape;
-    struct tide_slice body = tide_buf_view(&scrape->body);
+    const struct tide_slice body =
+        tide_buf_view(scrape->encoding == TIDE_ENCODING_IDENTITY ? &scrape->body : &p->decoded);
 
-    if (scrape->err == TIDE_OK && scrape->encoding != TIDE_ENCODING_IDENTITY) {
-        struct tide_diag why = {""};
-
-        tide_buf_reset(&p->decoded);
-        scrape->err = tide_write_decompress(scrape->encoding, body, tide__body_bytes_max(scrape),
-                                            &p->decoded, &why);
-        if (scrape->err == TIDE_ERR_TOO_LARGE)
-            tide__body_too_large(scrape, &scrape->diag);
-        tide_diag_set(&scrape->diag, "%s", why.text);
-        body = tide_buf_view(&p->decoded);
-    }
     if (scrape->err == TIDE_OK && body.len > 0)
         scrape->err = tide__append_body(&p->appender, scrape->protocol, body, &scrape->diag);
     if (scrape->err == TIDE_ERR_CANCELED || scrape->err == TIDE_ERR_NO_MEMORY)
@@ -239,25 +256,43 @@ static void finish(struct parser *p)
     tide_mem_free(scrape);
 }
 
+/* Gives a parser its next scrape. Returns false if there is none. */
+static bool take_locked(struct tide_scraper *s, struct parser *p)
+{
+    const bool is_other_busy = s->is_parsing_large && !p->has_large;
+    struct tide_list *list;
+
+    p->has_large = !is_other_busy && s->large.first != NULL;
+    s->is_parsing_large = is_other_busy || p->has_large;
+    list = p->has_large ? &s->large : &s->fetched;
+    p->scrape = TIDE_CONTAINER_OF(list->first, struct tide__scrape, node);
+    if (p->scrape == NULL)
+        return false;
+    tide_list_remove(list, &p->scrape->node);
+    if (p->has_large && s->is_stopped)
+        p->scrape->err = TIDE_ERR_CANCELED;
+    return true;
+}
+
 int64_t tide__parse_fetched(void *scraper)
 {
     struct tide_scraper *s = scraper;
     struct parser p = {0};
     const struct tide__appender *a = &p.appender;
-    bool is_stopped;
+    bool is_stopped, is_deferred = false;
 
     do {
         /* Waking the worker would wake all its threads for each scrape. */
         pthread_mutex_lock(&s->lock);
-        while (s->fetched.first == NULL && !s->is_stopped &&
+        if (is_deferred)
+            tide_list_push_back(&s->large, &p.scrape->node);
+        while (!take_locked(s, &p) && !s->is_stopped &&
                tide_cond_wait_ms(&s->has_fetched, &s->lock, KEEP_MS))
             continue;
         is_stopped = s->is_stopped;
-        p.scrape = TIDE_CONTAINER_OF(s->fetched.first, struct tide__scrape, node);
-        if (p.scrape != NULL)
-            tide_list_remove(&s->fetched, &p.scrape->node);
         pthread_mutex_unlock(&s->lock);
-        if (p.scrape != NULL)
+        is_deferred = p.scrape != NULL && !decode(&p);
+        if (p.scrape != NULL && !is_deferred)
             finish(&p);
         if (p.scrape == NULL || p.decoded.capacity + a->request.capacity + a->text.capacity +
                                         a->metadata.capacity + a->cache.records.capacity +

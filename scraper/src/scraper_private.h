@@ -116,9 +116,11 @@ struct tide_scraper {
     struct tide__target **schedule; /* A heap by due_ms, with room for all targets. */
     size_t schedule_count, schedule_capacity;
     struct tide_list fetched; /* Scrapes that wait for a parser. */
-    int64_t leave_ms;         /* It takes no slots from then on, by the wall clock. */
-    int64_t contact_ms;       /* The last heartbeat that succeeded, by the monotonic clock. */
-    bool has_joined;          /* The first heartbeat has ended, or there is no cluster. */
+    struct tide_list large;   /* The same for large responses, of which one is parsed at a time. */
+    bool is_parsing_large;
+    int64_t leave_ms;   /* It takes no slots from then on, by the wall clock. */
+    int64_t contact_ms; /* The last heartbeat that succeeded, by the monotonic clock. */
+    bool has_joined;    /* The first heartbeat has ended, or there is no cluster. */
     bool is_stopped;
 };
 

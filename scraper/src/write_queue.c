@@ -34,6 +34,7 @@ struct batch {
     int64_t begun_ms; /* Monotonic clock. */
     int64_t record_count;
     bool is_sealed, is_taken;
+    bool is_part; /* It is all from one scrape, which was cut. */
 };
 
 struct tide__write_queue {
@@ -100,6 +101,18 @@ static void seal_locked(struct tide__write_queue *q, struct batch *b)
     tide_buf_deinit(&packed);
 }
 
+/* Returns the batch to drop from a full queue, or NULL. Parts of large scrapes go first, because
+ * one target could otherwise displace the samples of all. */
+static struct batch *victim_locked(const struct tide__write_queue *q)
+{
+    struct batch *oldest = oldest_waiting_locked(q);
+
+    for (struct batch *b = oldest; b != NULL; b = batch_of(b->node.next))
+        if (b->is_part)
+            return b;
+    return oldest != NULL && oldest->is_sealed ? oldest : NULL;
+}
+
 static void add_locked(struct tide__write_queue *q, struct tide_slice records, int64_t count)
 {
     struct batch *b = batch_of(q->batches.last);
@@ -116,6 +129,7 @@ static void add_locked(struct tide__write_queue *q, struct tide_slice records, i
             return;
         }
         b->encoding = TIDE_ENCODING_IDENTITY;
+        b->is_part = records.len >= BATCH_BYTES;
         b->begun_ms = tide_clock_mono_ms();
         tide_list_push_back(&q->batches, &b->node);
         q->count++;
@@ -125,11 +139,8 @@ static void add_locked(struct tide__write_queue *q, struct tide_slice records, i
     }
     tide_buf_slice(&b->body, records);
     b->record_count += count;
-    for (struct batch *old = oldest_waiting_locked(q), *next;
-         old != b && q->bytes > q->options->buffer_bytes_max; old = next) {
-        next = batch_of(old->node.next);
-        remove_locked(q, old, false);
-    }
+    while (q->bytes > q->options->buffer_bytes_max && (b = victim_locked(q)) != NULL)
+        remove_locked(q, b, false);
 }
 
 void tide__write_queue_add(struct tide__write_queue *q, struct tide_slice request)

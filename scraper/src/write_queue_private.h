@@ -1,5 +1,6 @@
 /* Collects scrapes into batches, and writes them with retries. A batch that has to wait is
- * compressed. When the queue is full, the oldest batches are dropped. Threads: any. */
+ * compressed. When the queue is full, parts of large scrapes are dropped, and then the oldest
+ * batches. Threads: any. */
 #ifndef TIDE_SCRAPER_WRITE_QUEUE_PRIVATE_H
 #define TIDE_SCRAPER_WRITE_QUEUE_PRIVATE_H
 

@@ -36,8 +36,9 @@ static int write_body(void *context, struct tide_slice tenant, struct tide_slice
     return 400; /* A sample was rejected, and the others are stored. */
 }
 
-/* Adds twice the limit during an outage. Returns how many records arrive after it. */
-static int survivors(bool is_compressible)
+/* Adds twice the limit during an outage. The records from large_from on are one scrape. Returns how
+ * many of the others arrive after it. */
+static int survivors(bool is_compressible, int large_from)
 {
     const struct tide_scraper_options options = {.write = write_body,
                                                  .buffer_bytes_max = QUEUE_BYTES};
@@ -53,16 +54,18 @@ static int survivors(bool is_compressible)
     for (uint8_t i = 0; i < RECORDS; i++) {
         record[0] = i;
         written[i] = 0;
-        tide_buf_reset(&request);
         tide_protobuf_bytes(&request, 1, TIDE_MAP_KEY(record));
+        if (i >= large_from && i < RECORDS - 1)
+            continue;
         tide__write_queue_add(q, tide_buf_view(&request));
+        tide_buf_reset(&request);
     }
     is_available = true;
     while (!tide__write_queue_is_flushed(q, 0))
         tide_clock_sleep_ms(10);
     tide__write_queue_free(q);
     tide_buf_deinit(&request);
-    for (int i = 0; i < RECORDS; i++) {
+    for (int i = 0; i < large_from; i++) {
         assert_in_range(written[i], i >= RECORDS - 6, 1);
         count += written[i];
     }
@@ -72,13 +75,19 @@ static int survivors(bool is_compressible)
 static void test_write_queue__compresses_what_waits(void **state)
 {
     (void)state;
-    assert_int_equal(survivors(true), RECORDS);
+    assert_int_equal(survivors(true, RECORDS), RECORDS);
 }
 
 static void test_write_queue__drops_the_oldest_when_full(void **state)
 {
     (void)state;
-    assert_in_range(survivors(false), 6, QUEUE_BYTES / RECORD_BYTES);
+    assert_in_range(survivors(false, RECORDS), 6, QUEUE_BYTES / RECORD_BYTES);
+}
+
+static void test_write_queue__a_large_scrape_displaces_no_others(void **state)
+{
+    (void)state;
+    assert_int_equal(survivors(false, 18), 18);
 }
 
 int main(void)
@@ -86,6 +95,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_write_queue__compresses_what_waits),
         cmocka_unit_test(test_write_queue__drops_the_oldest_when_full),
+        cmocka_unit_test(test_write_queue__a_large_scrape_displaces_no_others),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -102,6 +102,15 @@ class Scrapes(Test):
         self.assertEqual(self.tide.now("max_over_time(x[1h])"), {"a": 1})
         self.assertEqual(self.tide.stop(), 0)
 
+    def test_large_responses_take_turns(self):
+        body = b"#" + b"-" * (17 << 20) + b"\nx 3\n"
+        packed = Response(gzip.compress(body, 1), headers={"Content-Encoding": "gzip"})
+        self.scripts |= {"plain": body, "gzip-1": packed, "gzip-2": packed}
+        job = self.server.job("all", "a", "plain", "gzip-1", "gzip-2", scrape_interval="3s")
+        self.start(job, args=["--set", "scraper.buffer_size=64MiB"])
+        self.expect(lambda: self.tide.now("max_over_time(x[1h])"), {"a": 1, "plain": 3, "gzip-1": 3, "gzip-2": 3})
+        self.assertEqual(self.tide.stop(), 0)
+
     def test_a_replaced_target_marks_only_the_series_that_end(self):
         def job(path):
             rules = [{"target_label": "instance", "replacement": "pod"}]
