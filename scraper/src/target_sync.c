@@ -12,6 +12,8 @@
 #define PAUSE_MS_MAX 5000
 /* For the labels of a job's dropped targets. Annotations can be large. */
 #define DROPPED_BYTES_MAX ((size_t)16 << 20)
+/* The same for its active targets. Only the API needs them, and each port of a pod has a copy. */
+#define DISCOVERED_BYTES_MAX ((size_t)64 << 20)
 
 TIDE_GAUGE(target_count, "tide_scraper_targets", "",
            "Targets of all jobs, including those that other scrapers own.");
@@ -42,6 +44,7 @@ struct sync {
     struct tide_scraper *s;
     struct tide__pool next; /* What the pool becomes. */
     struct tide_buf key;
+    size_t discovered_bytes;
 };
 
 static enum tide_err keep_target_locked(struct sync *sync, const struct tide__target_spec *spec,
@@ -69,8 +72,11 @@ static enum tide_err keep_target_locked(struct sync *sync, const struct tide__ta
     t->sync = sync->next.sync;
     t->ended_ms = 0;
     sync->next.target_count++;
-    tide_buf_reset(&t->discovered);
-    tide_labels_pack(spec->discovered, &t->discovered);
+    tide_buf_deinit(&t->discovered);
+    tide_labels_pack(sync->discovered_bytes < DISCOVERED_BYTES_MAX ? spec->discovered
+                                                                   : (struct tide_labels){0},
+                     &t->discovered);
+    sync->discovered_bytes += t->discovered.len;
     return tide_buf_ok(&t->discovered);
 }
 

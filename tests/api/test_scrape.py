@@ -178,6 +178,24 @@ class Discovery(Test):
         (self.folder / "b.json").unlink()
         self.expect(lambda: self.found("instance"), ["a"])
 
+    def test_http_takes_any_json_and_nothing_else(self):
+        bad = {
+            "blank": "\n",
+            "shape": '[{"targets": [["a"]]}]',
+            "targets": json.dumps([{"targets": ["a"] * 100001}]),
+            "values": "[%s{}]" % ("{}," * 2000000),
+        }
+        good = json.dumps([{"Targets": ["a"], "labels": {"x": "\N{ROCKET}"}}, {"targets": None}], indent="\t")
+        self.scripts |= {name: [good, text] for name, text in bad.items()}
+        configs = {
+            name: {"url": "http://%s/%s" % (self.server.address, name), "refresh_interval": "1s"} for name in bad
+        }
+        self.start(*({"job_name": n, "http_sd_configs": [c], "relabel_configs": DROP_ALL} for n, c in configs.items()))
+        self.expect(lambda: self.warnings().count(" fails: "), len(bad))
+        self.assertEqual(self.found("x"), ["\N{ROCKET}"] * len(bad))
+        self.scripts |= dict.fromkeys(bad, "null")
+        self.expect(lambda: self.found("x"), [])
+
     def test_kubernetes_is_listed_again_when_a_watch_expires(self):
         def pod(number):
             spec = {"containers": [{"name": "c", "ports": [{"containerPort": 80}]}]}

@@ -1,7 +1,9 @@
 /* Lists of targets with labels: in the configuration, in files, and from an HTTP server. */
 #include "provider_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/file.h"
+#include "tide/base/text.h"
 
 #include <glob.h>
 #include <stdio.h>
@@ -10,12 +12,31 @@
 #define FILE_REFRESH_MS_MAX 5000
 #define HTTP_REFRESH_MS_DEFAULT 60000
 /* Each target has a copy of its labels. */
-#define LIST_BYTES_MAX (4 * TIDE__INPUT_BYTES_MAX)
+#define LIST_BYTES_MAX TIDE__INPUT_BYTES_MAX
+/* A few bytes of text make a target of about 1 KiB, or a parsed value of 40 bytes. */
+#define LIST_TARGETS_MAX 100000u
+#define JSON_VALUES_MAX 4000000u
+/* Of one entry. Keeping them sorted takes quadratic time. */
+#define JSON_LABELS_MAX 1000u
 
 struct list {
     const struct tide_sd_configs *configs; /* NULL if it is not in the configuration. */
     struct tide_buf *group;
+    size_t target_count;
 };
+
+/* Appends a target with the labels of b. Returns what is wrong, or NULL. */
+static const char *add_target(struct list *list, struct tide_label_builder *b,
+                              struct tide_slice address)
+{
+    tide_label_builder_set(b, TIDE_SLICE(TIDE_LABEL_ADDRESS), address);
+    tide_labels_pack(tide_label_builder_view(b), list->group);
+    return ++list->target_count > LIST_TARGETS_MAX || list->group->len > LIST_BYTES_MAX
+               ? "a list may have 100,000 targets, with 64 MiB of labels"
+               : NULL;
+}
+
+/* ---- YAML ---- */
 
 static enum tide_err read_entry(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
@@ -27,20 +48,19 @@ static enum tide_err read_entry(struct tide_yaml *yaml, const struct yaml_node_s
         {"targets", tide_yaml_list, offsetof(struct entry, targets)},
         {"labels", tide_yaml_labels, offsetof(struct entry, labels)},
     };
-    const struct list *list = out;
+    struct list *list = out;
     struct tide_label_builder b;
     enum tide_err err = TIDE_YAML_KEYS(yaml, node, keys, &entry);
 
     if (!tide_label_builder_init(entry.labels, 1, yaml->arena, &b))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < entry.targets.count && err == TIDE_OK; i++) {
-        if (list->configs != NULL && list->configs->check_address != NULL)
+        const char *why = add_target(list, &b, entry.targets.list[i]);
+
+        if (why != NULL)
+            err = tide_yaml_fail(yaml, node, "%s", why);
+        else if (list->configs != NULL && list->configs->check_address != NULL)
             err = list->configs->check_address(yaml, node, entry.targets.list[i]);
-        tide_label_builder_set(&b, TIDE_SLICE(TIDE_LABEL_ADDRESS), entry.targets.list[i]);
-        tide_labels_pack(tide_label_builder_view(&b), list->group);
-        if (list->group->len > LIST_BYTES_MAX)
-            err = tide_yaml_fail(yaml, node, "the labels of all targets exceed %zu MiB",
-                                 LIST_BYTES_MAX >> 20);
     }
     return err;
 }
@@ -52,7 +72,7 @@ enum tide_err tide_sd_yaml_static(struct tide_yaml *yaml, const struct yaml_node
     enum tide_err err;
 
     tide_labels_pack((struct tide_labels){0}, &group);
-    err = tide_yaml_each(yaml, node, read_entry, &(struct list){out, &group});
+    err = tide_yaml_each(yaml, node, read_entry, &(struct list){out, &group, 0});
     config.static_group = tide_arena_copy(yaml->arena, tide_buf_view(&group));
     if (err == TIDE_OK)
         err = group.failed || config.static_group.ptr == NULL
@@ -62,25 +82,129 @@ enum tide_err tide_sd_yaml_static(struct tide_yaml *yaml, const struct yaml_node
     return err;
 }
 
-/* Stores a list in YAML or JSON. origin is a label for all its targets, and its value is the key.
- */
-static enum tide_err put_list(struct tide__provider *p, struct tide_label origin,
-                              struct tide_slice text, struct tide_diag *diag)
+static enum tide_err read_yaml(struct tide__provider *p, struct tide_slice text,
+                               struct tide_diag *diag)
 {
     struct tide_yaml yaml = {.arena = p->labels.arena, .diag = diag};
+    const struct yaml_node_s *root = NULL;
+    enum tide_err err = tide_yaml_open(&yaml, text, &root);
+
+    if (err == TIDE_OK)
+        err = tide_yaml_each(&yaml, root, read_entry, &(struct list){.group = &p->group});
+    tide_yaml_close(&yaml);
+    return err;
+}
+
+/* ---- JSON. Libyaml rejects some of it, such as escaped surrogate pairs. ---- */
+
+/* Go writes null for an empty list or map. */
+static bool is_or_null(const struct tide_json_value *value, enum tide_json_type type)
+{
+    return value->type == type || value->type == TIDE_JSON_NULL;
+}
+
+/* These two return what is wrong, or NULL. */
+static const char *read_json_labels(const struct tide_json_value *labels,
+                                    struct tide_label_builder *b)
+{
+    TIDE_JSON_EACH_KEY (key, labels) {
+        const struct tide_slice value = tide__json_text(b, key + 1, "");
+
+        if (value.len == 0 && !is_or_null(key + 1, TIDE_JSON_STRING))
+            return "the value of a label is not a string";
+        if (key->as.text.len == 0 || b->count == JSON_LABELS_MAX)
+            return "a label has no name, or there are more than 1,000";
+        tide_label_builder_set(b, key->as.text, value);
+    }
+    return NULL;
+}
+
+static const char *read_json_entry(struct list *list, const struct tide_json_value *entry,
+                                   struct tide_label_builder *b)
+{
+    const char *const shape =
+        "expected an object with a list of strings \"targets\", and an object \"labels\"";
+    const struct tide_json_value *targets = NULL;
+    const char *why = NULL;
+
+    if (entry->type != TIDE_JSON_OBJECT)
+        return shape;
+    b->count = 0;
+    TIDE_JSON_EACH_KEY (key, entry) { /* Prometheus ignores the case of these keys. */
+        if (tide_equal_fold_str(key->as.text, "targets") && is_or_null(key + 1, TIDE_JSON_ARRAY))
+            targets = key + 1;
+        else if (tide_equal_fold_str(key->as.text, "labels") &&
+                 is_or_null(key + 1, TIDE_JSON_OBJECT))
+            why = read_json_labels(key + 1, b);
+        else
+            why = shape;
+        if (why != NULL)
+            return why;
+    }
+    if (targets != NULL)
+        TIDE_JSON_EACH_ITEM (target, targets)
+            if (why == NULL)
+                why =
+                    target->type == TIDE_JSON_STRING ? add_target(list, b, target->as.text) : shape;
+    return why;
+}
+
+static enum tide_err parse_json(struct tide_json_reader *reader, struct tide_slice text,
+                                const struct tide_json_value **out, struct tide_diag *diag)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < text.len; i++) /* Each value follows one of these. */
+        count += tide_is_one_of(text.ptr[i], ",:[{");
+    if (count > JSON_VALUES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the JSON has more than %u values",
+                             JSON_VALUES_MAX);
+    if (!tide_slice_is_utf8(text))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the JSON is not valid UTF-8");
+    return reader == NULL ? TIDE_ERR_NO_MEMORY : tide_json_read(reader, text, out, diag);
+}
+
+static enum tide_err read_json(struct tide__provider *p, struct tide_slice text,
+                               struct tide_diag *diag)
+{
+    struct tide_json_reader *reader = tide_json_reader_new();
+    const struct tide_json_value *root = NULL;
+    struct list list = {.group = &p->group};
+    size_t number = 0;
+    enum tide_err err = parse_json(reader, text, &root, diag);
+
+    if (err == TIDE_OK && tide_json_is(root, TIDE_JSON_ARRAY)) {
+        TIDE_JSON_EACH_ITEM (entry, root) {
+            const char *why = read_json_entry(&list, entry, &p->labels);
+
+            number++;
+            if (why != NULL) {
+                err = tide_diag_err(diag, TIDE_ERR_INVALID, "entry %zu: %s", number, why);
+                break;
+            }
+        }
+    } else if (err == TIDE_OK && !tide_json_is(root, TIDE_JSON_NULL)) {
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "expected a list");
+    }
+    tide_json_reader_free(reader);
+    return err;
+}
+
+/* ---- Providers ---- */
+
+/* Stores a list. origin is a label for all its targets, and its value is the key. */
+static enum tide_err put_list(struct tide__provider *p, struct tide_label origin,
+                              struct tide_slice text, bool is_json, struct tide_diag *diag)
+{
     struct tide__group *group = tide_map_get(&p->groups, origin.value);
     const uint64_t hash = tide_hash_keyed(text);
-    const struct yaml_node_s *root = NULL;
     enum tide_err err;
 
     if (group != NULL && group->input_hash == hash)
         return TIDE_OK;
     tide_buf_reset(&p->group);
     tide_labels_pack((struct tide_labels){&origin, 1}, &p->group);
-    err = tide_yaml_open(&yaml, text, &root);
-    if (err == TIDE_OK)
-        err = tide_yaml_each(&yaml, root, read_entry, &(struct list){NULL, &p->group});
-    tide_yaml_close(&yaml);
+    err = (is_json ? read_json : read_yaml)(p, text, diag);
     if (err == TIDE_OK)
         err = tide__provider_put(p, origin.value);
     if (err == TIDE_OK) {
@@ -95,6 +219,7 @@ static enum tide_err put_list(struct tide__provider *p, struct tide_label origin
 static enum tide_err read_file(struct tide__provider *p, const char *path, struct tide_diag *diag)
 {
     const struct tide_label origin = {TIDE_SLICE("__meta_filepath"), tide_slice_str(path)};
+    const bool is_json = tide_slice_ends(origin.value, TIDE_SLICE(".json"));
     struct tide__group *group = tide_map_get(&p->groups, origin.value);
     struct tide_buf text = {0};
     struct tide_diag why = {""};
@@ -102,11 +227,13 @@ static enum tide_err read_file(struct tide__provider *p, const char *path, struc
 
     if (group != NULL) /* A file that is invalid keeps its last targets. */
         group->is_listed = true;
-    /* JSON is never empty, so such a file is being written. */
-    if (err == TIDE_OK && text.len == 0 && tide_slice_ends(origin.value, TIDE_SLICE(".json")))
-        err = tide_diag_err(&why, TIDE_ERR_INVALID, "the file is empty");
     if (err == TIDE_OK)
-        err = put_list(p, origin, tide_buf_view(&text), &why);
+        err = put_list(p, origin, tide_buf_view(&text), is_json, &why);
+    /* 0.1.0 accepted YAML in any file. JSON is never empty, so such a file is being written. */
+    if (err == TIDE_ERR_INVALID && is_json && text.len > 0) {
+        why.text[0] = '\0';
+        err = put_list(p, origin, tide_buf_view(&text), false, &why);
+    }
     tide_buf_deinit(&text);
     return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
 }
@@ -178,11 +305,9 @@ static enum tide_err refresh_http(struct tide__provider *p, struct tide_diag *di
     snprintf(interval, sizeof(interval), "X-Prometheus-Refresh-Interval-Seconds: %g",
              (double)p->spec.refresh_ms / 1000);
     err = tide__provider_get(p, request, diag);
-    if (err == TIDE_OK && body.len == 0)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the response is empty");
     if (err == TIDE_OK)
         err = put_list(p, (struct tide_label){TIDE_SLICE("__meta_url"), p->spec.location},
-                       tide_buf_view(&body), diag);
+                       tide_buf_view(&body), true, diag);
     tide_buf_deinit(&body);
     return err;
 }
