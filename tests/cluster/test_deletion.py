@@ -9,7 +9,7 @@ import urllib.parse
 import backups
 import logs
 import traces
-from clocks import HOUR, MINUTE, PASSED_TIME, Clock
+from clocks import MINUTE, PASSED_TIME, Clock
 from cluster import Cluster
 from log_lifecycle import NOW, admin, block_status
 from tidemark import Tidemark, v1_series
@@ -162,8 +162,8 @@ class Selection(Base):
 
 
 class Erasure(Base):
-    def check_erasure(self, nodes, pass_time, ignored=None):
-        """pass_time(check) returns when the check passes. `ignored` names a folder that is not searched."""
+    def check_erasure(self, nodes, pass_time):
+        """pass_time(check) returns when the check passes."""
         # Compression leaves short texts of many different characters as they are.
         letters = [chr(c) for c in range(0x21, 0x7F) if chr(c).isalpha()]
         line, stream, span, series, kept = ("".join(random.Random(n).sample(letters, 14)) for n in range(5))
@@ -173,7 +173,7 @@ class Erasure(Base):
             found = [node.log_path for node in nodes if text in node.whole_log()]
             for path in (path for node in nodes for path in pathlib.Path(node.data_dir).rglob("*")):
                 try:
-                    found += [str(path)] * (ignored not in path.parts and text.encode() in path.read_bytes())
+                    found += [str(path)] * (text.encode() in path.read_bytes())
                 except (FileNotFoundError, IsADirectoryError):
                     pass
             return found
@@ -204,34 +204,33 @@ class Erasure(Base):
         self.clock = Clock(PASSED_TIME)
         self.addCleanup(self.clock.close)
 
-    def test_time_alone_erases_everything(self):
-        def step(check):
+    def pass_time(self, check):
+        def step():
             self.clock.move(self.clock.seconds + 10 * MINUTE)  # Much longer steps would count as a halt.
             time.sleep(0.6)  # The workers that are due get a turn. If not, it takes more steps.
             check()
 
-        tide = self.start("shards: 1\n", env=self.clock.env)
-        self.check_erasure([tide], lambda check: eventually(lambda: step(check)))
+        eventually(step)
 
-    def test_replicas_purge_the_entries_that_they_keep_for_each_other(self):
+    def test_time_alone_erases_everything(self):
+        self.check_erasure([self.start("shards: 1\n", env=self.clock.env)], self.pass_time)
+
+    def test_all_replicas_erase_even_one_that_has_missed_the_compaction(self):
         cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1)
         nodes = list(cluster.nodes.values())
 
-        def two_hours(check):
-            admin(nodes[0], "compact?wait=true")
-            for hours in 1, 2:
-                # A checkpoint needs a new entry, and this clock skips those with the time.
-                self.push(nodes[0], [({"other": "a"}, [(T0 + hours, "x")])])
-                cluster.compare_digests()  # All replicas have applied it.
-                self.clock.move(hours * (HOUR + MINUTE))
-                wait_until(lambda n=hours: all(node.metrics()["tide_ingester_wal_purges_total"] == n for node in nodes))
-            eventually(check)
+        def crash_and_pass_time(check):
+            nodes[2].kill()
+            eventually(lambda: admin(nodes[0], "compact?wait=true"))
+            for node in nodes[:2]:  # The leader forgets which blocks it has replaced.
+                node.kill()
+            cluster.start()
+            self.pass_time(check)
 
         for node in nodes:
             node.env.update(self.clock.env)
         with cluster:
-            # The jumps cause elections, and the time of the Raft log, by which replaced blocks go, does not follow.
-            self.check_erasure(nodes, two_hours, ignored="blocks")
+            self.check_erasure(nodes, crash_and_pass_time)
 
 
 if __name__ == "__main__":

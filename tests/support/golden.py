@@ -31,6 +31,9 @@ HEADERS = {"X-Scope-OrgID": TENANT}
 CONFIG = """shards: 2
 retention: 0s
 query: {timeout: 5m, lookback_delta: 5m}
+otlp: {delta: cumulative}
+ha: {replica_label: replica, cluster_label: cluster}
+span_metrics: {dimensions: [ok]}
 limits:
   tenants:
     - {name: team-a, max_global_series_per_user: 100000}
@@ -139,6 +142,34 @@ def write_hour(tide, hour):
         ],
         tenant=TENANT,
     )
+    write_repeats(tide, hour)
+
+
+def write_repeats(tide, hour):
+    """Writes what format level 7 tells apart: events, deltas and exemplars of one time, and the value of an HA replica
+    after the stale marker of the other."""
+    ms = (START + hour * HOUR + 30) * 1000
+    documents = ['{"@timestamp":%d}' % ms] * 3
+    for ids in None, "abc":
+        expect(
+            logs.post(tide, "/events/_bulk?extra_label=service=events", logs.bulk_body(documents, ids), tenant=TENANT),
+            200,
+        )
+    for change in 1, 10, 1:  # The last is a retry.
+        points = [{"timeUnixNano": str(ms * 10**6), "asDouble": change}] * 2
+        metric = {"name": "deltas", "sum": {"aggregationTemporality": 1, "dataPoints": points}}
+        body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]})
+        expect(logs.post(tide, "/v1/metrics", body, "application/json", tenant=TENANT), 200)
+    for replica, samples in ("a", [(ms, 1.0), (ms + 15000, STALE_BITS), (ms + 30000, 3.0)]), ("b", [(ms + 17000, 2.0)]):
+        labels = {"__name__": "pair", "cluster": "c", "replica": replica}
+        exemplars = [({"n": n}, 1.0, samples[0][0]) for n in "12"]
+        expect(tide.write(v1_series(labels, samples, exemplars), tenant=TENANT), 204)
+
+
+def delete_by_ids(tide, number):
+    """The tombstones have hashes of lines and spans, in blocks and in heads."""
+    post(tide, "/loki/api/v1/delete", query="{} | logfmt | took =~ `0.%d.*`" % number, start=0)
+    post(tide, "/api/v1/admin/traces/delete", query="{span.n = %d}" % number, start=0)
 
 
 def requests():
@@ -148,7 +179,7 @@ def requests():
     return [
         "/api/v1/query?"
         + urllib.parse.urlencode(
-            {"query": '{__name__=~"requests_total|load|noise|special|seconds|late"}[4h]', "time": END}
+            {"query": '{__name__=~"requests_total|load|noise|special|seconds|late|deltas|pair"}[4h]', "time": END}
         ),
         *(
             get("/api/v1/query_range", query=query, step=900)
@@ -235,11 +266,13 @@ def write(program, folder):
         write_hour(tide, 0)
         post(tide, "/api/v1/admin/compact", wait="true")
         write_hour(tide, 1)
+        delete_by_ids(tide, 1)
         wait_until(lambda: len(alerts(tide)) == 2, tide.log)
         if tide.stop() != 0:
             raise AssertionError(tide.log())
         tide.start()
         write_hour(tide, 2)
+        delete_by_ids(tide, 2)
         deleted = {"start": START + 600, "end": START + 1200}
         post(tide, "/api/v1/admin/tsdb/delete_series", **{"match[]": "load"}, **deleted)
         post(tide, "/loki/api/v1/delete", query='{service="cart"}', **deleted)
