@@ -57,6 +57,10 @@ class Configuration(Test):
             self.assertEqual(code, 1, text)
             self.assertIn(says, output)
 
+    def test_pods_take_a_selector_of_nodes(self):
+        text = "scrape_configs: [{job_name: a, kubernetes_sd_configs: [{role: %s, selectors: [{role: node}]}]}]"
+        self.assertEqual([self.check(text % role)[0] for role in ("pod", "service")], [0, 1])
+
     def test_empty_sections_and_included_files(self):
         (self.folder / "more.yaml").write_text("scrape_configs: [{job_name: a}, {job_name: b}]")
         code, output = self.check("global:\nrule_files:\nremote_write: []\nscrape_config_files: ['*.yaml']")

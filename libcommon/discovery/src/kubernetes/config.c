@@ -69,6 +69,11 @@ static enum tide_err read_selector(struct tide_yaml *yaml, const struct yaml_nod
     for (size_t i = 0; i < TIDE__NAMESPACES; i++)
         if (config->specs[i].refresh != NULL && tide_slice_eq(config->specs[i].type, from.role))
             spec = &config->specs[i];
+    /* As in Prometheus, pods take a selector of nodes, which needs attach_metadata to have an
+     * effect. */
+    if (spec == NULL && tide_slice_eq(from.role, TIDE_SLICE("node")) &&
+        tide_slice_eq(config->specs[TIDE__TARGETS].type, TIDE_SLICE("pod")))
+        return TIDE_OK;
     if (spec == NULL || spec->query.len > 0)
         return tide_yaml_fail(yaml, node, "selectors: the role \"%.*s\" %s",
                               TIDE_SLICE_ARGS(from.role),
