@@ -50,6 +50,8 @@ class Scrapers(unittest.TestCase):
 
         eventually(check_shared)
         self.wait_for_scrapes()
+        stored = 'tide_distributor_stored_items_total{tenant="anonymous",signal="metrics"}'
+        wait_until(lambda: stored in self.scrapers[0].metrics())
         start = time.time()
         self.server.requests.clear()
         for scraper in self.scrapers:

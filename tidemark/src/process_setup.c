@@ -213,7 +213,7 @@ static enum tide_err make_distributor(struct process *process, uint32_t cache_se
         .logs_discovery = process->config->logs_discovery,
         .logs_promoted = process->config->logs_promoted.items,
         .logs_promoted_count = process->config->logs_promoted.count,
-        .exports_accounting = out == &process->distributor,
+        .exports_accounting = out != &process->own_spans,
         .window = cluster_settings_write_window,
         .window_context = process->cluster_settings};
 
