@@ -88,6 +88,14 @@ class Selection(Base):
         self.assertEqual(len(left), 36)
         self.check_everywhere(tide, lambda store: self.assertEqual((lines(store), count_lines(store)), (left, 36)))
 
+    def test_lines_with_a_pipeline_error_are_deleted_only_on_request(self):
+        tide = self.start()
+        self.push(tide, [({"app": "a"}, [(T0, '{"user":42}'), (T0, '{"user":7}'), (T0, '{"user":"eve"}')])])
+        reply = post(tide, LINES, query="{} | json | user=42", start=0)
+        self.assertEqual((reply.status, b"pipeline error" in reply.body, count_lines(tide)), (400, True, 3))
+        self.delete(tide, LINES, {"lines": 1}, query='{} | json | user=42 | __error__=""', start=0)
+        self.delete(tide, LINES, {"lines": 1}, query="{} | json | user=42 | drop __error__", start=0)
+
     def test_spans_by_query_and_by_trace_id(self):
         tide = self.start()
         roots = [traces.Span(t, 1, T0, attributes={"user": t}) for t in range(1, 9)]

@@ -15,6 +15,12 @@ static enum tide_err take_batch(void *matches, struct tide__worker *worker,
     while (err == TIDE_OK && (err = tide_logql_runner_next(worker->runner, &row)) == TIDE_OK) {
         const struct tide_logs_entry entry = tide_logs_batch_entry(batch, row.index);
 
+        /* Filters on numbers pass all lines with an error. */
+        if (row.error.len > 0)
+            return tide_diag_err(&worker->diag, TIDE_ERR_INVALID,
+                                 "pipeline error: '%.*s'. End the query with | __error__=\"\" to "
+                                 "skip such lines, or with | drop __error__ to select them",
+                                 TIDE_SLICE_ARGS(row.error));
         worker->matches++;
         err = tide_matches_add(matches,
                                (struct tide_item_id){batch->key, entry.time_ns,

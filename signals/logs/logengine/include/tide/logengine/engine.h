@@ -129,7 +129,8 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_explain(struct tide_logs_engine *engin
                                                   struct tide_diag *diag);
 
 /* Adds all entries that a log query of one tenant returns to `matches` (tide/scatter/matches.h).
- * Its selector may be empty. After an error, `matches` is incomplete. */
+ * Its selector may be empty. An entry with __error__ gives TIDE_ERR_INVALID. After an error,
+ * `matches` is incomplete. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_matches(struct tide_logs_engine *engine,
                                                   const struct tide_logs_params *params,
                                                   struct tide_query_limits *limits,
