@@ -90,6 +90,10 @@ class Scrapes(Test):
             "hangs": (Handler.hang, "timed out"),
             "endless": (lambda handler: handler.stream(itertools.repeat(b"x 1\n" * 65536)), "scraper.buffer_size"),
             "bomb": (Response(gzip.compress(bytes(1 << 24)), headers={"Content-Encoding": "gzip"}), "body size limit"),
+            "trailers": (
+                Response(b"0\r\n" + b"X: %1000d\r\n" % 1 * 1100, headers={"Transfer-Encoding": "chunked"}),
+                "trailers",
+            ),
             "malformed": ("x 1\ny one\n", "line 2: the value is not a number"),
             "html": (Response("<p>", "text/html"), "fallback_scrape_protocol"),
             "fails": (Response("x 1\n", status=503), "HTTP status 503"),

@@ -16,6 +16,8 @@
 #define REDIRECTS_MAX 10L
 /* An error response that goes on after so many bytes may never end. */
 #define ERROR_RESPONSE_BYTES_MAX (16u << 20)
+/* For headers and trailers. curl keeps both in memory, but limits only the headers. */
+#define HEADER_BYTES_MAX (1u << 20)
 
 static void init_curl(void)
 {
@@ -87,6 +89,21 @@ static int on_seek(void *context, curl_off_t offset, int origin)
         return CURL_SEEKFUNC_FAIL;
     a->uploaded = (size_t)offset;
     return CURL_SEEKFUNC_OK;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): curl defines the signature. */
+static size_t on_header(char *line, size_t size, size_t count, void *context)
+{
+    struct tide__attempt *a = context;
+
+    (void)line;
+    a->header_bytes += size * count;
+    if (a->header_bytes <= HEADER_BYTES_MAX)
+        return size * count;
+    a->err = tide_diag_err(a->diag, TIDE_ERR_TOO_LARGE,
+                           "the headers and trailers of the response exceed %u MiB",
+                           HEADER_BYTES_MAX >> 20);
+    return CURL_WRITEFUNC_ERROR;
 }
 
 static size_t on_download(char *bytes, size_t size, size_t count, void *context)
@@ -337,6 +354,8 @@ void tide__attempt_begin(struct tide__attempt *a)
     SET(a, CURLOPT_ERRORBUFFER, a->client->reason);
     SET(a, CURLOPT_WRITEFUNCTION, on_download);
     SET(a, CURLOPT_WRITEDATA, a);
+    SET(a, CURLOPT_HEADERFUNCTION, on_header);
+    SET(a, CURLOPT_HEADERDATA, a);
     SET(a, CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(a, CURLOPT_XFERINFODATA, a);
     SET(a, CURLOPT_NOPROGRESS, (long)(request->check == NULL));
