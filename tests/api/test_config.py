@@ -50,7 +50,7 @@ class Config(unittest.TestCase):
     def test_roles_there_are(self):
         for role in ("merger", "ingester,", "Ingester", "ingester querier"):
             self.assert_refused(
-                "target: '%s'" % role, "is not one of ingester, distributor, querier, compactor, ruler, all"
+                "target: '%s'" % role, "is not one of ingester, distributor, querier, compactor, ruler, scraper, all"
             )
 
     def test_a_cluster_needs_seeds_that_are_addresses(self):

@@ -126,6 +126,8 @@ enum tide_err config_resolve_cluster(struct config *c, struct tide_diag *diag)
 {
     enum tide_err err = resolve_roles(c, diag);
 
+    if (!c->in_cluster) /* A list of all roles from 0.1.0 lacks this one. */
+        c->roles |= CONFIG_ROLE_SCRAPER;
     if (err == TIDE_OK && c->in_cluster)
         err = resolve_section(c, diag);
     else if (err == TIDE_OK && c->roles != CONFIG_ROLES_ALL)
