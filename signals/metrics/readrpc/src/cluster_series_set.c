@@ -470,6 +470,10 @@ static enum tide_err read_remote(struct set *set, size_t first, size_t count, in
         err = take_run_locked(set, first, count, mint_ms, maxt_ms, batch);
     fetches_drop_locked(set, false);
     tide_read_session_unlock(session);
+    /* The other node has counted the samples, and both limits have the same error. */
+    if (err == TIDE_ERR_LIMIT && set->limits != NULL && set->limits->samples_max != 0)
+        tide_diag_set(batch->diag,
+                      "query exceeded the limit on samples or on memory in an ingester");
     return err;
 }
 
