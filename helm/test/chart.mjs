@@ -65,9 +65,12 @@ export const configFile = (objects) =>
 
 /** Writes the configuration and the rules to `dir`, where pods have /etc/tidemark. */
 export function writeFiles(objects) {
+  const dataOf = (suffix) =>
+    objects.find((o) => o.kind === "ConfigMap" && o.metadata.name.endsWith(suffix))?.data ?? {};
   const files = {
     config: { "tidemark.yaml": configFile(objects) },
-    rules: objects.find((o) => o.kind === "ConfigMap")?.data ?? {},
+    rules: dataOf("-rules"),
+    prometheus: dataOf("-prometheus"),
   };
   for (const [volume, data] of Object.entries(files)) {
     const folder = join(dir, volume);
