@@ -24,16 +24,16 @@ enum tide_match_kind {
 
 struct tide_matcher {
     enum tide_match_op op;
-    struct tide_slice name;  /* Copied into the arena. */
-    struct tide_slice value; /* The text of the query, copied into the arena. */
     enum tide_match_kind kind;
+    struct tide_slice name;      /* Copied into the arena. */
+    struct tide_slice value;     /* The text of the query, copied into the arena. */
     struct tide_slice *literals; /* LITERALS: sorted, distinct. */
     size_t literal_count;
     /* PREFIX, CONTAINS, SUFFIX: the literal. REGEX: the beginning of every match. */
     struct tide_slice prefix;
-    bool needs_more;          /* PREFIX with `.+`: at least one more byte must follow. */
     struct tide_regex *regex; /* REGEX only. Freed by tide_matcher_release(), */
     bool borrows_regex;       /* unless it belongs to another matcher: see tide_matcher_like(). */
+    bool needs_more;          /* PREFIX with `.+`: at least one more byte must follow. */
 };
 
 /* Compiles a matcher into arena. After success, the caller calls tide_matcher_release() before it

@@ -178,14 +178,14 @@ struct tide_push_ha_replica {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool deltas; /* See struct tide_push_builder for these six. */
+    bool deltas; /* See struct tide_push_builder for these five, and for rule_range. */
     bool results;
     bool replaces;
     bool raises;
     bool generated;
-    const struct tide_push_rule_range *rule_range;
     /* Deltas, exemplars and HA replicas are applied by the rules of format level 7. */
     bool has_rules_0_2;
+    const struct tide_push_rule_range *rule_range;
     /* Little-endian uint32_t for each sample, then for each histogram; or empty. */
     struct tide_slice delta_ids;
     int64_t now_ms;
