@@ -3,8 +3,8 @@
  * the one with the highest weight takes the slot (rendezvous hashing).
  *
  * Claims name the times from and until which they hold, and change with notice. So all scrapers
- * give the same answer for a slot, and a planned handover has neither gap nor overlap. In doubt
- * both scrape: their samples have the same timestamp, and the store keeps one. */
+ * give the same answer for a slot, and a planned handover has neither gap nor overlap. If two
+ * disagree, both scrape: their samples have the same timestamp, and the store keeps one. */
 #include "scraper_private.h"
 
 #include "tide/base/log.h"
