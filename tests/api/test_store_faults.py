@@ -171,10 +171,14 @@ class WrongContent(unittest.TestCase):
                 shutil.copy(wrong, own)
                 for reply in (
                     tide.get("/api/v1/query", query="m", time=at / 1000 + 1, tenant="a"),
-                    tide.get("/api/v1/labels", tenant="a"),
+                    tide.get("/api/v1/labels", start=at // 1000, tenant="a"),
                 ):
                     self.assertEqual(reply.status, 500, reply)
                     self.assertIn(b"does not match its catalog entry", reply.body)
+                # The list of all times does without the block, and says so.
+                listed = tide.get("/api/v1/labels", tenant="a").json()
+                self.assertEqual(listed["data"], [])
+                self.assertIn("does not match its catalog entry", listed["warnings"][0])
 
 
 if __name__ == "__main__":
