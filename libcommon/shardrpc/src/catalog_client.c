@@ -58,6 +58,7 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
                              struct tide_diag *diag)
 {
     const struct tide_cluster_catalog *catalog = context;
+    const int64_t deadline_ms = tide_clock_mono_ms() + REPLACE_MS;
     Shard__Request request;
     enum tide_err err;
 
@@ -65,9 +66,15 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
     request.ask = SHARD__REQUEST__METHOD__REPLACE;
     request.shard = shard;
     request.replace = (Store__Replace *)(uintptr_t)change;
-    err = tide_shard_call_leader(catalog->view, &request, INT64_MAX,
-                                 tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
-    return err == TIDE_OK || err == TIDE_ERR_CONFLICT ? err : TIDE_ERR_UNAVAILABLE;
+    err = tide_shard_call_leader(catalog->view, &request, 0, deadline_ms, NULL, NULL, diag);
+    if (err == TIDE_OK || err == TIDE_ERR_CONFLICT)
+        return err;
+    /* A conflict of a retry proves nothing. An earlier attempt may have published the new blocks,
+     * and another shard may have got links to them before this one has replaced them. */
+    if (err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_UNAVAILABLE)
+        err = tide_shard_call_leader(catalog->view, &request, INT64_MAX, deadline_ms, NULL, NULL,
+                                     diag);
+    return err == TIDE_OK ? err : TIDE_ERR_UNAVAILABLE;
 }
 
 struct tide_catalog tide_cluster_catalog(struct tide_cluster_catalog *from)

@@ -53,6 +53,36 @@ static void test_client__tells_a_conflict_from_a_busy_catalog(void **state)
     fake_view_free(view);
 }
 
+/* Replies with reply_err once, and then with conflicts. */
+static void reply_then_conflict(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+{
+    (void)context, (void)request;
+    tide_rpc_reply(call, atomic_exchange(&reply_err, TIDE_ERR_CONFLICT), NULL, NULL);
+}
+
+/* After a conflict, a compactor deletes its new blocks. */
+static void test_client__a_replacement_is_in_doubt_after_a_lost_response(void **state)
+{
+    const struct tide_rpc_unary method = {.method = TIDE_SHARD_METHOD,
+                                          .handle = reply_then_conflict};
+    struct tide_cluster_catalog cluster = {.view = fake_view_new(1)};
+    const struct tide_catalog catalog = tide_cluster_catalog(&cluster);
+    const Store__Replace change = STORE__REPLACE__INIT;
+    struct tide_rpc_server *server;
+
+    (void)state;
+    assert_int_equal(tide_rpc_server_new(cluster.view->env, &server), TIDE_OK);
+    assert_int_equal(tide_rpc_server_unary(server, &method), TIDE_OK);
+    assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
+    fake_view_address(cluster.view, 1, tide_rpc_server_port(server));
+    fake_view_lead(cluster.view, 0, 1);
+    reply_err = TIDE_ERR_UNAVAILABLE;
+    assert_int_equal(catalog.replace(catalog.context, 0, &change, NULL), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(catalog.replace(catalog.context, 0, &change, NULL), TIDE_ERR_CONFLICT);
+    tide_rpc_server_stop(server, 0);
+    fake_view_free(cluster.view);
+}
+
 static struct tide_rpc_call *_Atomic held;
 
 /* Keeps the first call, and lets node 2 take over. */
@@ -95,6 +125,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_client__tells_a_conflict_from_a_busy_catalog),
+        cmocka_unit_test(test_client__a_replacement_is_in_doubt_after_a_lost_response),
         cmocka_unit_test(test_client__a_kv_write_follows_the_successor_of_a_stuck_leader),
     };
 
