@@ -3,6 +3,7 @@ others take over.
 
 The tests mount a small tmpfs and are skipped if this is not allowed."""
 import glob
+import itertools
 import os
 import subprocess
 import tempfile
@@ -178,6 +179,30 @@ class DiskFullInCluster(unittest.TestCase):
             self.assertEqual(watcher.unanswered, {})
             self.assertGreater(watcher.asked, 10)
             load.check(querier)
+
+    def test_writes_need_a_quorum_with_free_space(self):
+        """Otherwise full followers would use up their reserve, and then nothing could be read or freed."""
+        with Cluster(ingesters=3, distributors=1, queriers=1, shards=1, disk_mib=160) as cluster:
+            cluster.wait_settled()
+            (free, *full), writer, steps = cluster.ingesters, cluster.distributors[0], itertools.count(1)
+
+            def status():
+                return writer.write(body(next(steps))).status
+
+            wait_until(lambda: status() == 204)
+            for node in full:
+                fill(node.data_dir, 6 << 20)
+                self.wait(cluster, cluster.number_of(node), lambda known: known.get("writes", "accepted") != "accepted")
+            self.wait(cluster, cluster.number_of(free), lambda known: known["leaders"] == 1)
+            wait_until(lambda: status() == 503)
+            # Each takes longer than an idle shard needs to stop its heartbeats.
+            for _ in range(2):
+                self.assertIn(b"no disk space", writer.write(body(next(steps))).body)
+            self.assertEqual(len(cluster.queriers[0].query("x", 1)), 500)
+            os.unlink(full[0].data_dir + "/filler")
+            wait_until(lambda: status() == 204)
+            full[0].kill()
+            wait_until(lambda: b"no disk space" in writer.write(body(next(steps))).body)
 
     def wait(self, cluster, number, condition):
         deadline = time.monotonic() + TIMEOUT_S

@@ -81,6 +81,7 @@ static void assert_message(const struct tide__message *a, const struct tide__mes
     assert_int_equal(a->granted, b->granted);
     assert_int_equal(a->quiescent, b->quiescent);
     assert_int_equal(a->disrupt, b->disrupt);
+    assert_int_equal(a->disk_full, b->disk_full);
     assert_int_equal(a->entry_count, b->entry_count);
     for (uint32_t i = 0; i < a->entry_count; i++) {
         assert_int_equal(a->entries[i].term, b->entries[i].term);
@@ -110,6 +111,7 @@ static void test_wire__brings_every_kind_of_message(void **state)
     sent[count++].entry_count = 3;
     sent[count] = base(TIDE__APPEND_RESULT);
     sent[count].log_index = 44;
+    sent[count].disk_full = true;
     sent[count++].rejected = 42;
     sent[count] = base(TIDE__VOTE);
     sent[count].log_index = 9;

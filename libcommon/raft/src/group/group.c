@@ -740,8 +740,10 @@ static void receive(struct tide__group *group, const struct tide__message *messa
         struct tide__peer *peer = tide__group_peer(group, message->from);
 
         peer->contact_ms = group->now_ms;
-        if (message->type == TIDE__APPEND_RESULT)
+        if (message->type == TIDE__APPEND_RESULT) {
             peer->unanswered_index = 0;
+            peer->disk_full = message->disk_full;
+        }
     }
     if ((message->type == TIDE__TIMEOUT_NOW && group->abstains) ||
         tide__patch_refuses_leader(group, message))
@@ -1002,6 +1004,25 @@ bool tide__group_has_contact(const struct tide__group *group, uint64_t replica)
     return replica == group->raft.id || (group->quiesce.on && group->raft.state == RAFT_LEADER) ||
            (peer != NULL && peer->contact_ms > 0 &&
             group->now_ms - peer->contact_ms < group->raft.election_timeout);
+}
+
+bool tide__group_quorum_is_full(const struct tide__group *group)
+{
+    const struct raft_configuration *conf = &group->raft.configuration;
+    uint32_t voters = 0, full = 0, with_space = 0;
+
+    for (unsigned i = 0; group->raft.state == RAFT_LEADER && i < conf->n; i++) {
+        const struct tide__peer *peer = peer_find(group, conf->servers[i].id);
+
+        if (conf->servers[i].role != RAFT_VOTER)
+            continue;
+        voters++;
+        if (peer != NULL && peer->disk_full)
+            full++;
+        else
+            with_space += tide__group_has_contact(group, conf->servers[i].id);
+    }
+    return full > 0 && with_space <= voters / 2;
 }
 
 bool tide__group_is_lagging(const struct tide__group *group, uint64_t replica)

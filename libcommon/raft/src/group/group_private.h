@@ -168,6 +168,7 @@ struct tide__message {
     bool with_index;   /* READ_REQUEST: the response shall have log_index. READ_RESPONSE: it has. */
     bool pre_vote, granted, disrupt;
     bool quiescent; /* APPEND: offers quiescence. APPEND_RESULT: accepts it. */
+    bool disk_full; /* APPEND_RESULT: the sender stores entries in the reserve of its disk. */
     uint32_t entry_count;
     struct tide__entry *entries;     /* APPEND. */
     struct tide__snapshot *snapshot; /* INSTALL_SNAPSHOT. */
@@ -342,6 +343,9 @@ struct tide__group_status {
 };
 
 void tide__group_status(const struct tide__group *group, struct tide__group_status *out);
+/* Returns whether this replica leads, and every quorum of the voters that respond includes a
+ * follower with a full disk. */
+bool tide__group_quorum_is_full(const struct tide__group *group);
 /* Gets the current members. */
 void tide__group_members(const struct tide__group *group, struct tide__members *out);
 /* Returns the term of an entry in the log, or of the last one in the snapshot; otherwise 0. */

@@ -29,7 +29,8 @@ static bool is_done(const struct tide__group *group)
 }
 
 /* Returns whether the leader may offer quiescence. If a member is gone, the others would quiesce
- * without the leader, and the digests of their nodes would differ from its own. */
+ * without the leader, and the digests of their nodes would differ from its own. Only responses to
+ * heartbeats tell it that full followers have space again. */
 static bool may_offer(const struct tide__group *group)
 {
     const struct raft_configuration *conf = &group->raft.configuration;
@@ -37,7 +38,8 @@ static bool may_offer(const struct tide__group *group)
 
     if (group->now_ms - group->quiesce.busy_ms < QUIESCE_AFTER_MS || !is_done(group) ||
         tide__group_term_of(group, last) != group->raft.current_term || group->promoting != 0 ||
-        group->raft.catching_up || raft_transferee(group->libraft) != 0)
+        group->raft.catching_up || raft_transferee(group->libraft) != 0 ||
+        tide__group_quorum_is_full(group))
         return false;
     for (unsigned i = 0; i < conf->n; i++)
         if (conf->servers[i].role != RAFT_VOTER ||

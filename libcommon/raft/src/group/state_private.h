@@ -47,6 +47,7 @@ struct tide__peer {
     uint64_t read_index;  /* Last index of this log when the member last began a read. */
     uint64_t sent_commit; /* What the last append has told it to be committed. */
     uint32_t low_answers; /* Last responses with a lower index than it had acknowledged. */
+    bool disk_full;       /* By its last response. */
 };
 
 struct tide__quiesce {

@@ -377,7 +377,10 @@ static enum tide_err refusal(const struct tide_raft_group *group, struct tide_sl
 
     if (atomic_load_explicit(&node->closing, memory_order_relaxed))
         return TIDE_ERR_UNAVAILABLE;
-    if (atomic_load_explicit(&node->disk_full, memory_order_relaxed) &&
+    /* Followers do not refuse entries. If they used up their reserves, the group would lose its
+     * quorum, also for reads and for the entries that free space. */
+    if ((atomic_load_explicit(&node->disk_full, memory_order_relaxed) ||
+         atomic_load_explicit(&group->quorum_is_full, memory_order_relaxed)) &&
         (atomic_load_explicit(&node->reserve_exhausted, memory_order_relaxed) ||
          group->app.uses_reserve == NULL || !group->app.uses_reserve(item)))
         return TIDE_ERR_DISK_FULL;

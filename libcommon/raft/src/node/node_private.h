@@ -107,6 +107,7 @@ struct tide_raft_group {
     atomic_uint_fast64_t expired_index; /* See tide_raft_expire_entries(). Any thread sets it. */
     atomic_uint_fast64_t stopped_index; /* Index of the entry that cannot be applied, or 0. */
     atomic_bool leads, fetching, lost;
+    atomic_bool quorum_is_full; /* See tide__group_quorum_is_full(). */
 
     struct tide__group *core; /* NULL while the group is closed and waits to be opened again. */
     uint64_t generation;

@@ -113,10 +113,13 @@ void tide__replica_persist(void *context, struct tide__op *op)
 static void hook_send(void *context, const struct tide__message *message, uint64_t after_seq)
 {
     struct tide_raft_group *group = context;
+    struct tide__message sent = *message;
 
     if (message->to == group->replica)
         return;
-    tide__outbox_send(group->loop, group->id, message, after_seq);
+    sent.disk_full = message->type == TIDE__APPEND_RESULT &&
+                     atomic_load_explicit(&group->node->disk_full, memory_order_relaxed);
+    tide__outbox_send(group->loop, group->id, &sent, after_seq);
 }
 
 static void readers_close(struct tide_raft_group *group)
@@ -430,6 +433,8 @@ void tide__replica_after_step(struct tide_raft_group *group)
     atomic_store_explicit(&group->commit_index, status.commit_index, memory_order_relaxed);
     atomic_store_explicit(&group->applied_index, group->applied, memory_order_relaxed);
     atomic_store_explicit(&group->checkpoint_index, status.snapshot_index, memory_order_relaxed);
+    atomic_store_explicit(&group->quorum_is_full, tide__group_quorum_is_full(group->core),
+                          memory_order_relaxed);
     group->has_work = group->applied < status.commit_index &&
                       group->applied < status.stored_index && !status.installing && !group->dead &&
                       !stopped && !group->starved;

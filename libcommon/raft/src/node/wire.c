@@ -15,12 +15,13 @@
 #define COPY_BYTES_MAX 1024
 
 /* Old versions refuse other flags, so some have a second meaning in messages that are not about
- * votes: in reads, the first one says that the response has an index, and in appends and their
- * results the last one is about quiescence. */
+ * votes: in reads, the first one says that the response has an index. In appends and their results,
+ * the second one reports a full disk, and the last one is about quiescence. */
 enum flag {
     FLAG_PRE_VOTE = 1,
     FLAG_WITH_INDEX = 1,
     FLAG_DISRUPT = 2,
+    FLAG_DISK_FULL = 2,
     FLAG_GRANTED = 4,
     FLAG_QUIESCENT = 4
 };
@@ -109,6 +110,7 @@ void tide__frame_add(struct tide__frame *frame, uint32_t group, const struct tid
     tide_buf_byte(out, (uint8_t)((message->pre_vote ? FLAG_PRE_VOTE : 0) |
                                  (message->with_index ? FLAG_WITH_INDEX : 0) |
                                  (message->disrupt ? FLAG_DISRUPT : 0) |
+                                 (message->disk_full ? FLAG_DISK_FULL : 0) |
                                  (message->granted ? FLAG_GRANTED : 0) |
                                  (message->quiescent ? FLAG_QUIESCENT : 0)));
     tide_buf_u64(out, message->from);
@@ -265,7 +267,8 @@ static enum tide_err read_message(struct tide_reader *reader, struct tide__paylo
         return TIDE_ERR_CORRUPT;
     message->type = (enum tide__message_type)type;
     message->pre_vote = (flags & FLAG_PRE_VOTE) != 0;
-    message->disrupt = (flags & FLAG_DISRUPT) != 0;
+    message->disrupt = message->type == TIDE__VOTE && (flags & FLAG_DISRUPT) != 0;
+    message->disk_full = message->type == TIDE__APPEND_RESULT && (flags & FLAG_DISK_FULL) != 0;
     message->granted = message->type == TIDE__VOTE_RESULT && (flags & FLAG_GRANTED) != 0;
     message->quiescent = (message->type == TIDE__APPEND || message->type == TIDE__APPEND_RESULT) &&
                          (flags & FLAG_QUIESCENT) != 0;

@@ -31,7 +31,8 @@ struct tide_raft_options {
      * after some or all of them were lost. Created if necessary. NULL: there is none. */
     const char *manifest;
     uint32_t loop_threads; /* 1 to 16. A group runs on the thread (id modulo this). */
-    /* With less free space, proposals fail with TIDE_ERR_DISK_FULL. */
+    /* Proposals fail with TIDE_ERR_DISK_FULL if the leader has less free space, or a follower that
+     * it needs for a quorum. */
     uint64_t disk_free_bytes_min;
     uint64_t queue_bytes_max; /* Limit for waiting proposals of a group, beyond which they fail with
                                  TIDE_ERR_UNAVAILABLE. Default: 32 MiB. */
