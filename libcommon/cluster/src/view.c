@@ -4,6 +4,7 @@
 #include "tide/cluster/view.h"
 
 #include "map_private.h"
+#include "node_identity_private.h"
 #include "view_state_private.h"
 
 #include "tide/base/clock.h"
@@ -32,23 +33,19 @@ static void map_unref(const struct tide_cluster_map *map)
     tide_cluster_map_free((struct tide_cluster_map *)(uintptr_t)map);
 }
 
-void tide__view_offer_owned(struct tide_cluster_view *view, struct tide_cluster_map *map)
+bool tide__view_offer_owned(struct tide_cluster_view *view, struct tide_cluster_map *map)
 {
     const struct tide_cluster_map *newest;
-    bool take;
+    bool take, is_same, is_foreign;
 
     pthread_mutex_lock(&view->lock);
     newest = view->pending != NULL ? view->pending : view->map;
-    if (view->pinned && memcmp(view->pin, map->cluster_id, sizeof(view->pin)) != 0)
-        take = false;
-    else if (newest == NULL)
-        take = true;
-    else if (memcmp(newest->cluster_id, map->cluster_id, sizeof(map->cluster_id)) != 0)
-        take = view->map_is_old && !view->pinned;
-    else
-        take = map->version > newest->version;
-    if (view->map_is_old && newest != NULL &&
-        memcmp(newest->cluster_id, map->cluster_id, sizeof(map->cluster_id)) == 0) {
+    is_same =
+        newest != NULL && memcmp(newest->cluster_id, map->cluster_id, sizeof(map->cluster_id)) == 0;
+    is_foreign = view->pinned ? memcmp(view->pin, map->cluster_id, sizeof(view->pin)) != 0
+                              : newest != NULL && !is_same && !view->map_is_old;
+    take = !is_foreign && (!is_same || map->version > newest->version);
+    if (view->map_is_old && is_same) {
         view->map_is_old = false;
         pthread_cond_broadcast(&view->published);
     }
@@ -63,6 +60,7 @@ void tide__view_offer_owned(struct tide_cluster_view *view, struct tide_cluster_
     pthread_mutex_unlock(&view->lock);
     if (!take)
         tide_cluster_map_free(map);
+    return !is_foreign;
 }
 
 void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_cluster_map *map)
@@ -70,7 +68,7 @@ void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_c
     struct tide_cluster_map *copy;
 
     if (tide_cluster_map_copy(map, &copy) == TIDE_OK)
-        tide__view_offer_owned(view, copy);
+        (void)tide__view_offer_owned(view, copy);
     else
         tide_log(TIDE_LOG_ERROR, "cluster", "failed to apply a cluster map: out of memory",
                  "version=%llu", (unsigned long long)map->version);
@@ -362,6 +360,7 @@ static void load(struct tide_cluster_view *view)
 
 enum tide_err tide__cluster_view_dir(struct tide_cluster_view *view, const char *dir)
 {
+    struct tide__identity identity;
     bool set = false;
 
     if (strlen(dir) >= sizeof(view->dir))
@@ -374,6 +373,10 @@ enum tide_err tide__cluster_view_dir(struct tide_cluster_view *view, const char 
     pthread_mutex_unlock(&view->lock);
     if (set)
         load(view);
+    /* Before the first stream opens. Another cluster may respond at the address of a seed, and its
+     * map would replace the saved one. */
+    if (set && tide__identity_load(dir, &identity, NULL) == TIDE_OK)
+        tide__cluster_view_pin(view, identity.cluster_id);
     return TIDE_OK;
 }
 

@@ -8,8 +8,9 @@
 
 #include <pthread.h>
 
-/* Keeps maps in dir from now on, if they are not kept yet. Call it before any map is offered.
- * Errors: TIDE_ERR_INVALID: the path is too long. */
+/* Keeps maps in dir from now on, if they are not kept yet. Call it before any map is offered. If
+ * dir has the identity of a node, the view is pinned to its cluster. Errors: TIDE_ERR_INVALID: the
+ * path is too long. */
 TIDE_CHECK_RESULT enum tide_err tide__cluster_view_dir(struct tide_cluster_view *view,
                                                        const char *dir);
 /* Accepts only maps of this cluster from now on, and drops that of another one. */

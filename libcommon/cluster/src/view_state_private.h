@@ -105,8 +105,9 @@ struct tide_cluster_view {
 /* ---- view.c ---- */
 
 /* Takes over a map, and keeps it if it is newer. A map of another cluster is accepted only by a
- * process that has no cluster yet, or that knows its cluster only from an old file. */
-void tide__view_offer_owned(struct tide_cluster_view *view, struct tide_cluster_map *map);
+ * process that has no cluster yet, or that knows its cluster only from an old file. Otherwise
+ * false is returned. */
+bool tide__view_offer_owned(struct tide_cluster_view *view, struct tide_cluster_map *map);
 
 /* ---- view_watches.c ---- */
 

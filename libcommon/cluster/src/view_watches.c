@@ -250,8 +250,9 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
         tide_diag_set(diag, "%s", tide_err_text(err));
     } else if (update->map.len > 0) {
         err = tide_cluster_map_decode(tide_proto_slice(update->map), &map, diag);
-        if (err == TIDE_OK)
-            tide__view_offer_owned(view, map);
+        /* The stream was opened before this process knew its cluster. The next one names it. */
+        if (err == TIDE_OK && !tide__view_offer_owned(view, map))
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s", TIDE__OTHER_CLUSTER);
     }
     for (size_t i = 0; update != NULL && err == TIDE_OK && i < update->n_leads; i++)
         tide_cluster_view_set_leadership(view, update->leads[i]->shard, update->node,
@@ -290,7 +291,7 @@ static enum tide_err watch_message(void *context, struct tide_buf *message)
     if (err == TIDE_ERR_NEWER || err == TIDE_ERR_UNSUPPORTED)
         tide__cluster_view_exclude(view, &diag);
     if (err != TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "cluster", "malformed cluster update", "node=%u error=%s",
+        tide_log(TIDE_LOG_WARN, "cluster", "rejected a cluster update", "node=%u error=%s",
                  watch->node, diag.text);
     return err;
 }

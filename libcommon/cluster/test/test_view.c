@@ -244,6 +244,7 @@ static void test_view__a_kept_map_counts_once_its_cluster_has_answered(void **st
 {
     struct lone lone = {.dir = ""};
     struct tide_cluster_map *map = support_map(5);
+    struct tide__identity identity = {.node = 1};
     const char *base = getenv("TMPDIR");
     char path[RIG_PATH_BYTES + 32];
 
@@ -268,11 +269,18 @@ static void test_view__a_kept_map_counts_once_its_cluster_has_answered(void **st
     assert_int_equal(tide_cluster_view_wait(lone.view, LONG_MS, NULL), TIDE_OK);
     assert_true(version_of(lone.view) == 1);
     lone_close(&lone);
-    /* A node of the cluster needs no confirmation. */
+    /* A node of the cluster needs no confirmation, and takes no other map from its first moment. */
+    memcpy(identity.cluster_id, map->cluster_id, sizeof(identity.cluster_id));
+    assert_int_equal(tide__identity_save(lone.dir, &identity, NULL), TIDE_OK);
     lone_open(&lone, nowhere, 1);
-    tide__cluster_view_pin(lone.view, map->cluster_id);
     assert_int_equal(tide_cluster_view_wait(lone.view, 0, NULL), TIDE_OK);
+    map->cluster_id[0] ^= 1;
+    map->version = 2;
+    tide_cluster_view_offer(lone.view, map);
+    assert_int_equal(tide__cluster_view_await(lone.view, 2, 200), TIDE_ERR_TIMEOUT);
     lone_close(&lone);
+    snprintf(path, sizeof(path), "%s/cluster.identity", lone.dir);
+    unlink(path);
     snprintf(path, sizeof(path), "%s/cluster.map", lone.dir);
     unlink(path);
     rmdir(lone.dir);

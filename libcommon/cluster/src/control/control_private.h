@@ -4,6 +4,7 @@
 
 #include "map_private.h"
 #include "messages_private.h"
+#include "node_identity_private.h"
 #include "view_private.h"
 
 #include "tide/cluster/control.h"
@@ -13,34 +14,10 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#define TIDE__PATH_BYTES 4096
 /* A node that has been silent for longer counts as not alive. Reports come twice a second. */
 #define TIDE__ALIVE_MS 3000
 /* How many requests may wait for the reconciler thread. */
 #define TIDE__JOBS_MAX 256u
-
-/* ---- node_identity.c ---- */
-
-struct tide__identity {
-    uint8_t cluster_id[16];
-    uint32_t node;
-    uint64_t token; /* 0: the node is one of the initial nodes. */
-};
-/* Reads the identity of a directory. Errors with diag: TIDE_ERR_NOT_FOUND: it has none;
- * TIDE_ERR_CORRUPT; TIDE_ERR_INVALID; TIDE_ERR_IO. */
-TIDE_CHECK_RESULT enum tide_err tide__identity_load(const char *dir, struct tide__identity *out,
-                                                    struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err
-tide__identity_save(const char *dir, const struct tide__identity *identity, struct tide_diag *diag);
-/* Returns the token that this node joins with. It is drawn once and kept in the directory until the
- * node has an identity. */
-TIDE_CHECK_RESULT enum tide_err tide__identity_token(const char *dir, uint64_t *out,
-                                                     struct tide_diag *diag);
-/* Deletes the files that were needed only until the node had an identity. */
-void tide__identity_cleanup(const char *dir);
-/* Asks a seed for its state (join.c). Returns NULL, with diag, if there is no valid response. */
-const Cluster__Hello *tide__ask_hello(struct tide_rpc_channel *channel, const char *seed,
-                                      struct tide_arena *arena, struct tide_diag *diag);
 
 /* ---- commands.c: pure functions from a map and a request to the next map ---- */
 
@@ -254,6 +231,9 @@ void tide__relay_end_all(struct tide_control *control);
 
 /* ---- join.c ---- */
 
+/* Asks a seed for its state. Returns NULL, with diag, if there is no valid response. */
+const Cluster__Hello *tide__ask_hello(struct tide_rpc_channel *channel, const char *seed,
+                                      struct tide_arena *arena, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err tide__join_register(struct tide_control *control,
                                                     struct tide_rpc_server *server);
 /* Loads the identity of this node, or else the first map that it has kept as a seed. */

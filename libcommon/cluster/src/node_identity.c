@@ -1,6 +1,6 @@
-/* The files that make a data directory that of one node: docs/format/cluster-map.md. They are text.
- * Each line has a key and a value, and the last one is the checksum of those before it. */
-#include "control_private.h"
+/* The files are text. Each line has a key and a value, and the last one is the checksum of those
+ * before it. */
+#include "node_identity_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/hex.h"
