@@ -37,7 +37,7 @@ for group in "$@"; do
     package) more="dpkg-dev" ;;
     format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
     unit) more="libcmocka-dev lld openssl" ;;
-    system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind" ;;
+    system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind zsh fish" ;;
     bootstrap) more="iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;

@@ -33,6 +33,7 @@ def stop_again(tide):
 class CommandLine(unittest.TestCase):
     def test_help_and_version(self):
         self.assertIn("Usage:", run("--help").stdout)
+        self.assertEqual(run("version").stdout, run("--version").stdout)
         self.assertRegex(
             run("--version").stdout,
             r"^tidemark \d+\.\d+\.\d+ \(commit [0-9a-f]{12}( with changes)?, \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ\)$",

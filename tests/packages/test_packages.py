@@ -120,6 +120,10 @@ class Packages(unittest.TestCase):
         )
         self.assertEqual(run("chroot", self.system, "tidemark", "--version"), run(PROGRAM, "--version"))
         self.check_licences(self.system / "usr/share/doc/tidemark", bundled=False)
+        documents = [path.relative_to(ROOT / "docs") for path in (ROOT / "docs").rglob("*")]
+        self.assertEqual(
+            [name for name in documents if not (self.system / "usr/share/doc/tidemark" / name).exists()], []
+        )
 
         unit = dict(
             line.split("=", 1)
@@ -264,18 +268,6 @@ class Files(unittest.TestCase):
             "__realpath_chk",
         ]
         self.assertEqual([pattern for pattern in expected if not re.search(pattern, elf)], [])
-
-    def test_every_option_is_in_the_manual_and_completed(self):
-        completed = set(
-            re.findall(r"--[a-z.-]*[a-z]", (ROOT / "packaging/completion.bash").read_text(encoding="ascii"))
-        )
-        manual = (ROOT / "packaging/tidemark.1").read_text(encoding="ascii").replace("\\-", "-")
-        for command in ("run", "cluster", "import", "export", "block"):
-            options = set(re.findall(r"--[a-z][a-z.-]*[a-z]", run(PROGRAM, command, "--help")))
-            self.assertGreater(len(options), 1)
-            self.assertEqual(options - completed, set())
-            if command == "run":
-                self.assertEqual(options - set(re.findall(r"--[a-z.-]*[a-z]", manual)), set())
 
     def test_an_archive_without_git_knows_its_commit(self):
         with tempfile.TemporaryDirectory() as folder:

@@ -16,25 +16,12 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_INCOMPLETE = 3 };
 
-static const char usage_text[] =
+static const char usage[] =
     "Usage: tidemark backfill-rules --url http://HOST:PORT --from TIME [options]\n"
     "\n"
-    "Evaluates the recording rules of a running Tidemark for past times, and stores the results\n"
-    "that are missing. Existing results never change, so the command can be repeated. Exits "
-    "with 3\n"
-    "if some evaluations failed or some results were rejected.\n"
-    "\n"
-    "Options:\n"
-    "  --url URL                A Tidemark; in a cluster, a querier or a ruler.\n"
-    "  --from TIME              The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds.\n"
-    "  --to TIME                The end, exclusive (default: now).\n"
-    "  --tenant NAME            The tenant whose rules are evaluated.\n"
-    "  --file PATH              Only rules of this file or namespace, as /api/v1/rules shows it.\n"
-    "  --group NAME             Only rules of groups with this name.\n"
-    "  --rule NAME              Only rules that record this metric.\n"
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format. Default:\n"
-    "                           TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD.\n"
-    "  --timeout DURATION       How long a failing request is retried (default: 5m).\n";
+    "Evaluates the recording rules of a running Tidemark for past times, and stores the\n"
+    "results that are missing. Existing results never change, so the command can be repeated.\n"
+    "Exits with 3 if some evaluations failed or some results were rejected.\n";
 
 struct backfill {
     struct http_client_options client;
@@ -153,19 +140,22 @@ static enum tide_err read_arguments(int argc, char **argv, struct backfill *b,
                                     struct tide_diag *diag)
 {
     const struct option_row rows[] = {
-        {"--url", OPTION_TEXT, &b->client.url},
-        {"--from", OPTION_TIMESTAMP, &b->from_ms},
-        {"--to", OPTION_TIMESTAMP, &b->to_ms},
-        {"--tenant", OPTION_TEXT, &b->client.tenant},
-        {"--file", OPTION_TEXT, &b->file},
-        {"--group", OPTION_TEXT, &b->group},
-        {"--rule", OPTION_TEXT, &b->rule},
-        {"--timeout", OPTION_TIME, &b->client.retry_for_ms},
-        {"--http-config-file", OPTION_TEXT, &b->client.login},
+        {"--url URL", OPTION_TEXT, &b->client.url,
+         "A Tidemark; in a cluster, a querier or a ruler."},
+        {"--from TIME", OPTION_TIMESTAMP, &b->from_ms,
+         "The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds."},
+        {"--to TIME", OPTION_TIMESTAMP, &b->to_ms, "The end, exclusive (default: now)."},
+        {"--tenant NAME", OPTION_TEXT, &b->client.tenant, "The tenant whose rules are evaluated."},
+        {"--file PATH", OPTION_TEXT, &b->file,
+         "Only rules of this file or namespace, as /api/v1/rules shows it."},
+        {"--group NAME", OPTION_TEXT, &b->group, "Only rules of groups with this name."},
+        {"--rule NAME", OPTION_TEXT, &b->rule, "Only rules that record this metric."},
+        HTTP_CLIENT_LOGIN_OPTION(&b->client.login),
+        {"--timeout DURATION", OPTION_TIME, &b->client.retry_for_ms,
+         "How long a failing request is retried (default: 5m)."},
     };
     const int64_t now_ms = tide_clock_wall_ms();
-    const enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+    const enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -194,8 +184,6 @@ int backfill_rules_cli(int argc, char **argv)
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_DONE;
     if (read_arguments(argc, argv, &b, &diag) != TIDE_OK)
         return options_failure(argv[0], diag.text);
     err = api_open(&b.client, "", &b.api, &diag);

@@ -16,30 +16,16 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_INCOMPLETE = 3 };
 
-static const char usage_text[] =
-    "tidemark backup: copies the data of a running Tidemark to a directory or to S3\n"
-    "\n"
+static const char usage[] =
     "Usage: tidemark backup --to DIR|s3://BUCKET/PREFIX [options]\n"
-    "  Every sample that was acknowledged before the start is in the backup. Blocks that are "
-    "already\n"
-    "  there are not copied again, so use the same place each time.\n"
     "\n"
-    "Options:\n"
-    "  --to PLACE          where backups are kept; not the object store of a server\n"
-    "  --url URL           a Tidemark with the role of a querier (default: http://localhost:9009)\n"
-    "  --tenant NAME       only this tenant (default: all)\n"
-    "  --keep NUMBER       deletes older backups of the same data afterwards, except the newest "
-    "ones\n"
-    "  --path-style        for S3 servers that want the bucket in the path\n"
-    "  --http-config-file FILE  credentials and certificates, in the format of promtool; without "
-    "it\n"
-    "                      TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD are used\n"
-    "  --timeout DURATION  how long a request is tried again while the server cannot answer it\n"
-    "                      (default: 5m)\n"
+    "Copies the data of a running Tidemark to a directory or to S3. All that was acknowledged\n"
+    "before the start is in the backup. Blocks that are already there are not copied again,\n"
+    "so use the same place each time. Configuration and rule files are not in a backup. Exits\n"
+    "with 3 if corrupt blocks were skipped.\n"
+    "\n"
     "Access to S3 comes from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and\n"
-    "AWS_ENDPOINT_URL, or from the role of the pod or machine. The configuration and rule files\n"
-    "are not in a backup. Restore it with tidemark restore.\n"
-    "Exit code 3: corrupt blocks were skipped.\n";
+    "AWS_ENDPOINT_URL, or from the role of the pod or machine.\n";
 
 struct backup {
     struct tide_repository repository;
@@ -215,16 +201,20 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                                     struct tide_diag *diag)
 {
     const struct option_row rows[] = {
-        {"--to", OPTION_TEXT, &flags->repository.url},
-        {"--url", OPTION_TEXT, &flags->client.url},
-        {"--tenant", OPTION_TEXT, &flags->tenant},
-        {"--keep", OPTION_COUNT, &flags->keep},
-        {"--path-style", OPTION_FLAG, &flags->repository.path_style},
-        {"--timeout", OPTION_TIME, &flags->client.retry_for_ms},
-        {"--http-config-file", OPTION_TEXT, &flags->client.login},
+        {"--to PLACE", OPTION_TEXT, &flags->repository.url,
+         "Where backups are kept. It must not be the object store of a server."},
+        {"--url URL", OPTION_TEXT, &flags->client.url,
+         "A single process or a querier (default: http://localhost:9009)."},
+        {"--tenant NAME", OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
+        {"--keep N", OPTION_COUNT, &flags->keep,
+         "Afterwards, delete all but the newest N backups of the same data."},
+        {"--path-style", OPTION_FLAG, &flags->repository.path_style,
+         "For S3 servers that want the bucket in the path."},
+        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
+        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+         "How long a failing request is retried (default: 5m)."},
     };
-    const enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+    const enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -245,8 +235,6 @@ int backup_cli(int argc, char **argv)
                                      .retry_for_ms = 300000}};
     struct tide_diag diag = {{0}};
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_DONE;
     if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)
         return options_failure("backup", diag.text);
     return run(&flags);

@@ -22,18 +22,9 @@ enum { EXIT_GOOD = 0, EXIT_BAD = 1 };
 /* Text that waits to be printed. */
 #define TEXT_BYTES ((size_t)1 << 20)
 
-static const char usage_text[] =
-    "Usage: tidemark block inspect [--series] [--json] FILE...\n"
-    "       tidemark block verify FILE...\n"
-    "\n"
-    "inspect prints the tenant, time range, sample counts and section sizes of block files.\n"
-    "verify checks every checksum and decodes every sample. It exits with 1 if a file is "
-    "corrupt,\n"
-    "and says where. Both also read blocks of logs and of traces.\n"
-    "\n"
-    "Options of inspect:\n"
-    "  --series  Also list each series with its time range and number of samples, or each stream.\n"
-    "  --json    Print one JSON object per file, each on one line.\n";
+static const char usage[] = "Usage: tidemark block COMMAND [options] FILE...\n"
+                            "\n"
+                            "Reads block files of metrics, logs or traces.\n";
 
 /* ---- A file ---- */
 
@@ -394,27 +385,35 @@ static int verify_file(const struct inspect *how, const char *path)
 int block_cli(int argc, char **argv)
 {
     struct inspect how = {.cache = NULL};
-    const struct option_row rows[] = {{"--series", OPTION_FLAG, &how.series},
-                                      {"--json", OPTION_FLAG, &how.json}};
-    const char *command = argc > 1 ? argv[1] : "";
-    const bool verify = strcmp(command, "verify") == 0;
+    const struct option_row rows[] = {
+        OPTION_SECTION("Commands"),
+        {"inspect", OPTION_COMMAND, NULL,
+         "Print the tenant, time range, sample counts and section sizes."},
+        {"verify", OPTION_COMMAND, NULL,
+         "Check every checksum and decode every sample. Exits with 1 if a file is corrupt, and "
+         "says where."},
+        OPTION_SECTION("Options of inspect"),
+        {"--series", OPTION_FLAG, &how.series,
+         "Also list each series with its time range and number of samples, or each stream."},
+        {"--json", OPTION_FLAG, &how.json, "Print one JSON object per file, each on one line."},
+    };
     struct tide_diag diag = {{0}};
-    int file_count = 0, status = EXIT_GOOD;
+    int count = 0, status = EXIT_GOOD;
+    bool verify;
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_GOOD;
-    if (!verify && strcmp(command, "inspect") != 0)
+    if (options_read(OPTIONS(usage, rows), argc, argv, &count, &diag) != TIDE_OK)
+        return options_failure("block", diag.text);
+    if (count == 0 || options_command(OPTIONS(usage, rows), argv[1]) == NULL)
         return options_failure("block", "expected a command: inspect or verify");
-    argc--;
-    argv++;
-    if (options_read(rows, verify ? 0 : 2, argc, argv, &file_count, &diag) != TIDE_OK)
-        return options_failure("block", verify ? "verify takes no options" : diag.text);
-    if (file_count == 0)
+    verify = strcmp(argv[1], "verify") == 0;
+    if (verify && (how.series || how.json))
+        return options_failure("block", "verify takes no options");
+    if (count == 1)
         return options_failure("block", "expected at least one file");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     if (tide_block_cache_new(CACHE_BYTES, &how.cache) != TIDE_OK)
-        return file_failure(argv[1], TIDE_ERR_NO_MEMORY, &diag);
-    for (int i = 1; i <= file_count; i++) {
+        return file_failure(argv[2], TIDE_ERR_NO_MEMORY, &diag);
+    for (int i = 2; i <= count; i++) {
         const struct chunked_format *of = chunked_format_of(argv[i]);
         const int one = of != NULL ? chunked_file(&how, of, verify, argv[i])
                         : verify   ? verify_file(&how, argv[i])

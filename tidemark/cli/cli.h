@@ -29,6 +29,10 @@ int export_cli(int argc, char **argv);
 /* tidemark import: imports Prometheus blocks. Returns 3 if some samples were
  * refused. */
 int import_cli(int argc, char **argv);
+/* tidemark query: prints the result of a PromQL query. */
+int query_cli(int argc, char **argv);
+/* tidemark traces: searches traces, or prints one. */
+int traces_cli(int argc, char **argv);
 /* tidemark logs: prints and follows the result of a LogQL query. */
 int logs_cli(int argc, char **argv);
 /* tidemark smoke-test: writes a sample and reads it back. */

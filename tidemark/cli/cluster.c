@@ -23,42 +23,19 @@
 
 enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_NOT_AS_WANTED = 3 };
 
-static const char usage_text[] =
-    "tidemark cluster: Inspect and administer a cluster.\n"
+static const char usage[] =
+    "Usage: tidemark cluster COMMAND (--address HOST:PORT[,...] | --config.file FILE) [options]\n"
     "\n"
-    "Usage: tidemark cluster COMMAND (--address HOST:PORT[,…] | --config.file FILE) [options]\n"
-    "  status [--json]          Show nodes, shards and alarms. Exits with 3 if not stable.\n"
-    "  set [KEY=VALUE…]         Change cluster settings, such as retention=90d, or list them.\n"
-    "  drain NODE               Move all replicas off a node, so that it can be stopped.\n"
-    "  drain PATTERN --except HOST:PORT[,…]\n"
-    "                           Drain all other nodes whose address matches a pattern such\n"
-    "                           as 'ingester-*', if there are any.\n"
-    "  activate NODE            Let a draining or drained node receive replicas again.\n"
-    "  decommission NODE        Permanently remove a drained node, or a dead one with --force.\n"
-    "  recover NODE…            Recover shards that lost their quorum with these nodes.\n"
-    "                           Without --force, this is a dry run.\n"
-    "  move SHARD FROM TO       Move a replica of a shard from one node to another.\n"
-    "  transfer-leader SHARD NODE\n"
-    "                           Make a node the preferred leader of a shard.\n"
-    "  split SHARD              Split a shard in two, while it serves.\n"
-    "  cancel-split SHARD       Cancel a split that is still being prepared.\n"
-    "  digest [SHARD…]          Compare hashes of all replicas. Exits with 3 if they differ.\n"
-    "NODE is a number from status, or the HOST:PORT that the node advertises.\n"
-    "\n"
-    "Options:\n"
-    "  --address HOST:PORT[,…]  RPC addresses of one or more ingesters.\n"
-    "  --config.file FILE       Read cluster.seeds and cluster.tls from this file.\n"
-    "  --config.expand-env      Replace ${VAR} in that file.\n"
-    "  --tls-ca, --tls-cert, --tls-key FILE, --tls-server-name NAME   with --address\n"
-    "  --wait                   Wait until the operation is complete, or with status, until\n"
-    "                           the cluster is stable.\n"
-    "  --timeout DURATION       Timeout of --wait and digest (default: 10m). A value below\n"
-    "                           10s also limits connecting to the cluster.\n"
-    "  --json                   Print JSON.\n"
-    "  --force                  Force decommission or recover. With set, switch to a new\n"
-    "                           object store without migrating blocks.\n";
+    "Inspects and administers a cluster. NODE is a number from status, or the HOST:PORT that\n"
+    "the node advertises.\n";
+
+struct cli;
+struct command {
+    int (*run)(struct cli *cli);
+};
 
 struct cli {
+    struct command command;
     struct config config;
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
@@ -430,32 +407,73 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
                                     struct tide_diag *diag)
 {
     const struct option_row rows[] = {
-        {"--address", OPTION_TEXT, config_flag(flags, "cluster.seeds")},
-        {"--config.file", OPTION_TEXT, &flags->config_path},
-        {"--config.expand-env", OPTION_FLAG, &flags->expand_env},
-        {"--tls-ca", OPTION_TEXT, &tls->ca},
-        {"--tls-cert", OPTION_TEXT, &tls->cert},
-        {"--tls-key", OPTION_TEXT, &tls->key},
-        {"--tls-server-name", OPTION_TEXT, &tls->server_name},
-        {"--except", OPTION_TEXT, &cli->except},
-        {"--timeout", OPTION_TIME, &cli->timeout_ms},
-        {"--json", OPTION_FLAG, &cli->json},
-        {"--wait", OPTION_FLAG, &cli->wait},
-        {"--force", OPTION_FLAG, &cli->force},
+        OPTION_SECTION("Commands"),
+        {"status", OPTION_COMMAND, &(struct command){run_status},
+         "Show nodes, shards and alarms. Exits with 3 if the cluster is not stable."},
+        {"set [KEY=VALUE...]", OPTION_COMMAND, &(struct command){run_set},
+         "Change cluster settings, such as retention=90d, or list them."},
+        {"drain NODE", OPTION_COMMAND, &(struct command){run_drain},
+         "Move all replicas off a node, so that it can be stopped."},
+        {"activate NODE", OPTION_COMMAND, &(struct command){run_activate},
+         "Let a draining or drained node receive replicas again."},
+        {"decommission NODE", OPTION_COMMAND, &(struct command){run_decommission},
+         "Permanently remove a drained node, or a dead one with --force."},
+        {"recover NODE...", OPTION_COMMAND, &(struct command){run_recover},
+         "Recover shards that lost their quorum with these nodes. Without --force, this is a dry "
+         "run."},
+        {"move SHARD FROM TO", OPTION_COMMAND, &(struct command){run_move},
+         "Move a replica of a shard from one node to another."},
+        {"transfer-leader SHARD NODE", OPTION_COMMAND, &(struct command){run_lead},
+         "Make a node the preferred leader of a shard."},
+        {"split SHARD", OPTION_COMMAND, &(struct command){run_split},
+         "Split a shard in two, while it serves."},
+        {"cancel-split SHARD", OPTION_COMMAND, &(struct command){run_cancel_split},
+         "Cancel a split that is still being prepared."},
+        {"digest [SHARD...]", OPTION_COMMAND, &(struct command){run_digest},
+         "Compare hashes of all replicas. Exits with 3 if they differ."},
+        OPTION_SECTION("Options"),
+        {"--address HOST:PORT[,...]", OPTION_TEXT, config_flag(flags, "cluster.seeds"),
+         "RPC addresses of one or more ingesters."},
+        {"--config.file FILE", OPTION_TEXT, &flags->config_path,
+         "Read cluster.seeds and cluster.tls from this file."},
+        {"--config.expand-env", OPTION_FLAG, &flags->expand_env, "Replace ${VAR} in that file."},
+        {"--tls-ca FILE", OPTION_TEXT, &tls->ca,
+         "With --address: the authority of the cluster's certificates."},
+        {"--tls-cert FILE", OPTION_TEXT, &tls->cert, "The certificate of this command."},
+        {"--tls-key FILE", OPTION_TEXT, &tls->key, "Its key."},
+        {"--tls-server-name NAME", OPTION_TEXT, &tls->server_name,
+         "The name in the certificates of the ingesters."},
+        {"--except HOST:PORT[,...]", OPTION_TEXT, &cli->except,
+         "With drain: NODE is a pattern such as 'ingester-*'. Drain all other nodes whose address "
+         "matches it, if there are any."},
+        {"--wait", OPTION_FLAG, &cli->wait,
+         "Wait until the operation is complete, or with status, until the cluster is stable."},
+        {"--timeout DURATION", OPTION_TIME, &cli->timeout_ms,
+         "Timeout of --wait and digest (default: 10m). A value below 10s also limits connecting to "
+         "the cluster."},
+        {"--json", OPTION_FLAG, &cli->json, "Print JSON."},
+        {"--force", OPTION_FLAG, &cli->force,
+         "Force decommission or recover. With set, switch to a new object store without migrating "
+         "blocks."},
     };
-    const enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &cli->arg_count, diag);
+    const enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, &cli->arg_count, diag);
+    const struct option_row *command;
 
     if (err != TIDE_OK)
         return err;
+    command = cli->arg_count == 0 ? NULL : options_command(OPTIONS(usage, rows), argv[1]);
+    if (command == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "expected a command, such as status");
     if (*config_flag(flags, "cluster.seeds") == NULL && flags->config_path == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--address or --config.file is required");
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--tls-ca, --tls-cert and --tls-key must be used together");
-    if (cli->except != NULL && strcmp(argv[0], "drain") != 0)
+    if (cli->except != NULL && strcmp(argv[1], "drain") != 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--except is only for drain");
-    cli->args = argv + 1;
+    cli->command = *(const struct command *)command->to;
+    cli->args = argv + 2;
+    cli->arg_count--;
     return TIDE_OK;
 }
 
@@ -496,41 +514,16 @@ static enum tide_err reach(struct cli *cli, struct tide_diag *diag)
 
 int cluster_cli(int argc, char **argv)
 {
-    static const struct {
-        const char *name;
-        int (*run)(struct cli *cli);
-    } commands[] = {{"status", run_status},
-                    {"drain", run_drain},
-                    {"activate", run_activate},
-                    {"decommission", run_decommission},
-                    {"move", run_move},
-                    {"transfer-leader", run_lead},
-                    {"digest", run_digest},
-                    {"set", run_set},
-                    {"recover", run_recover},
-                    {"split", run_split},
-                    {"cancel-split", run_cancel_split}};
     struct cli cli = {.timeout_ms = 600000};
     struct tide_diag diag = {{0}};
-    int (*command)(struct cli * cli) = NULL;
     enum tide_err err;
     int status;
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_DONE;
-    for (size_t i = 0; argc > 1 && i < sizeof(commands) / sizeof(commands[0]); i++)
-        if (strcmp(argv[1], commands[i].name) == 0)
-            command = commands[i].run;
-    if (command == NULL)
-        return options_failure(
-            "cluster",
-            "expected a command: status, set, drain, activate, "
-            "decommission, recover, move, split, cancel-split, transfer-leader or digest");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
-    status = configure(argc - 1, argv + 1, &cli);
+    status = configure(argc, argv, &cli);
     if (status == EXIT_DONE) {
         err = reach(&cli, &diag);
-        status = err == TIDE_OK ? command(&cli) : failure(err, &diag);
+        status = err == TIDE_OK ? cli.command.run(&cli) : failure(err, &diag);
     }
     tide_cluster_view_free(cli.view);
     tide_rpc_env_free(cli.env);

@@ -26,21 +26,11 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
 
-static const char usage_text[] =
+static const char usage[] =
     "Usage: tidemark export --url http://HOST:PORT --from TIME [options] DIR\n"
     "\n"
     "Exports samples as Prometheus TSDB blocks into DIR, which Prometheus can use as its data\n"
-    "directory. `tidemark import` reads them back.\n"
-    "\n"
-    "Options:\n"
-    "  --url URL                The Tidemark to read from.\n"
-    "  --from TIME              The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds.\n"
-    "  --to TIME                The end, exclusive (default: now).\n"
-    "  --tenant NAME            The tenant to export.\n"
-    "  --match SELECTOR         Only these series, such as 'up{job=\"api\"}'. May be repeated.\n"
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format. Default:\n"
-    "                           TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD.\n"
-    "  --timeout DURATION       How long a failing request is retried (default: 5m).\n";
+    "directory. `tidemark import` reads them back.\n";
 
 struct export
 {
@@ -310,18 +300,20 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
 {
     struct option_texts matches = {.count = 0};
     const struct option_row rows[] = {
-        {"--url", OPTION_TEXT, &flags->client.url},
-        {"--from", OPTION_TIMESTAMP, &flags->from_ms},
-        {"--to", OPTION_TIMESTAMP, &flags->to_ms},
-        {"--tenant", OPTION_TEXT, &flags->client.tenant},
-        {"--match", OPTION_TEXTS, &matches},
-        {"--timeout", OPTION_TIME, &flags->client.retry_for_ms},
-        {"--http-config-file", OPTION_TEXT, &flags->client.login},
+        {"--url URL", OPTION_TEXT, &flags->client.url, "The Tidemark to read from."},
+        {"--from TIME", OPTION_TIMESTAMP, &flags->from_ms,
+         "The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds."},
+        {"--to TIME", OPTION_TIMESTAMP, &flags->to_ms, "The end, exclusive (default: now)."},
+        {"--tenant NAME", OPTION_TEXT, &flags->client.tenant, "The tenant to export."},
+        {"--match SELECTOR", OPTION_TEXTS, &matches,
+         "Only these series, such as 'up{job=\"api\"}'. May be repeated."},
+        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
+        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+         "How long a failing request is retried (default: 5m)."},
     };
     struct tide_diag cause = {{0}};
     int rest_count = 0;
-    enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &rest_count, diag);
+    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, &rest_count, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < matches.count; i++) {
         err = add_selector(export, matches.items[i], &cause);
@@ -369,9 +361,7 @@ int export_cli(int argc, char **argv)
     struct tide_diag diag = {{0}};
     int status;
 
-    if (options_help(argc, argv, usage_text))
-        status = EXIT_DONE;
-    else if (export.matchers == NULL || export.frame == NULL)
+    if (export.matchers == NULL || export.frame == NULL)
         status = failure(TIDE_ERR_NO_MEMORY, &diag);
     else if (read_arguments(argc, argv, &flags, &export, &diag) != TIDE_OK)
         status = options_failure("export", diag.text);

@@ -31,6 +31,14 @@ struct http_client_options {
     int64_t timeout_ms;          /* For each try. 0: as long as bytes arrive. */
     const atomic_bool *canceled; /* NULL, or ends all tries soon after it is set. */
 };
+/* The row of a table of options (options.h) for `login`. */
+#define HTTP_CLIENT_LOGIN_OPTION(login)                                                            \
+    {                                                                                              \
+        "--http-config-file FILE", OPTION_TEXT, login,                                             \
+            "Credentials and TLS settings, in promtool's format. Default: TIDEMARK_TOKEN, or "     \
+            "TIDEMARK_USER and TIDEMARK_PASSWORD."                                                 \
+    }
+
 /* All strings are borrowed. Errors: TIDE_ERR_INVALID (diag says why), TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err http_client_new(const struct http_client_options *options,
                                                 struct http_client **out, struct tide_diag *diag);

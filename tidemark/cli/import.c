@@ -20,21 +20,12 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_REFUSALS = 3 };
 
-static const char usage_text[] =
+static const char usage[] =
     "Usage: tidemark import --url http://HOST:PORT [options] PATH...\n"
     "\n"
-    "Imports Prometheus TSDB blocks into a running Tidemark. PATH is a Prometheus data "
-    "directory,\n"
-    "a snapshot, or a single block. The import is idempotent and can run beside other writers.\n"
-    "\n"
-    "Options:\n"
-    "  --url URL                The Tidemark to write to.\n"
-    "  --tenant NAME            The tenant that receives the data.\n"
-    "  --label NAME=VALUE       Add this label to series that lack it, like external_labels. It\n"
-    "                           overrides a Thanos label in meta.json. May be repeated.\n"
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format. Default:\n"
-    "                           TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD.\n"
-    "  --timeout DURATION       How long a failing request is retried (default: 5m).\n";
+    "Imports Prometheus TSDB blocks into a running Tidemark. PATH is a Prometheus data\n"
+    "directory, a snapshot, or a single block. The import is idempotent and can run beside\n"
+    "other writers.\n";
 
 struct added_label {
     struct tide_label label;
@@ -433,14 +424,17 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
 {
     struct option_texts labels = {.count = 0};
     const struct option_row rows[] = {
-        {"--url", OPTION_TEXT, &flags->client.url},
-        {"--tenant", OPTION_TEXT, &flags->client.tenant},
-        {"--label", OPTION_TEXTS, &labels},
-        {"--timeout", OPTION_TIME, &flags->client.retry_for_ms},
-        {"--http-config-file", OPTION_TEXT, &flags->client.login},
+        {"--url URL", OPTION_TEXT, &flags->client.url, "The Tidemark to write to."},
+        {"--tenant NAME", OPTION_TEXT, &flags->client.tenant, "The tenant that receives the data."},
+        {"--label NAME=VALUE", OPTION_TEXTS, &labels,
+         "Add this label to series that lack it, like external_labels. It overrides a Thanos label "
+         "in meta.json. May be repeated."},
+        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
+        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+         "How long a failing request is retried (default: 5m)."},
     };
     const enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &flags->path_count, diag);
+        options_read(OPTIONS(usage, rows), argc, argv, &flags->path_count, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -462,8 +456,6 @@ int import_cli(int argc, char **argv)
     struct flags flags = {.client = {.command = "import", .retry_for_ms = 300000}};
     struct tide_diag diag = {{0}};
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_DONE;
     if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)
         return options_failure("import", diag.text);
     return run(&flags);

@@ -9,18 +9,12 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_SOME_LOST = 3 };
 
-static const char usage_text[] =
+static const char usage[] =
     "Usage: tidemark lost-blocks [options]\n"
     "       tidemark lost-blocks --forget BLOCK... [options]\n"
     "\n"
     "Lists up to 1,000 blocks that a shard needs and the object store lacks. Exits with 3 if\n"
-    "there are any.\n"
-    "\n"
-    "Options:\n"
-    "  --forget                 Give up these blocks for good, so that queries succeed without\n"
-    "                           their data. A block that still exists is refused.\n"
-    "  --url URL                A single process or a querier (default: http://localhost:9009).\n"
-    "  --http-config-file FILE  Credentials and TLS settings, as for promtool.\n";
+    "there are any.\n";
 
 static enum tide_err list(struct api *api, size_t *count, struct tide_diag *diag)
 {
@@ -63,18 +57,21 @@ int lost_blocks_cli(int argc, char **argv)
     struct http_client_options client = {
         .command = "lost-blocks", .url = "http://localhost:9009", .body = HTTP_BODY_FORM};
     bool forgets = false;
-    const struct option_row rows[] = {{"--forget", OPTION_FLAG, &forgets},
-                                      {"--url", OPTION_TEXT, &client.url},
-                                      {"--http-config-file", OPTION_TEXT, &client.login}};
+    const struct option_row rows[] = {
+        {"--forget", OPTION_FLAG, &forgets,
+         "Give up these blocks for good, so that queries succeed without their data. A block that "
+         "still exists is refused."},
+        {"--url URL", OPTION_TEXT, &client.url,
+         "A single process or a querier (default: http://localhost:9009)."},
+        HTTP_CLIENT_LOGIN_OPTION(&client.login),
+    };
     struct tide_diag diag = {{0}};
     struct api api = {0};
     size_t lost = 0;
     int count = 0;
     enum tide_err err;
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_DONE;
-    if (options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &count, &diag) != TIDE_OK)
+    if (options_read(OPTIONS(usage, rows), argc, argv, &count, &diag) != TIDE_OK)
         return options_failure("lost-blocks", diag.text);
     if (forgets != (count > 0))
         return options_failure("lost-blocks",

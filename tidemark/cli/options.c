@@ -2,13 +2,19 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/base/units.h"
 
 #include <math.h>
-#include <stdio.h>
+#include <stdlib.h>
 
 /* Longer names are not compared for typos. */
 #define NAME_BYTES_MAX 64u
+/* Where the description of an option begins in the help, and where its lines end at the latest. */
+#define HELP_INDENT 27
+#define HELP_COLUMNS 100u
+
+static const char *word_to_complete;
 
 static size_t least(size_t a, size_t b)
 {
@@ -57,6 +63,8 @@ static bool read_value(const struct option_row *row, const char *value)
     int64_t whole;
 
     switch (row->kind) {
+    case OPTION_HEADING:
+    case OPTION_COMMAND:
     case OPTION_FLAG:
         break;
     case OPTION_TEXT:
@@ -118,33 +126,59 @@ static const char *example(enum option_kind kind)
     }
 }
 
-static bool is_separator(char c)
+static bool is_separator(uint8_t c)
 {
     return c == '.' || c == '-';
 }
 
-/* Compares the first len characters of an argument with a name. */
-static bool is_name(const char *name, const char *argument, size_t len)
+static bool is_option(const struct option_row *row)
 {
-    if (strlen(name) != len)
-        return false;
-    for (size_t i = 0; i < len; i++)
-        if (name[i] != argument[i] && !(is_separator(name[i]) && is_separator(argument[i])))
+    return row->kind > OPTION_COMMAND;
+}
+
+/* Returns the long name of a row, and gets what stands for its value or arguments. */
+static struct tide_slice name_of(const struct option_row *row, struct tide_slice *placeholder)
+{
+    const bool has_short_name = is_option(row) && row->name[1] != '-';
+
+    *placeholder = tide_slice_str(row->name + (has_short_name ? strlen("-f, ") : 0));
+    return tide_slice_split(placeholder, ' ');
+}
+
+static bool is_named(const struct option_row *row, struct tide_slice given)
+{
+    struct tide_slice placeholder;
+    const struct tide_slice name = name_of(row, &placeholder);
+
+    if (name.ptr != (const uint8_t *)row->name && given.len == 2)
+        return memcmp(row->name, given.ptr, 2) == 0;
+    for (size_t i = 0; name.len == given.len && i < name.len; i++)
+        if (name.ptr[i] != given.ptr[i] &&
+            !(is_separator(name.ptr[i]) && is_separator(given.ptr[i])))
             return false;
-    return true;
+    return name.len == given.len;
 }
 
 /* Finds the option that an argument names, as --name or --name=value. *value is NULL without one.
  */
-static const struct option_row *find_row(const struct option_row *rows, size_t row_count,
-                                         const char *argument, const char **value)
+static const struct option_row *find_row(const struct options *options, const char *argument,
+                                         const char **value)
 {
-    const size_t len = strcspn(argument, "=");
+    const struct tide_slice given = {(const uint8_t *)argument, strcspn(argument, "=")};
 
-    *value = argument[len] == '=' ? argument + len + 1 : NULL;
-    for (size_t i = 0; i < row_count; i++)
-        if (is_name(rows[i].name, argument, len))
-            return &rows[i];
+    *value = argument[given.len] == '=' ? argument + given.len + 1 : NULL;
+    for (size_t i = 0; i < options->count; i++)
+        if (is_option(&options->rows[i]) && is_named(&options->rows[i], given))
+            return &options->rows[i];
+    return NULL;
+}
+
+const struct option_row *options_command(const struct options *options, const char *name)
+{
+    for (size_t i = 0; i < options->count; i++)
+        if (options->rows[i].kind == OPTION_COMMAND &&
+            is_named(&options->rows[i], tide_slice_str(name)))
+            return &options->rows[i];
     return NULL;
 }
 
@@ -176,54 +210,134 @@ size_t options_typos(struct tide_slice given, struct tide_slice name)
 }
 
 /* Reports an unknown option, without its value, and suggests the nearest one. */
-static enum tide_err fail_unknown(const struct option_row *rows, size_t row_count,
-                                  const char *argument, struct tide_diag *diag)
+static enum tide_err fail_unknown(const struct options *options, const char *argument,
+                                  struct tide_diag *diag)
 {
     const struct tide_slice given = {(const uint8_t *)argument, strcspn(argument, "=")};
-    const char *nearest = NULL;
+    struct tide_slice nearest = TIDE_SLICE(""), placeholder;
     size_t fewest = SIZE_MAX;
 
-    for (size_t i = 0; i < row_count; i++) {
-        const struct tide_slice name = tide_slice_str(rows[i].name);
+    for (size_t i = 0; i < options->count; i++) {
+        const struct tide_slice name = name_of(&options->rows[i], &placeholder);
         const size_t typos = tide_slice_starts(name, given) ? 1 : options_typos(given, name);
 
-        if (typos < fewest) {
+        if (is_option(&options->rows[i]) && typos < fewest) {
             fewest = typos;
-            nearest = rows[i].name;
+            nearest = name;
         }
     }
-    return tide_diag_err(diag, TIDE_ERR_INVALID, "unknown option %.*s%s%s", TIDE_SLICE_ARGS(given),
-                         nearest != NULL ? "; the nearest is " : "",
-                         nearest != NULL ? nearest : "");
+    return tide_diag_err(diag, TIDE_ERR_INVALID, "unknown option %.*s%s%.*s",
+                         TIDE_SLICE_ARGS(given), nearest.len > 0 ? "; the nearest is " : "",
+                         TIDE_SLICE_ARGS(nearest));
 }
 
-bool options_help(int argc, char **argv, const char *usage)
+/* ---- Help and completion ---- */
+
+static void print_row(const struct option_row *row, FILE *out)
 {
+    const size_t width = HELP_COLUMNS - HELP_INDENT;
+    int column = fprintf(out, "  %s", row->name);
+
+    if (column + 2 > HELP_INDENT) {
+        fputc('\n', out);
+        column = 0;
+    }
+    for (const char *text = row->help; *text != '\0'; column = 0) {
+        size_t len = strlen(text);
+
+        if (len > width)
+            for (len = width; len > 1 && text[len] != ' ';)
+                len--;
+        fprintf(out, "%*s%.*s\n", HELP_INDENT - column, "", (int)len, text);
+        text += len + (text[len] == ' ');
+    }
+}
+
+void options_print_help(const struct options *options, FILE *out)
+{
+    fputs(options->usage, out);
+    for (size_t i = 0; i < options->count; i++) {
+        const struct option_row *row = &options->rows[i];
+
+        if (row->kind == OPTION_HEADING || i == 0)
+            fprintf(out, "\n%s:\n", row->kind == OPTION_HEADING ? row->name : "Options");
+        if (row->kind != OPTION_HEADING)
+            print_row(row, out);
+    }
+}
+
+void options_complete(const char *word)
+{
+    word_to_complete = word;
+}
+
+static void offer(struct tide_slice word, const char *help)
+{
+    const char *end = strstr(help, ". ");
+
+    if (tide_slice_starts(word, tide_slice_str(word_to_complete)))
+        printf("%.*s\t%.*s\n", TIDE_SLICE_ARGS(word),
+               (int)(end != NULL ? (size_t)(end + 1 - help) : strlen(help)), help);
+}
+
+static void print_completions(const struct options *options, int argc, char **argv)
+{
+    const char *value;
+    const struct option_row *last = find_row(options, argv[argc - 1], &value);
+    const bool wants_option = word_to_complete[0] == '-';
+    struct tide_slice placeholder;
+
+    if (last != NULL && last->kind != OPTION_FLAG && value == NULL) {
+        (void)name_of(last, &placeholder);
+        while (placeholder.len > 0 && placeholder.ptr[0] >= 'a' && placeholder.ptr[0] <= 'z')
+            offer(tide_slice_split(&placeholder, '|'), "");
+        return;
+    }
+    for (size_t i = 0; i < options->count; i++) {
+        const struct option_row *row = &options->rows[i];
+
+        if (wants_option ? is_option(row) : row->kind == OPTION_COMMAND && argc == 1)
+            offer(name_of(row, &placeholder), row->help);
+    }
+    if (wants_option)
+        offer(TIDE_SLICE("--help"), "Print the help.");
+}
+
+/* Ends the process if it only has to print the help or completions. */
+static void describe_if_asked(const struct options *options, int argc, char **argv)
+{
+    if (word_to_complete != NULL) {
+        print_completions(options, argc, argv);
+        exit(0);
+    }
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++)
         if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
-            fputs(usage, stdout);
-            return true;
+            options_print_help(options, stdout);
+            exit(0);
         }
-    return false;
 }
 
-enum tide_err options_read(const struct option_row *rows, size_t row_count, int argc, char **argv,
-                           int *rest_count, struct tide_diag *diag)
+/* ---- Reading ---- */
+
+enum tide_err options_read(const struct options *options, int argc, char **argv, int *rest_count,
+                           struct tide_diag *diag)
 {
     const char *unknown;
 
-    return options_parse(rows, row_count, argc, argv, rest_count, &unknown, diag);
+    return options_parse(options, argc, argv, rest_count, &unknown, diag);
 }
 
-enum tide_err options_parse(const struct option_row *rows, size_t row_count, int argc, char **argv,
-                            int *rest_count, const char **unknown, struct tide_diag *diag)
+enum tide_err options_parse(const struct options *options, int argc, char **argv, int *rest_count,
+                            const char **unknown, struct tide_diag *diag)
 {
     bool may_be_option = true;
     int rest = 0;
 
+    describe_if_asked(options, argc, argv);
     *unknown = NULL;
     for (int i = 1; i < argc; i++) {
         const struct option_row *row;
+        struct tide_slice name, placeholder;
         const char *value;
 
         if (may_be_option && strcmp(argv[i], "--") == 0) {
@@ -236,24 +350,27 @@ enum tide_err options_parse(const struct option_row *rows, size_t row_count, int
             argv[++rest] = argv[i];
             continue;
         }
-        row = find_row(rows, row_count, argv[i], &value);
+        row = find_row(options, argv[i], &value);
         if (row == NULL) {
             *unknown = argv[i];
-            return fail_unknown(rows, row_count, argv[i], diag);
+            return fail_unknown(options, argv[i], diag);
         }
+        name = name_of(row, &placeholder);
         if (row->kind == OPTION_FLAG && value != NULL)
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "%s takes no value", row->name);
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "%.*s takes no value",
+                                 TIDE_SLICE_ARGS(name));
         if (row->kind == OPTION_FLAG) {
             *(bool *)row->to = true;
             continue;
         }
         if (value == NULL && i + 1 == argc)
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "%s needs a value", row->name);
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "%.*s needs a value",
+                                 TIDE_SLICE_ARGS(name));
         if (value == NULL)
             value = argv[++i];
         if (!read_value(row, value))
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "%s: \"%s\" is not %s", row->name, value,
-                                 example(row->kind));
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "%.*s: \"%s\" is not %s",
+                                 TIDE_SLICE_ARGS(name), value, example(row->kind));
     }
     if (rest_count != NULL)
         *rest_count = rest;

@@ -23,32 +23,13 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
 
-static const char usage_text[] =
-    "tidemark restore: restores a backup into a running Tidemark\n"
-    "\n"
+static const char usage[] =
     "Usage: tidemark restore --from DIR|s3://BUCKET/PREFIX [options]\n"
-    "  The Tidemark may be empty or in use, and may have any number of shards and processes. What "
-    "it\n"
-    "  has stays. All blocks are read and checked first: if one is missing or damaged, nothing is\n"
-    "  restored.\n"
     "\n"
-    "Options:\n"
-    "  --from PLACE        where tidemark backup --to has put backups\n"
-    "  --url URL           a Tidemark with the role of a querier (default: http://localhost:9009)\n"
-    "  --at TIME           the last backup at this time: 2026-01-31T00:00:00Z, or seconds since "
-    "1970\n"
-    "                      (default: the newest one)\n"
-    "  --tenant NAME       only this tenant (default: all)\n"
-    "  --as NAME           gives the data to another tenant, without rules; needs --tenant\n"
-    "  --list              lists the backups, and restores nothing\n"
-    "  --check             checks the backup, and restores nothing\n"
-    "  --path-style        for S3 servers that want the bucket in the path\n"
-    "  --http-config-file FILE  credentials and certificates, in the format of promtool; without "
-    "it\n"
-    "                      TIDEMARK_TOKEN, or TIDEMARK_USER and TIDEMARK_PASSWORD are used\n"
-    "  --timeout DURATION  how long a request is tried again while the server cannot take it\n"
-    "                      (default: 5m)\n"
-    "It may be repeated after a failure: samples that are there twice count once.\n";
+    "Restores a backup into a running Tidemark, which may be empty or in use, and may have\n"
+    "any number of shards and processes. What it has stays. All blocks are read and checked\n"
+    "first: if one is missing or damaged, nothing is restored. It may be repeated after a\n"
+    "failure, because duplicates count once.\n";
 
 struct flags {
     struct tide_repository_options repository;
@@ -461,18 +442,25 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                                     struct tide_diag *diag)
 {
     const struct option_row rows[] = {
-        {"--from", OPTION_TEXT, &flags->repository.url},
-        {"--url", OPTION_TEXT, &flags->client.url},
-        {"--at", OPTION_TIMESTAMP, &flags->at_ms},
-        {"--tenant", OPTION_TEXT, &flags->tenant},
-        {"--as", OPTION_TEXT, &flags->as},
-        {"--list", OPTION_FLAG, &flags->lists},
-        {"--check", OPTION_FLAG, &flags->checks},
-        {"--path-style", OPTION_FLAG, &flags->repository.path_style},
-        {"--timeout", OPTION_TIME, &flags->client.retry_for_ms},
-        {"--http-config-file", OPTION_TEXT, &flags->client.login},
+        {"--from PLACE", OPTION_TEXT, &flags->repository.url,
+         "Where `tidemark backup --to` has put backups."},
+        {"--url URL", OPTION_TEXT, &flags->client.url,
+         "A single process or a querier (default: http://localhost:9009)."},
+        {"--at TIME", OPTION_TIMESTAMP, &flags->at_ms,
+         "The last backup at this time: 2026-01-31T00:00:00Z, or Unix seconds (default: the newest "
+         "one)."},
+        {"--tenant NAME", OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
+        {"--as NAME", OPTION_TEXT, &flags->as,
+         "Give the data to another tenant, without rules. Needs --tenant."},
+        {"--list", OPTION_FLAG, &flags->lists, "List the backups, and restore nothing."},
+        {"--check", OPTION_FLAG, &flags->checks, "Check the backup, and restore nothing."},
+        {"--path-style", OPTION_FLAG, &flags->repository.path_style,
+         "For S3 servers that want the bucket in the path."},
+        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
+        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+         "How long a failing request is retried (default: 5m)."},
     };
-    enum tide_err err = options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err == TIDE_OK && flags->tenant != NULL)
         err = tide_tenant_check("--tenant", tide_slice_str(flags->tenant), diag);
@@ -497,8 +485,6 @@ int restore_cli(int argc, char **argv)
                           .at_ms = INT64_MAX};
     struct tide_diag diag = {{0}};
 
-    if (options_help(argc, argv, usage_text))
-        return EXIT_DONE;
     if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)
         return options_failure("restore", diag.text);
     return run(&flags);

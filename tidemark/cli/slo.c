@@ -1,11 +1,11 @@
 #include "cli.h"
+#include "options.h"
 
 #include "tide/ruler/ruler.h"
 
 #include <stdio.h>
-#include <string.h>
 
-static const char usage_text[] =
+static const char usage[] =
     "Usage: tidemark slo FILE\n"
     "\n"
     "Prints the rules that are generated from a file of service level objectives. The ruler\n"
@@ -15,16 +15,13 @@ int slo_cli(int argc, char **argv)
 {
     struct tide_diag diag = {{0}};
     struct tide_buf rules = {0};
+    int count = 0;
     enum tide_err err;
 
-    if (argc == 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)) {
-        fputs(usage_text, stdout);
-        return 0;
-    }
-    if (argc != 2 || argv[1][0] == '-') {
-        fputs(usage_text, stderr);
-        return 2;
-    }
+    if (options_read(&(struct options){.usage = usage}, argc, argv, &count, &diag) != TIDE_OK)
+        return options_failure(argv[0], diag.text);
+    if (count != 1)
+        return options_failure(argv[0], "expected exactly one file");
     err = tide_ruler_slo_rules(argv[1], &rules, &diag);
     if (err == TIDE_OK)
         fwrite(rules.ptr, 1, rules.len, stdout);

@@ -14,15 +14,8 @@
 static const char usage[] =
     "Usage: tidemark smoke-test [options]\n"
     "\n"
-    "Writes one sample of the metric " METRIC ", and reads it back. Exits with 0 if\n"
-    "the query returns the sample, otherwise with 1.\n"
-    "\n"
-    "Options:\n"
-    "  --url URL                A distributor (default: http://localhost:9009).\n"
-    "  --query-url URL          A querier (default: the address for writes).\n"
-    "  --tenant NAME            Sent as X-Scope-OrgID.\n"
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format.\n"
-    "  --timeout DURATION       How long a failing request is retried (default: 1m).\n";
+    "Writes one sample of the metric " METRIC ", and reads it back. Exits with 0 if the query\n"
+    "returns the sample, otherwise with 1.\n";
 
 /* The value of the sample is its time, so the sample of an earlier run cannot pass for it. */
 static enum tide_err write_sample(const struct http_client_options *options, int64_t time_ms,
@@ -74,19 +67,19 @@ int smoke_test_cli(int argc, char **argv)
                                           .retry_for_ms = 60000};
     const char *query_url = NULL;
     const struct option_row rows[] = {
-        {"--url", OPTION_TEXT, &options.url},
-        {"--query-url", OPTION_TEXT, &query_url},
-        {"--tenant", OPTION_TEXT, &options.tenant},
-        {"--http-config-file", OPTION_TEXT, &options.login},
-        {"--timeout", OPTION_DURATION, &options.retry_for_ms},
+        {"--url URL", OPTION_TEXT, &options.url, "A distributor (default: http://localhost:9009)."},
+        {"--query-url URL", OPTION_TEXT, &query_url,
+         "A querier (default: the address for writes)."},
+        {"--tenant NAME", OPTION_TEXT, &options.tenant, "Sent as X-Scope-OrgID."},
+        HTTP_CLIENT_LOGIN_OPTION(&options.login),
+        {"--timeout DURATION", OPTION_DURATION, &options.retry_for_ms,
+         "How long a failing request is retried (default: 1m)."},
     };
     const int64_t time_ms = tide_clock_wall_ms();
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    if (options_help(argc, argv, usage))
-        return 0;
-    if (options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, &diag) != TIDE_OK)
+    if (options_read(OPTIONS(usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
         return options_failure("smoke-test", diag.text);
     options.timeout_ms = options.retry_for_ms;
     err = write_sample(&options, time_ms, &diag);

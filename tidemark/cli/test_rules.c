@@ -1,6 +1,7 @@
 #define _XOPEN_SOURCE 700 /* nftw() */
 
 #include "cli.h"
+#include "options.h"
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"
@@ -22,12 +23,11 @@
 /* Containers often have only 64 MiB there. */
 #define MEMORY_BYTES_MIN (UINT64_C(512) << 20)
 
-static const char usage_text[] =
-    "Usage: tidemark test-rules FILE…\n"
+static const char usage[] =
+    "Usage: tidemark test-rules FILE...\n"
     "\n"
-    "Runs unit tests of recording and alerting rules, in files like those of \"promtool test "
-    "rules\".\n"
-    "Exits with 0 if all tests pass.\n";
+    "Runs unit tests of recording and alerting rules, in files like those of \"promtool test\n"
+    "rules\". Exits with 0 if all tests pass.\n";
 
 /* Static, because a signal handler has no context. */
 static struct tide_query_limits all; /* Canceled by a signal. */
@@ -135,22 +135,19 @@ int test_rules_cli(int argc, char **argv)
     struct tide_diag diag = {{0}};
     char folder[512];
     bool passed = false;
+    int count = 0;
     enum tide_err err;
 
-    if (argc == 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)) {
-        fputs(usage_text, stdout);
-        return 0;
-    }
-    if (argc < 2 || argv[1][0] == '-') {
-        fputs(usage_text, stderr);
-        return 2;
-    }
+    if (options_read(&(struct options){.usage = usage}, argc, argv, &count, &diag) != TIDE_OK)
+        return options_failure(argv[0], diag.text);
+    if (count == 0)
+        return options_failure(argv[0], "expected at least one file");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);
     err = make_folder(folder, sizeof(folder), &diag);
     if (err == TIDE_OK) {
-        err = run_in(folder, argv + 1, (size_t)argc - 1, &passed, &diag);
+        err = run_in(folder, argv + 1, (size_t)count, &passed, &diag);
         remove_folder(folder);
     }
     if (err != TIDE_OK)

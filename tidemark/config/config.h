@@ -201,13 +201,10 @@ config_settings_normalize(struct tide_slice settings, struct tide_buf *out, stru
 /* Parses the configuration flags and a command's own options, like options_read(). For a flag of
  * Prometheus or VictoriaMetrics, or a key used as a flag, the error says what to use instead. */
 TIDE_CHECK_RESULT enum tide_err config_flags_read(struct config_flags *flags,
-                                                  const struct option_row *own, size_t own_count,
-                                                  int argc, char **argv, int *rest_count,
-                                                  struct tide_diag *diag);
+                                                  const struct options *own, int argc, char **argv,
+                                                  int *rest_count, struct tide_diag *diag);
 /* Returns where flags holds the value of a key, which must exist. */
 const char **config_flag(struct config_flags *flags, const char *key);
-/* Prints the help for the configuration flags to standard output. */
-void config_flags_print(void);
 
 /* ---- Generated documentation ---- */
 

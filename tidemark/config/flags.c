@@ -7,7 +7,8 @@
 
 /* The maximum number of a command's own options. */
 #define OWN_OPTIONS_MAX 8
-#define HELP_COLUMNS 94
+/* The maximum number of keys that have a flag. */
+#define FLAGS_MAX 24
 
 /* The usual flags of Prometheus, VictoriaMetrics and Mimir, without their dashes. */
 static const struct {
@@ -83,25 +84,66 @@ static void explain_unknown(const char *argument, struct tide_diag *diag)
         tide_diag_set(diag, "unknown option %.*s; use --set %s=VALUE", len, argument, key->name);
 }
 
-enum tide_err config_flags_read(struct config_flags *flags, const struct option_row *own,
-                                size_t own_count, int argc, char **argv, int *rest_count,
-                                struct tide_diag *diag)
+struct flag_texts {
+    char name[128], help[1024];
+};
+
+/* Describes the flag of a key. */
+static void describe(const struct config_key *key, struct flag_texts *out)
 {
-    struct option_row rows[3 + OWN_OPTIONS_MAX + CONFIG_KEYS_MAX] = {
-        {"--config.file", OPTION_TEXT, &flags->config_path},
-        {"--config.expand-env", OPTION_FLAG, &flags->expand_env},
-        {"--set", OPTION_TEXTS, &flags->assignments}};
-    size_t count = 3;
+    static const char *const placeholders[CONFIG_YAML + 1] = {
+        [CONFIG_STRING] = "VALUE",       [CONFIG_PATH] = "FILE",
+        [CONFIG_ADDRESS] = "HOST:PORT",  [CONFIG_INTEGER] = "N",
+        [CONFIG_SIZE] = "SIZE",          [CONFIG_DURATION] = "DURATION",
+        [CONFIG_RETENTION] = "DURATION", [CONFIG_STRINGS] = "VALUE[,VALUE...]"};
+    const char *value = key->flag_value != NULL ? key->flag_value : placeholders[key->type];
+    const char *fallback = key->fallback != NULL ? key->fallback : key->default_help;
+
+    (void)snprintf(out->name, sizeof(out->name), "%s %s", key->flag, value != NULL ? value : "");
+    for (size_t i = 0; key->choices != NULL && key->choices[i] != NULL; i++) {
+        const size_t len = strlen(out->name);
+
+        (void)snprintf(out->name + len, sizeof(out->name) - len, "%s%s", i > 0 ? "|" : "",
+                       key->choices[i]);
+    }
+    if (fallback != NULL && fallback[0] != '\0')
+        (void)snprintf(out->help, sizeof(out->help), "%s Default: %s.", key->help, fallback);
+    else
+        (void)snprintf(out->help, sizeof(out->help), "%s", key->help);
+}
+
+enum tide_err config_flags_read(struct config_flags *flags, const struct options *own, int argc,
+                                char **argv, int *rest_count, struct tide_diag *diag)
+{
+    const struct option_row general[] = {
+        {"--config.file FILE", OPTION_TEXT, &flags->config_path,
+         "The configuration file, in YAML. `tidemark config-reference` lists all keys. The other "
+         "flags override it."},
+        {"--config.expand-env", OPTION_FLAG, &flags->expand_env,
+         "Replace ${VAR} and ${VAR:default} in the file's values with environment variables."},
+        {"--set KEY=VALUE", OPTION_TEXTS, &flags->assignments,
+         "Set any key, such as --set query.timeout=30s. It overrides the other flags, and may be "
+         "repeated."}};
+    struct option_row rows[OWN_OPTIONS_MAX + sizeof(general) / sizeof(general[0]) + FLAGS_MAX];
+    struct flag_texts texts[FLAGS_MAX];
+    struct options all = {own->usage, rows, 0};
     const char *unknown;
 
-    TIDE_ASSERT(own_count <= OWN_OPTIONS_MAX);
-    for (size_t i = 0; i < own_count; i++)
-        rows[count++] = own[i];
-    for (size_t i = 0; i < config_root_table.count; i++)
-        if (config_root_table.keys[i].flag != NULL)
-            rows[count++] =
-                (struct option_row){config_root_table.keys[i].flag, OPTION_TEXT, &flags->values[i]};
-    if (options_parse(rows, count, argc, argv, rest_count, &unknown, diag) == TIDE_OK)
+    TIDE_ASSERT(own->count <= OWN_OPTIONS_MAX);
+    for (size_t i = 0; i < own->count; i++)
+        rows[all.count++] = own->rows[i];
+    for (size_t i = 0; i < sizeof(general) / sizeof(general[0]); i++)
+        rows[all.count++] = general[i];
+    for (size_t i = 0, n = 0; i < config_root_table.count; i++) {
+        if (config_root_table.keys[i].flag == NULL)
+            continue;
+        TIDE_ASSERT(n < FLAGS_MAX);
+        describe(&config_root_table.keys[i], &texts[n]);
+        rows[all.count++] =
+            (struct option_row){texts[n].name, OPTION_TEXT, &flags->values[i], texts[n].help};
+        n++;
+    }
+    if (options_parse(&all, argc, argv, rest_count, &unknown, diag) == TIDE_OK)
         return TIDE_OK;
     if (unknown != NULL)
         explain_unknown(unknown, diag);
@@ -143,51 +185,4 @@ enum tide_err config_flags_apply(const struct config_flags *flags, struct config
     for (size_t i = 0; err == TIDE_OK && i < flags->assignments.count; i++)
         err = assign(flags->assignments.items[i], root, diag);
     return err;
-}
-
-/* Prints indented text, wrapped at spaces. */
-static void print_wrapped(const char *text)
-{
-    while (*text != '\0') {
-        size_t len = strlen(text);
-
-        if (len > HELP_COLUMNS)
-            for (len = HELP_COLUMNS; len > 1 && text[len] != ' ';)
-                len--;
-        printf("      %.*s\n", (int)len, text);
-        text += len + (text[len] == ' ');
-    }
-}
-
-void config_flags_print(void)
-{
-    static const char *const placeholders[CONFIG_YAML + 1] = {
-        [CONFIG_STRING] = "VALUE",       [CONFIG_PATH] = "FILE",
-        [CONFIG_ADDRESS] = "HOST:PORT",  [CONFIG_INTEGER] = "N",
-        [CONFIG_SIZE] = "SIZE",          [CONFIG_DURATION] = "DURATION",
-        [CONFIG_RETENTION] = "DURATION", [CONFIG_STRINGS] = "VALUE[,VALUE...]"};
-
-    fputs("  --config.file FILE\n"
-          "      The configuration file, in YAML. `tidemark config-reference` lists all keys.\n"
-          "  --config.expand-env\n"
-          "      Replaces ${VAR} and ${VAR:default} in the file's values with environment "
-          "variables.\n"
-          "  --set KEY=VALUE\n"
-          "      Sets any key, such as --set query.timeout=30s. May be repeated.\n",
-          stdout);
-    for (size_t i = 0; i < config_root_table.count; i++) {
-        const struct config_key *key = &config_root_table.keys[i];
-
-        if (key->flag == NULL)
-            continue;
-        printf("  %s %s", key->flag,
-               placeholders[key->type] != NULL ? placeholders[key->type] : "");
-        for (size_t k = 0; key->choices != NULL && key->choices[k] != NULL; k++)
-            printf("%s%s", k > 0 ? "|" : "", key->choices[k]);
-        if (key->default_help != NULL || (key->fallback != NULL && key->fallback[0] != '\0'))
-            printf(" (default: %s)", key->fallback != NULL ? key->fallback : key->default_help);
-        putchar('\n');
-        print_wrapped(key->help);
-    }
-    fputs("\nFlags override the configuration file, and --set overrides both.\n", stdout);
 }

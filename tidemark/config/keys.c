@@ -75,11 +75,12 @@ static const struct config_table relabel_rules = {relabel_keys, COUNT(relabel_ke
 static const struct config_key keys[] = {
     {"data_dir", CONFIG_STRING, AT(data_dir), "data", 0,
      .help = "The data directory. Only one process can use it at a time.",
-     .flag = "--data-dir"},
+     .flag = "--data-dir", .flag_value = "DIR"},
     {"target", CONFIG_STRING, AT(role_names), "all", 0,
      .help = "The roles of this process, separated by commas: ingester, distributor, querier, "
              "compactor, ruler, scraper, or all. Anything but all requires a cluster.",
-     .flag = "--target", .also_known_as = "role"},
+     .flag = "--target", .flag_value = "all|ingester|distributor|querier|compactor|ruler|scraper",
+     .also_known_as = "role"},
     {"shards", CONFIG_INTEGER, AT(shards), NULL,
      CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of shards with which a data directory or a cluster is created. A cluster "

@@ -55,6 +55,7 @@ struct config_key {
     const char *const *choices; /* Ends with NULL. */
     const struct config_table *items;
     const char *flag;
+    const char *flag_value; /* What the help shows behind it. NULL: that follows from the type. */
     const char *default_help;
     /* Former names and other systems' names, without sections, separated by spaces. They are not
      * accepted, but the error suggests this key. */

@@ -15,9 +15,7 @@ static const char run_usage[] =
     "Usage: tidemark run [options]\n"
     "\n"
     "Runs Tidemark until SIGTERM or SIGINT: all roles in one process, or some roles of a cluster.\n"
-    "SIGHUP reloads the configuration.\n"
-    "\n"
-    "Options:\n";
+    "SIGHUP reloads the configuration.\n";
 
 static int run_cli(int argc, char **argv)
 {
@@ -26,11 +24,8 @@ static int run_cli(int argc, char **argv)
     struct config config;
     enum tide_err err;
 
-    if (options_help(argc, argv, run_usage)) {
-        config_flags_print();
-        return 0;
-    }
-    if (config_flags_read(&flags, NULL, 0, argc, argv, NULL, &diag) != TIDE_OK)
+    if (config_flags_read(&flags, &(struct options){.usage = run_usage}, argc, argv, NULL, &diag) !=
+        TIDE_OK)
         return options_failure(argv[0], diag.text);
     err = config_load(&flags, &config, &diag);
     if (err == TIDE_OK) {
@@ -42,60 +37,84 @@ static int run_cli(int argc, char **argv)
     return err == TIDE_OK ? 0 : 1;
 }
 
-static const struct command {
-    const char *name;
-    int (*run)(int argc, char **argv);
-    const char *summary;
-} commands[] = {
-    {"run", run_cli, "Run all roles in one process, or some roles of a cluster."},
-    {"demo", demo_cli, "Run Tidemark with a simulated shop in which a service fails."},
-    {"check-config", check_config_cli, "Validate a configuration file and its rule files."},
-    {"config-reference", config_reference_cli, "Print all configuration keys."},
-    {"cluster", cluster_cli, "Inspect and administer a cluster."},
-    {"logs", logs_cli, "Print and follow the lines that a LogQL query finds."},
-    {"smoke-test", smoke_test_cli, "Write a sample to a running Tidemark and read it back."},
-    {"backup", backup_cli, "Back up a running Tidemark to a directory or to S3."},
-    {"restore", restore_cli, "Restore a backup into a running Tidemark."},
-    {"lost-blocks", lost_blocks_cli, "List the blocks that are lost, or give them up."},
-    {"import", import_cli, "Import Prometheus TSDB blocks."},
-    {"export", export_cli, "Export samples as Prometheus TSDB blocks."},
-    {"block", block_cli, "Inspect or verify block files."},
-    {"test-rules", test_rules_cli, "Run unit tests of rules, in promtool's format."},
-    {"backfill-rules", backfill_rules_cli, "Backfill the results of recording rules."},
-    {"slo", slo_cli, "Print the rules that are generated from service level objectives."},
-    {"capacity", capacity_cli, "Estimate the machines that a workload needs."},
-    {"bench", bench_cli, "Load-test Prometheus, VictoriaMetrics, Mimir or Tidemark."},
-};
-#define COMMAND_COUNT (sizeof(commands) / sizeof(commands[0]))
-
-static void print_usage(FILE *out)
+static int version_cli(int argc, char **argv)
 {
-    fputs("Tidemark is a durable time-series database for Prometheus and OpenTelemetry metrics.\n"
-          "\n"
-          "Usage: tidemark COMMAND [options]\n"
-          "       tidemark --help | --version\n"
-          "\n"
-          "Commands:\n",
-          out);
-    for (size_t i = 0; i < COMMAND_COUNT; i++)
-        fprintf(out, "  %-18s%s\n", commands[i].name, commands[i].summary);
-    fputs("\nRun `tidemark help COMMAND` for the options of a command.\n", out);
+    const struct options options = {
+        .usage = "Usage: tidemark version\n\nPrints the version, its commit and its date.\n"};
+    struct tide_diag diag = {{0}};
+
+    if (options_read(&options, argc, argv, NULL, &diag) != TIDE_OK)
+        return options_failure("version", diag.text);
+    printf("tidemark %s (commit %.12s%s, %s)\n", TIDE_VERSION, build_revision,
+           strstr(build_revision, "-dirty") == NULL ? "" : " with changes", build_date);
+    return 0;
 }
 
-/* Returns NULL after it has printed an error. */
-static const struct command *find_command(const char *name)
+static const char usage[] =
+    "Usage: tidemark COMMAND [options]\n"
+    "       tidemark help COMMAND\n"
+    "\n"
+    "Tidemark stores metrics, logs and traces, and answers PromQL, LogQL and TraceQL. It runs as\n"
+    "one process, or as a horizontally sharded cluster.\n";
+
+struct command {
+    int (*run)(int argc, char **argv);
+};
+static const struct option_row rows[] = {
+    OPTION_SECTION("Commands"),
+    {"run", OPTION_COMMAND, &(struct command){run_cli},
+     "Run all roles in one process, or some roles of a cluster."},
+    {"demo", OPTION_COMMAND, &(struct command){demo_cli},
+     "Run Tidemark with a simulated shop in which a service fails."},
+    {"check-config", OPTION_COMMAND, &(struct command){check_config_cli},
+     "Validate configuration files and rule files."},
+    {"config-reference", OPTION_COMMAND, &(struct command){config_reference_cli},
+     "Print all configuration keys."},
+    {"cluster", OPTION_COMMAND, &(struct command){cluster_cli},
+     "Inspect and administer a cluster."},
+    {"query", OPTION_COMMAND, &(struct command){query_cli}, "Print the result of a PromQL query."},
+    {"logs", OPTION_COMMAND, &(struct command){logs_cli},
+     "Print and follow the lines that a LogQL query finds."},
+    {"traces", OPTION_COMMAND, &(struct command){traces_cli},
+     "Search traces with TraceQL, or print one."},
+    {"smoke-test", OPTION_COMMAND, &(struct command){smoke_test_cli},
+     "Write a sample to a running Tidemark and read it back."},
+    {"backup", OPTION_COMMAND, &(struct command){backup_cli},
+     "Back up a running Tidemark to a directory or to S3."},
+    {"restore", OPTION_COMMAND, &(struct command){restore_cli},
+     "Restore a backup into a running Tidemark."},
+    {"lost-blocks", OPTION_COMMAND, &(struct command){lost_blocks_cli},
+     "List the blocks that are lost, or give them up."},
+    {"import", OPTION_COMMAND, &(struct command){import_cli}, "Import Prometheus TSDB blocks."},
+    {"export", OPTION_COMMAND, &(struct command){export_cli},
+     "Export samples as Prometheus TSDB blocks."},
+    {"block", OPTION_COMMAND, &(struct command){block_cli}, "Inspect or verify block files."},
+    {"test-rules", OPTION_COMMAND, &(struct command){test_rules_cli},
+     "Run unit tests of rules, in promtool's format."},
+    {"backfill-rules", OPTION_COMMAND, &(struct command){backfill_rules_cli},
+     "Backfill the results of recording rules."},
+    {"slo", OPTION_COMMAND, &(struct command){slo_cli},
+     "Print the rules that are generated from service level objectives."},
+    {"capacity", OPTION_COMMAND, &(struct command){capacity_cli},
+     "Estimate the machines that a workload needs."},
+    {"bench", OPTION_COMMAND, &(struct command){bench_cli},
+     "Load-test Prometheus, VictoriaMetrics, Mimir or Tidemark."},
+    {"version", OPTION_COMMAND, &(struct command){version_cli}, "Print the version."},
+};
+static const struct options *const commands = OPTIONS(usage, rows);
+
+/* Prints an error, and returns the exit code. */
+static int unknown_command(const char *name)
 {
     const char *nearest = NULL;
     size_t fewest = SIZE_MAX;
 
-    for (size_t i = 0; i < COMMAND_COUNT; i++) {
-        const size_t typos = options_typos(tide_slice_str(name), tide_slice_str(commands[i].name));
+    for (size_t i = 0; i < commands->count; i++) {
+        const size_t typos = options_typos(tide_slice_str(name), tide_slice_str(rows[i].name));
 
-        if (typos == 0)
-            return &commands[i];
-        if (typos < fewest) {
+        if (rows[i].kind == OPTION_COMMAND && typos < fewest) {
             fewest = typos;
-            nearest = commands[i].name;
+            nearest = rows[i].name;
         }
     }
     fprintf(stderr, "tidemark: unknown command \"%.*s\"", (int)strcspn(name, "="), name);
@@ -104,7 +123,27 @@ static const struct command *find_command(const char *name)
     else if (nearest != NULL)
         fprintf(stderr, "; did you mean %s?", nearest);
     fputs("\nRun `tidemark --help` for usage.\n", stderr);
-    return NULL;
+    return 2;
+}
+
+/* argv[0] is the name of the command. */
+static int run_command(int argc, char **argv)
+{
+    const struct option_row *row =
+        options_command(commands, strcmp(argv[0], "--version") == 0 ? "version" : argv[0]);
+
+    return row == NULL ? unknown_command(argv[0])
+                       : ((const struct command *)row->to)->run(argc, argv);
+}
+
+/* tidemark __complete WORD...: prints the completions of the last word, for the scripts of shells
+ * in packaging/. */
+static int complete(int argc, char **argv)
+{
+    options_complete(argv[argc - 1]);
+    if (argc == 2 || (argc == 3 && strcmp(argv[1], "help") == 0))
+        return options_read(commands, 1, argv, NULL, NULL) != TIDE_OK;
+    return run_command(argc - 2, argv + 1);
 }
 
 /* Opens the standard descriptors that are closed. Otherwise a file or a socket would get their
@@ -129,24 +168,19 @@ int main(int argc, char **argv)
     const char *name = argc > 1 ? argv[1] : "";
     const bool wants_help =
         strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0 || strcmp(name, "help") == 0;
-    const struct command *command;
     char help_option[] = "--help";
 
     if (argc == 1 || (wants_help && argc == 2)) {
-        print_usage(wants_help ? stdout : stderr);
+        options_print_help(commands, wants_help ? stdout : stderr);
         return wants_help ? 0 : 2;
     }
-    if (strcmp(name, "--version") == 0) {
-        printf("tidemark %s (commit %.12s%s, %s)\n", TIDE_VERSION, build_revision,
-               strstr(build_revision, "-dirty") == NULL ? "" : " with changes", build_date);
-        return 0;
-    }
-    command = find_command(wants_help ? argv[2] : name);
-    if (command == NULL)
-        return 2;
+    if (wants_help && argc == 3)
+        return run_command(2, (char *[]){argv[2], help_option, NULL});
     if (wants_help)
-        return command->run(2, (char *[]){argv[2], help_option, NULL});
-    if (command->run == run_cli || command->run == demo_cli)
+        return run_command(3, (char *[]){argv[2], argv[3], help_option, NULL});
+    if (strcmp(name, "__complete") == 0 && argc > 2)
+        return complete(argc - 1, argv + 1);
+    if (strcmp(name, "run") == 0 || strcmp(name, "demo") == 0)
         memory_prepare(argv);
-    return command->run(argc - 1, argv + 1);
+    return run_command(argc - 1, argv + 1);
 }

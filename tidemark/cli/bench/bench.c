@@ -24,60 +24,15 @@
 
 static const char usage[] =
     "Usage: tidemark bench http://HOST:PORT [options]\n"
-    "       tidemark bench report FILE... > report.html\n"
-    "       tidemark bench load --url URL [options]\n"
-    "       tidemark bench logs|traces --url URL [options]\n"
+    "       tidemark bench COMMAND [options]\n"
     "\n"
-    "Load-tests Prometheus, VictoriaMetrics, Mimir or Tidemark with the samples of a simulated\n"
-    "fleet and with dashboard and rule queries. Raises the number of series in steps until an\n"
-    "objective is missed, and reports which one and why. Ctrl-C stops early and keeps the "
-    "results.\n"
-    "Do not run it against a production system.\n"
+    "Load-tests Prometheus, VictoriaMetrics, Mimir or Tidemark with the samples of a\n"
+    "simulated fleet and with dashboard and rule queries. Raises the number of series in\n"
+    "steps until an objective is missed, and reports which one and why. Ctrl-C stops early\n"
+    "and keeps the results. Do not run it against a production system.\n"
     "\n"
-    "Workload:\n"
-    "  --series N               Series in the first step (default: 50k).\n"
-    "  --grow FACTOR            Growth of the series from step to step (default: 2).\n"
-    "  --series-max N           Maximum number of series (default: 20M).\n"
-    "  --interval DURATION      Scrape interval (default: 15s).\n"
-    "  --step DURATION          Measuring time per step, after one interval (default: 30s).\n"
-    "  --services N             Services that the series belong to (default: 120).\n"
-    "  --churn FRACTION         Instances that are replaced per hour (default: 2%).\n"
-    "  --lifetime DURATION      Instead of --churn: the lifetime of an instance.\n"
-    "  --like FILE|URL          Give each instance the series of this /metrics page.\n"
-    "  --queries N              Queries per second (default: 2).\n"
-    "  --connections N          Concurrent write connections (default: 8).\n"
-    "  --per-request N          Samples per request (default: 2000).\n"
-    "  --seed N                 Seed of the fleet (default: a new one for each run).\n"
-    "Objectives (0 disables one):\n"
-    "  --write-p99 DURATION     99th percentile of the write latency (default: 1s).\n"
-    "  --query-p99 DURATION     99th percentile of the query latency (default: 2s).\n"
-    "  --lag DURATION           Age of the newest readable sample (default: 30s).\n"
-    "  --memory SIZE            Memory of the store, such as 8GB (default: 70 % of this "
-    "machine's,\n"
-    "                           if the store runs here).\n"
-    "Store:\n"
-    "  --tenant NAME            Sent as X-Scope-OrgID.\n"
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format.\n"
-    "  --write-path PATH        Path of the remote_write receiver.\n"
-    "  --query-url URL          Address for queries (default: the one for writes).\n"
-    "  --process [ROLE=]PID|URL  A process of the store, or its /metrics page. May be repeated\n"
-    "                           (default: the store's /metrics).\n"
-    "  --data-dir [ROLE=]DIR    Data directory of the process with this role.\n"
-    "Output:\n"
-    "  --label TEXT             Name of this run in reports (default: the kind of store).\n"
-    "  --save FILE              Write the results as JSON, for `bench report` and `capacity`.\n"
-    "  --report FILE            Write an HTML report.\n"
-    "Other modes:\n"
-    "  --history DURATION       Write this much history, then query all of it. The defaults "
-    "become\n"
-    "                           --series 10k --interval 5m --per-request 100k.\n"
-    "  --overload DURATION      Send twice the store's capacity for this long, then check that "
-    "it\n"
-    "                           recovers.\n"
-    "\n"
-    "Exits with 0 if the run completed, with 1 after an error, and with 3 if acknowledged "
-    "samples\n"
-    "are missing or the store did not recover.\n";
+    "Exits with 0 if the run completed, with 1 after an error, and with 3 if acknowledged\n"
+    "samples are missing or the store did not recover.\n";
 
 /* Static, because a signal handler has no context. */
 static atomic_bool interrupted;
@@ -145,38 +100,74 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
     double churn = NAN;
     int64_t lifetime_ms = 0;
     const struct option_row rows[] = {
-        {"--series", OPTION_COUNT, &o->fleet.series_count},
-        {"--grow", OPTION_NUMBER, &o->grow},
-        {"--series-max", OPTION_COUNT, &o->series_max},
-        {"--interval", OPTION_DURATION, &o->fleet.interval_ms},
-        {"--step", OPTION_DURATION, &o->step_ms},
-        {"--services", OPTION_COUNT, &o->fleet.service_count},
-        {"--churn", OPTION_FRACTION, &churn},
-        {"--lifetime", OPTION_DURATION, &lifetime_ms},
-        {"--history", OPTION_DURATION, &o->history_ms},
-        {"--like", OPTION_TEXT, &a->like},
-        {"--queries", OPTION_NUMBER, &o->queries_per_second},
-        {"--connections", OPTION_COUNT, &o->connections},
-        {"--per-request", OPTION_COUNT, &o->samples_per_request},
-        {"--seed", OPTION_SEED, &o->fleet.seed},
-        {"--write-p99", OPTION_TIME, &o->objectives.write_p99_ms},
-        {"--query-p99", OPTION_TIME, &o->objectives.query_p99_ms},
-        {"--lag", OPTION_TIME, &o->objectives.lag_ms},
-        {"--memory", OPTION_BYTES, &memory},
-        {"--tenant", OPTION_TEXT, &o->store.client.tenant},
-        {"--http-config-file", OPTION_TEXT, &o->store.client.login},
-        {"--write-path", OPTION_TEXT, &o->store.write_path},
-        {"--query-url", OPTION_TEXT, &o->store.query_url},
-        {"--process", OPTION_TEXTS, &o->processes},
-        {"--data-dir", OPTION_TEXTS, &o->data_dirs},
-        {"--label", OPTION_TEXT, &o->label},
-        {"--save", OPTION_TEXT, &a->save},
-        {"--report", OPTION_TEXT, &a->report},
-        {"--overload", OPTION_DURATION, &o->overload_ms},
+        OPTION_SECTION("Commands"),
+        {"report", OPTION_COMMAND, NULL, "Compare saved runs in an HTML page."},
+        {"load", OPTION_COMMAND, NULL, "Send a fixed number of samples."},
+        {"logs", OPTION_COMMAND, NULL, "Write a history of logs, and measure queries over it."},
+        {"traces", OPTION_COMMAND, NULL, "Do the same with traces."},
+        OPTION_SECTION("Workload"),
+        {"--series N", OPTION_COUNT, &o->fleet.series_count,
+         "Series in the first step (default: 50k)."},
+        {"--grow FACTOR", OPTION_NUMBER, &o->grow,
+         "Growth of the series from step to step (default: 2)."},
+        {"--series-max N", OPTION_COUNT, &o->series_max,
+         "Maximum number of series (default: 20M)."},
+        {"--interval DURATION", OPTION_DURATION, &o->fleet.interval_ms,
+         "Scrape interval (default: 15s)."},
+        {"--step DURATION", OPTION_DURATION, &o->step_ms,
+         "Measuring time per step, after one interval (default: 30s)."},
+        {"--services N", OPTION_COUNT, &o->fleet.service_count,
+         "Services that the series belong to (default: 120)."},
+        {"--churn FRACTION", OPTION_FRACTION, &churn,
+         "Instances that are replaced per hour (default: 2%)."},
+        {"--lifetime DURATION", OPTION_DURATION, &lifetime_ms,
+         "Instead of --churn: the lifetime of an instance."},
+        {"--like FILE|URL", OPTION_TEXT, &a->like,
+         "Give each instance the series of this /metrics page."},
+        {"--queries N", OPTION_NUMBER, &o->queries_per_second, "Queries per second (default: 2)."},
+        {"--connections N", OPTION_COUNT, &o->connections,
+         "Concurrent write connections (default: 8)."},
+        {"--per-request N", OPTION_COUNT, &o->samples_per_request,
+         "Samples per request (default: 2000)."},
+        {"--seed N", OPTION_SEED, &o->fleet.seed,
+         "Seed of the fleet (default: a new one for each run)."},
+        OPTION_SECTION("Objectives (0 disables one)"),
+        {"--write-p99 DURATION", OPTION_TIME, &o->objectives.write_p99_ms,
+         "99th percentile of the write latency (default: 1s)."},
+        {"--query-p99 DURATION", OPTION_TIME, &o->objectives.query_p99_ms,
+         "99th percentile of the query latency (default: 2s)."},
+        {"--lag DURATION", OPTION_TIME, &o->objectives.lag_ms,
+         "Age of the newest readable sample (default: 30s)."},
+        {"--memory SIZE", OPTION_BYTES, &memory,
+         "Memory of the store, such as 8GB (default: 70 % of this machine's, if the store runs "
+         "here)."},
+        OPTION_SECTION("Store"),
+        {"--tenant NAME", OPTION_TEXT, &o->store.client.tenant, "Sent as X-Scope-OrgID."},
+        HTTP_CLIENT_LOGIN_OPTION(&o->store.client.login),
+        {"--write-path PATH", OPTION_TEXT, &o->store.write_path,
+         "Path of the remote_write receiver."},
+        {"--query-url URL", OPTION_TEXT, &o->store.query_url,
+         "Address for queries (default: the one for writes)."},
+        {"--process [ROLE=]PID|URL", OPTION_TEXTS, &o->processes,
+         "A process of the store, or its /metrics page. May be repeated (default: the store's "
+         "/metrics)."},
+        {"--data-dir [ROLE=]DIR", OPTION_TEXTS, &o->data_dirs,
+         "Data directory of the process with this role."},
+        OPTION_SECTION("Output"),
+        {"--label TEXT", OPTION_TEXT, &o->label,
+         "Name of this run in reports (default: the kind of store)."},
+        {"--save FILE", OPTION_TEXT, &a->save,
+         "Write the results as JSON, for `bench report` and `capacity`."},
+        {"--report FILE", OPTION_TEXT, &a->report, "Write an HTML report."},
+        OPTION_SECTION("Other modes"),
+        {"--history DURATION", OPTION_DURATION, &o->history_ms,
+         "Write this much history, then query all of it. The defaults become --series 10k "
+         "--interval 5m --per-request 100k."},
+        {"--overload DURATION", OPTION_DURATION, &o->overload_ms,
+         "Send twice the store's capacity for this long, then check that it recovers."},
     };
     int rest_count = 0;
-    enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &rest_count, diag);
+    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, &rest_count, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -353,8 +344,6 @@ int bench_cli(int argc, char **argv)
         return bench_traces(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "report") == 0)
         return bench_report(argc - 1, argv + 1);
-    if (options_help(argc, argv, usage))
-        return 0;
     a.run.fleet.seed = (uint64_t)tide_clock_wall_ms() / 1000 % 1000000;
     err = read_arguments(argc, argv, &a, &diag);
     if (err != TIDE_OK)

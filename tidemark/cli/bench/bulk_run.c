@@ -15,37 +15,43 @@
 #define SERVICES_MAX 100000
 #define OWN_OPTIONS_MAX 4u
 
-enum tide_err bulk_options_read(const char *command, const struct option_row *own, size_t own_count,
-                                int argc, char **argv, struct bulk_options *out,
-                                struct tide_diag *diag)
+enum tide_err bulk_options_read(const char *command, const struct options *own, int argc,
+                                char **argv, struct bulk_options *out, struct tide_diag *diag)
 {
     int64_t history_ms = 24 * HOUR_MS, end_ms = tide_clock_wall_ms() / HOUR_MS * HOUR_MS;
     const struct option_row shared[] = {
-        {"--url", OPTION_TEXT, &out->client.url},
-        {"--history", OPTION_DURATION, &history_ms},
-        {"--end", OPTION_TIMESTAMP, &end_ms},
-        {"--services", OPTION_COUNT, &out->service_count},
-        {"--seed", OPTION_SEED, &out->seed},
-        {"--connections", OPTION_COUNT, &out->connections},
-        {"--compact", OPTION_FLAG, &out->compacts},
-        {"--no-writes", OPTION_FLAG, &out->no_writes},
-        {"--no-queries", OPTION_FLAG, &out->no_queries},
-        {"--tenant", OPTION_TEXT, &out->client.tenant},
-        {"--http-config-file", OPTION_TEXT, &out->client.login},
-        {"--process", OPTION_TEXTS, &out->processes},
+        {"--url URL", OPTION_TEXT, &out->client.url, "The store, such as http://localhost:9009."},
+        {"--history DURATION", OPTION_DURATION, &history_ms,
+         "Time range of the data (default: 1d)."},
+        {"--end TIME", OPTION_TIMESTAMP, &end_ms, "Its end (default: the last full hour)."},
+        {"--services N", OPTION_COUNT, &out->service_count,
+         "Services of the simulated fleet (default: 100)."},
+        {"--seed N", OPTION_SEED, &out->seed, "Seed of the fleet (default: 1)."},
+        {"--connections N", OPTION_COUNT, &out->connections,
+         "Concurrent write connections (default: 4)."},
+        {"--compact", OPTION_FLAG, &out->compacts,
+         "Make a Tidemark flush and compact before the queries."},
+        {"--no-writes", OPTION_FLAG, &out->no_writes,
+         "Only query the data of an earlier run with the same options."},
+        {"--no-queries", OPTION_FLAG, &out->no_queries, "Only write."},
+        {"--tenant NAME", OPTION_TEXT, &out->client.tenant, "Sent as X-Scope-OrgID."},
+        HTTP_CLIENT_LOGIN_OPTION(&out->client.login),
+        {"--process [ROLE=]PID|URL", OPTION_TEXTS, &out->processes,
+         "A process of the store, or its /metrics page. May be repeated (default: the store's "
+         "/metrics)."},
     };
     struct option_row rows[sizeof(shared) / sizeof(shared[0]) + OWN_OPTIONS_MAX];
+    const struct options all = {own->usage, rows, own->count + sizeof(shared) / sizeof(shared[0])};
     enum tide_err err;
 
-    TIDE_ASSERT(own_count <= OWN_OPTIONS_MAX);
-    memcpy(rows, own, own_count * sizeof(*own));
-    memcpy(rows + own_count, shared, sizeof(shared));
+    TIDE_ASSERT(own->count <= OWN_OPTIONS_MAX);
+    memcpy(rows, own->rows, own->count * sizeof(*rows));
+    memcpy(rows + own->count, shared, sizeof(shared));
     *out = (struct bulk_options){.client = {.command = command, .retry_for_ms = 300000},
                                  .seed = 1,
                                  .service_count = 100,
                                  .connections = 4};
-    err =
-        options_read(rows, own_count + sizeof(shared) / sizeof(shared[0]), argc, argv, NULL, diag);
+    err = options_read(&all, argc, argv, NULL, diag);
     if (err != TIDE_OK)
         return err;
     if (out->client.url == NULL)

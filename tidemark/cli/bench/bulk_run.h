@@ -7,18 +7,6 @@
 #include "options.h"
 
 /* The end of the help of both commands. */
-#define BULK_RUN_USAGE                                                                             \
-    "  --connections N          Concurrent write connections (default: 4).\n"                      \
-    "  --compact                Make a Tidemark flush and compact before the queries.\n"           \
-    "  --no-writes              Only query the data of an earlier run with the same options.\n"    \
-    "  --no-queries             Only write.\n"                                                     \
-    "  --tenant NAME            Sent as X-Scope-OrgID.\n"                                          \
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format.\n"             \
-    "  --process [ROLE=]PID|URL  A process of the store, or its /metrics page. May be repeated\n"  \
-    "                           (default: the store's /metrics).\n"                                \
-    "\n"                                                                                           \
-    "Exits with 0 if the run completed, with 1 after an error, and with 3 if a result is wrong.\n"
-
 struct bulk_options {
     struct http_client_options client;
     struct option_texts processes;
@@ -30,9 +18,9 @@ struct bulk_options {
 
 /* Reads the shared options, and at most four of the command's own. Errors with diag:
  * TIDE_ERR_INVALID. */
-TIDE_CHECK_RESULT enum tide_err bulk_options_read(const char *command, const struct option_row *own,
-                                                  size_t own_count, int argc, char **argv,
-                                                  struct bulk_options *out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err bulk_options_read(const char *command, const struct options *own,
+                                                  int argc, char **argv, struct bulk_options *out,
+                                                  struct tide_diag *diag);
 
 /* The queries of a run. */
 struct bulk_queries {

@@ -12,29 +12,8 @@
 static const char usage[] =
     "Usage: tidemark bench load --url URL [options]\n"
     "\n"
-    "Sends a fixed number of samples to a remote_write receiver, and prints the result as one "
-    "line\n"
-    "of JSON. Exits with 0 if all requests were acknowledged, otherwise with 1.\n"
-    "\n"
-    "Options:\n"
-    "  --url URL             http://HOST:PORT/PATH of the receiver.\n"
-    "  --series N            Series of the fleet (default: 100k).\n"
-    "  --services N          Services that they belong to (default: 100).\n"
-    "  --scrapes N           Scrapes of each series (default: 120).\n"
-    "  --before N            Scrapes since --start-ms that an earlier run has sent (default: 0).\n"
-    "  --interval DURATION   Scrape interval (default: 15s).\n"
-    "  --metrics NAMES       Only these metrics of each instance, separated by commas.\n"
-    "  --at-once N           Consecutive samples of a series in one request (default: 1).\n"
-    "  --start-ms T          Time of the first scrape, in Unix milliseconds (default: now).\n"
-    "  --backdate            Start so early that the last scrape is now.\n"
-    "  --per-request N       Samples per request (default: 2000).\n"
-    "  --connections N       Each sends a fixed part of the series in time order (default: 4).\n"
-    "  --rate N              Samples per second (default: unlimited).\n"
-    "  --seed N              Seed of the fleet (default: 1).\n"
-    "  --tenant NAME         Sent as X-Scope-OrgID.\n"
-    "  --retry               Retry after 429, 5xx and connection errors.\n"
-    "  --retry-for DURATION  How long a request is retried (default: 5m).\n"
-    "  --timeout DURATION    Timeout of one attempt (default: 1m).\n";
+    "Sends a fixed number of samples to a remote_write receiver, and prints the result as one\n"
+    "line of JSON. Exits with 0 if all requests were acknowledged, otherwise with 1.\n";
 
 struct arguments {
     struct sender_options sender;
@@ -49,26 +28,37 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
 {
     struct sender_options *o = &a->sender;
     const struct option_row rows[] = {
-        {"--url", OPTION_TEXT, &o->client.url},
-        {"--series", OPTION_COUNT, &o->fleet.series_count},
-        {"--services", OPTION_COUNT, &o->fleet.service_count},
-        {"--scrapes", OPTION_COUNT, &o->scrape_count},
-        {"--before", OPTION_COUNT, &o->fleet.scrapes_before},
-        {"--interval", OPTION_DURATION, &o->fleet.interval_ms},
-        {"--metrics", OPTION_TEXT, &a->metrics},
-        {"--at-once", OPTION_COUNT, &o->scrapes_at_once},
-        {"--start-ms", OPTION_SEED, &a->start_ms},
-        {"--backdate", OPTION_FLAG, &a->backdate},
-        {"--per-request", OPTION_COUNT, &o->samples_per_request},
-        {"--connections", OPTION_COUNT, &o->connections},
-        {"--rate", OPTION_NUMBER, &o->rate},
-        {"--seed", OPTION_SEED, &o->fleet.seed},
-        {"--tenant", OPTION_TEXT, &o->client.tenant},
-        {"--retry", OPTION_FLAG, &a->retry},
-        {"--retry-for", OPTION_DURATION, &o->retry_for_ms},
-        {"--timeout", OPTION_DURATION, &o->client.timeout_ms},
+        {"--url URL", OPTION_TEXT, &o->client.url, "http://HOST:PORT/PATH of the receiver."},
+        {"--series N", OPTION_COUNT, &o->fleet.series_count,
+         "Series of the fleet (default: 100k)."},
+        {"--services N", OPTION_COUNT, &o->fleet.service_count,
+         "Services that they belong to (default: 100)."},
+        {"--scrapes N", OPTION_COUNT, &o->scrape_count, "Scrapes of each series (default: 120)."},
+        {"--before N", OPTION_COUNT, &o->fleet.scrapes_before,
+         "Scrapes since --start-ms that an earlier run has sent (default: 0)."},
+        {"--interval DURATION", OPTION_DURATION, &o->fleet.interval_ms,
+         "Scrape interval (default: 15s)."},
+        {"--metrics NAMES", OPTION_TEXT, &a->metrics,
+         "Only these metrics of each instance, separated by commas."},
+        {"--at-once N", OPTION_COUNT, &o->scrapes_at_once,
+         "Consecutive samples of a series in one request (default: 1)."},
+        {"--start-ms T", OPTION_SEED, &a->start_ms,
+         "Time of the first scrape, in Unix milliseconds (default: now)."},
+        {"--backdate", OPTION_FLAG, &a->backdate, "Start so early that the last scrape is now."},
+        {"--per-request N", OPTION_COUNT, &o->samples_per_request,
+         "Samples per request (default: 2000)."},
+        {"--connections N", OPTION_COUNT, &o->connections,
+         "Each sends a fixed part of the series in time order (default: 4)."},
+        {"--rate N", OPTION_NUMBER, &o->rate, "Samples per second (default: unlimited)."},
+        {"--seed N", OPTION_SEED, &o->fleet.seed, "Seed of the fleet (default: 1)."},
+        {"--tenant NAME", OPTION_TEXT, &o->client.tenant, "Sent as X-Scope-OrgID."},
+        {"--retry", OPTION_FLAG, &a->retry, "Retry after 429, 5xx and connection errors."},
+        {"--retry-for DURATION", OPTION_DURATION, &o->retry_for_ms,
+         "How long a request is retried (default: 5m)."},
+        {"--timeout DURATION", OPTION_DURATION, &o->client.timeout_ms,
+         "Timeout of one attempt (default: 1m)."},
     };
-    enum tide_err err = options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -117,8 +107,6 @@ int bench_load(int argc, char **argv)
     double seconds;
     enum tide_err err;
 
-    if (options_help(argc, argv, usage))
-        return 0;
     err = read_arguments(argc, argv, &a, &diag);
     if (err == TIDE_OK)
         err = sender_new(o, &sender, &diag);

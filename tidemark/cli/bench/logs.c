@@ -15,26 +15,22 @@ static const char usage[] =
     "Writes the logs of a simulated fleet to Loki or Tidemark as fast as it takes them, and\n"
     "measures queries over all of them. Do not run it against a production system.\n"
     "\n"
-    "Options:\n"
-    "  --url URL                The store, such as http://localhost:9009.\n"
-    "  --bytes SIZE             Size of all lines (default: 1GB).\n"
-    "  --history DURATION       Time range of the lines (default: 1d).\n"
-    "  --end TIME               Its end (default: the last full hour).\n"
-    "  --pods N                 Streams at one time (default: 2000).\n"
-    "  --streams N              Streams in all; pods are replaced for that (default: 20k).\n"
-    "  --services N             Services that the pods belong to (default: 100).\n"
-    "  --seed N                 Seed of the fleet (default: 1).\n" BULK_RUN_USAGE;
+    "Exits with 0 if the run completed, with 1 after an error, and with 3 if a result is\n"
+    "wrong.\n";
 
 static enum tide_err read_arguments(int argc, char **argv, struct bulk_options *options,
                                     struct tide_log_fleet *fleet, struct tide_diag *diag)
 {
     uint64_t bytes = 1000000000, rounds;
     uint32_t pods = 2000, streams = 20000;
-    const struct option_row rows[] = {{"--bytes", OPTION_BYTES, &bytes},
-                                      {"--pods", OPTION_COUNT, &pods},
-                                      {"--streams", OPTION_COUNT, &streams}};
-    const enum tide_err err = bulk_options_read("bench logs", rows, sizeof(rows) / sizeof(rows[0]),
-                                                argc, argv, options, diag);
+    const struct option_row rows[] = {
+        {"--bytes SIZE", OPTION_BYTES, &bytes, "Size of all lines (default: 1GB)."},
+        {"--pods N", OPTION_COUNT, &pods, "Streams at one time (default: 2000)."},
+        {"--streams N", OPTION_COUNT, &streams,
+         "Streams in all; pods are replaced for that (default: 20k)."},
+    };
+    const enum tide_err err =
+        bulk_options_read("bench logs", OPTIONS(usage, rows), argc, argv, options, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -147,8 +143,6 @@ int bench_logs(int argc, char **argv)
     char lines[32], streams[32];
     uint64_t pushes;
 
-    if (options_help(argc, argv, usage))
-        return 0;
     if (read_arguments(argc, argv, &options, &fleet, &diag) != TIDE_OK)
         return options_failure("bench logs", diag.text);
     pushes = tide_log_fleet_push_count(&fleet);

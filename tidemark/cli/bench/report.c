@@ -14,10 +14,7 @@
 static const char usage[] =
     "Usage: tidemark bench report [--series N] FILE... > report.html\n"
     "\n"
-    "Compares runs of `tidemark bench --save` in a self-contained HTML page.\n"
-    "\n"
-    "Options:\n"
-    "  --series N  The number of series that you plan to store.\n";
+    "Compares runs of `tidemark bench --save` in a self-contained HTML page.\n";
 
 static const char style[] =
     "<style>\n"
@@ -688,16 +685,16 @@ enum tide_err report_write(const json_t *profiles, double wanted, struct tide_bu
 int bench_report(int argc, char **argv)
 {
     uint32_t wanted = 0;
-    const struct option_row rows[] = {{"--series", OPTION_COUNT, &wanted}};
+    const struct option_row rows[] = {
+        {"--series N", OPTION_COUNT, &wanted, "The number of series that you plan to store."},
+    };
     struct tide_diag diag = {{0}};
     struct tide_buf page = {0};
     json_t *profiles;
     int file_count = 0;
     enum tide_err err;
 
-    if (options_help(argc, argv, usage))
-        return 0;
-    err = options_read(rows, 1, argc, argv, &file_count, &diag);
+    err = options_read(OPTIONS(usage, rows), argc, argv, &file_count, &diag);
     if (err != TIDE_OK || file_count == 0)
         return options_failure("bench report",
                                err != TIDE_OK ? diag.text : "name files with profiles");

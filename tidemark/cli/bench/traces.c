@@ -21,16 +21,12 @@
 static const char usage[] =
     "Usage: tidemark bench traces --url URL [options]\n"
     "\n"
-    "Writes the traces of simulated services to Tidemark as fast as it takes them, and measures\n"
-    "lookups and searches over all of them. Do not run it against a production system.\n"
+    "Writes the traces of simulated services to Tidemark as fast as it takes them, and\n"
+    "measures lookups and searches over all of them. Do not run it against a production\n"
+    "system.\n"
     "\n"
-    "Options:\n"
-    "  --url URL                The store, such as http://localhost:9009.\n"
-    "  --spans N                Approximate number of spans (default: 1M).\n"
-    "  --history DURATION       Time range of the traces (default: 1d).\n"
-    "  --end TIME               Its end (default: the last full hour).\n"
-    "  --services N             Services that call each other (default: 100).\n"
-    "  --seed N                 Seed of the services and traces (default: 1).\n" BULK_RUN_USAGE;
+    "Exits with 0 if the run completed, with 1 after an error, and with 3 if a result is\n"
+    "wrong.\n";
 
 struct history {
     struct tide_service_graph graph;
@@ -216,7 +212,8 @@ static uint64_t traces_for(const struct tide_service_graph *graph, uint32_t span
 int bench_traces(int argc, char **argv)
 {
     uint32_t span_count = 1000000;
-    const struct option_row row = {"--spans", OPTION_COUNT, &span_count};
+    const struct option_row rows[] = {
+        {"--spans N", OPTION_COUNT, &span_count, "Approximate number of spans (default: 1M)."}};
     struct bulk_options options;
     struct tide_diag diag = {{0}};
     struct tide_arena *arena;
@@ -224,9 +221,8 @@ int bench_traces(int argc, char **argv)
     char traces[32];
     int status;
 
-    if (options_help(argc, argv, usage))
-        return 0;
-    if (bulk_options_read("bench traces", &row, 1, argc, argv, &options, &diag) != TIDE_OK)
+    if (bulk_options_read("bench traces", OPTIONS(usage, rows), argc, argv, &options, &diag) !=
+        TIDE_OK)
         return options_failure("bench traces", diag.text);
     h = (struct history){.start_ns = options.start_ns, .end_ns = options.end_ns};
     arena = tide_arena_new(0);

@@ -21,58 +21,8 @@ static const char usage[] =
     "       tidemark capacity --spans N [options]\n"
     "       tidemark capacity --from URL [options]\n"
     "\n"
-    "Estimates the machines that Tidemark needs for a workload, with their cores, memory, disk "
-    "and\n"
-    "network. docs/capacity.md explains the model.\n"
-    "\n"
-    "Workload:\n"
-    "  --series N             Active series, such as 100k or 2M.\n"
-    "  --targets N            Scrape targets, such as pods (default: 1 for 100 series).\n"
-    "  --interval DURATION    Scrape interval (default: 15s).\n"
-    "  --retention DURATION   Retention of samples (default: 1y).\n"
-    "  --churn FRACTION       Series that are replaced per hour (default: 2%).\n"
-    "  --lifetime DURATION    Instead of --churn: the lifetime of a series.\n"
-    "  --queries N            Queries per second, including rules (default: 10).\n"
-    "  --samples-read N       Samples read per query (default: one hour of 1,000 series).\n"
-    "  --from URL             Measure the workload of a running Prometheus, Mimir or Tidemark. "
-    "If\n"
-    "                         repeated, the workloads are added; name every distributor and "
-    "querier\n"
-    "                         of a Tidemark cluster. The options above override what is "
-    "measured.\n"
-    "  --watch DURATION       How long --from measures (default: 30s).\n"
-    "  --tenant NAME, --http-config-file FILE  For --from, as in `tidemark import`.\n"
-    "The long query, a graph such as sum by (service) (rate(...)):\n"
-    "  --long-range DURATION  Its range (default: 30d).\n"
-    "  --long-step DURATION   Its step (default: a 720th of the range, at least the interval).\n"
-    "  --long-offset DURATION  It ends this long ago (default: now).\n"
-    "  --long-series N        Series that it selects at a time (default: one of each target).\n"
-    "  --long-groups N        Series in its result (default: 100).\n"
-    "  --long-queries N       Such graphs per hour (default: 60).\n"
-    "Logs:\n"
-    "  --logs SIZE            Uncompressed log lines per day, such as 200GB.\n"
-    "  --logs-retention DURATION  Their retention (default: 30d).\n"
-    "  --logs-scanned SIZE    Lines that queries read per day (default: 10 times --logs).\n"
-    "Traces:\n"
-    "  --spans N              Spans per second, such as 20k.\n"
-    "  --traces-retention DURATION  Their retention (default: 14d).\n"
-    "  --spans-scanned N      Spans that searches read per second (default: 10 times --spans).\n"
-    "Blocks:\n"
-    "  --store disk|s3        On the disks of the replicas, or once in S3 (default: disk).\n"
-    "  --downsample           Add data downsampled to 5 minutes and 1 hour.\n"
-    "  --retention-5m DURATION, --retention-1h DURATION  Its retention (default: as samples).\n"
-    "Cluster:\n"
-    "  --replicas N           Replication factor: 1, 3 or 5 (default: 3).\n"
-    "  --shards N             The setting `shards` (default: 4 in one process, 1 in a cluster).\n"
-    "  --zones N              Tolerate the loss of one of N zones, not only of one node.\n"
-    "  --cores N, --memory SIZE, --disk SIZE  Size of a machine (default: 4, 16GiB, and as much\n"
-    "                         disk as needed).\n"
-    "  --prices FILE          Machine types with prices. The cheapest is chosen.\n"
-    "Cost model:\n"
-    "  --profile FILE         Results of `tidemark bench --save` for Tidemark on such a machine\n"
-    "                         (default: a reference machine).\n"
-    "  --cost NAME=NUMBER     Override one cost, such as block_bytes=0.6. May be repeated.\n"
-    "  --json                 Print JSON.\n";
+    "Estimates the machines that Tidemark needs for a workload, with their cores, memory,\n"
+    "disk and network. docs/capacity.md explains the model.\n";
 
 struct arguments {
     uint32_t series, targets, long_series, long_groups, replicas, shards, zones, spans,
@@ -149,46 +99,82 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
     const char *retention = NULL, *retention_5m = NULL, *retention_1h = NULL,
                *logs_retention = NULL, *traces_retention = NULL;
     const struct option_row rows[] = {
-        {"--series", OPTION_COUNT, &a->series},
-        {"--targets", OPTION_COUNT, &a->targets},
-        {"--interval", OPTION_DURATION, &a->interval_ms},
-        {"--retention", OPTION_TEXT, &retention},
-        {"--churn", OPTION_FRACTION, &a->churn},
-        {"--lifetime", OPTION_DURATION, &a->lifetime_ms},
-        {"--long-range", OPTION_DURATION, &a->long_range_ms},
-        {"--long-step", OPTION_DURATION, &a->long_step_ms},
-        {"--long-offset", OPTION_DURATION, &a->long_offset_ms},
-        {"--long-series", OPTION_COUNT, &a->long_series},
-        {"--long-groups", OPTION_COUNT, &a->long_groups},
-        {"--long-queries", OPTION_NUMBER, &a->long_queries},
-        {"--store", OPTION_TEXT, &a->store},
-        {"--downsample", OPTION_FLAG, &a->downsample},
-        {"--retention-5m", OPTION_TEXT, &retention_5m},
-        {"--retention-1h", OPTION_TEXT, &retention_1h},
-        {"--queries", OPTION_NUMBER, &a->queries},
-        {"--samples-read", OPTION_NUMBER, &a->samples_read},
-        {"--logs", OPTION_BYTES, &a->logs_bytes},
-        {"--logs-retention", OPTION_TEXT, &logs_retention},
-        {"--logs-scanned", OPTION_BYTES, &a->logs_scanned_bytes},
-        {"--spans", OPTION_COUNT, &a->spans},
-        {"--traces-retention", OPTION_TEXT, &traces_retention},
-        {"--spans-scanned", OPTION_COUNT, &a->spans_scanned},
-        {"--from", OPTION_TEXTS, &a->from},
-        {"--watch", OPTION_DURATION, &a->watch_ms},
-        {"--tenant", OPTION_TEXT, &a->client.tenant},
-        {"--http-config-file", OPTION_TEXT, &a->client.login},
-        {"--replicas", OPTION_COUNT, &a->replicas},
-        {"--shards", OPTION_COUNT, &a->shards},
-        {"--zones", OPTION_COUNT, &a->zones},
-        {"--cores", OPTION_NUMBER, &a->cores},
-        {"--memory", OPTION_BYTES, &a->memory_bytes},
-        {"--disk", OPTION_BYTES, &a->disk_bytes},
-        {"--prices", OPTION_TEXT, &a->prices},
-        {"--profile", OPTION_TEXT, &a->profile},
-        {"--cost", OPTION_TEXTS, &a->costs},
-        {"--json", OPTION_FLAG, &a->json},
+        OPTION_SECTION("Workload"),
+        {"--series N", OPTION_COUNT, &a->series, "Active series, such as 100k or 2M."},
+        {"--targets N", OPTION_COUNT, &a->targets,
+         "Scrape targets, such as pods (default: 1 for 100 series)."},
+        {"--interval DURATION", OPTION_DURATION, &a->interval_ms,
+         "Scrape interval (default: 15s)."},
+        {"--retention DURATION", OPTION_TEXT, &retention, "Retention of samples (default: 1y)."},
+        {"--churn FRACTION", OPTION_FRACTION, &a->churn,
+         "Series that are replaced per hour (default: 2%)."},
+        {"--lifetime DURATION", OPTION_DURATION, &a->lifetime_ms,
+         "Instead of --churn: the lifetime of a series."},
+        {"--queries N", OPTION_NUMBER, &a->queries,
+         "Queries per second, including rules (default: 10)."},
+        {"--samples-read N", OPTION_NUMBER, &a->samples_read,
+         "Samples read per query (default: one hour of 1,000 series)."},
+        {"--from URL", OPTION_TEXTS, &a->from,
+         "Measure the workload of a running Prometheus, Mimir or Tidemark. If repeated, the "
+         "workloads are added; name every distributor and querier of a Tidemark cluster. The "
+         "options above override what is measured."},
+        {"--watch DURATION", OPTION_DURATION, &a->watch_ms,
+         "How long --from measures (default: 30s)."},
+        {"--tenant NAME", OPTION_TEXT, &a->client.tenant, "For --from: sent as X-Scope-OrgID."},
+        HTTP_CLIENT_LOGIN_OPTION(&a->client.login),
+        OPTION_SECTION("The long query, a graph such as sum by (service) (rate(...))"),
+        {"--long-range DURATION", OPTION_DURATION, &a->long_range_ms, "Its range (default: 30d)."},
+        {"--long-step DURATION", OPTION_DURATION, &a->long_step_ms,
+         "Its step (default: a 720th of the range, at least the interval)."},
+        {"--long-offset DURATION", OPTION_DURATION, &a->long_offset_ms,
+         "It ends this long ago (default: now)."},
+        {"--long-series N", OPTION_COUNT, &a->long_series,
+         "Series that it selects at a time (default: one of each target)."},
+        {"--long-groups N", OPTION_COUNT, &a->long_groups, "Series in its result (default: 100)."},
+        {"--long-queries N", OPTION_NUMBER, &a->long_queries,
+         "Such graphs per hour (default: 60)."},
+        OPTION_SECTION("Logs"),
+        {"--logs SIZE", OPTION_BYTES, &a->logs_bytes,
+         "Uncompressed log lines per day, such as 200GB."},
+        {"--logs-retention DURATION", OPTION_TEXT, &logs_retention,
+         "Their retention (default: 30d)."},
+        {"--logs-scanned SIZE", OPTION_BYTES, &a->logs_scanned_bytes,
+         "Lines that queries read per day (default: 10 times --logs)."},
+        OPTION_SECTION("Traces"),
+        {"--spans N", OPTION_COUNT, &a->spans, "Spans per second, such as 20k."},
+        {"--traces-retention DURATION", OPTION_TEXT, &traces_retention,
+         "Their retention (default: 14d)."},
+        {"--spans-scanned N", OPTION_COUNT, &a->spans_scanned,
+         "Spans that searches read per second (default: 10 times --spans)."},
+        OPTION_SECTION("Blocks"),
+        {"--store disk|s3", OPTION_TEXT, &a->store,
+         "On the disks of the replicas, or once in S3 (default: disk)."},
+        {"--downsample", OPTION_FLAG, &a->downsample,
+         "Add data downsampled to 5 minutes and 1 hour."},
+        {"--retention-5m DURATION", OPTION_TEXT, &retention_5m,
+         "Retention of the first (default: as samples)."},
+        {"--retention-1h DURATION", OPTION_TEXT, &retention_1h,
+         "Retention of the second (default: as samples)."},
+        OPTION_SECTION("Cluster"),
+        {"--replicas N", OPTION_COUNT, &a->replicas, "Replication factor: 1, 3 or 5 (default: 3)."},
+        {"--shards N", OPTION_COUNT, &a->shards,
+         "The setting `shards` (default: 4 in one process, 1 in a cluster)."},
+        {"--zones N", OPTION_COUNT, &a->zones,
+         "Tolerate the loss of one of N zones, not only of one node."},
+        {"--cores N", OPTION_NUMBER, &a->cores, "Cores of a machine (default: 4)."},
+        {"--memory SIZE", OPTION_BYTES, &a->memory_bytes, "Its memory (default: 16GiB)."},
+        {"--disk SIZE", OPTION_BYTES, &a->disk_bytes, "Its disk (default: as much as needed)."},
+        {"--prices FILE", OPTION_TEXT, &a->prices,
+         "Machine types with prices. The cheapest is chosen."},
+        OPTION_SECTION("Cost model"),
+        {"--profile FILE", OPTION_TEXT, &a->profile,
+         "Results of `tidemark bench --save` for Tidemark on such a machine (default: a reference "
+         "machine)."},
+        {"--cost NAME=NUMBER", OPTION_TEXTS, &a->costs,
+         "Override one cost, such as block_bytes=0.6. May be repeated."},
+        {"--json", OPTION_FLAG, &a->json, "Print JSON."},
     };
-    enum tide_err err = options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, diag);
+    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err == TIDE_OK)
         err = read_retention("--retention", retention, &a->retention_ms, diag);
@@ -427,8 +413,6 @@ int capacity_cli(int argc, char **argv)
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    if (options_help(argc, argv, usage))
-        return 0;
     err = read_arguments(argc, argv, &a, &diag);
     if (err != TIDE_OK)
         return options_failure("capacity", diag.text);

@@ -30,18 +30,12 @@
 /* A step is sent when even its slowest trace has ended. */
 #define SEND_DELAY_MS 3000
 
-static const char usage_text[] =
+static const char usage[] =
     "Usage: tidemark demo [options]\n"
     "\n"
-    "Runs Tidemark with a simulated shop of over 100 services: an hour of metrics, logs and "
-    "traces,\n"
-    "live data, a dashboard, alerts and SLOs. One service has begun to fail. All data is in a new\n"
-    "directory in TMPDIR or /tmp, which is removed at the end.\n"
-    "\n"
-    "Options:\n"
-    "  --web.listen-address ADDRESS  Where the web UI and the API listen (default: :9009).\n"
-    "  --alertmanager URL            An Alertmanager that gets the alerts.\n"
-    "  --rule-file FILE              Further rules.\n";
+    "Runs Tidemark with a simulated shop of over 100 services: an hour of metrics, logs and\n"
+    "traces, live data, a dashboard, alerts and SLOs. One service has begun to fail. All data\n"
+    "is in a new directory in TMPDIR or /tmp, which is removed at the end.\n";
 
 struct demo {
     const char *listen, *alertmanager, *rule_file; /* The last two may be NULL. */
@@ -271,16 +265,18 @@ static enum tide_err serve(struct demo *d)
 int demo_cli(int argc, char **argv)
 {
     struct demo d = {.listen = ":9009"};
-    const struct option_row rows[] = {{"--web-listen-address", OPTION_TEXT, &d.listen},
-                                      {"--alertmanager", OPTION_TEXT, &d.alertmanager},
-                                      {"--rule-file", OPTION_TEXT, &d.rule_file}};
+    const struct option_row rows[] = {
+        {"--web.listen-address ADDRESS", OPTION_TEXT, &d.listen,
+         "Where the web UI and the API listen (default: :9009)."},
+        {"--alertmanager URL", OPTION_TEXT, &d.alertmanager,
+         "An Alertmanager that gets the alerts."},
+        {"--rule-file FILE", OPTION_TEXT, &d.rule_file, "Further rules."},
+    };
     const char *parent = getenv("TMPDIR"); /* NOLINT(concurrency-mt-unsafe): no threads yet. */
     char rule_path[PATH_MAX];
     enum tide_err err;
 
-    if (options_help(argc, argv, usage_text))
-        return 0;
-    if (options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, NULL, &d.diag) != TIDE_OK)
+    if (options_read(OPTIONS(usage, rows), argc, argv, NULL, &d.diag) != TIDE_OK)
         return options_failure(argv[0], d.diag.text);
     /* A relative path in the configuration would start at the temporary directory. */
     if (d.rule_file != NULL && realpath(d.rule_file, rule_path) != NULL)

@@ -1,49 +1,29 @@
 /* tidemark logs: prints the result of a LogQL query, and follows new lines. */
 #include "cli.h"
 
-#include "api.h"
-#include "options.h"
+#include "client.h"
+
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/rfc3339.h"
 #include "tide/base/text.h"
-#include "tide/base/utf8.h"
-#include "tide/labels/labels.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #define NS_PER_S INT64_C(1000000000)
-/* Of a response, or of one message of a live tail. */
-#define MESSAGE_BYTES_MAX ((size_t)1 << 30)
-#define UNSET INT64_MIN
 
 static const char usage[] =
     "Usage: tidemark logs QUERY [options]\n"
     "\n"
-    "Prints the newest lines that a LogQL query finds, the oldest of them first. For a metric\n"
-    "query it prints the samples. On a terminal, control characters are escaped.\n"
-    "\n"
-    "Options:\n"
-    "  --url URL                A querier (default: http://localhost:9009).\n"
-    "  -f, --follow             Go on printing lines as they arrive.\n"
-    "  --since DURATION         How far to look back (default: 1h).\n"
-    "  --from TIME              Instead of --since: the start, such as 2026-01-31T00:00:00Z.\n"
-    "  --to TIME                The end (default: now).\n"
-    "  --limit N                Maximum number of lines (default: 100).\n"
-    "  --forward                Print the oldest lines of the range instead of the newest.\n"
-    "  --step DURATION          Resolution of a metric query (default: 1/250 of the range).\n"
-    "  --output FORMAT          default: time, labels and line. raw: only the line. jsonl: an\n"
-    "                           object for each line, also with metadata and parsed labels.\n"
-    "  --tenant NAME            Sent as X-Scope-OrgID.\n"
-    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format.\n";
+    "Prints the newest lines that a LogQL query finds, by default in the last hour, the oldest of\n"
+    "them first. For a metric query it prints the samples. On a terminal, control characters are\n"
+    "escaped.\n";
 
 enum output { OUTPUT_DEFAULT, OUTPUT_RAW, OUTPUT_JSONL, OUTPUTS };
 
 struct printer {
     enum output output;
-    bool escapes;
     bool is_backward;         /* The entries of each stream arrive with the newest first. */
     bool follows;             /* The body is a series of lines, each a message. */
     struct tide_buf received; /* What has not been printed yet. */
@@ -59,55 +39,11 @@ struct row {
 
 /* ---- Printing ---- */
 
-static struct tide_slice text_of(const json_t *string)
-{
-    return (struct tide_slice){(const uint8_t *)json_string_value(string),
-                               json_string_length(string)};
-}
-
-/* Returns whether a code point could move the cursor, start a command or reorder the text. */
-static bool is_control(uint32_t rune)
-{
-    return (rune < ' ' && rune != '\t') || (rune >= 0x7f && rune <= 0x9f) ||
-           (rune >= 0x202a && rune <= 0x202e) || (rune >= 0x2066 && rune <= 0x2069);
-}
-
-/* Prints a line. Its own line breaks are followed by an indent, so it cannot pose as two. */
-static void print_escaped(struct tide_slice line)
-{
-    for (size_t at = 0; at < line.len;) {
-        const size_t from = at;
-        const uint32_t rune = tide_utf8_decode(line, &at);
-
-        if (rune == '\n')
-            fputs(at < line.len ? "\n    " : "", stdout);
-        else if (is_control(rune))
-            printf("\\u%04x", rune);
-        else
-            fwrite(line.ptr + from, 1, at - from, stdout);
-    }
-}
-
 static void add_time(struct tide_buf *out, int64_t time_ns, bool with_ns)
 {
     char text[TIDE_RFC3339_TEXT_MAX];
 
     tide_buf_str(out, tide_rfc3339_write(time_ns, NS_PER_S, with_ns ? 9 : 3, text));
-}
-
-static void add_labels(struct tide_buf *out, json_t *labels)
-{
-    const char *separator = "", *name;
-    json_t *value;
-
-    tide_buf_str(out, " {");
-    json_object_foreach(labels, name, value)
-    {
-        tide_buf_printf(out, "%s%s=", separator, name);
-        tide_print_quoted(out, text_of(value));
-        separator = ", ";
-    }
-    tide_buf_str(out, "} ");
 }
 
 static void add_json(struct tide_buf *out, const struct row *row)
@@ -130,21 +66,17 @@ static void add_json(struct tide_buf *out, const struct row *row)
 
 static enum tide_err print_row(struct printer *p, const struct row *row)
 {
-    p->line.len = 0;
     if (p->output == OUTPUT_DEFAULT) {
         add_time(&p->line, row->time_ns, false);
-        add_labels(&p->line, row->labels);
+        tide_buf_byte(&p->line, ' ');
+        query_add_labels(&p->line, row->labels);
+        tide_buf_byte(&p->line, ' ');
     }
     if (p->output == OUTPUT_JSONL)
         add_json(&p->line, row);
     else
-        tide_buf_slice(&p->line, text_of(row->text));
-    if (p->escapes)
-        print_escaped(tide_buf_view(&p->line));
-    else if (p->line.len > 0)
-        fwrite(p->line.ptr, 1, p->line.len, stdout);
-    putchar('\n');
-    return tide_buf_ok(&p->line);
+        tide_buf_slice(&p->line, query_text(row->text));
+    return query_print_line(&p->line);
 }
 
 /* ---- Responses ---- */
@@ -168,7 +100,7 @@ static bool read_row(const json_t *value, struct row *row)
     if (!json_is_string(row->text) || !json_is_object(row->labels))
         return false;
     if (!json_is_number(time))
-        return tide_number_parse_i64(text_of(time), &row->time_ns);
+        return tide_number_parse_i64(query_text(time), &row->time_ns);
     if (seconds < 0 || seconds > 9e9)
         return false;
     row->time_ns = tide_seconds_to_ms(seconds) * 1000000;
@@ -242,7 +174,7 @@ static enum tide_err take_body(void *context, struct tide_slice bytes, struct ti
         const uint8_t *end = p->follows ? memchr(bytes.ptr, '\n', bytes.len) : NULL;
         const size_t len = end == NULL ? bytes.len : (size_t)(end - bytes.ptr) + 1;
 
-        if (p->received.len + len > MESSAGE_BYTES_MAX)
+        if (p->received.len + len > QUERY_RESPONSE_BYTES_MAX)
             return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the response is larger than 1 GiB");
         tide_buf_add(&p->received, bytes.ptr, len);
         bytes = (struct tide_slice){bytes.ptr + len, bytes.len - len};
@@ -259,37 +191,34 @@ static enum tide_err take_body(void *context, struct tide_slice bytes, struct ti
 
 static void add_time_param(struct tide_buf *path, const char *name, int64_t ms, const char *unit)
 {
-    if (ms != UNSET)
+    if (ms != QUERY_UNSET)
         tide_buf_printf(path, "&%s=%lld%s", name, (long long)ms, unit);
 }
 
 /* Reads the command line, and writes the path of the request with a NUL. */
-static enum tide_err read_arguments(int argc, char **argv, struct http_client_options *client,
+static enum tide_err read_arguments(int argc, char **argv, struct query_options *options,
                                     struct printer *p, struct tide_buf *path,
                                     struct tide_diag *diag)
 {
     static const char *const outputs[OUTPUTS] = {"default", "raw", "jsonl"};
-    int64_t since_ms = UNSET, from_ms = UNSET, to_ms = UNSET, step_ms = UNSET;
+    int64_t step_ms = QUERY_UNSET;
     const char *output = outputs[OUTPUT_DEFAULT];
     uint32_t limit = 0;
     bool forward = false;
     int rest_count = 0;
     const struct option_row rows[] = {
-        {"--url", OPTION_TEXT, &client->url},
-        {"--follow", OPTION_FLAG, &p->follows},
-        {"-f", OPTION_FLAG, &p->follows},
-        {"--since", OPTION_TIME, &since_ms},
-        {"--from", OPTION_TIMESTAMP, &from_ms},
-        {"--to", OPTION_TIMESTAMP, &to_ms},
-        {"--limit", OPTION_COUNT, &limit},
-        {"--forward", OPTION_FLAG, &forward},
-        {"--step", OPTION_DURATION, &step_ms},
-        {"--output", OPTION_TEXT, &output},
-        {"--tenant", OPTION_TEXT, &client->tenant},
-        {"--http-config-file", OPTION_TEXT, &client->login},
+        {"-f, --follow", OPTION_FLAG, &p->follows, "Go on printing lines as they arrive."},
+        {"--limit N", OPTION_COUNT, &limit, "Maximum number of lines (default: 100)."},
+        {"--forward", OPTION_FLAG, &forward,
+         "Print the oldest lines of the range instead of the newest."},
+        {"--step DURATION", OPTION_DURATION, &step_ms,
+         "Resolution of a metric query (default: 1/250 of the range)."},
+        {"--output default|raw|jsonl", OPTION_TEXT, &output,
+         "default: time, labels and line. raw: only the line. jsonl: an object for each line, also "
+         "with metadata and parsed labels."},
     };
     const enum tide_err err =
-        options_read(rows, sizeof(rows) / sizeof(rows[0]), argc, argv, &rest_count, diag);
+        query_options_read(OPTIONS(usage, rows), argc, argv, &rest_count, options, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -300,19 +229,17 @@ static enum tide_err read_arguments(int argc, char **argv, struct http_client_op
         p->output++;
     if (p->output == OUTPUTS)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--output must be default, raw or jsonl");
-    if (since_ms != UNSET && from_ms != UNSET)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --since or --from");
-    if (p->follows && (to_ms != UNSET || forward))
+    if (p->follows && (options->to_ms != QUERY_UNSET || forward))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--follow takes neither --to nor --forward");
     p->is_backward = !p->follows && !forward;
     tide_buf_printf(path,
                     "/loki/api/v1/%s?direction=%s&query=", p->follows ? "tail" : "query_range",
                     forward ? "forward" : "backward");
     tide_buf_percent_encoded(path, tide_slice_str(argv[1]));
-    add_time_param(path, "since", since_ms, "ms");
+    add_time_param(path, "since", options->since_ms, "ms");
     add_time_param(path, "step", step_ms, "ms");
-    add_time_param(path, "start", from_ms, "e-3");
-    add_time_param(path, "end", to_ms, "e-3");
+    add_time_param(path, "start", options->from_ms, "e-3");
+    add_time_param(path, "end", options->to_ms, "e-3");
     if (limit > 0)
         tide_buf_printf(path, "&limit=%u", limit);
     tide_buf_byte(path, '\0');
@@ -341,25 +268,18 @@ static enum tide_err print_logs(const struct http_client_options *options, const
 
 int logs_cli(int argc, char **argv)
 {
-    struct http_client_options options = {.command = "logs",
-                                          .url = "http://localhost:9009",
-                                          .header =
-                                              "X-Loki-Response-Encoding-Flags: categorize-labels",
-                                          .body = HTTP_BODY_FORM};
-    struct printer printer = {.escapes = isatty(STDOUT_FILENO) != 0};
+    struct query_options options;
+    struct printer printer = {.output = OUTPUT_DEFAULT};
     struct tide_diag diag = {{0}};
     struct tide_buf path = {0};
-    int code = 0;
-    enum tide_err err;
+    int code;
 
-    if (options_help(argc, argv, usage))
-        return 0;
     if (read_arguments(argc, argv, &options, &printer, &path, &diag) != TIDE_OK) {
         code = options_failure("logs", diag.text);
-    } else if ((err = print_logs(&options, (const char *)path.ptr, &printer, &diag)) != TIDE_OK) {
-        fprintf(stderr, "tidemark logs: %s\n",
-                diag.text[0] == '\0' ? tide_err_text(err) : diag.text);
-        code = 1;
+    } else {
+        options.client.header = "X-Loki-Response-Encoding-Flags: categorize-labels";
+        code = query_finish(
+            "logs", print_logs(&options.client, (const char *)path.ptr, &printer, &diag), &diag);
     }
     tide_buf_deinit(&path);
     tide_buf_deinit(&printer.received);
