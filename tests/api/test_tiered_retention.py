@@ -28,8 +28,8 @@ def spans():
     ]
     all_spans.append(Span(FAILED_NEXT_DAY, 2, (MIDNIGHT + 1) * S, status=traces.ERROR))
     # With 256 KiB in a shard, the day before midnight has blocks of its own. Traces go to random shards, so there are
-    # many more than that needs.
-    return all_spans + [Span(100 + n, 1, start, attributes={"filler": "x" * 40000}) for n in range(60)]
+    # many more than that needs. They are slower than PLAIN, or it could become an exemplar of the span metrics.
+    return all_spans + [Span(100 + n, 1, start, 2 * traces.MS, attributes={"filler": "x" * 40000}) for n in range(60)]
 
 
 def span_counts(tide, tenant):
