@@ -528,6 +528,27 @@ class Capacity(unittest.TestCase):
         self.assertTrue(0 < load["samplesPerSecond"]["value"] <= 5e6, load)
         self.assertIn("no samples arrived", run("--from", url, "--watch", "1ms").stderr)
 
+    def test_churn_is_measured_only_if_series_appear(self):
+        page = (
+            'prometheus_build_info{version="3.5.0"} 1\nprometheus_tsdb_head_series 60000\n'
+            "prometheus_tsdb_head_samples_appended_total %d\nprometheus_tsdb_head_series_created_total %d\n"
+        )
+        for created in 70000, 70600:
+            url = self.serve(in_turn({"/metrics": [page % (0, 70000), page % (60000, created)]}))
+            load = ask("--from", url, "--watch", "100ms")["load"]
+            # A hundredth of the series is replaced in the time of one scrape.
+            churn = 3600 / load["intervalSeconds"]["value"] / 100
+            self.assertEqual(load["churnPerHour"]["from"], "assumed" if created == 70000 else "measured")
+            self.assertAlmostEqual(load["churnPerHour"]["value"] / (0.02 if created == 70000 else churn), 1, places=3)
+
+    def test_a_plan_can_run(self):
+        done = run("--series", "1000M", "--retention", "30d", "--store", "s3")
+        self.assertIn("256 such machines are too few", done.stderr)
+        spans = ask("--spans", "1M")
+        self.assertTrue(3 < spans["nodes"] <= spans["shards"] * 3, spans)
+        for size, warns in ("1TB", True), ("10GB", False):
+            self.assertEqual("query.timeout" in run("--logs", size).stdout, warns)
+
     def test_reads_the_load_of_a_mimir(self):
         stats = '{"ingestionRate": 2000, "numSeries": 60000, "APIIngestionRate": 2000, "RuleIngestionRate": 0}'
         url = self.serve(

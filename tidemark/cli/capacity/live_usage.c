@@ -10,20 +10,21 @@
 
 struct kind {
     const char *name;
-    const char *build;  /* Only servers of this kind have this metric. */
-    const char *series; /* Gauge: series with samples in memory. */
+    const char *build;   /* Only servers of this kind have this metric. */
+    const char *series;  /* Gauge: series with samples in memory. */
+    const char *created; /* Grows with each new series. It may fall when others leave the memory. */
     /* Counters, with the beginning of the labels that count. */
     const char *samples, *queries, *samples_read;
 };
 
 static const struct kind kinds[] = {
-    {"Tidemark", "tide_build_info", "tide_head_series",
+    {"Tidemark", "tide_build_info", "tide_head_series", "tide_head_series",
      "tide_distributor_samples_total{outcome=\"stored\"",
      "tide_querier_query_duration_seconds_count", "tide_querier_samples_read_total"},
-    {"Mimir", "mimir_build_info", NULL, NULL, NULL, NULL},
-    {"Mimir", "cortex_build_info", NULL, NULL, NULL, NULL},
+    {"Mimir", "mimir_build_info", NULL, NULL, NULL, NULL, NULL},
+    {"Mimir", "cortex_build_info", NULL, NULL, NULL, NULL, NULL},
     {"Prometheus", "prometheus_build_info", "prometheus_tsdb_head_series",
-     "prometheus_tsdb_head_samples_appended_total",
+     "prometheus_tsdb_head_series_created_total", "prometheus_tsdb_head_samples_appended_total",
      "prometheus_engine_query_duration_seconds_count{slice=\"inner_eval\"",
      "prometheus_engine_query_samples_total"},
 };
@@ -33,13 +34,14 @@ struct server {
     const struct kind *kind;
     /* At the first look. */
     int64_t at_ms; /* tide_clock_mono_ms() */
-    double samples, queries, samples_read;
+    double samples, queries, samples_read, created;
 };
 
 /* The sums of all servers. */
 struct sums {
     double series, samples_per_s, queries_per_s, samples_read_per_s;
     bool has_queries, has_samples_read;
+    double created_per_s, watched_series; /* In a cluster, both count each replica. */
     double cluster_series; /* Series of the cluster that some of the servers belong to. */
     bool has_cluster;
 };
@@ -105,13 +107,17 @@ static void look(struct server *server, struct sums *sums)
     const struct kind *kind = server->kind;
     const int64_t now_ms = tide_clock_mono_ms();
     const double samples = sum_of(page, kind->samples), queries = sum_of(page, kind->queries),
-                 samples_read = sum_of(page, kind->samples_read);
+                 samples_read = sum_of(page, kind->samples_read),
+                 created = sum_of(page, kind->created);
 
     if (sums != NULL) {
         const double seconds = fmax((double)(now_ms - server->at_ms) / 1000, 0.001);
         const double series = sum_of(page, kind->series);
 
         sums->series += isnan(series) ? 0 : series;
+        sums->watched_series += isnan(series) ? 0 : series;
+        if (created > server->created)
+            sums->created_per_s += (created - server->created) / seconds;
         if (samples > server->samples)
             sums->samples_per_s += (samples - server->samples) / seconds;
         if (queries >= server->queries) {
@@ -127,6 +133,7 @@ static void look(struct server *server, struct sums *sums)
     /* Prometheus has some counters only after they were used. */
     server->samples = isnan(samples) ? 0 : samples;
     server->queries = queries;
+    server->created = created;
     server->samples_read = samples_read;
 }
 
@@ -286,11 +293,11 @@ static enum tide_err settle(const struct sums *sums, struct asked *asked, struct
     if (asked->series == ORIGIN_ASSUMED) {
         load->series = series;
         asked->series = ORIGIN_MEASURED;
-        if (asked->churn == ORIGIN_ASSUMED) {
-            /* Series that were replaced in the last hours are still in memory, and counted. */
-            load->churn_per_hour = 0;
-            asked->churn = ORIGIN_MEASURED;
-        }
+    }
+    /* Series come with rollouts, so a short time without one does not show that there is none. */
+    if (asked->churn == ORIGIN_ASSUMED && sums->created_per_s > 0 && sums->watched_series > 0) {
+        load->churn_per_hour = 3600 * sums->created_per_s / sums->watched_series;
+        asked->churn = ORIGIN_MEASURED;
     }
     if (asked->interval == ORIGIN_ASSUMED) {
         load->interval_s = series / sums->samples_per_s;

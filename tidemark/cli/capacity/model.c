@@ -4,7 +4,6 @@
 
 #include <math.h>
 
-#define NODES_MAX 10000u
 #define HOUR_S 3600.0
 #define DAY_S CAPACITY_DAY_S
 #define MIB (1024.0 * 1024)
@@ -32,6 +31,7 @@
 
 /* How a cluster splits its shards. */
 #define SPREAD_SERIES_MIN 4000.0
+#define SPREAD_BYTES_PER_S_MIN MIB
 #define SPREAD_TOLERANCE 1.15
 
 #define S3_PART_BYTES (16 * MIB) /* Of an upload. */
@@ -63,14 +63,20 @@ static double head_series(const struct capacity_load *load)
 
 /* A cluster begins with one shard, and halves its shards until none is too large, or has more than
  * the share of one node (libcommon/cluster/src/placement/split.c). */
-static uint32_t shards_of(const struct capacity_load *load, uint32_t nodes)
+static uint32_t shards_of(const struct capacity_load *load, const struct capacity_costs *costs,
+                          uint32_t nodes)
 {
+    const double written = (load->logs.per_day * costs->line_copied_bytes +
+                            load->traces.per_day * costs->span_copied_bytes) /
+                           DAY_S;
+    const double written_max = fmax(SPREAD_BYTES_PER_S_MIN, written / nodes * SPREAD_TOLERANCE);
     const double series = head_series(load);
     const double series_max =
         fmin(SPLIT_SERIES, fmax(SPREAD_SERIES_MIN, series / nodes * SPREAD_TOLERANCE));
     uint32_t shards = load->shards > 0 ? load->shards : nodes == 1 ? SHARDS_ALONE : 1;
 
-    while (nodes > 1 && 2 * shards <= TIDE_SHARDS_MAX && series / shards > series_max)
+    while (nodes > 1 && 2 * shards <= TIDE_SHARDS_MAX &&
+           (series / shards > series_max || written / shards > written_max))
         shards *= 2;
     return shards;
 }
@@ -154,7 +160,7 @@ static struct capacity_blocks blocks_of(const struct capacity_load *load, struct
 struct capacity_blocks capacity_blocks(const struct capacity_load *load,
                                        const struct capacity_costs *costs, uint32_t nodes)
 {
-    return blocks_of(load, (struct deployment){costs, nodes, shards_of(load, nodes)});
+    return blocks_of(load, (struct deployment){costs, nodes, shards_of(load, costs, nodes)});
 }
 
 /* ---- A long query ---- */
@@ -265,6 +271,7 @@ static struct capacity_use use_of(const struct capacity_load *load, struct deplo
     const double compaction_bytes =
         fmin(capacity_merged_s(load, costs, on.shards) / DAY_S * blocks.samples_bytes_per_day,
              COMPACTION_SHARE_MAX * blocks_bytes);
+    const double bulk_nodes = fmin(nodes, on.shards * copies); /* Those that have a replica. */
     /* To the leader, unless that is the node that got the request, and from there to the others. */
     const double crossing = rate * costs->copied_bytes * (copies - 1 / nodes);
     struct capacity_use use = {
@@ -289,12 +296,12 @@ static struct capacity_use use_of(const struct capacity_load *load, struct deplo
              (struct bulk_costs){costs->line_write_cpu, costs->line_scan_cpu,
                                  costs->line_block_bytes, costs->line_sent_bytes,
                                  costs->line_copied_bytes, costs->lines_memory_bytes},
-             nodes, copies, load->s3 ? 0 : copies, &use);
+             bulk_nodes, copies, load->s3 ? 0 : copies, &use);
     add_bulk(&load->traces,
              (struct bulk_costs){costs->span_write_cpu, costs->span_scan_cpu,
                                  costs->span_block_bytes, costs->span_sent_bytes,
                                  costs->span_copied_bytes, costs->spans_memory_bytes},
-             nodes, copies, load->s3 ? 0 : copies, &use);
+             bulk_nodes, copies, load->s3 ? 0 : copies, &use);
     return use;
 }
 
@@ -347,10 +354,10 @@ enum tide_err capacity_plan(const struct capacity_load *load, const struct capac
     struct capacity_plan plan = {.nodes = load->replicas};
     struct deployment on = {.costs = NULL};
 
-    for (; plan.nodes <= NODES_MAX; plan.nodes++) {
+    for (; plan.nodes <= TIDE_CLUSTER_NODES_MAX; plan.nodes++) {
         if (load->replicas > 1)
             plan.failing = load->zones == 0 ? 1 : (plan.nodes + load->zones - 1) / load->zones;
-        plan.shards = shards_of(load, plan.nodes);
+        plan.shards = shards_of(load, &model->cluster, plan.nodes);
         on = (struct deployment){plan.nodes == 1 ? &model->alone : &model->cluster,
                                  nodes_after_failure(load, &plan), plan.shards};
         while (plan.nodes > 1 && 2 * plan.shards <= TIDE_SHARDS_MAX &&
@@ -360,15 +367,17 @@ enum tide_err capacity_plan(const struct capacity_load *load, const struct capac
         if (suffices(machine, &plan.degraded, plan.nodes > 1))
             break;
     }
-    if (plan.nodes > NODES_MAX &&
+    if (plan.nodes > TIDE_CLUSTER_NODES_MAX &&
         plan.degraded.queries_bytes > machine->memory_bytes * CAPACITY_MEMORY_FULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "a long query alone needs %.1f GB, too much for such a machine; give "
                              "more --memory, or less --long-groups or --long-range",
                              plan.degraded.queries_bytes / 1e9);
-    if (plan.nodes > NODES_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "%u such machines are too few for this load",
-                             NODES_MAX);
+    if (plan.nodes > TIDE_CLUSTER_NODES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%d such machines are too few for this load, and a cluster has no "
+                             "more; use larger machines, or several clusters",
+                             TIDE_CLUSTER_NODES_MAX);
     on.nodes = plan.nodes;
     plan.normal = use_of(load, on);
     plan.blocks = blocks_of(load, on);

@@ -281,29 +281,41 @@ static void print_bulk_blocks(const char *name, const char *capitalized,
            bytes_text(memory_bytes, c));
 }
 
+/* A search runs on as few nodes as have a replica of each shard. */
+static void print_search(const struct answer *answer, const char *what, double cpu_s)
+{
+    const double nodes = fmin(answer->plan->shards,
+                              ceil((double)answer->plan->nodes / answer->asked->load.replicas));
+    char text[48];
+
+    printf("A search %s takes %s of CPU time.\n", what, time_text(cpu_s, text));
+    if (cpu_s / nodes / answer->machine->cores > QUERY_TIMEOUT_S)
+        printf("Warning: even with all cores of its nodes it takes longer than the default of "
+               "query.timeout.\n");
+}
+
 static void print_logs_and_traces(const struct answer *answer)
 {
     const struct capacity_plan *plan = answer->plan;
     const struct capacity_load *load = &answer->asked->load;
     const struct capacity_costs *costs =
         plan->nodes == 1 ? &answer->model->alone : &answer->model->cluster;
-    char text[48];
 
     if (load->logs.per_day > 0) {
         print_bulk_blocks("logs", "Logs", plan->blocks.logs, costs->lines_memory_bytes);
         printf("That is with %.2f bytes for a byte of a line, which depends on your lines (--cost "
                "line_block_bytes=…).\n",
                costs->line_block_bytes);
-        printf("A search for a text in the lines of a day takes %s of CPU time.\n",
-               time_text(load->logs.per_day * costs->line_scan_cpu, text));
+        print_search(answer, "for a text in the lines of a day",
+                     load->logs.per_day * costs->line_scan_cpu);
     }
     if (load->traces.per_day > 0) {
         print_bulk_blocks("traces", "Traces", plan->blocks.traces, costs->spans_memory_bytes);
         printf("That is with %.0f bytes for a span, which depends on your spans (--cost "
                "span_block_bytes=…).\n",
                costs->span_block_bytes);
-        printf("A search that compares an attribute in all spans of a day takes %s of CPU time.\n",
-               time_text(load->traces.per_day * costs->span_scan_cpu, text));
+        print_search(answer, "that compares an attribute in all spans of a day",
+                     load->traces.per_day * costs->span_scan_cpu);
     }
 }
 
