@@ -1,4 +1,5 @@
 """tidemark bench measures a store, and says when samples are missing."""
+import contextlib
 import html.parser
 import http.server
 import json
@@ -56,6 +57,24 @@ class Forgetful(http.server.BaseHTTPRequestHandler):
         pass
 
 
+class Proxy(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to server.tide. For range queries, it first calls server.fault, which may return a response."""
+
+    protocol_version = "HTTP/1.1"
+    reply, log_message = Forgetful.reply, Forgetful.log_message
+
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+        response = self.server.fault() if "query_range" in self.path else None
+        if response is None:
+            reply = self.server.tide.request(self.command, self.path, body, dict(self.headers))
+            response = reply.status, reply.body
+        with contextlib.suppress(OSError):
+            self.reply(*response)
+
+    do_POST = do_GET
+
+
 class Page(html.parser.HTMLParser):
     """Checks that tags are closed, and that the page needs nothing from elsewhere."""
 
@@ -94,6 +113,30 @@ class Bench(unittest.TestCase):
         with open(self.path(name), encoding="utf-8") as file:
             return json.load(file)
 
+    def serve(self, handler):
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler)
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return server
+
+    def test_failed_empty_and_unanswered_queries_break_an_objective(self):
+        ended = threading.Event()
+        self.addCleanup(ended.set)
+        proxy = self.serve(Proxy)
+        with Tidemark() as proxy.tide:
+            for proxy.fault, limit, objective, words in (
+                (lambda: (422, b'{"error":"too much"}'), "0", "query_failures", "too much"),
+                (lambda: (200, b'{"data":{"result":[]}}'), "0", "query_failures", "is empty"),
+                (lambda: ended.wait() and (503, b""), "500ms", "query_p99_s", "one query of 100"),
+            ):
+                # The series grow slowly, so the run goes on until a step has met such a query.
+                options = ("--series", "200", "--grow", "1.01", "--queries", "20", "--query-p99", limit)
+                done = bench("http://127.0.0.1:%d" % proxy.server_port, *SHORT, *options, "--save", self.path("a.json"))
+                self.assertEqual(self.read("a.json")["broke"]["objective"], objective, done.stdout)
+                self.assertIn(words, done.stdout)
+
     def test_a_run_counts_what_is_there_and_makes_a_report(self):
         with Tidemark() as tide:
             url = "http://127.0.0.1:%d" % tide.port
@@ -102,6 +145,8 @@ class Bench(unittest.TestCase):
                 *SHORT,
                 "--series-max",
                 "4k",
+                "--churn",
+                "0",
                 "--seed",
                 "5",
                 "--save",
@@ -129,6 +174,9 @@ class Bench(unittest.TestCase):
             # Answers to the last requests may have been late.
             self.assertGreaterEqual(stored, profile["steps"][-1]["samples_total"])
             self.assertLess(stored, 1.5 * profile["steps"][-1]["samples_total"])
+            # The series of both steps have their past.
+            fewest = tide.query('min(count_over_time(http_requests_total{cluster="bench-5"}[10m]))', time.time())
+            self.assertGreaterEqual(int(fewest[0]["value"][1]), 120)
             process = profile["steps"][-1]["processes"][0]
             self.assertGreater(process["rss_bytes_max"], 1e6)
             self.assertGreater(process["disk_bytes"], 0)
@@ -231,11 +279,7 @@ class Bench(unittest.TestCase):
             self.assertIn("Not tried: any query", done.stdout)
 
     def test_acknowledged_samples_that_are_missing_are_noticed(self):
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Forgetful)
-        server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
+        server = self.serve(Forgetful)
         done = bench(
             "http://127.0.0.1:%d" % server.server_port, *SHORT, "--series-max", "2k", "--save", self.path("a.json")
         )

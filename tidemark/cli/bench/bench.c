@@ -6,6 +6,7 @@
 #include "run.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/memory_limit.h"
 #include "tide/loadgen/recording.h"
@@ -16,6 +17,11 @@
 #include <unistd.h>
 
 /* A recorded program is scraped that often, once a second. */
+/* The default of --fill: the range of the graphs. Prometheus takes samples that are up to an hour
+ * old. */
+#define FILL_MS 1800000
+#define FILL_SCRAPES 120
+#define FILL_SCRAPES_MAX 1000000
 #define LIKE_SCRAPES 20
 #define HOUR_MS 3600000.0
 /* A history begins after 1970. */
@@ -98,7 +104,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
     struct run_options *o = &a->run;
     uint64_t memory = UINT64_MAX;
     double churn = NAN;
-    int64_t lifetime_ms = 0;
+    int64_t lifetime_ms = 0, fill_ms = -1;
     const struct option_row rows[] = {
         OPTION_SECTION("Commands"),
         {"report", OPTION_COMMAND, NULL, "Compare saved runs in an HTML page."},
@@ -116,6 +122,9 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
          "Scrape interval (default: 15s)."},
         {"--step DURATION", OPTION_DURATION, &o->step_ms,
          "Measuring time per step, after one interval (default: 30s)."},
+        {"--fill DURATION", OPTION_TIME, &fill_ms,
+         "Recent past that new series get before their step (default: 120 intervals, at most "
+         "30m)."},
         {"--services N", OPTION_COUNT, &o->fleet.service_count,
          "Services that the series belong to (default: 120)."},
         {"--churn FRACTION", OPTION_FRACTION, &churn,
@@ -184,7 +193,14 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         o->objectives.memory_bytes = memory;
     else if (o->is_here)
         o->objectives.memory_bytes = tide_memory_limit("") / 10 * 7;
-    return configure_fleet(o, churn, lifetime_ms, diag);
+    err = configure_fleet(o, churn, lifetime_ms, diag);
+    if (fill_ms / o->fleet.interval_ms > FILL_SCRAPES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--fill must be at most %d intervals",
+                             FILL_SCRAPES_MAX);
+    o->fill_scrapes =
+        (uint32_t)(fill_ms >= 0 ? fill_ms / o->fleet.interval_ms
+                                : tide_min_i64(FILL_SCRAPES, FILL_MS / o->fleet.interval_ms));
+    return err;
 }
 
 /* ---- Recordings ---- */

@@ -7,7 +7,6 @@
 #include <math.h>
 #include <unistd.h>
 
-#define TICK_MS 200
 #define HOUR_MS 3600000.0
 /* Samples of one series in a request, and of all series in the bodies that the sender keeps. */
 #define SCRAPES_AT_ONCE_MAX 120
@@ -70,38 +69,19 @@ static double count_series(const struct sender_options *o)
 static enum tide_err write_samples(struct run *run, const struct sender_options *options,
                                    json_t *history, bool *whole, struct tide_diag *diag)
 {
-    const double samples = (double)options->scrape_count * options->fleet.series_count;
-    struct sender_stats sent;
-    struct sender *sender = NULL;
-    char failure[256];
-    bool finished;
-    enum tide_err err = sender_new(options, &sender, diag);
+    struct written written;
+    const enum tide_err err = run_write_past(run, options, run->start_ms, 0, &written, diag);
 
     if (err != TIDE_OK)
         return err;
-    sender_go(sender, run->start_ms);
-    do {
-        finished = sender_wait(sender, TICK_MS);
-        sender_stats(sender, &sent);
-        if (isatty(STDERR_FILENO))
-            fprintf(stderr, "\r\033[Kwriting: %.0f %%", 100 * (double)sent.samples / samples);
-    } while (!finished && sent.failures == 0 && !atomic_load(run->interrupted));
-    if (isatty(STDERR_FILENO))
-        fputs("\r\033[K", stderr);
-    err = sender_stop(sender, !finished);
-    sender_stats(sender, &sent);
-    sender_failure(sender, failure);
-    json_object_set_new(history, "write_s", json_real(sender_seconds(sender)));
-    json_object_set_new(history, "samples", json_integer((json_int_t)sent.samples));
-    sender_free(sender);
-    run->samples = sent.samples;
-    run->counted = sent.counted;
-    *whole = (double)sent.samples == samples;
-    if (sent.failures > 0) {
-        fprintf(run->out, "The store did not take the history: %s\n", failure);
-        json_object_set_new(history, "failure", json_string(failure));
+    json_object_set_new(history, "write_s", json_real(written.seconds));
+    json_object_set_new(history, "samples", json_integer((json_int_t)written.sent.samples));
+    *whole = written.sent.samples == (uint64_t)options->scrape_count * options->fleet.series_count;
+    if (written.sent.failures > 0) {
+        fprintf(run->out, "The store did not take the history: %s\n", written.failure);
+        json_object_set_new(history, "failure", json_string(written.failure));
     }
-    return err;
+    return TIDE_OK;
 }
 
 /* Lets a Tidemark flush and compact everything, and notes the size of its blocks. Other stores have

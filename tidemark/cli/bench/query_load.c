@@ -2,12 +2,15 @@
 
 #include "api.h"
 #include "tide/base/cond.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
 #include <stdio.h>
 
-#define THREADS 2
+/* There are enough threads for queries that take this long. */
+#define QUERY_S 4
+#define THREADS_MAX 64u
 #define PANELS_MAX 8
 /* The time range and the steps of a graph. */
 #define GRAPH_S 1800
@@ -27,6 +30,7 @@ struct query_worker {
     struct query_load *query_load;
     struct api api;
     pthread_t thread;
+    double due_ms; /* Of its query, or infinity. Guarded by the lock. */
 };
 
 struct query_load {
@@ -34,16 +38,18 @@ struct query_load {
     struct panel items[PANELS_MAX];
     size_t count;
     double per_second;
-    int64_t start_ms; /* There are no samples before. */
-    struct query_worker askers[THREADS];
+    struct query_worker askers[THREADS_MAX];
     size_t started;
 
     pthread_mutex_t lock; /* Guards the fields below and fleet. Not held during I/O. */
     pthread_cond_t changed;
     bool stop;
     uint64_t turn;
-    int64_t next_ms;
+    double next_ms;
+    int64_t start_ms; /* There are no samples before. */
+    bool expects_results;
     uint64_t queries, failures;
+    char failure[256];
     double samples_read;
 
     struct latencies latencies;
@@ -148,6 +154,7 @@ struct question {
     char text[512];
     struct api_range range;
     double samples;
+    bool expects_result;
 };
 
 /* Replaces %s. */
@@ -158,9 +165,11 @@ static void put_matchers(const char *query, const char *matchers, char *out, siz
     (void)snprintf(out, size, "%.*s%s%s", (int)(gap - query), query, matchers, gap + 2);
 }
 
-static void make_panel_query(const struct query_load *p, const struct tide_fleet *fleet,
-                             uint64_t turn, struct question *out)
+static void make_query_locked(const struct query_load *p, uint64_t turn, struct question *out)
 {
+    const struct tide_fleet *fleet = &p->fleet;
+    /* The last instance may lack the metric. */
+    const uint32_t complete = fleet->series_count / fleet->shape_count;
     const struct panel *panel = &p->items[turn % p->count];
     const double now_s = (double)tide_clock_wall_ms() / 1000;
     struct tide_fleet_target target;
@@ -169,8 +178,9 @@ static void make_panel_query(const struct query_load *p, const struct tide_fleet
     double series = panel->series_share * fleet->series_count;
     int len;
 
+    out->expects_result = p->expects_results && complete > 0;
     tide_fleet_target_init(
-        fleet, (uint32_t)(turn * 7 % fleet->service_count % tide_fleet_target_count(fleet)), 0,
+        fleet, complete == 0 ? 0 : (uint32_t)(turn * 7 % fleet->service_count % complete), 0,
         &target);
     len = snprintf(matchers, sizeof(matchers), "cluster=\"bench-%llu\"",
                    (unsigned long long)fleet->seed);
@@ -191,60 +201,60 @@ static void make_panel_query(const struct query_load *p, const struct tide_fleet
     out->samples = series * fmax(1, window_s * 1000 / (double)fleet->interval_ms);
 }
 
-static bool next_panel_query(struct query_load *p, struct question *out)
+/* Waits until the next query is due, and takes it. Returns false if the load has ended. */
+static bool next_query(struct query_worker *worker, struct question *out)
 {
-    struct tide_fleet fleet;
-    uint64_t turn;
-    int64_t at_ms;
+    struct query_load *p = worker->query_load;
     bool go_on;
 
     pthread_mutex_lock(&p->lock);
-    turn = p->turn++;
-    at_ms = p->next_ms;
-    /* Queries that a slow store has missed are not sent later. */
-    if (at_ms < tide_clock_mono_ms() - 1000)
-        at_ms = tide_clock_mono_ms();
-    p->next_ms = at_ms + (int64_t)(1000 / p->per_second);
-    while (!p->stop && tide_cond_wait_until(&p->changed, &p->lock, at_ms))
-        continue;
+    while (!p->stop && (double)tide_clock_mono_ms() < p->next_ms)
+        (void)tide_cond_wait_until(&p->changed, &p->lock, (int64_t)ceil(p->next_ms));
     go_on = !p->stop;
-    fleet = p->fleet;
+    worker->due_ms = p->next_ms;
+    p->next_ms += 1000 / p->per_second;
+    make_query_locked(p, p->turn++, out);
     pthread_mutex_unlock(&p->lock);
-    if (go_on)
-        make_panel_query(p, &fleet, turn, out);
     return go_on;
 }
 
-static void ask(struct query_load *p, struct api *api, const struct question *question)
+static void ask(struct query_worker *worker, const struct question *question)
 {
+    struct query_load *p = worker->query_load;
     struct tide_diag diag = {{0}};
-    int64_t start_ns = tide_clock_mono_ns();
-    enum tide_err err = api_query(api, question->text, &question->range, false, &diag);
+    enum tide_err err = api_query(&worker->api, question->text, &question->range, false, &diag);
 
     if (err == TIDE_ERR_CANCELED)
         return;
-    latencies_observe(&p->latencies, tide_clock_mono_ns() - start_ns);
+    if (err == TIDE_OK && question->expects_result &&
+        strstr((const char *)worker->api.answer.ptr, "\"result\":[]") != NULL)
+        err = tide_diag_err(&diag, TIDE_ERR_NOT_FOUND, "the result of %s is empty", question->text);
     pthread_mutex_lock(&p->lock);
+    latencies_observe(&p->latencies, tide_clock_mono_ns() - (int64_t)(worker->due_ms * 1e6));
+    worker->due_ms = INFINITY;
     p->queries++;
     p->samples_read += question->samples;
-    if (err != TIDE_OK)
+    if (err != TIDE_OK) {
         p->failures++;
+        (void)snprintf(p->failure, sizeof(p->failure), "%.255s",
+                       diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    }
     pthread_mutex_unlock(&p->lock);
 }
 
-static void *work(void *context)
+static void *work(void *worker)
 {
-    struct query_worker *query_worker = context;
     struct question question;
 
-    while (next_panel_query(query_worker->query_load, &question))
-        ask(query_worker->query_load, &query_worker->api, &question);
+    while (next_query(worker, &question))
+        ask(worker, &question);
     return NULL;
 }
 
 enum tide_err query_load_new(const struct store *store, const struct tide_fleet *fleet,
                              double per_second, struct query_load **out, struct tide_diag *diag)
 {
+    const size_t threads = (size_t)fmin(THREADS_MAX, ceil(per_second * QUERY_S) + 1);
     struct query_load *p = tide_mem_new(sizeof(*p));
     struct http_client_options client = store->reader;
     struct tide_fleet_target target;
@@ -255,7 +265,7 @@ enum tide_err query_load_new(const struct store *store, const struct tide_fleet 
     p->fleet = *fleet;
     p->per_second = per_second;
     p->start_ms = tide_clock_wall_ms();
-    p->next_ms = tide_clock_mono_ms();
+    p->next_ms = (double)tide_clock_mono_ms();
     pthread_mutex_init(&p->lock, NULL);
     tide_cond_init(&p->changed);
     client.canceled = &p->canceled;
@@ -264,10 +274,11 @@ enum tide_err query_load_new(const struct store *store, const struct tide_fleet 
         add_built_in(p, &target);
     else
         add_recorded(p, &target);
-    for (size_t i = 0; err == TIDE_OK && p->count > 0 && i < THREADS; i++) {
+    for (size_t i = 0; err == TIDE_OK && p->count > 0 && i < threads; i++) {
         struct query_worker *query_worker = &p->askers[i];
 
         query_worker->query_load = p;
+        query_worker->due_ms = INFINITY;
         err = api_open(&client, store->query_prefix, &query_worker->api, diag);
         if (err == TIDE_OK && pthread_create(&query_worker->thread, NULL, work, query_worker) != 0)
             err = TIDE_ERR_NO_MEMORY;
@@ -291,17 +302,26 @@ void query_load_free(struct query_load *p)
     pthread_mutex_unlock(&p->lock);
     for (size_t i = 0; i < p->started; i++)
         pthread_join(p->askers[i].thread, NULL);
-    for (size_t i = 0; i < THREADS; i++)
+    for (size_t i = 0; i < THREADS_MAX; i++)
         api_close(&p->askers[i].api);
     pthread_cond_destroy(&p->changed);
     pthread_mutex_destroy(&p->lock);
     tide_mem_free(p);
 }
 
-void query_load_set_fleet(struct query_load *p, const struct tide_fleet *fleet)
+void query_load_set_fleet(struct query_load *p, const struct tide_fleet *fleet, int64_t filled_ms)
 {
+    /* A rate needs two samples of a series in its window. */
+    const double life_ms = fleet->churn_per_hour > 0 ? 3600000 / fleet->churn_per_hour : INFINITY;
+    const double needed_ms = 3 * (double)fleet->interval_ms;
+
     pthread_mutex_lock(&p->lock);
     p->fleet = *fleet;
+    p->next_ms = fmax(p->next_ms, (double)tide_clock_mono_ms());
+    p->start_ms = tide_min_i64(p->start_ms, tide_clock_wall_ms() - filled_ms);
+    /* The last step of a graph is up to STEP_S ago. */
+    p->expects_results =
+        needed_ms <= fmin(RATE_S * 1000, life_ms) && needed_ms + STEP_S * 1000 <= (double)filled_ms;
     pthread_mutex_unlock(&p->lock);
 }
 
@@ -312,6 +332,10 @@ void query_load_stats(struct query_load *p, struct query_load_stats *out)
     pthread_mutex_lock(&p->lock);
     out->queries = p->queries;
     out->failures = p->failures;
+    memcpy(out->failure, p->failure, sizeof(out->failure));
+    for (size_t i = 0; i < p->started; i++)
+        out->waiting_s =
+            fmax(out->waiting_s, ((double)tide_clock_mono_ms() - p->askers[i].due_ms) / 1000);
     out->samples_read = p->samples_read;
     pthread_mutex_unlock(&p->lock);
 }

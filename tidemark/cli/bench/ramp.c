@@ -1,5 +1,7 @@
 #include "run.h"
 
+#include "tide/base/clock.h"
+
 #include <math.h>
 #include <unistd.h>
 
@@ -7,12 +9,20 @@
 #define BUSY 0.85
 /* Share of all processors that other programs use. */
 #define DISTURBED 0.15
+/* A longer pause of the scrapes may leave the window of a rate without samples. */
+#define PAUSE_S_MAX 60
 
 static double quantile(const struct latencies *of, double q)
 {
     double value = latencies_quantile(of, q);
 
     return isnan(value) ? 0 : value;
+}
+
+/* A query that has no answer yet would otherwise not count. */
+static double query_p99_s(const struct load *load)
+{
+    return fmax(quantile(&load->asked.latencies, 0.99), load->asked.waiting_s);
 }
 
 /* Returns whether making the samples took more time than waiting for the store. */
@@ -49,7 +59,7 @@ static void add_step(struct run *run, const struct load *load)
 
     if (step != NULL && load->asked.queries > 0) {
         json_object_set_new(step, "query_p50_s", json_real(quantile(&load->asked.latencies, 0.5)));
-        json_object_set_new(step, "query_p99_s", json_real(quantile(&load->asked.latencies, 0.99)));
+        json_object_set_new(step, "query_p99_s", json_real(query_p99_s(load)));
     }
     json_array_append_new(json_object_get(run->profile, "steps"), step);
 }
@@ -124,7 +134,7 @@ static void set_broke(struct run *run, const struct load *load, const char *obje
     json_t *steps = json_object_get(run->profile, "steps");
     char series[32];
     char reason[320];
-    char why[640];
+    char why[720];
 
     put_reason(load, reason, sizeof(reason));
     (void)snprintf(why, sizeof(why), "With %s series %s.%s",
@@ -140,11 +150,11 @@ static bool judge(struct run *run, const struct load *load)
 {
     const struct objectives *o = &run->options->objectives;
     const double write_s = quantile(&load->sent.latencies, 0.99);
-    const double query_s = quantile(&load->asked.latencies, 0.99);
+    const double query_s = query_p99_s(load);
     const double write_most = (double)o->write_p99_ms / 1000;
     const double query_most = (double)o->query_p99_ms / 1000;
     const double lag_most = (double)o->lag_ms / 1000;
-    char text[256];
+    char text[320];
     char lost[32];
 
     if (load->sent.lost_samples > 0) {
@@ -156,6 +166,11 @@ static bool judge(struct run *run, const struct load *load)
                        load->used.rss_bytes_max / 1e9, (double)o->memory_bytes / 1e9);
         set_broke(run, load, "memory_bytes", load->used.rss_bytes_max, (double)o->memory_bytes,
                   text);
+    } else if (load->asked.failures > 0) {
+        (void)snprintf(text, sizeof(text), "%llu of %llu queries failed (%s)",
+                       (unsigned long long)load->asked.failures,
+                       (unsigned long long)load->asked.queries, load->asked.failure);
+        set_broke(run, load, "query_failures", (double)load->asked.failures, 0, text);
     } else if (o->lag_ms > 0 && load->lag_s > lag_most) {
         (void)snprintf(text, sizeof(text),
                        "the newest readable samples are %.1f s old, more than %g s", load->lag_s,
@@ -217,22 +232,56 @@ static void print_result(const struct run *run, uint32_t held)
         fputs("No objective broke: --series-max ended the run.\n", run->out);
 }
 
+/* Gives the instances from first_target on the samples of the recent past. Then it measures them.
+ */
+static enum tide_err run_step(struct run *run, uint32_t first_target, struct load *load,
+                              struct tide_diag *diag)
+{
+    const struct run_options *o = run->options;
+    struct sender_options past = {.fleet = run->fleet,
+                                  .first_target = first_target,
+                                  .scrape_count = o->fill_scrapes,
+                                  .scrapes_at_once = 1,
+                                  .samples_per_request = o->samples_per_request,
+                                  .connections = o->connections,
+                                  .client = o->store.client,
+                                  .path = o->store.write_path,
+                                  .retry_for_ms = 300000};
+    struct written written = {.seconds = 0};
+    enum tide_err err = TIDE_OK;
+
+    past.fleet.scrapes_before -= o->fill_scrapes;
+    load->filled_ms = o->fill_scrapes * run->fleet.interval_ms;
+    if (o->fill_scrapes > 0 && first_target < tide_fleet_target_count(&run->fleet))
+        err = run_write_past(run, &past, tide_clock_wall_ms() - load->filled_ms,
+                             o->objectives.memory_bytes, &written, diag);
+    load->warmup_ms = (written.seconds > PAUSE_S_MAX ? 2 : 1) * run->fleet.interval_ms;
+    if (err == TIDE_OK)
+        err = run_load(run, load, diag);
+    load->sent.lost_samples += written.sent.lost_samples;
+    if (written.failure[0] != '\0')
+        memcpy(load->failure, written.failure, sizeof(load->failure));
+    return err;
+}
+
 enum tide_err ramp(struct run *run, struct tide_diag *diag)
 {
     const struct run_options *o = run->options;
     double series = o->fleet.series_count;
-    uint32_t held = 0;
+    uint32_t held = 0, targets = 0;
     bool kept = true;
     enum tide_err err = TIDE_OK;
 
     print_head(run);
+    run->fleet.scrapes_before = o->fill_scrapes;
+    run->start_ms -= o->fill_scrapes * run->fleet.interval_ms;
     while (err == TIDE_OK && kept && !atomic_load(run->interrupted) && series <= o->series_max) {
-        struct load load = {.connections = o->connections,
-                            .warmup_ms = run->fleet.interval_ms,
-                            .measure_ms = o->step_ms};
+        struct load load = {.connections = o->connections, .measure_ms = o->step_ms};
 
         run->fleet.series_count = (uint32_t)series;
-        err = run_load(run, &load, diag);
+        err = run_step(run, targets, &load, diag);
+        /* An incomplete instance gets more series in the next step, which have no past. */
+        targets = tide_fleet_target_count(&run->fleet);
         if (err == TIDE_OK && (load.sent.requests > 0 || !atomic_load(run->interrupted))) {
             add_step(run, &load);
             print_step(run, &load);

@@ -176,7 +176,7 @@ enum tide_err run_load(struct run *run, struct load *load, struct tide_diag *dia
 
     if (err != TIDE_OK)
         return err;
-    query_load_set_fleet(run->query_load, &run->fleet);
+    query_load_set_fleet(run->query_load, &run->fleet, load->filled_ms);
     sender_go(sender, tide_clock_wall_ms());
     begin(run, sender, &before);
     if (load->warmup_ms == 0 || watch(run, sender, &before, load->warmup_ms, "settling", load)) {
@@ -195,6 +195,41 @@ enum tide_err run_load(struct run *run, struct load *load, struct tide_diag *dia
     if (isatty(STDERR_FILENO))
         fputs("\r\033[K", stderr);
     return stopped;
+}
+
+enum tide_err run_write_past(struct run *run, const struct sender_options *options,
+                             int64_t start_ms, uint64_t memory_bytes_max, struct written *out,
+                             struct tide_diag *diag)
+{
+    const double samples =
+        (double)options->scrape_count *
+        (options->fleet.series_count - options->first_target * options->fleet.shape_count);
+    struct sender *sender = NULL;
+    bool finished;
+    enum tide_err err = sender_new(options, &sender, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    sender_go(sender, start_ms);
+    do {
+        finished = sender_wait(sender, TICK_MS);
+        sender_stats(sender, &out->sent);
+        if (isatty(STDERR_FILENO))
+            fprintf(stderr, "\r\033[Kwriting the past: %.0f %%",
+                    100 * (double)out->sent.samples / samples);
+    } while (!finished && out->sent.failures == 0 && !atomic_load(run->interrupted) &&
+             !(memory_bytes_max > 0 &&
+               processes_sum(run->processes).rss_bytes > (double)memory_bytes_max));
+    if (isatty(STDERR_FILENO))
+        fputs("\r\033[K", stderr);
+    err = sender_stop(sender, !finished);
+    sender_stats(sender, &out->sent);
+    sender_failure(sender, out->failure);
+    out->seconds = sender_seconds(sender);
+    sender_free(sender);
+    run->samples += out->sent.samples;
+    run->counted += out->sent.counted;
+    return err;
 }
 
 /* ---- Lost samples ---- */

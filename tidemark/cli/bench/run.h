@@ -27,6 +27,7 @@ struct run_options {
     uint32_t series_max;
     double grow; /* How many times the series of the step before a step has. */
     int64_t step_ms;
+    uint32_t fill_scrapes; /* Of the recent past, which the new series of a step get before it. */
     int64_t overload_ms;
     int64_t history_ms; /* 0, or from 2 to INT32_MAX intervals. */
     double queries_per_second;
@@ -51,6 +52,7 @@ struct run {
 /* A load, and what was measured under it. */
 struct load {
     uint32_t connections;
+    int64_t filled_ms;  /* How far back the series have samples before it. */
     int64_t warmup_ms;  /* Goes before the measurement. */
     int64_t measure_ms; /* It ends earlier if the lag or the memory is over its limit. */
     bool unthrottled;   /* Scrapes are sent as fast as they go, and not at their times. */
@@ -70,6 +72,19 @@ struct load {
 /* Sends the samples of run->fleet, and advances it behind them. Errors: those of sender_new(). */
 TIDE_CHECK_RESULT enum tide_err run_load(struct run *run, struct load *load,
                                          struct tide_diag *diag);
+/* What run_write_past() has written. */
+struct written {
+    struct sender_stats sent;
+    double seconds;
+    char failure[256]; /* Error of the first refused write; "" if none was. */
+};
+/* Sends the scrapes from start_ms on as fast as the store takes them. Stops at the first request
+ * that is refused, and if the store needs more than memory_bytes_max, unless that is 0. Errors:
+ * those of sender_new(). */
+TIDE_CHECK_RESULT enum tide_err run_write_past(struct run *run,
+                                               const struct sender_options *options,
+                                               int64_t start_ms, uint64_t memory_bytes_max,
+                                               struct written *out, struct tide_diag *diag);
 /* Counts with a query how many acknowledged samples are missing, and waits for late ones. Puts the
  * result into the profile as `check`. Errors, with diag: the query does not work. */
 TIDE_CHECK_RESULT enum tide_err run_check(struct run *run, uint64_t *missing,

@@ -206,7 +206,7 @@ static void note_failure(struct worker *w, const struct http_answer *answer, uin
 }
 
 /* Sends a body until it is acknowledged, rejected permanently, or tried long enough. */
-static void send_body(struct worker *w, const struct batch *b)
+static void send_body(struct worker *w, const struct batch *b, int64_t due_ns)
 {
     const struct sender_options *o = &w->sender->options;
     const int64_t give_up_ns = tide_clock_mono_ns() + o->retry_for_ms * 1000000;
@@ -227,7 +227,7 @@ static void send_body(struct worker *w, const struct batch *b)
             ADD(w->samples, samples);
             ADD(w->counted, (uint64_t)b->counted * b->each);
             ADD(w->bytes, b->body.len);
-            latencies_observe(&w->latencies, end_ns - start_ns);
+            latencies_observe(&w->latencies, end_ns - (o->on_time ? due_ns : start_ns));
             return;
         }
         if (err == TIDE_ERR_CANCELED) /* Whether the server has it is unknown. */
@@ -291,7 +291,7 @@ static enum tide_err send_all(struct worker *w)
             sleep_until(s, due);
             if (stops(s))
                 return TIDE_OK;
-            send_body(w, b);
+            send_body(w, b, due);
             samples += (uint64_t)b->series_count * each;
         }
     }
@@ -366,8 +366,8 @@ static int moment_order(const void *a, const void *b)
 static enum tide_err add_targets(struct worker *w, uint32_t index)
 {
     const struct sender_options *o = &w->sender->options;
-    const uint32_t all = tide_fleet_target_count(&o->fleet);
-    const uint32_t count = (all - index - 1) / o->connections + 1;
+    const uint32_t first = o->first_target + index;
+    const uint32_t count = (tide_fleet_target_count(&o->fleet) - first - 1) / o->connections + 1;
     struct moment *moments = tide_mem_array(count, sizeof(*moments));
 
     w->targets = tide_mem_array(count, sizeof(*w->targets));
@@ -376,8 +376,8 @@ static enum tide_err add_targets(struct worker *w, uint32_t index)
         return TIDE_ERR_NO_MEMORY;
     }
     for (uint32_t i = 0; i < count; i++)
-        moments[i] = (struct moment){tide_fleet_time_ms(&o->fleet, index + i * o->connections, 0),
-                                     index + i * o->connections};
+        moments[i] = (struct moment){tide_fleet_time_ms(&o->fleet, first + i * o->connections, 0),
+                                     first + i * o->connections};
     qsort(moments, count, sizeof(*moments), moment_order);
     for (uint32_t i = 0; i < count; i++) {
         w->targets[i].index = moments[i].target;
@@ -413,6 +413,7 @@ static enum tide_err find_counted(struct sender *s)
 enum tide_err sender_new(const struct sender_options *options, struct sender **out,
                          struct tide_diag *diag)
 {
+    const uint32_t targets = tide_fleet_target_count(&options->fleet);
     struct sender *s = tide_mem_new(sizeof(*s));
     enum tide_err err;
 
@@ -423,8 +424,9 @@ enum tide_err sender_new(const struct sender_options *options, struct sender **o
     s->options.client.canceled = &s->canceled;
     pthread_mutex_init(&s->lock, NULL);
     tide_cond_init(&s->changed);
-    if (s->options.connections > tide_fleet_target_count(&options->fleet))
-        s->options.connections = tide_fleet_target_count(&options->fleet);
+    TIDE_ASSERT(options->first_target < targets);
+    if (s->options.connections > targets - options->first_target)
+        s->options.connections = targets - options->first_target;
     err = find_counted(s);
     s->workers = tide_mem_array(s->options.connections, sizeof(*s->workers));
     if (s->workers == NULL)

@@ -10,6 +10,7 @@
 
 struct sender_options {
     struct tide_fleet fleet;
+    uint32_t first_target;    /* Earlier instances are left out. At least one must remain. */
     uint32_t scrape_count;    /* Scrapes of each series, after which the sender has finished. */
     uint32_t scrapes_at_once; /* Samples of a series that are adjacent in a request. */
     uint32_t samples_per_request;
@@ -35,7 +36,8 @@ struct sender_stats {
     int64_t making_ns;     /* Time spent on bodies, over all connections, */
     int64_t waiting_ns;    /* and on waiting for responses. */
     int64_t behind_ms;     /* How late the latest connection is. Always 0 without a time or rate. */
-    struct latencies latencies; /* Latencies of acknowledged requests. */
+    struct latencies
+        latencies; /* Of acknowledged requests. With on_time, from when they were due. */
 };
 /* Removes what had been sent before an earlier call of sender_stats(). */
 void sender_stats_since(struct sender_stats *stats, const struct sender_stats *earlier);
