@@ -19,18 +19,26 @@ each() {
     echo "${1##*/}: $("$list" | wc -l) files"
 }
 
+# has_version PROGRAM PATTERN: other versions than those of Debian 12 format differently.
+has_version() {
+    version=$("$1" --version) || exit
+    echo "$version" | grep -Eq "$2" && return
+    echo "$1: SKIPPED, because its version is not that of Debian 12"
+    return 1
+}
+
 web/build.sh "$PWD/build/web" # It installs Prettier and TypeScript.
 case ${1:-} in
 "")
-    each c_files clang-format -i
-    each python_files black --quiet
+    if has_version clang-format 'version 14\.'; then each c_files clang-format -i; fi
+    if has_version black 'black, 23\.'; then each python_files black --quiet; fi
     each shell_files shfmt -i 4 -w
     each web_files web/node_modules/.bin/prettier --log-level warn --write
     scripts/wrap_markdown.py
     ;;
 --check)
-    each c_files clang-format --dry-run -Werror
-    each python_files black --quiet --check --diff
+    if has_version clang-format 'version 14\.'; then each c_files clang-format --dry-run -Werror; fi
+    if has_version black 'black, 23\.'; then each python_files black --quiet --check --diff; fi
     each python_files pyflakes3
     each shell_files shfmt -i 4 -d
     each shell_files shellcheck -x

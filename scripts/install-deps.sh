@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs the Debian packages that are needed to build Tidemark, and those of the given groups. Exits immediately if they are installed.
+# Installs the packages that are needed to build Tidemark, and those of the given groups. Exits immediately if they are installed. It
+# works on Debian 12 and 13, and on other systems with apt whose archive has the same packages.
 #
 #   scripts/install-deps.sh [GROUP...]
 #   scripts/install-deps.sh --libraries    only prints the packages of the libraries, except libraft-dev
@@ -40,7 +41,7 @@ for group in "$@"; do
     system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind zsh fish" ;;
     bootstrap) more="iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
-    clang) more="clang clang-tidy libclang-rt-14-dev" ;;
+    clang) more="clang clang-tidy libclang-rt-dev" ;;
     clients) more="python3-venv" ;;
     coverage) more="llvm" ;;
     arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
@@ -53,6 +54,13 @@ for group in "$@"; do
 done
 raft_version=0.22
 
+fail() {
+    echo "install-deps: $1." >&2
+    echo "On any system with Docker, this runs the demo: docker build -t tidemark . && docker run -p 9009:9009 tidemark demo" >&2
+    echo "With the libraries from elsewhere (see --libraries): cmake -B build -DCMAKE_BUILD_TYPE=Release && cmake --build build -t tidemark" >&2
+    exit 1
+}
+
 as_root() {
     if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
 }
@@ -61,10 +69,17 @@ installed() {
     [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
 }
 
-raft_installed() {
-    installed libraft-dev && case "$(dpkg-query -W -f '${Version}' libraft-dev)" in "$raft_version".*) ;; *) false ;; esac
-}
+is_raft_version() { case $1 in "$raft_version".*) ;; *) false ;; esac }
 
+raft_installed() { installed libraft-dev && is_raft_version "$(dpkg-query -W -f '${Version}' libraft-dev)"; }
+
+# candidate PACKAGE: prints the version that apt would install, or nothing.
+candidate() { LC_ALL=C apt-cache policy "$1" | awk '$1 == "Candidate:" && $2 != "(none)" { print $2 }'; }
+
+# sudo drops the environment.
+install() { as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
+
+command -v apt-get >/dev/null || fail "this system has no apt"
 missing=""
 for package in $packages; do
     installed "$package" || missing="$missing $package"
@@ -74,36 +89,35 @@ if [ -z "$missing" ] && raft_installed; then
     exit 0
 fi
 
-export DEBIAN_FRONTEND=noninteractive
+raft_installed || missing="$missing libraft-dev"
+echo "install-deps: will install these packages with apt-get, as root:$missing"
+[ "$(id -u)" -eq 0 ] || command -v sudo >/dev/null || fail "this needs root permissions or sudo"
+
+as_root apt-get update -qq
+backports=""
+if ! raft_installed && ! is_raft_version "$(candidate libraft-dev)"; then
+    grep -qx VERSION_CODENAME=bookworm /etc/os-release || fail "the archive of this system lacks libraft-dev $raft_version"
+    mirror=$("$(dirname "$0")/debian-mirror.sh") || fail "the apt sources have no mirror of Debian 12"
+    list=/etc/apt/sources.list.d/tidemark-backports.list backports=bookworm-backports
+    echo "install-deps: adding bookworm-backports to $list, for libraft-dev $raft_version"
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror bookworm-backports main" | as_root tee "$list" >/dev/null
+    as_root apt-get update -qq
+fi
+# shellcheck disable=SC2086 # A list of words.
+unknown=$(LC_ALL=C apt-get install --simulate $missing 2>&1 | sed -n "s/^E: Unable to locate package//p; s/^E: Package '\(.*\)' has no.*/ \1/p" | tr -d '\n')
+[ -z "$unknown" ] || fail "the archive of this system lacks$unknown"
+
 # Do not start services, such as Prometheus or containerd. The scripts start them when needed.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e "$policy" ]; then
     printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null
     as_root chmod 755 "$policy"
     trap 'as_root rm -f "$policy"' EXIT
+    trap 'exit 130' INT TERM
 fi
-
-if ! raft_installed; then
-    mirror=$("$(dirname "$0")/debian-mirror.sh") || {
-        echo "install-deps: the apt sources have no Debian 12 mirror" >&2
-        exit 1
-    }
-    list=/etc/apt/sources.list.d/tidemark-backports.list
-    keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-    echo "deb [signed-by=$keyring] $mirror bookworm-backports main" | as_root tee "$list" >/dev/null
-fi
-as_root apt-get update -qq
-if [ -n "$missing" ]; then
-    echo "install-deps: installing$missing"
-    # shellcheck disable=SC2086 # A list of words.
-    as_root apt-get install -y -qq --no-install-recommends $missing >/dev/null
-fi
-if ! raft_installed; then
-    echo "install-deps: installing libraft-dev from bookworm-backports"
-    as_root apt-get install -y -qq --no-install-recommends -t bookworm-backports libraft-dev >/dev/null
-fi
-raft_installed || {
-    echo "install-deps: libraft-dev $raft_version.x is not available" >&2
-    exit 1
-}
+echo "install-deps: installing; this can take a few minutes"
+[ -z "$backports" ] || install -t "$backports" libraft-dev
+# shellcheck disable=SC2086 # A list of words.
+install $missing
+raft_installed || fail "libraft-dev $raft_version is not available"
 echo "install-deps: done"

@@ -17,10 +17,8 @@ trap 'exit 130' INT TERM
 
 build() {
     echo "== Installing packages and building (takes a few minutes the first time)"
-    { scripts/install-deps.sh quickstart && scripts/build.sh; } >"$dir/build.log" 2>&1 || {
-        cat "$dir/build.log" >&2
-        exit 1
-    }
+    scripts/install-deps.sh quickstart
+    scripts/build.sh
 }
 
 # free_ports N FIRST: prints N different free ports of the 500 from FIRST on. Nothing reserves them, and tests run at the same time. So each

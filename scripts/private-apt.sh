@@ -19,7 +19,7 @@ if [ -n "$suite" ]; then
         exit 1
     }
     mirror=$("$(dirname "$0")/debian-mirror.sh") || {
-        echo "the apt sources have no Debian 12 mirror" >&2
+        echo "the apt sources have no mirror of Debian" >&2
         exit 1
     }
     echo "deb [signed-by=$keyring] $mirror $suite main" >"$apt/sources.list"

@@ -1,5 +1,6 @@
-"""A bare Debian 12 in a folder, and a machine that boots it with its own systemd. Needs root permissions."""
+"""A bare Debian of this machine's release in a folder, and a machine that boots it with its own systemd. Needs root permissions."""
 import pathlib
+import platform
 import shlex
 import subprocess
 
@@ -32,6 +33,7 @@ exec env -i container=sandbox /lib/systemd/systemd systemd.unified_cgroup_hierar
 def bootstrap(folder, *packages):
     """Returns the command that makes a Debian with apt, its lists, and these packages."""
     mirror = subprocess.check_output([ROOT / "scripts/debian-mirror.sh"], text=True).strip()
+    release = platform.freedesktop_os_release()["VERSION_CODENAME"]
     return [
         "mmdebstrap",
         "--quiet",
@@ -39,9 +41,9 @@ def bootstrap(folder, *packages):
         "--skip=cleanup/apt/lists",
         "--format=directory",
         *("--include=" + package for package in packages),
-        "bookworm",
+        release,
         folder,
-        "deb %s bookworm main" % mirror,
+        "deb %s %s main" % (mirror, release),
     ]
 
 

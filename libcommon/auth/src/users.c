@@ -82,7 +82,7 @@ enum tide_err tide__users_new(const struct tide__settings *settings, struct tide
             cost = its_cost > cost ? its_cost : cost;
         }
     }
-    snprintf(out->unknown, sizeof(out->unknown), "$2y$%02d$%s", cost,
+    snprintf(out->unknown, sizeof(out->unknown), "$2y$%02u$%s", (unsigned)cost % 100,
              "......................MlIEJOcrYfYhgT81XlMn7xQCW6f0K9u");
     return sort(out, diag);
 }

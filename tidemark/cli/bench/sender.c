@@ -393,7 +393,7 @@ static enum tide_err find_counted(struct sender *s)
     const struct tide_fleet *fleet = &s->options.fleet;
     struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
     struct tide_fleet_target target;
-    struct tide_slice name;
+    struct tide_slice name = TIDE_SLICE("");
 
     s->counted = tide_mem_array(fleet->shape_count, sizeof(*s->counted));
     if (s->counted == NULL)
