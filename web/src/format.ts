@@ -105,13 +105,15 @@ export const percentText = (share: number): string =>
 /** Returns a regular expression that matches exactly this text, for JavaScript and for RE2. */
 export const escapeRegex = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
 
-/** Formats the ticks of an axis with as many digits as tell them apart. Empty texts stay. */
-export function tickTexts(values: number[], format: (value: number, more: number) => string): string[] {
+/** Formats the ticks of an axis with as many digits as tell them apart. Empty texts stay. Null is a tick without a label,
+ * as on a logarithmic axis. */
+export function tickTexts(values: (number | null)[], format: (value: number, more: number) => string): string[] {
+  const textsWith = (more: number) => values.map((value) => (value === null ? "" : format(value, more)));
   for (let more = 0; more <= 10; more++) {
-    const texts = values.map((value) => format(value, more));
+    const texts = textsWith(more);
     if (texts.every((text, n) => !text || text !== texts[n - 1])) return texts;
   }
-  return values.map((value) => format(value, 0));
+  return textsWith(0);
 }
 
 export const bytesText = (value: number | undefined): string => (value === undefined ? "" : numberText(value, "bytes"));

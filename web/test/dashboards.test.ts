@@ -20,6 +20,7 @@ import {
   type Lookups,
   type Scope,
 } from "../src/dashboards/variables";
+import { tickTexts } from "../src/format";
 
 const NONE: Scope = new Map();
 const several = (name: string, values: string[]): Scope =>
@@ -437,4 +438,11 @@ test("links lead to the web or to dashboards, and nowhere else", () => {
     undefined,
   ])
     assert.equal(linkHref(url, scope), null);
+});
+
+test("the minor ticks of a logarithmic axis have no labels", () => {
+  assert.deepEqual(
+    tickTexts([1, null, null, 10], (value) => unitText(value, "short", null)),
+    ["1", "", "", "10"],
+  );
 });
