@@ -10,7 +10,7 @@ import { upgraded } from "../src/dashboards/legacy";
 import { linkHref } from "../src/dashboards/links";
 import type { Dashboard, Json, Panel, VariableModel } from "../src/dashboards/model";
 import { tracesOf } from "../src/dashboards/plot";
-import { queriesOf } from "../src/dashboards/queries";
+import { periodOf, queriesOf } from "../src/dashboards/queries";
 import { unitText } from "../src/dashboards/units";
 import {
   dependents,
@@ -106,6 +106,26 @@ test("queries get their steps, and what cannot be asked is named", () => {
     ],
   );
   assert.deepEqual(unsupported, ["data source mysql"]);
+});
+
+test("relative times and time shifts follow the calendar, or are named", () => {
+  const local = (text: string) => Date.parse(text) / 1000;
+  const end = local("2026-03-31T10:30"); /* A Tuesday. */
+  const cases: [Json, string, string, string[]?][] = [
+    [{ timeFrom: "2h" }, "03-31T08:30", "03-31T10:30"],
+    [{ timeFrom: "now/d" }, "03-31T00:00", "03-31T10:30"],
+    [{ timeFrom: "now/w" }, "03-30T00:00", "03-31T10:30"],
+    [{ timeFrom: "now/y" }, "01-01T00:00", "03-31T10:30"],
+    [{ timeFrom: "now-1M" }, "02-28T10:30", "03-31T10:30"],
+    [{ timeShift: "1d" }, "03-30T09:30", "03-30T10:30"],
+    [{ timeFrom: "now/M", timeShift: "1M/M" }, "02-01T00:00", "03-01T00:00"],
+    [{ timeFrom: "now/fy" }, "03-31T09:30", "03-31T10:30", ["relative time now/fy"]],
+  ];
+  for (const [options, from, to, named = []] of cases) {
+    const unsupported: string[] = [];
+    const period = periodOf({ type: "stat", ...options }, { start: end - 3600, end }, NONE, unsupported);
+    assert.deepEqual([period, unsupported], [{ start: local("2026-" + from), end: local("2026-" + to) }, named]);
+  }
 });
 
 /* ---- Layout ---- */

@@ -1,6 +1,5 @@
 /* Addresses of dashboards, and the links in them. */
 import { between, latestRange, pageHref, type Params } from "../range";
-import { parseDuration } from "../format";
 import { interpolate, type Scope } from "./variables";
 
 /** Returns the address of a dashboard in its own time range. */
@@ -11,12 +10,6 @@ export const variableParams = (params: URLSearchParams): Params =>
   Object.fromEntries(
     [...params.keys()].filter((name) => name.startsWith("var-")).map((name) => [name, params.getAll(name)]),
   );
-
-/** Returns the seconds of a range such as "now-6h", or null. A month counts as 30 days. */
-export function relativeRange(from: unknown): number | null {
-  const [, count, unit] = /^(?:now-)?(\d+)([smhdwMy])(?:\/\w)?$/.exec(String(from)) ?? [];
-  return count ? parseDuration(unit === "M" ? `${Number(count) * 30}d` : count + unit) : null;
-}
 
 /** Returns where a link leads. A path of Grafana's such as /d/UID leads to that dashboard here. Only addresses of the web and of this
  * application are allowed: all others give null, and so cannot run script. */

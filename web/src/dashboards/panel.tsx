@@ -106,7 +106,8 @@ export function PanelFrame(props: FrameProps) {
         )}
         {(panel.timeFrom || panel.timeShift) && (
           <span class="quiet">
-            {panel.timeFrom && `last ${panel.timeFrom}`} {panel.timeShift && `${panel.timeShift} ago`}
+            {panel.timeFrom && `${/^now/.test(panel.timeFrom) ? "since" : "last"} ${panel.timeFrom}`}{" "}
+            {panel.timeShift && `${panel.timeShift} ago`}
           </span>
         )}
         <button
@@ -146,8 +147,8 @@ function Body({
   const dark = isDark();
   const asked = useMemo(() => {
     const panel = upgraded(placed.panel);
-    const period = periodOf(panel, outer, scope);
     const unsupported = unsupportedIn(panel);
+    const period = periodOf(panel, outer, scope, unsupported);
     return { panel, period, unsupported, queries: queriesOf(panel, position.w, period, scope, unsupported) };
   }, [placed, outer, scrapeInterval()]);
   const { type } = asked.panel;

@@ -3,7 +3,7 @@ import { parseDuration } from "../format";
 import type { Period } from "../range";
 import { chooseStep } from "../series";
 import { settings } from "../settings";
-import { relativeRange } from "./links";
+import { relativeTime } from "./datemath";
 import { clamp, numberOf, type DataSource, type Panel, type Target } from "./model";
 import { extended, interpolate, timeValues, type Scope } from "./variables";
 
@@ -28,11 +28,17 @@ export function sourceType(source: DataSource | undefined, scope: Scope): string
   return /loki/i.test(interpolate(name ?? "", scope, "raw")) ? "loki" : undefined;
 }
 
-/** Returns the time range of a panel, which may be its own. */
-export function periodOf({ timeFrom, timeShift }: Panel, { start, end }: Period, scope: Scope): Period {
-  const seconds = (text?: string) => relativeRange(interpolate(text ?? "", scope, "raw"));
-  const shift = seconds(timeShift) ?? 0;
-  return { start: end - (seconds(timeFrom) ?? end - start) - shift, end: end - shift };
+/** Returns the time range of a panel, which may be its own. A time that cannot be read is named in `unsupported`. */
+export function periodOf({ timeFrom, timeShift }: Panel, outer: Period, scope: Scope, unsupported: string[]): Period {
+  const apply = (what: string, option: string | undefined, time: number, isEnd = false) => {
+    const text = interpolate(option ?? "", scope, "raw");
+    const found = relativeTime(text, time, isEnd);
+    if (text && found === null) unsupported.push(`${what} ${text}`);
+    return found;
+  };
+  const from = apply("relative time", timeFrom, outer.end) ?? outer.start;
+  const end = apply("time shift", timeShift, outer.end, true) ?? outer.end;
+  return { start: Math.min(end - 1, apply("time shift", timeShift, from) ?? from), end };
 }
 
 /** `columns` is the width of the panel: the step does not depend on the screen, so a link shows everybody the same values. What cannot be

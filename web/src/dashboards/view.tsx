@@ -2,16 +2,17 @@
  * has opened or closed, and `panel` for one that is enlarged. */
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { download } from "../export";
-import { durationText, parseDuration, plural } from "../format";
+import { parseDuration, plural } from "../format";
 import { Empty, Problem, useLoaded } from "../parts";
 import { change, go, type Place } from "../place";
-import { changedHref, rangeIn, type Period } from "../range";
+import { changedHref, rangeIn, rangeParams, type Period } from "../range";
 import { useSettings } from "../settings";
 import { useTime } from "../time";
 import { deleteDashboard, getDashboard, saveDashboard, type Stored } from "./api";
 import { DashboardLink, VariableControl } from "./controls";
+import { relativeTime } from "./datemath";
 import { COLUMNS, PANELS_MAX, sectionsOf, withoutPanel, type Placed } from "./layout";
-import { relativeRange, variableParams } from "./links";
+import { variableParams } from "./links";
 import { lookupsIn } from "./load";
 import type { Dashboard } from "./model";
 import { Guarded, PanelFrame } from "./panel";
@@ -24,8 +25,11 @@ const REFRESH_CHOICES = [5, 15, 60, 300];
 /** Returns the parameters of the range and the refresh that a dashboard is saved with. */
 function defaultTime({ time, refresh }: Dashboard) {
   const every = parseDuration(String(refresh));
+  const now = Math.ceil(Date.now() / 1000);
+  const end = Math.min(now, relativeTime(time?.to, now, true) ?? now);
+  const start = relativeTime(time?.from, now) ?? end;
   return {
-    range: durationText(relativeRange(time?.from) ?? 3600),
+    ...rangeParams({ range: start < end ? end - start : 3600, end: end < now ? end : null }),
     refresh: every && REFRESH_CHOICES.find((seconds) => seconds >= every),
   };
 }
