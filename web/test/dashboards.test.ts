@@ -128,6 +128,19 @@ test("relative times and time shifts follow the calendar, or are named", () => {
   }
 });
 
+test("the windows of a panel with few points add up to its range", () => {
+  const ask = (maxDataPoints: number | undefined, target: Json) => {
+    const panel = { type: "stat", datasource: { type: "loki" }, maxDataPoints, targets: [target] };
+    const [{ target: asked, start, end, step }] = queriesOf(panel, 6, { start: 0, end: 2400 }, NONE, []);
+    return `${(end - start) / step + 1} of ${asked.expr}`;
+  };
+  assert.equal(ask(1, { expr: "[$__interval]", instant: true }), "1 of [40m]");
+  assert.equal(ask(1, { expr: "[$__interval]" }), "1 of [40m]");
+  assert.equal(ask(5, { expr: "[$__auto]" }), "5 of [8m]");
+  assert.equal(ask(undefined, { expr: "[$__auto]", queryType: "instant" }), "1 of [2400s]");
+  assert.equal(ask(undefined, { expr: "[$__auto]", step: "10m" }), "5 of [10m]");
+});
+
 /* ---- Layout ---- */
 
 const at = (x: number, y: number, w: number, h: number, more: Json = {}): Panel => ({

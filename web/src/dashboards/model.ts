@@ -15,6 +15,8 @@ export interface Target {
   range?: boolean;
   queryType?: string;
   interval?: string;
+  /** The step of a query to Loki. Old queries to Prometheus have a number here that means nothing. */
+  step?: string | number;
   hide?: boolean;
   exemplar?: boolean;
   maxLines?: number;

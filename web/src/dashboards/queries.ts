@@ -8,6 +8,8 @@ import { clamp, numberOf, type DataSource, type Panel, type Target } from "./mod
 import { extended, interpolate, timeValues, type Scope } from "./variables";
 
 const POINTS_PER_COLUMN = 60;
+/** With fewer points, a step that is rounded to a usual one would make totals visibly wrong. */
+const POINTS_FEW = 100;
 const QUERIES_MAX = 50;
 
 export interface Query extends Period {
@@ -45,7 +47,8 @@ export function periodOf({ timeFrom, timeShift }: Panel, outer: Period, scope: S
  * asked is named in `unsupported`. */
 export function queriesOf(panel: Panel, columns: number, period: Period, scope: Scope, unsupported: string[]): Query[] {
   const seconds = (text?: string) => parseDuration(interpolate(text ?? "", scope, "raw").replace(/^>/, ""));
-  const points = clamp(numberOf(panel.maxDataPoints) ?? columns * POINTS_PER_COLUMN, 100, 1000);
+  const range = period.end - period.start;
+  const points = clamp(numberOf(panel.maxDataPoints) || Math.max(POINTS_FEW, columns * POINTS_PER_COLUMN), 1, 1000);
   const targets = panel.targets ?? [];
   const isGraph = ["timeseries", "heatmap"].includes(panel.type);
   if (targets.length > QUERIES_MAX) unsupported.push(`more than ${QUERIES_MAX} queries`);
@@ -60,15 +63,19 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
       return [];
     }
     if (!target.expr?.trim()) return [];
-    const own = seconds(target.interval);
+    const own = seconds(target.interval) ?? (type === "loki" ? seconds(String(target.step ?? "")) : null);
     const step = Math.max(
-      chooseStep(period.end - period.start, points),
+      points < POINTS_FEW ? Math.ceil(range / points) : chooseStep(range, points),
       Math.ceil(own ?? seconds(panel.interval) ?? scrapeInterval()),
     );
     const instant = target.queryType === "instant" || Boolean(target.instant && !target.range);
     /* Graphs keep to multiples of the step: they do not flicker, and the server uses earlier results. Single values are as recent as possible. */
     const end = isGraph && !instant ? Math.floor(period.end / step) * step : period.end;
-    const names = extended(scope, timeValues(period.start, period.end, step, own ?? scrapeInterval()));
+    const times = timeValues(period.start, period.end, step, own ?? scrapeInterval());
+    const names = extended(scope, instant ? { ...times, __auto: times.__range } : times);
+    /* A window at the start of the range counts what came before the range, which would double a total of one point. */
+    const isTotal = points < POINTS_FEW && !isGraph && /\[\$\{?__(interval|auto)\}?\]/.test(target.expr);
+    const steps = isTotal ? Math.ceil(range / step) - 1 : Math.max(1, Math.floor((end - period.start) / step));
     return [
       {
         target: {
@@ -81,7 +88,7 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
         instant,
         step,
         end,
-        start: instant ? end : end - Math.max(1, Math.floor((end - period.start) / step)) * step,
+        start: instant ? end : end - steps * step,
       },
     ];
   });
