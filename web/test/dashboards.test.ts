@@ -479,3 +479,51 @@ test("the minor ticks of a logarithmic axis have no labels", () => {
     ["1", "", "", "10"],
   );
 });
+
+test("an instant query of LogQL is a table with a row for each series", () => {
+  const query = {
+    target: { refId: "A", expr: "x" },
+    language: "logql",
+    instant: true,
+    start: 0,
+    end: 0,
+    step: 1,
+  } as const;
+  const [frame] = contentOf([{ query, series: USED, exemplars: [], warnings: [] }], { type: "table" }, NONE, false, []);
+  assert.deepEqual(
+    frame.slice(1).map(({ title, values }) => `${title}: ${values}`),
+    ["kind: x,x", "pod: a,b", "Value #A: 1,3"],
+  );
+});
+
+test("the format heatmap gives the count of each bucket of each histogram", () => {
+  const buckets = [
+    series({ job: "a", le: "+Inf" }, 10),
+    series({ job: "a", le: "10" }, 9),
+    series({ job: "a", le: "5" }, 7),
+    series({ job: "b", le: "7" }, 4),
+    series({ job: "c" }, 3),
+  ];
+  const frames = show({ type: "bargauge" }, [buckets], { format: "heatmap", legendFormat: "{{job}}{{le}}" });
+  assert.deepEqual(
+    readingsOf(frames, { type: "bargauge" }).map(({ name, value }) => `${name} ${value}`),
+    ["a5 7", "b7 4", "a10 2", "a+Inf 1", "c 3"],
+  );
+});
+
+test("options that would change the numbers are named", () => {
+  const panel: Panel = {
+    type: "stat",
+    datasource: { type: "datasource", uid: "-- Dashboard --" },
+    targets: [{ refId: "A" }],
+    transformations: [{ id: "limit", filter: { id: "byRefId", options: "B" } }],
+    timeCompare: "1d",
+  };
+  const unsupported = unsupportedIn(panel);
+  queriesOf(panel, 6, { start: 0, end: 60 }, NONE, unsupported);
+  assert.deepEqual(unsupported, [
+    "the filter of transformation limit",
+    "time comparison",
+    "data source -- Dashboard --",
+  ]);
+});

@@ -1,8 +1,18 @@
 /* Turns the replies to a panel's queries into what it shows, and names the parts of a panel that the viewer does not have. */
 import { isMatcher, styled, type StyledField } from "./fields";
-import { calculate, isCalculation, lengthOf, seriesFrames, tableFrame, type Frame, type Value } from "./frames";
+import {
+  bucketFrames,
+  calculate,
+  isCalculation,
+  lengthOf,
+  seriesFrames,
+  tableFrame,
+  type Frame,
+  type Value,
+} from "./frames";
 import type { Reply } from "./load";
 import { patternOf, type Panel } from "./model";
+import type { Query } from "./queries";
 import { merge, transform } from "./transformations";
 import type { Scope } from "./variables";
 
@@ -57,7 +67,7 @@ const PROPERTIES = new Set([
 ]);
 
 /** Names the overrides and options of a panel that are not supported. */
-export function unsupportedIn({ type, fieldConfig, options }: Panel): string[] {
+export function unsupportedIn({ type, fieldConfig, options, transformations, timeCompare }: Panel): string[] {
   const overrides = fieldConfig?.overrides ?? [];
   const properties = overrides.flatMap((one) => one.properties ?? []).map(({ id }) => id);
   const calculations: string[] = [...(options?.reduceOptions?.calcs ?? []), ...(options?.legend?.calcs ?? [])];
@@ -69,18 +79,28 @@ export function unsupportedIn({ type, fieldConfig, options }: Panel): string[] {
       ? ["data links"]
       : []),
     ...(type === "table" && options?.footer?.show ? ["table footer"] : []),
+    ...(transformations ?? [])
+      .filter((one) => one.filter && !one.disabled)
+      .map(({ id }) => `the filter of transformation ${id}`),
+    ...(timeCompare ? ["time comparison"] : []),
   ];
 }
 
+/** Grafana's data source for Loki has no option for the format: it makes a table of every instant query. */
+const isLokiTable = ({ language, instant }: Query) => language === "logql" && instant;
+
+/** Returns whether the result of a query becomes one table, and not a frame for each series. */
+export const isTable = (query: Query, { type }: Panel): boolean =>
+  (query.target.format === "table" || isLokiTable(query)) && type !== "timeseries";
+
 function framesOf(replies: Reply[], panel: Panel): Frame[] {
-  const isTable = ({ query }: Reply) => query.target.format === "table" && panel.type !== "timeseries";
-  const several = replies.filter(isTable).length > 1;
+  const several = replies.filter(({ query }) => isTable(query, panel) && !isLokiTable(query)).length > 1;
   return replies
-    .flatMap((reply) =>
-      isTable(reply)
-        ? [tableFrame(reply.series, reply.query.target, several)]
-        : seriesFrames(reply.series.slice(0, SERIES_MAX), reply.query.target, reply.query),
-    )
+    .flatMap(({ query, series }) => {
+      if (isTable(query, panel)) return [tableFrame(series, query.target, several || isLokiTable(query))];
+      const frames = seriesFrames(series.slice(0, SERIES_MAX), query.target, query);
+      return query.target.format === "heatmap" ? bucketFrames(frames) : frames;
+    })
     .filter(lengthOf);
 }
 

@@ -69,8 +69,26 @@ export function seriesFrames(
   });
 }
 
-/** Returns one frame with a row for each sample and a field for each label. With `several` tables, their values have different names. */
-export function tableFrame(series: Series[], { refId }: Target, several: boolean): Frame {
+/** Turns the frames of cumulative buckets into the count of each bucket, in the order of their bounds. Other frames stay as they are. */
+export function bucketFrames(frames: Frame[]): Frame[] {
+  const boundOf = (frame: Frame) => parse(frame[1].labels?.le ?? "NaN");
+  const isBucket = (frame: Frame) => !Number.isNaN(boundOf(frame));
+  const lower = new Map<string, Value[]>(); /* The previous bucket of each histogram. */
+  const buckets = frames
+    .filter(isBucket)
+    .sort((a, b) => boundOf(a) - boundOf(b))
+    .map(([time, field]) => {
+      const histogram = seriesText({ ...field.labels, le: "" });
+      const below = lower.get(histogram);
+      lower.set(histogram, field.values);
+      const values = field.values.map((value, n) => (isNumber(value) ? value - Number(below?.[n] ?? 0) : value));
+      return [time, { ...field, values }];
+    });
+  return [...buckets, ...frames.filter((frame) => !isBucket(frame))];
+}
+
+/** Returns one frame with a row for each sample and a field for each label. With `withRefId`, the name of the values has that of the query. */
+export function tableFrame(series: Series[], { refId }: Target, withRefId: boolean): Frame {
   const rows = series.flatMap((one) => samplesOf(one).map(([time, value]) => ({ time, value, labels: one.metric })));
   const names = [...new Set(series.flatMap((one) => Object.keys(one.metric)))].sort();
   return [
@@ -81,7 +99,7 @@ export function tableFrame(series: Series[], { refId }: Target, several: boolean
       values: rows.map((row) => lookUp(row.labels, name) ?? ""),
       refId,
     })),
-    { name: several ? `Value #${refId}` : "Value", type: "number", values: rows.map((row) => row.value), refId },
+    { name: withRefId ? `Value #${refId}` : "Value", type: "number", values: rows.map((row) => row.value), refId },
   ];
 }
 

@@ -60,6 +60,8 @@ export interface Transformation {
   id: string;
   options?: Json;
   disabled?: boolean;
+  /** Limits it to some frames. */
+  filter?: Json;
 }
 
 export interface GridPos {
@@ -80,6 +82,7 @@ export interface Panel {
   maxDataPoints?: number;
   timeFrom?: string;
   timeShift?: string;
+  timeCompare?: string;
   fieldConfig?: { defaults?: FieldConfig; overrides?: Override[] };
   options?: Json;
   transformations?: Transformation[];

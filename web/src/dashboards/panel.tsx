@@ -7,7 +7,7 @@ import { NEW_PANEL, queryHref } from "../place";
 import type { Period } from "../range";
 import { Exemplars } from "../results";
 import { isDark } from "../settings";
-import { contentOf, SERIES_MAX, unsupportedIn } from "./content";
+import { contentOf, isTable, SERIES_MAX, unsupportedIn } from "./content";
 import { styled, textOf } from "./fields";
 import type { Placed } from "./layout";
 import { upgraded } from "./legacy";
@@ -173,7 +173,7 @@ function Body({
     const notes = [
       ...(unsupported.length > 0 ? [`Not supported: ${[...new Set(unsupported)].join(", ")}.`] : []),
       ...(type !== "heatmap" &&
-      replies.some(({ series, query }) => series.length > SERIES_MAX && query.target.format !== "table")
+      replies.some(({ series, query }) => series.length > SERIES_MAX && !isTable(query, panel))
         ? [`Only the first ${SERIES_MAX} series of a query are shown.`]
         : []),
       ...warningsOf(replies).filter((warning) => !isAboutQuery(warning)),

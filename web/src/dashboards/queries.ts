@@ -27,6 +27,7 @@ export const scrapeInterval = (): number => parseDuration(settings().scrape) ?? 
 export function sourceType(source: DataSource | undefined, scope: Scope): string | undefined {
   const [type, name] = typeof source === "string" ? [undefined, source] : [source?.type, source?.uid];
   if (type && type !== "datasource") return type;
+  if (name === "-- Dashboard --") return name; /* The results of another panel. */
   return /loki/i.test(interpolate(name ?? "", scope, "raw")) ? "loki" : undefined;
 }
 
