@@ -27,8 +27,8 @@ struct tide__dashboard {
     char derived_uid[17]; /* For a dashboard without a uid: a hash of its title. */
 };
 
-/* Parses a dashboard, which may be wrapped in {"dashboard": …}. Errors with diag:
- * TIDE_ERR_INVALID, TIDE_ERR_TOO_LARGE. Without: TIDE_ERR_NO_MEMORY. */
+/* Parses a dashboard, which may be wrapped in {"dashboard": …} or be a resource with "spec". Errors
+ * with diag: TIDE_ERR_INVALID, TIDE_ERR_TOO_LARGE. Without: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__dashboard_parse(struct tide_json_reader *reader,
                                                       struct tide_slice text,
                                                       struct tide__dashboard *out,

@@ -55,7 +55,7 @@ enum tide_err tide__dashboard_parse(struct tide_json_reader *reader, struct tide
                                     struct tide__dashboard *out, struct tide_diag *diag)
 {
     struct tide__dashboard_summary *summary = &out->summary;
-    const struct tide_json_value *root = NULL, *wrapped;
+    const struct tide_json_value *root = NULL, *wrapped, *spec;
     const enum tide_err err = tide_json_read(reader, text, &root, diag);
 
     if (err != TIDE_OK)
@@ -64,12 +64,16 @@ enum tide_err tide__dashboard_parse(struct tide_json_reader *reader, struct tide
     if (tide_json_is(wrapped, TIDE_JSON_OBJECT))
         root = wrapped;
     *out = (struct tide__dashboard){.root = root};
-    summary->title = text_of(tide_json_member(root, TIDE_SLICE("title")));
-    summary->uid = text_of(tide_json_member(root, TIDE_SLICE("uid")));
-    if (summary->title.len == 0 && tide_json_member(root, TIDE_SLICE("spec")) != NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "this is a Grafana resource with \"spec\": export the dashboard in "
-                             "the classic model");
+    /* A resource has the dashboard in "spec", and its uid as the name in "metadata". */
+    spec = tide_json_member(root, TIDE_SLICE("spec"));
+    if (tide_json_is(spec, TIDE_JSON_OBJECT) && tide_json_member(root, TIDE_SLICE("title")) == NULL)
+        summary->uid = text_of(
+            tide_json_member(tide_json_member(root, TIDE_SLICE("metadata")), TIDE_SLICE("name")));
+    else
+        spec = root;
+    summary->title = text_of(tide_json_member(spec, TIDE_SLICE("title")));
+    if (summary->uid.len == 0)
+        summary->uid = text_of(tide_json_member(spec, TIDE_SLICE("uid")));
     if (summary->title.len == 0 || summary->title.len > TITLE_BYTES_MAX ||
         !tide_slice_is_utf8(summary->title))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -88,7 +92,7 @@ enum tide_err tide__dashboard_parse(struct tide_json_reader *reader, struct tide
                        tide_hash128(summary->title, 0).lo);
         summary->uid = tide_slice_str(out->derived_uid);
     }
-    read_tags(tide_json_member(root, TIDE_SLICE("tags")), summary);
+    read_tags(tide_json_member(spec, TIDE_SLICE("tags")), summary);
     return TIDE_OK;
 }
 

@@ -39,6 +39,26 @@ static void test_dashboard__is_written_as_valid_json(void **state)
     tide_buf_deinit(&out);
 }
 
+static void test_dashboard__may_be_a_resource(void **state)
+{
+    const struct tide_slice text =
+        TIDE_SLICE("{\"metadata\":{\"name\":\"n\"},\"spec\":{\"title\":\"T\",\"tags\":[\"a\"]}}");
+    const struct tide_slice unnamed = TIDE_SLICE("{\"spec\":{\"title\":\"T\",\"uid\":\"u\"}}");
+    struct tide__dashboard dashboard;
+    struct tide_buf out = {0};
+
+    assert_int_equal(tide__dashboard_parse(*state, text, &dashboard, NULL), TIDE_OK);
+    assert_true(tide_slice_eq(dashboard.summary.uid, TIDE_SLICE("n")));
+    assert_true(tide_slice_eq(dashboard.summary.title, TIDE_SLICE("T")));
+    assert_int_equal(dashboard.summary.tag_count, 1);
+    tide__dashboard_write(&dashboard, &out);
+    assert_true(tide_slice_eq(tide_buf_view(&out), text));
+    tide_buf_deinit(&out);
+
+    assert_int_equal(tide__dashboard_parse(*state, unnamed, &dashboard, NULL), TIDE_OK);
+    assert_true(tide_slice_eq(dashboard.summary.uid, TIDE_SLICE("u")));
+}
+
 static void test_dashboard__says_what_is_wrong(void **state)
 {
     static const char *const cases[][2] = {
@@ -46,7 +66,8 @@ static void test_dashboard__says_what_is_wrong(void **state)
         {"{\"title\": 1}", "\"title\""},
         {"{\"title\": \"T\", \"uid\": \"a/b\"}", "\"uid\""},
         {"{\"title\": \"T\", \"uid\": \"12345678901234567890123456789012345678901\"}", "\"uid\""},
-        {"{\"kind\": \"Dashboard\", \"spec\": {}}", "classic"},
+        {"{\"kind\": \"Dashboard\", \"spec\": {}}", "\"title\""},
+        {"{\"metadata\": {\"name\": \"a/b\"}, \"spec\": {\"title\": \"T\"}}", "\"uid\""},
         {"{\"title\": \"T\", \"x\": "
          "[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]"
          "]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]}",
@@ -128,6 +149,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_dashboard__is_written_as_valid_json),
+        cmocka_unit_test(test_dashboard__may_be_a_resource),
         cmocka_unit_test(test_dashboard__says_what_is_wrong),
         cmocka_unit_test(test_store__keeps_to_its_limits),
     };

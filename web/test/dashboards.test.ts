@@ -11,6 +11,7 @@ import { linkHref } from "../src/dashboards/links";
 import type { Dashboard, Json, Panel, VariableModel } from "../src/dashboards/model";
 import { tracesOf } from "../src/dashboards/plot";
 import { periodOf, queriesOf } from "../src/dashboards/queries";
+import { classicOf } from "../src/dashboards/resources";
 import { unitText } from "../src/dashboards/units";
 import {
   dependents,
@@ -220,6 +221,86 @@ test("an added panel is in sight, and can be removed", () => {
   assert.deepEqual(
     positions(add({ title: "", panels: [at(0, 0, 24, 1, { type: "row", title: "R", collapsed: true })] })),
     [["R"], ["Added", "0 0 12 8"]],
+  );
+});
+
+/* ---- Resources ---- */
+
+const part = (kind: string, spec: Json, group?: string) => ({ kind, group, spec });
+
+test("the classic model is not converted, also inside a resource", () => {
+  const classic = { title: "T", panels: [] };
+  assert.equal(classicOf(classic), classic);
+  assert.equal(classicOf(part("Dashboard", classic)), classic);
+});
+
+test("a V2 dashboard keeps its queries, variables and layout", () => {
+  const query = (refId: string, hidden: boolean) =>
+    part("PanelQuery", { refId, hidden, query: part("DataQuery", { expr: "[$__interval]" }, "loki") });
+  const element = part("Panel", {
+    data: part("QueryGroup", {
+      queries: [query("A", true), query("B", false)],
+      queryOptions: { maxDataPoints: 1 },
+      transformations: [part("Transformation", { options: {} }, "merge"), part("limit", { id: "limit" })],
+    }),
+    vizConfig: part("VizConfig", { fieldConfig: { defaults: { unit: "s" } } }, "stat"),
+  });
+  const item = (more: Json = {}) => part("Item", { element: { name: "p" }, ...more });
+  const grid = part("GridLayout", {
+    items: [item({ x: 0, y: 4, width: 6, height: 3 }), item({ x: 0, y: 0, width: 8, height: 4 })],
+  });
+  const auto = part("AutoGridLayout", { maxColumnCount: 2, items: [item(), item(), item()] });
+  const tabs = part("TabsLayout", { tabs: [part("TabsLayoutTab", { title: "Tab", layout: auto, variables: [{}] })] });
+  const spec = {
+    title: "T",
+    elements: { p: element },
+    timeSettings: { from: "now-6h" },
+    variables: [
+      part("QueryVariable", {
+        name: "a",
+        sort: "numericalDesc",
+        query: part("DataQuery", { __legacyStringValue: "q" }, "loki"),
+      }),
+      part("DatasourceVariable", { name: "b", hide: "hideVariable", pluginId: "loki" }),
+      part("TextVariable", { name: "c", query: "text" }),
+    ],
+    layout: part("RowsLayout", {
+      rows: [
+        part("RowsLayoutRow", { title: "Hidden", hideHeader: true, layout: grid }),
+        part("RowsLayoutRow", { title: "Row", repeat: { value: "v" }, layout: tabs }),
+      ],
+    }),
+  };
+  const dashboard = classicOf(part("Dashboard", spec));
+  assert.deepEqual(classicOf(spec), dashboard);
+  const tab = ["Row / Tab", "0 0 12 9", "12 0 12 9", "0 9 12 9"];
+  assert.deepEqual(positions(dashboard, several("v", ["x", "y"])), [[null, "0 0 8 4", "0 4 6 3"], tab, tab]);
+  assert.deepEqual(
+    dashboard.templating!.list!.map(({ type, query, sort, hide }) => [type, query, sort, hide === 2]),
+    [
+      ["query", "q", 4, false],
+      ["datasource", "loki", 0, true],
+      ["textbox", "text", 0, false],
+    ],
+  );
+  const panel = upgraded(dashboard.rows![1].panels![0]);
+  assert.deepEqual(
+    [
+      dashboard.time!.from,
+      panel.type,
+      panel.fieldConfig!.defaults!.unit,
+      panel.transformations!.map(({ id }) => id),
+      unsupportedIn(panel),
+    ],
+    ["now-6h", "stat", "s", ["merge", "limit"], ["variables of a row"]],
+  );
+  assert.deepEqual(
+    queriesOf(panel, 6, { start: 0, end: 3600 }, NONE, []).map(({ target, language }) => [
+      target.refId,
+      target.expr,
+      language,
+    ]),
+    [["B", "[1h]", "logql"]],
   );
 });
 

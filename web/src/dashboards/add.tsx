@@ -46,7 +46,10 @@ export default function AddToDashboard({
       schemaVersion: 39,
       time: { from: `now-${Math.ceil(range / 60)}m`, to: "now" },
     };
-    const { dashboard, version } = uid ? await getDashboard(uid) : { dashboard: created, version: 0 };
+    const { dashboard, version, original } = uid
+      ? await getDashboard(uid)
+      : { dashboard: created, version: 0, original: undefined };
+    if (original) throw new Error("Panels can only be added to a dashboard in Grafana's classic model.");
     go(
       dashboardHref(
         await saveDashboard(JSON.stringify(withPanel(dashboard, panelOf(panel, String(form.get("title"))))), version),

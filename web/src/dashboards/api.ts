@@ -1,7 +1,8 @@
 /* The dashboards of the server, and Tidemark's own, which are part of the application. */
 import { call, get } from "../api";
 import { ownMetrics } from "../own-metrics";
-import type { Dashboard } from "./model";
+import type { Dashboard, Json } from "./model";
+import { classicOf } from "./resources";
 
 export interface Summary {
   uid: string;
@@ -15,6 +16,8 @@ export interface Stored {
   source: Summary["source"];
   version: number;
   dashboard: Dashboard;
+  /** The stored JSON, if `dashboard` is converted from it. Saving `dashboard` would then lose what the conversion leaves out. */
+  original?: Json;
   /** The tenant that its queries read, if it is not that of the settings. */
   tenant?: string;
 }
@@ -36,7 +39,9 @@ export async function listDashboards(signal: AbortSignal): Promise<{ summaries: 
 /** A dashboard of the server comes before a built-in one with the same uid. */
 export async function getDashboard(uid: string, signal?: AbortSignal): Promise<Stored> {
   try {
-    return (await get<Stored>(pathOf(uid), {}, signal)).data;
+    const { data } = await get<Stored>(pathOf(uid), {}, signal);
+    const dashboard = classicOf(data.dashboard);
+    return dashboard === data.dashboard ? data : { ...data, dashboard, original: data.dashboard };
   } catch (error) {
     const dashboard = (await builtIn()).find((one) => one.uid === uid);
     if (!dashboard) throw error;

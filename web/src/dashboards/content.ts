@@ -67,7 +67,14 @@ const PROPERTIES = new Set([
 ]);
 
 /** Names the overrides and options of a panel that are not supported. */
-export function unsupportedIn({ type, fieldConfig, options, transformations, timeCompare }: Panel): string[] {
+export function unsupportedIn({
+  type,
+  fieldConfig,
+  options,
+  transformations,
+  timeCompare,
+  unsupported,
+}: Panel): string[] {
   const overrides = fieldConfig?.overrides ?? [];
   const properties = overrides.flatMap((one) => one.properties ?? []).map(({ id }) => id);
   const calculations: string[] = [...(options?.reduceOptions?.calcs ?? []), ...(options?.legend?.calcs ?? [])];
@@ -83,6 +90,7 @@ export function unsupportedIn({ type, fieldConfig, options, transformations, tim
       .filter((one) => one.filter && !one.disabled)
       .map(({ id }) => `the filter of transformation ${id}`),
     ...(timeCompare ? ["time comparison"] : []),
+    ...(unsupported ?? []),
   ];
 }
 

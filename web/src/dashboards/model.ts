@@ -91,6 +91,8 @@ export interface Panel {
   repeatDirection?: "h" | "v";
   maxPerRow?: number;
   libraryPanel?: Json;
+  /** What was lost in the conversion from V2. Grafana does not have this member. */
+  unsupported?: string[];
   /** Only rows have these two. */
   collapsed?: boolean;
   panels?: Panel[];

@@ -85,7 +85,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
     return found && { ...found, position: { x: 0, y: 0, w: COLUMNS, h: 16 } };
   }, [data, key]);
 
-  const { uid, dashboard, source } = stored;
+  const { uid, dashboard, original, source } = stored;
   const toggled = params.getAll("row");
   const remove = (placed: Placed) => {
     if (confirm("Remove this panel for everybody?"))
@@ -101,7 +101,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
           tenant={stored.tenant}
           onZoom={onZoom}
           href={changedHref(place, { panel: enlarged ? null : placed.key })}
-          onRemove={source === "api" ? () => remove(placed) : undefined}
+          onRemove={source === "api" && !original ? () => remove(placed) : undefined}
         />
       ))}
     </div>
@@ -123,7 +123,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
         {data && dashboard.links?.map((link) => <DashboardLink link={link} scope={data.scope} params={params} />)}
         <button
           type="button"
-          onClick={() => download(`${uid}.json`, "application/json", JSON.stringify(dashboard, null, 2))}
+          onClick={() => download(`${uid}.json`, "application/json", JSON.stringify(original ?? dashboard, null, 2))}
         >
           Download
         </button>
