@@ -30,6 +30,14 @@ test("fields have the names that LogQL's parsers give them", () => {
   assert.equal(textOf([entry("x\n")]), "2023-11-14T22:13:20.000000001Z x\n");
 });
 
+test("the numbers of a JSON line keep their text", () => {
+  const line = String.raw`{"id":1234567890123456789,"a":{"price": 1.50},"b":-1E+3,"c":"\" 1.0 \\","d":0.0}`;
+  assert.deepEqual(
+    [...fieldsOf(entry(line)).values()].slice(1).map(({ value }) => value),
+    ["1234567890123456789", "1.50", "-1E+3", '" 1.0 \\', "0.0"],
+  );
+});
+
 test("lines and exemplars name their trace in many ways", () => {
   assert.deepEqual(traceOf(entry("x", { trace_id: ID, span_id: "00f067aa0ba902b7" })), {
     trace: ID,

@@ -81,10 +81,14 @@ function parsed(text: string): unknown {
   }
 }
 
+/** Puts the numbers of valid JSON in quotes. LogQL keeps their text, and JavaScript would round long ids and drop the zero of 1.50. */
+const withQuotedNumbers = (json: string) =>
+  json.replace(/"(?:\\.|[^"\\])*"|-?\d[\d.eE+-]*/g, (token) => (token[0] === '"' ? token : `"${token}"`));
+
 /** Returns the fields that `| json` or `| logfmt` would find in a line. */
 function parseLine(line: string): { kind: Kind; pairs: [string, string][] } {
-  const object = line.startsWith("{") && parsed(line);
-  if (object) return { kind: "json", pairs: flatten(object, "", 1) };
+  if (line.startsWith("{") && parsed(line))
+    return { kind: "json", pairs: flatten(JSON.parse(withQuotedNumbers(line)), "", 1) };
   const found = /^[\w.-]+=/.test(line) ? [...line.matchAll(/(?:^|\s)([\w.-]+)=("(?:\\.|[^"\\])*"|[^\s"]+)/g)] : [];
   return {
     kind: "logfmt",
