@@ -4,7 +4,16 @@ import { test } from "node:test";
 import { exemplarHref } from "../src/links";
 import { nextLines, traceQueries } from "../src/logs/api";
 import { countFields, entriesOf, fieldsOf, textOf, traceOf, type Entry, type Kind } from "../src/logs/entry";
-import { contextOf, countQuery, isLogQuery, queryOf, searchedBy, stagesOf, withFilter } from "../src/logs/logql";
+import {
+  contextOf,
+  countQuery,
+  isLogQuery,
+  isTraceId,
+  queryOf,
+  searchedBy,
+  stagesOf,
+  withFilter,
+} from "../src/logs/logql";
 
 const ID = "4bf92f3577b34da6a3ce929d0e0e4736";
 const entry = (line: string, structuredMetadata = {}) =>
@@ -110,6 +119,41 @@ test("plain text is searched for, and what is searched for is marked", () => {
   assert.deepEqual("A.B axb".split(searchedBy(queryOf("a.b"))!), ["", "A.B", " axb"]);
   assert.deepEqual("a( b c".split(searchedBy('{x="c"} |= "a(" or `b` != "c"')!), ["", "a(", " ", "b", " c"]);
   for (const filter of ['|~ "(a+)+$"', '|= ""', '|~ "a|"']) assert.equal(searchedBy(`{x="c"} ${filter}`), null);
+});
+
+test("a search has words, phrases and fields, or is a trace id", () => {
+  const stages = (typed: string) => stagesOf(queryOf(typed)).map(({ text }) => text);
+  const texts = (typed: string) =>
+    queryOf(typed)
+      .split(" |~ ")
+      .slice(1)
+      .map((text) => JSON.parse(text).slice("(?i)".length));
+  assert.deepEqual(texts('pool  "is gone" http://a std::map 12:30 failed: "x'), [
+    "pool",
+    "is gone",
+    "http://a",
+    "std::map",
+    "12:30",
+    "failed:",
+    '"x',
+  ]);
+  assert.deepEqual(stages('http.route:/a level:error user.name:"a b*"').slice(-2), [
+    '| level=~"(?i)error" or detected_level=~"(?i)error"',
+    '| user_name=~"(?i)a b.*"',
+  ]);
+  assert.deepEqual(stages("path:/a b"), [
+    '|~ "(?i)b"',
+    "| json",
+    "| logfmt",
+    "| drop __error__, __error_details__",
+    '| path=~"(?i)/a"',
+  ]);
+  assert.deepEqual([ID, ID.slice(16), "1234567890123456789", "0".repeat(32)].map(isTraceId), [
+    true,
+    true,
+    false,
+    false,
+  ]);
 });
 
 test("completion knows what may follow", () => {

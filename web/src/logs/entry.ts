@@ -62,7 +62,8 @@ export function entriesOf(streams: Stream[], direction: Direction): Entry[] {
   );
 }
 
-const labelName = (key: string) => key.replace(/\W/g, "_").replace(/^\d/, "_$&");
+/** Returns the name that the parsers of LogQL give to a key. */
+export const labelName = (key: string): string => key.replace(/\W/g, "_").replace(/^\d/, "_$&");
 
 function flatten(object: object, prefix: string, depth: number): [string, string][] {
   return Object.entries(object).flatMap(([key, value]): [string, string][] => {

@@ -13,7 +13,7 @@ import { useTime } from "../time";
 import { ALL_STREAMS, firstWithLines, loki, querySeries, traceQueries } from "./api";
 import { Context } from "./context";
 import { usePages, useTail } from "./feed";
-import { isLogQuery, queryOf, stagesOf } from "./logql";
+import { isLogQuery, isTraceId, queryOf, stagesOf } from "./logql";
 import { Results } from "./results";
 import "./page.css";
 
@@ -120,7 +120,8 @@ export function LogsPage({ place }: { place: Place }) {
   const context = params.get("context") ?? "";
 
   const run = (typed: string) => {
-    if (queryOf(typed) !== query) change(place, { query: queryOf(typed), trace: null, span: null });
+    if (isTraceId(typed)) change(place, { query: null, trace: typed, span: null });
+    else if (queryOf(typed) !== query) change(place, { query: queryOf(typed), trace: null, span: null });
     time.reload();
   };
   const toggleLive = () => {
@@ -137,7 +138,7 @@ export function LogsPage({ place }: { place: Place }) {
           label="Query in LogQL"
           error={error}
           onRun={run}
-          hint='Text to search for, or LogQL: {service_name="shop"} |= "timeout"'
+          hint='Words, field:value, a trace id, or LogQL: {service_name="shop"} |= "timeout"'
         >
           <button
             type="button"
