@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Series } from "../src/api";
-import { fleetOf, historyOf, originsBehind } from "../src/services/fleet";
+import { windowOf } from "../src/services/api";
+import { fleetOf, historyOf, originsBehind, type Sources } from "../src/services/fleet";
 import { layOut, type Edge } from "../src/services/layout";
 
 const ERROR = "STATUS_CODE_ERROR";
@@ -15,8 +16,23 @@ const call = (client: string, server: string, value: number): Series => ({
   value: [0, `${value}`],
 });
 
+const NOTHING: Sources = {
+  window: 300,
+  rates: [],
+  latencies: [],
+  requestRates: [],
+  requestLatencies: [],
+  usualRates: [],
+  calls: [],
+  failedCalls: [],
+  alerts: [],
+  slos: [],
+  names: [],
+};
+
 test("the worst service is first, and that is where errors begin", () => {
   const fleet = fleetOf({
+    ...NOTHING,
     rates: [
       ...rate("edge", 50, 50),
       ...rate("middle", 60, 40),
@@ -47,6 +63,49 @@ test("the worst service is first, and that is where errors begin", () => {
   assert.deepEqual(
     ["edge", "cause", "db"].map((name) => originsBehind(fleet, name).map((one) => one.name)),
     [["cause"], [], []],
+  );
+});
+
+test("the state is that of the last minutes, and a service that has lost its requests is silent", () => {
+  assert.deepEqual(
+    [10, 120, 3600].map((end) => windowOf({ start: 0, end })),
+    [60, 120, 300],
+  );
+  const { services } = fleetOf({
+    ...NOTHING,
+    rates: [...rate("idle", 0, 0), ...rate("rare", 0, 0), ...rate("recovered", 9, 0)],
+    usualRates: [...rate("idle", 9, 0), ...rate("gone", 9, 0), ...rate("rare", 0.001, 0), ...rate("recovered", 5, 4)],
+  });
+  assert.deepEqual(
+    services.map(({ name, health }) => `${name} ${health}`),
+    ["gone silent", "idle silent", "recovered healthy", "rare unknown"],
+  );
+});
+
+test("request metrics count for the services without spans", () => {
+  const requests = (service: string, labels: Record<string, string>): Series => ({
+    metric: { service, ...labels },
+    value: [0, "1"],
+  });
+  const { services } = fleetOf({
+    ...NOTHING,
+    rates: [...rate("both", 9, 0), ...rate("untraced", 0, 0)],
+    calls: [call("both", "db", 1)],
+    requestRates: [
+      requests("both", { status: "500" }),
+      requests("untraced", { code: "404" }),
+      requests("otel", { http_response_status_code: "503" }),
+      requests("otel", { http_response_status_code: "200" }),
+      requests("no-status", {}),
+    ],
+  });
+  assert.deepEqual(
+    services.map(({ name, health, traffic, isOrigin }) => [name, health, traffic!.rate, traffic!.errors, isOrigin]),
+    [
+      ["otel", "failing", 2, 1, false],
+      ["both", "healthy", 9, 0, false],
+      ["untraced", "healthy", 1, 0, false],
+    ],
   );
 });
 

@@ -87,6 +87,12 @@ async function fill() {
     ]),
     ['traces_service_graph_request_total{client="shop",server="bank"}', 4],
     ['traces_service_graph_request_failed_total{client="shop",server="bank"}', 1],
+    /* `mail` has no spans. Its two metrics count the same requests, and its two jobs add up. */
+    ['http_requests_total{job="post/mail",code="200"}', 60],
+    ['http_request_duration_seconds_count{job="post/mail",code="200"}', 60],
+    ['http_server_requests_seconds_count{job="pods",app="mail",status="503"}', 2],
+    ['http_server_requests_seconds_bucket{job="pods",app="mail",le="2"}', 2],
+    ['http_server_requests_seconds_bucket{job="pods",app="mail",le="+Inf"}', 2],
   ];
   await write(
     SIGNALS,
@@ -139,6 +145,13 @@ test("from the services to the line that names the cause, on a phone and in the 
   await check(page, "logs");
   await link(page, "trace").click();
   await page.getByRole("treeitem", { selected: true, name: /bank pay/ }).waitFor();
+});
+
+test("a service without spans has the numbers of its request metrics", async (t) => {
+  const page = await visit(t, "services?view=list");
+  await page.locator("tbody tr", { hasText: /mail.*degraded.*62\/s.*3\.2\d* %.*1\.9 ?s/ }).waitFor();
+  await link(page, "mail").click();
+  await page.getByRole("img", { name: "Graph of the rate" }).waitFor();
 });
 
 test("lines are completed, counted, scrolled, filtered, saved, and shown in their context", async (t) => {

@@ -4,13 +4,15 @@ import { labelValues } from "../logs/api";
 import type { Period } from "../range";
 import { chooseStep, gridOf } from "../series";
 import { loadSlos } from "../slo-results";
-import { fleetOf, type Alert, type Fleet } from "./fleet";
-import { callsQuery, latencyQuery, rateQuery } from "./promql";
+import { eitherRates, fleetOf, type Alert, type Fleet } from "./fleet";
+import { callsQuery, latencyQuery, rateQuery, requestLatencyQuery, requestRateQuery } from "./promql";
 
 const WINDOW_MIN = 60; /* Four samples of span metrics. */
+/** A mean over a longer time would hide an outage that has just begun, and show one that is over. */
+const WINDOW_MAX = 300;
 
-/** Returns the window of rates over a whole period. */
-export const windowOf = ({ start, end }: Period): number => Math.max(WINDOW_MIN, end - start);
+/** Returns the seconds at the end of a period that the state and the numbers of services describe. */
+export const windowOf = ({ start, end }: Period): number => Math.min(WINDOW_MAX, Math.max(WINDOW_MIN, end - start));
 
 /** Returns about `points` times in a period, and the window of rates at these times. */
 export function stepsOf({ start, end }: Period, points: number) {
@@ -39,9 +41,26 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
     });
   const window = windowOf(period);
   const metrics = (query: string) => optional("span metrics", instant(query, period, signal));
-  const [rates, latencies, calls, failedCalls, alerts, slos, logged, traced] = await Promise.all([
+  const requests = (query: string) => optional("request metrics", instant(query, period, signal));
+  const whole = Math.max(window, period.end - period.start);
+  const [
+    rates,
+    latencies,
+    requestRates,
+    requestLatencies,
+    usualRates,
+    calls,
+    failedCalls,
+    alerts,
+    slos,
+    logged,
+    traced,
+  ] = await Promise.all([
     metrics(rateQuery(window)),
     metrics(latencyQuery(0.95, window)),
+    requests(requestRateQuery(window)),
+    requests(requestLatencyQuery(0.95, window)),
+    Promise.all([metrics(rateQuery(whole)), requests(requestRateQuery(whole))]).then((both) => eitherRates(...both)),
     metrics(callsQuery(false, window)),
     metrics(callsQuery(true, window)),
     optional(
@@ -58,7 +77,19 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
     ),
   ]);
   return {
-    ...fleetOf({ rates, latencies, calls, failedCalls, alerts, slos, names: [...logged, ...traced] }),
+    ...fleetOf({
+      window,
+      rates,
+      latencies,
+      requestRates,
+      requestLatencies,
+      usualRates,
+      calls,
+      failedCalls,
+      alerts,
+      slos,
+      names: [...logged, ...traced],
+    }),
     problems: [...problems],
   };
 }

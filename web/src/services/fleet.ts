@@ -3,12 +3,15 @@ import type { Labels, Series } from "../api";
 import { serviceOf } from "../links";
 import { linesOf } from "../series";
 import type { Objective } from "../slo-results";
+import { STATUS_LABELS } from "./promql";
 
 /* Shares of failed requests. */
 const ERRORS_BAD = 0.05;
 const ERRORS_WARN = 0.01;
+/** A service is silent if at least so many requests are missing. Fewer can be chance. */
+const MISSING_REQUESTS_MIN = 10;
 
-export const HEALTHS = ["failing", "degraded", "healthy", "unknown"] as const;
+export const HEALTHS = ["failing", "silent", "degraded", "healthy", "unknown"] as const;
 export type Health = (typeof HEALTHS)[number];
 
 export interface Alert {
@@ -31,7 +34,7 @@ export interface Call extends Traffic {
 export interface Service {
   name: string;
   health: Health;
-  /** Missing without span metrics. */
+  /** Missing without span metrics and request metrics. */
   traffic?: Traffic;
   /** The 95th percentile in seconds. */
   latency?: number;
@@ -50,8 +53,16 @@ export interface Fleet {
 }
 
 export interface Sources {
+  /** Seconds at the end of the range. All rates and latencies but `usualRates` are those of this window. */
+  window: number;
+  /** From span metrics. */
   rates: Series[];
   latencies: Series[];
+  /** From request metrics. */
+  requestRates: Series[];
+  requestLatencies: Series[];
+  /** In the whole range, from either. */
+  usualRates: Series[];
   calls: Series[];
   failedCalls: Series[];
   alerts: Alert[];
@@ -61,7 +72,20 @@ export interface Sources {
 }
 
 const numberOf = (series: Series) => Number(series.value?.[1]);
-const isError = ({ metric }: Series) => metric.status_code === "STATUS_CODE_ERROR";
+const isError = ({ metric }: Series) =>
+  STATUS_LABELS.some((label) => /^(5..|(STATUS_CODE_)?ERROR)$/i.test(metric[label]));
+
+/** Returns the rates of span metrics, and those of request metrics for the services that have no spans. Request metrics without a status
+ * are left out, because they would make a failing service look healthy. */
+export function eitherRates(spans: Series[], requests: Series[]): Series[] {
+  const isActive = ({ value, values }: Series) =>
+    (value ? [value] : (values ?? [])).some(([, text]) => Number(text) > 0);
+  const traced = new Set(spans.filter(isActive).map(({ metric }) => metric.service));
+  return [
+    ...spans,
+    ...requests.filter(({ metric }) => !traced.has(metric.service) && STATUS_LABELS.some((label) => metric[label])),
+  ];
+}
 
 export const errorShare = (traffic?: Traffic): number => (traffic?.rate ? traffic.errors / traffic.rate : 0);
 
@@ -126,8 +150,10 @@ function callsOf({ calls, failedCalls }: Sources): Call[] {
 
 export function fleetOf(sources: Sources): Fleet {
   const calls = callsOf(sources);
-  const traffics = trafficBy("service", sources.rates);
-  const latencies = valuesBy("service", sources.latencies);
+  const traffics = trafficBy("service", eitherRates(sources.rates, sources.requestRates));
+  const traced = trafficBy("service", sources.rates);
+  const usual = trafficBy("service", sources.usualRates);
+  const latencies = valuesBy("service", [...sources.requestLatencies, ...sources.latencies]);
   const firing = sources.alerts.filter((alert) => alert.state === "firing");
   const budgets = sources.slos.map((slo) => ({
     service: serviceOf(slo.labels) ?? slo.service,
@@ -136,6 +162,7 @@ export function fleetOf(sources: Sources): Fleet {
   }));
   const names = new Set([
     ...traffics.keys(),
+    ...usual.keys(),
     ...sources.names,
     ...budgets.map((one) => one.service),
     ...firing.flatMap((one) => serviceOf(one.labels) ?? []),
@@ -149,14 +176,20 @@ export function fleetOf(sources: Sources): Fleet {
         service === name && remaining !== null ? [{ name: slo, remaining }] : [],
       )
       .sort((a, b) => a.remaining - b.remaining);
-    const measured = healthOf(traffic);
+    const isSilent = !traffic?.rate && (usual.get(name)?.rate ?? 0) * sources.window >= MISSING_REQUESTS_MIN;
+    const measured = isSilent ? "silent" : healthOf(traffic);
     const health =
-      alerts.length > 0 || measured === "failing" ? "failing" : own[0]?.remaining < 0 ? "degraded" : measured;
+      alerts.length > 0 || measured === "failing"
+        ? "failing"
+        : !isSilent && own[0]?.remaining < 0
+          ? "degraded"
+          : measured;
     /* A failed call to a service that has no errors of its own, such as a timeout, began here. */
     const passedOn = calls
       .filter((call) => call.client === name && call.server !== name && traffics.get(call.server)?.errors)
       .reduce((sum, call) => sum + call.errors, 0);
-    const isOrigin = calls.length > 0 && errorShare(traffic) >= ERRORS_WARN && passedOn < traffic!.errors / 2;
+    /* Without spans, the calls of a service are not known. */
+    const isOrigin = calls.length > 0 && errorShare(traced.get(name)) >= ERRORS_WARN && passedOn < traffic!.errors / 2;
     return { name, health, traffic, latency: latencies.get(name), alerts, budgets: own, isOrigin };
   });
   const isWell = (one: Service) => one.health === "healthy" || one.health === "unknown";

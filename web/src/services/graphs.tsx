@@ -10,8 +10,8 @@ import { linesOf, type Line } from "../series";
 import { useSettings } from "../settings";
 import type { PageTime } from "../time";
 import { ranged, stepsOf } from "./api";
-import { errorShare, historyOf } from "./fleet";
-import { exemplarQuery, latencyQuery, rateQuery } from "./promql";
+import { eitherRates, errorShare, historyOf } from "./fleet";
+import { exemplarQuery, latencyQuery, rateQuery, requestLatencyQuery, requestRateQuery } from "./promql";
 
 const POINTS = 120;
 const EXEMPLARS = 30;
@@ -46,16 +46,24 @@ const lineOf = (name: string, colour: string, values: Line["values"]): Line => (
 async function load(service: string, period: Period, signal: AbortSignal) {
   const steps = stepsOf(period, POINTS);
   const { times, window } = steps;
-  const [exemplars, rates, ...latencies] = await Promise.all([
+  const [spans, requests] = await Promise.all(
+    [rateQuery, requestRateQuery].map((query) => ranged(query(window, service), steps, signal)),
+  );
+  const rates = eitherRates(spans, requests);
+  const queries: { rate: typeof rateQuery; latency: typeof latencyQuery } =
+    rates.length > spans.length
+      ? { rate: requestRateQuery, latency: requestLatencyQuery }
+      : { rate: rateQuery, latency: latencyQuery };
+  const [exemplars, ...latencies] = await Promise.all([
     post<{ exemplars: Exemplar[] }[]>("query_exemplars", { query: exemplarQuery(service), ...period }, signal),
-    ranged(rateQuery(window, service), steps, signal),
-    ...QUANTILES.map(([quantile]) => ranged(latencyQuery(quantile, window, service), steps, signal)),
+    ...QUANTILES.map(([quantile]) => ranged(queries.latency(quantile, window, service), steps, signal)),
   ]);
   const history = historyOf(rates, times).get(service);
   return (
     history && {
       times,
       window,
+      queries,
       exemplars: slowest(
         exemplars.data.flatMap((one) => one.exemplars),
         period,
@@ -85,7 +93,7 @@ export function Graphs({ service, time: { period, zoom } }: { service: string; t
   const { traces } = useSettings();
   const { data, error } = useLoaded((signal) => load(service, period, signal), [period]);
   const marks = useMemo(() => data?.exemplars.map(markOf) ?? [], [data, traces]);
-  if (!data) return <Problem error={error} what="Cannot get the span metrics." />;
+  if (!data) return <Problem error={error} what="Cannot get the metrics of the service." />;
   const href = (expr: string, exemplars = false) =>
     queryHref({
       panels: [{ ...NEW_PANEL, expr, exemplars }],
@@ -98,19 +106,19 @@ export function Graphs({ service, time: { period, zoom } }: { service: string; t
     <div class="service-graphs">
       <section class="card">
         <h3>
-          <a href={href(rateQuery(data.window, service))}>Requests per second</a>
+          <a href={href(data.queries.rate(data.window, service))}>Requests per second</a>
         </h3>
         <Graph {...common} stack lines={data.rate} unit="" marks={NO_MARKS} label="Graph of the rate" />
       </section>
       <section class="card">
         <h3>
-          <a href={href(rateQuery(data.window, service, "span_name"))}>Errors in %</a>
+          <a href={href(data.queries.rate(data.window, service, "span_name"))}>Errors in %</a>
         </h3>
         <Graph {...common} stack lines={data.errors} unit="" marks={NO_MARKS} label="Graph of the errors" />
       </section>
       <section class="card">
         <h3>
-          <a href={href(latencyQuery(0.95, data.window, service), true)}>Latency</a>
+          <a href={href(data.queries.latency(0.95, data.window, service), true)}>Latency</a>
           {data.latency.map(({ metric, colour }) => (
             <span key={colour}>
               <i class="swatch" style={{ background: colour }} />

@@ -64,7 +64,7 @@ export function ServiceMap({ services, calls, marked }: MapProps) {
     [calls],
   );
   const map = useMemo(() => (drawn.length > 0 ? boxesOf(drawn) : null), [drawn]);
-  if (!map) return <p class="quiet">No calls between services were seen in this range.</p>;
+  if (!map) return <p class="quiet">No calls between services were seen at the end of this range.</p>;
   const byName = new Map(services.map((service) => [service.name, service]));
   const touches = (call: Call) => call.client === focus || call.server === focus;
   const near = new Set(drawn.filter(touches).flatMap(({ client, server }) => [client, server]));
@@ -104,7 +104,7 @@ export function ServiceMap({ services, calls, marked }: MapProps) {
                 onBlur={leave}
               >
                 <rect x={x} y={y - BOX_HEIGHT / 2} width={width} height={BOX_HEIGHT} rx={6} />
-                {health === "failing" ? (
+                {health === "failing" || health === "silent" ? (
                   <text class="sign" x={x + 8} y={y}>
                     !
                   </text>

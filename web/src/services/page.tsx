@@ -7,10 +7,10 @@ import { change, useParam, type Place } from "../place";
 import type { Period } from "../range";
 import { useTime } from "../time";
 import { loadFleet, ranged, stepsOf } from "./api";
-import { historyOf, type Fleet, type Service, type Traffic } from "./fleet";
+import { eitherRates, historyOf, type Fleet, type Service, type Traffic } from "./fleet";
 import { ServiceMap } from "./map";
-import { Budget, redColumns, State } from "./parts";
-import { rateQuery } from "./promql";
+import { Budget, redColumns, State, Window } from "./parts";
+import { rateQuery, requestRateQuery } from "./promql";
 import { ServicePage } from "./service";
 import "./page.css";
 
@@ -20,7 +20,7 @@ const VIEWS = [
 ] as const;
 const POINTS = 60;
 
-const isUnwell = ({ health }: Service) => health === "failing" || health === "degraded";
+const isUnwell = ({ health }: Service) => health !== "healthy" && health !== "unknown";
 
 /** All requests over time, and the failed ones in front of them. */
 function Sparkline({ history = [] }: { history?: (Traffic | null)[] }) {
@@ -40,7 +40,10 @@ function List({ services, period }: { services: Service[]; period: Period }) {
   const histories = useLoaded(
     async (signal) => {
       const steps = stepsOf(period, POINTS);
-      return historyOf(await ranged(rateQuery(steps.window), steps, signal), steps.times);
+      const [spans, requests] = await Promise.all(
+        [rateQuery, requestRateQuery].map((query) => ranged(query(steps.window), steps, signal)),
+      );
+      return historyOf(eitherRates(spans, requests), steps.times);
     },
     [period],
   ).data;
@@ -94,7 +97,7 @@ function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period
     return (
       <Empty title="There are no services yet.">
         <p>
-          A service appears when it sends spans or logs, or has an SLO or a firing alert.{" "}
+          A service appears when it sends spans, logs or request metrics, or has an SLO or a firing alert.{" "}
           <code>docs/traces/sending.md</code> has examples.
         </p>
       </Empty>
@@ -116,8 +119,10 @@ function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period
           Only with problems
         </label>
         <span class="state" role="status">
-          {plural(fleet.services.length, "service")}: {count("failing")} failing, {count("degraded")} degraded
+          {plural(fleet.services.length, "service")}: {count("failing")} failing, {count("silent")} silent,{" "}
+          {count("degraded")} degraded
         </span>
+        <Window period={period} />
       </div>
       {view === "map" ? (
         <ServiceMap services={fleet.services} calls={calls} marked={search ? matches : undefined} />

@@ -1,9 +1,11 @@
 /* What the list of services, the map and the page of a service show alike. */
-import { numberText, percentText } from "../format";
+import { numberText, percentText, spanText } from "../format";
 import type { Column } from "../parts";
+import type { Period } from "../range";
+import { windowOf } from "./api";
 import { errorShare, healthOf, type Service, type Traffic } from "./fleet";
 
-const STATES = { failing: "firing", degraded: "pending", healthy: "inactive", unknown: "unknown" };
+const STATES = { failing: "firing", silent: "firing", degraded: "pending", healthy: "inactive", unknown: "unknown" };
 const rounded = (value: number) => Number(value.toPrecision(3));
 
 export const rateText = (traffic?: Traffic): string => (traffic ? `${numberText(rounded(traffic.rate))}/s` : "–");
@@ -30,6 +32,10 @@ export const State = ({ service: { health, isOrigin } }: { service: Service }) =
       </>
     )}
   </>
+);
+
+export const Window = ({ period }: { period: Period }) => (
+  <span class="quiet">in the last {spanText(windowOf(period))} of the range</span>
 );
 
 /** The columns for rate, errors and duration. */

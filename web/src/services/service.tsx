@@ -16,7 +16,7 @@ import { instant, windowOf } from "./api";
 import { errorShare, originsBehind, trafficBy, valuesBy, type Fleet, type Service } from "./fleet";
 import { Graphs } from "./graphs";
 import { ServiceMap } from "./map";
-import { Budget, Errors, latencyText, rateText, redColumns, State } from "./parts";
+import { Budget, Errors, latencyText, rateText, redColumns, State, Window } from "./parts";
 import { latencyQuery, rateQuery } from "./promql";
 
 const ROWS = 8;
@@ -90,7 +90,9 @@ function Operations({ service, period }: { service: string; period: Period }) {
   ];
   return (
     <section class="card">
-      <h3>Operations</h3>
+      <h3>
+        Operations <Window period={period} />
+      </h3>
       <Table label="Operations" columns={columns} rows={data} max={20} />
     </section>
   );
@@ -180,6 +182,7 @@ export function ServicePage({
             p95 <b>{latencyText(service.latency)}</b>
           </span>
         )}
+        {service && <Window period={period} />}
         {service?.budgets.map((one) => (
           <span key={one.name}>
             <a href={pageHref("slos", { search: name })}>{one.name}</a> budget{" "}
