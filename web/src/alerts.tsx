@@ -13,6 +13,7 @@ import {
 import { get, type Labels } from "./api";
 import { durationText, numberText, plural, seriesText, spanText } from "./format";
 import { logsHref, serviceHref, serviceOf } from "./links";
+import { notificationWarning } from "./notifications";
 import { Choice, Empty, Problem, Table, useLoaded, type Column } from "./parts";
 import { change, exprHref, useParam, type Place } from "./place";
 import { QuickGraph } from "./quick";
@@ -21,6 +22,7 @@ import { useSettings } from "./settings";
 import "./alerts.css";
 
 const POLL_MS = 5000;
+const METRICS_POLL_MS = 30000;
 /** So many groups are open at first, and each shows so many alerts. */
 const OPEN_GROUPS = 3,
   ROWS = 5;
@@ -97,6 +99,7 @@ export function AlertsPage({ place }: { place: Place }) {
     POLL_MS,
   );
   const discovered = useLoaded(findAlertmanager, []).data;
+  const undelivered = useLoaded(notificationWarning, [], METRICS_POLL_MS).data;
   const alertmanager = useSettings().alertmanager || discovered;
   const [search, setSearch] = useParam(place, "search");
   const by = place.params.get("by") === "service" ? "service" : "alert";
@@ -139,6 +142,11 @@ export function AlertsPage({ place }: { place: Place }) {
           : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
         {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
       </p>
+      {undelivered && (
+        <p class="verdict bad" role="alert">
+          {undelivered}
+        </p>
+      )}
       <div class="tools">
         <input
           type="search"

@@ -1,6 +1,9 @@
 /* Calls of the HTTP API. All paths are relative, so that the application also works behind a proxy with a path prefix. */
 import { settings } from "./settings";
 
+/** The tenant in which Tidemark stores its own metrics. */
+export const OWN_TENANT = "_tidemark";
+
 export type Labels = Record<string, string>;
 export type Sample = [number, string];
 export interface Histogram {

@@ -1,10 +1,9 @@
 /* What uses the store: metrics, labels and pairs with the most series, and how to get rid of them. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { get, post, type Result, type Series } from "./api";
+import { get, OWN_TENANT, post, type Result, type Series } from "./api";
 import { exploreHref } from "./explore";
 import { bytesText, countText, parseTime, seriesText, shellText, timeText } from "./format";
-import { OWN_TENANT } from "./own-metrics";
 import { Copyable, Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
 import { go, present, type Place } from "./place";
 import { changeSettings, settings } from "./settings";

@@ -1,7 +1,6 @@
 /* The limits of tenants, and how near they are. */
-import { list, post, type Result, type Series } from "./api";
+import { list, OWN_TENANT, post, type Result, type Series } from "./api";
 import { countText, timeText } from "./format";
-import { OWN_TENANT } from "./own-metrics";
 import { Table, useLoaded, type Column } from "./parts";
 
 const POLL_MS = 20000;

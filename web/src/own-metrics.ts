@@ -1,10 +1,8 @@
 /* Where Tidemark's own metrics are: in a tenant of their own, or in that of the settings if a Prometheus collects them. */
-import { post, type Result, type Series } from "./api";
+import { OWN_TENANT, post, type Result, type Series } from "./api";
 import { present } from "./place";
 
 const STEPS = 168;
-/** The tenant in which Tidemark stores its own metrics. */
-export const OWN_TENANT = "_tidemark";
 
 /** Returns the tenant that has them, and for how many of the last `range` seconds it has; null if there is none. */
 export async function ownMetrics(

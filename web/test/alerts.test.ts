@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { groupAlerts, isLogQL, silenceHref, type Alert } from "../src/alert-groups";
 import { numberText, tickTexts } from "../src/format";
+import { notificationWarning } from "../src/notifications";
 import { resultsOf, type Objective } from "../src/slo-results";
 
 const alert = (alertname: string, service: string, state: Alert["state"], severity: string, minute: number): Alert => ({
@@ -108,4 +109,20 @@ test("the ticks of an axis differ", () => {
     tickTexts([13630, 13631, 13632], (value, more) => numberText(value, "", more)),
     ["13.63k", "13.631k", "13.632k"],
   );
+});
+
+test("failed notifications give a warning, if the user may read their metrics", async (t) => {
+  let [increasing, status] = ["none", 200];
+  t.mock.method(globalThis, "fetch", async (_: string, { body }: { body: URLSearchParams }) => {
+    const result = body.get("query")!.includes(increasing) ? [{ metric: {}, value: [0, "3"] }] : [];
+    const answer = status === 200 ? { status: "success", data: { result } } : { status: "error", error: "forbidden" };
+    return new Response(JSON.stringify(answer), { status });
+  });
+  assert.equal(await notificationWarning(), null);
+  increasing = "tide_ruler_notification_failures_total";
+  assert.match((await notificationWarning())!, /have failed/);
+  increasing = "tide_ruler_alerts_refused_total";
+  assert.match((await notificationWarning())!, /rejected/);
+  status = 403;
+  assert.equal(await notificationWarning(), null);
 });
