@@ -1,6 +1,7 @@
 """tidemark capacity: what a load needs, from a profile, with prices, and for a running server."""
 import http.server
 import json
+import os
 import pathlib
 import re
 import shlex
@@ -10,6 +11,7 @@ import threading
 import time
 import unittest
 
+from clocks import DAY, PASSED_TIME, Clock
 from tidemark import OWN_TENANT, PROGRAM, Tidemark, v1_series
 from waiting import wait_until
 
@@ -528,18 +530,24 @@ class Capacity(unittest.TestCase):
         self.assertTrue(0 < load["samplesPerSecond"]["value"] <= 5e6, load)
         self.assertIn("no samples arrived", run("--from", url, "--watch", "1ms").stderr)
 
-    def test_churn_is_measured_only_if_series_appear(self):
+    def test_churn_is_measured_only_over_a_long_time(self):
         page = (
             'prometheus_build_info{version="3.5.0"} 1\nprometheus_tsdb_head_series 60000\n'
             "prometheus_tsdb_head_samples_appended_total %d\nprometheus_tsdb_head_series_created_total %d\n"
         )
-        for created in 70000, 70600:
-            url = self.serve(in_turn({"/metrics": [page % (0, 70000), page % (60000, created)]}))
-            load = ask("--from", url, "--watch", "100ms")["load"]
-            # A hundredth of the series is replaced in the time of one scrape.
-            churn = 3600 / load["intervalSeconds"]["value"] / 100
-            self.assertEqual(load["churnPerHour"]["from"], "assumed" if created == 70000 else "measured")
-            self.assertAlmostEqual(load["churnPerHour"]["value"] / (0.02 if created == 70000 else churn), 1, places=3)
+        for seconds, origin, churn in (0, "assumed", 0.02), (DAY, "measured", 0.1):
+            clock, pages = Clock(PASSED_TIME), [page % (0, 70000), page % (60000, 70000 + 24 * 6000)]
+            self.addCleanup(clock.close)
+
+            def answer(path):
+                if path == "/metrics":
+                    return pages.pop(0)
+                return clock.move(seconds)  # This request for the retention comes between the two, and may fail.
+
+            words = ("--from", self.serve(answer), "--watch", "1ms", "--interval", "15s", "--json")
+            done = subprocess.run([PROGRAM, "capacity", *words], capture_output=True, env={**os.environ, **clock.env})
+            found = json.loads(done.stdout)["load"]["churnPerHour"]
+            self.assertEqual((found["from"], round(found["value"], 2)), (origin, churn))
 
     def test_a_plan_can_run(self):
         done = run("--series", "1000M", "--retention", "30d", "--store", "s3")

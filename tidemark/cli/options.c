@@ -283,7 +283,9 @@ static void offer(struct tide_slice word, const char *help)
 static void print_completions(const struct options *options, int argc, char **argv)
 {
     const char *value;
-    const struct option_row *last = find_row(options, argv[argc - 1], &value);
+    /* bash passes --name=value as three words. */
+    const int at = argc - (argc > 2 && strcmp(argv[argc - 1], "=") == 0 ? 2 : 1);
+    const struct option_row *last = find_row(options, argv[at], &value);
     const bool wants_option = word_to_complete[0] == '-';
     struct tide_slice placeholder;
 

@@ -38,6 +38,8 @@ struct query_load {
     struct panel items[PANELS_MAX];
     size_t count;
     double per_second;
+    /* Those of the first step. A later instance may lack a metric, or the past of its series. */
+    uint32_t complete_targets;
     struct query_worker askers[THREADS_MAX];
     size_t started;
 
@@ -168,8 +170,7 @@ static void put_matchers(const char *query, const char *matchers, char *out, siz
 static void make_query_locked(const struct query_load *p, uint64_t turn, struct question *out)
 {
     const struct tide_fleet *fleet = &p->fleet;
-    /* The last instance may lack the metric. */
-    const uint32_t complete = fleet->series_count / fleet->shape_count;
+    const uint32_t complete = p->complete_targets;
     const struct panel *panel = &p->items[turn % p->count];
     const double now_s = (double)tide_clock_wall_ms() / 1000;
     struct tide_fleet_target target;
@@ -264,6 +265,7 @@ enum tide_err query_load_new(const struct store *store, const struct tide_fleet 
         return TIDE_ERR_NO_MEMORY;
     p->fleet = *fleet;
     p->per_second = per_second;
+    p->complete_targets = fleet->series_count / fleet->shape_count;
     p->start_ms = tide_clock_wall_ms();
     p->next_ms = (double)tide_clock_mono_ms();
     pthread_mutex_init(&p->lock, NULL);

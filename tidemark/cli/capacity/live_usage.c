@@ -8,6 +8,9 @@
 #include <math.h>
 #include <stdio.h>
 
+/* Series come with rollouts. In a shorter time, one of them or none would decide the churn. */
+#define CHURN_WATCH_S_MIN 600
+
 struct kind {
     const char *name;
     const char *build;   /* Only servers of this kind have this metric. */
@@ -115,9 +118,10 @@ static void look(struct server *server, struct sums *sums)
         const double series = sum_of(page, kind->series);
 
         sums->series += isnan(series) ? 0 : series;
-        sums->watched_series += isnan(series) ? 0 : series;
-        if (created > server->created)
+        if (seconds >= CHURN_WATCH_S_MIN && created >= server->created && series > 0) {
             sums->created_per_s += (created - server->created) / seconds;
+            sums->watched_series += series;
+        }
         if (samples > server->samples)
             sums->samples_per_s += (samples - server->samples) / seconds;
         if (queries >= server->queries) {
@@ -294,8 +298,7 @@ static enum tide_err settle(const struct sums *sums, struct asked *asked, struct
         load->series = series;
         asked->series = ORIGIN_MEASURED;
     }
-    /* Series come with rollouts, so a short time without one does not show that there is none. */
-    if (asked->churn == ORIGIN_ASSUMED && sums->created_per_s > 0 && sums->watched_series > 0) {
+    if (asked->churn == ORIGIN_ASSUMED && sums->watched_series > 0) {
         load->churn_per_hour = 3600 * sums->created_per_s / sums->watched_series;
         asked->churn = ORIGIN_MEASURED;
     }

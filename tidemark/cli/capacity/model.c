@@ -327,7 +327,8 @@ static uint32_t nodes_after_failure(const struct capacity_load *load,
                                     const struct capacity_plan *plan)
 {
     const uint32_t left = plan->nodes - plan->failing;
-    const uint32_t per_zone = load->zones == load->replicas ? plan->nodes / load->zones : 0;
+    const uint32_t per_zone =
+        load->zones > 0 && load->zones == load->replicas ? plan->nodes / load->zones : 0;
 
     return per_zone >= 2 && load->zones * (per_zone - 1) < left ? load->zones * (per_zone - 1)
                                                                 : left;
