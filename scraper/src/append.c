@@ -467,16 +467,12 @@ void tide__scrape_state_deinit(struct tide__scrape_state *state)
 
 void tide__appender_deinit(struct tide__appender *a)
 {
-    struct tide_buf *const buffers[] = {&a->request,
-                                        &a->metadata,
-                                        &a->text,
-                                        &a->exemplars,
-                                        &a->classic.series,
-                                        &a->classic.next_series,
-                                        &a->classic.buckets,
-                                        NULL};
+    struct tide_buf *const buffers[] = {&a->request,        &a->metadata,
+                                        &a->text,           &a->exemplars,
+                                        &a->classic.series, &a->classic.next_series,
+                                        &a->classic.buckets};
 
-    for (size_t i = 0; buffers[i] != NULL; i++)
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
         tide_buf_deinit(buffers[i]);
     tide__series_cache_deinit(&a->cache);
     tide_arena_free(a->arena);

@@ -24,12 +24,13 @@ static enum tide_err ask_replicas(struct tide_cluster_view *view, Shard__Request
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
     request.allows_stale = true;
-    for (uint32_t i = 0; i < 2 * shard->replica_count && err != TIDE_OK; i++) {
-        const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[i % shard->replica_count].id);
+    for (int asks_leader = 0; asks_leader <= 1; asks_leader++) {
+        for (uint32_t i = 0; i < shard->replica_count && err != TIDE_OK; i++) {
+            const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[i].id);
 
-        if ((node == leader) != (i < shard->replica_count) &&
-            tide_cluster_view_is_reachable(view, node))
-            err = tide_shard_call_node(view, node, &request, STALE_MS, arena, out, NULL);
+            if ((node == leader) == asks_leader && tide_cluster_view_is_reachable(view, node))
+                err = tide_shard_call_node(view, node, &request, STALE_MS, arena, out, NULL);
+        }
     }
     tide_cluster_view_release(view, map);
     return err == TIDE_OK ? err

@@ -145,7 +145,7 @@ static enum tide_err read_zone(struct tide_slice name, struct cached_zone *out)
 static bool is_name(struct tide_slice name)
 {
     for (size_t i = 0; i < name.len; i++)
-        if (!isalnum(name.ptr[i]) && memchr("/_+-", name.ptr[i], 4) == NULL)
+        if (!isalnum(name.ptr[i]) && (name.ptr[i] == 0 || strchr("/_+-", name.ptr[i]) == NULL))
             return false;
     return name.len <= NAME_BYTES_MAX && isupper(name.ptr[0]);
 }

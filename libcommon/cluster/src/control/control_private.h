@@ -168,8 +168,8 @@ struct tide_control {
     int64_t called_ms;
     bool caller_is_foreign;
     bool has_joiner; /* An ingester without a cluster has asked this one for its state. */
-    struct tide__job *first_job, *last_job;
     uint32_t job_count;
+    struct tide__job *first_job, *last_job;
     struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];
     /* When this node began to lead group 0, or went on after the process was halted: only reports
      * since then count. 0: it does not lead. */

@@ -140,7 +140,8 @@ enum tide_err tide__sources_partition(struct tide__sources *sources,
     if (err == TIDE_OK && (chunks = tide_arena_alloc(p.arena, p.chunks.len)) == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK) {
-        sources->pushes = memcpy(chunks, p.chunks.ptr, p.chunks.len);
+        tide_copy(chunks, p.chunks.ptr, p.chunks.len);
+        sources->pushes = chunks;
         sources->count = p.chunks.len / sizeof(*chunks);
         sources->partitioned = p.arena;
     } else {

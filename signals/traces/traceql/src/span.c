@@ -162,7 +162,7 @@ static struct tide_traceql_value field_value(const struct cursor *at,
                                              const struct tide_traceql_field *field)
 {
     const struct tide_span *span = span_of(at);
-    struct tide_traceql_value value = NIL;
+    struct tide_traceql_value value;
 
     switch (field->source) {
     case TIDE_TRACEQL_UNSCOPED:

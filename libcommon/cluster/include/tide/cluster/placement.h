@@ -37,12 +37,12 @@ struct tide_placement_options {
 /* The state of a node, as the control leader knows it. */
 struct tide_placement_node {
     uint32_t id;
-    bool alive; /* It has reported within the last seconds. */
-    bool dead;  /* It has been unreachable for so long that other nodes get its replicas. */
-    const Cluster__Report *report; /* Its last report; NULL: none has come. */
+    bool alive;  /* It has reported within the last seconds. */
+    bool dead;   /* It has been unreachable for so long that other nodes get its replicas. */
     bool failed; /* It has been unhealthy for so long that other nodes get its replicas. */
     /* It has been above TIDE_PLACEMENT_MEMORY_PERCENT_MAX for longer than a query takes. */
     bool memory_pressure;
+    const Cluster__Report *report; /* Its last report; NULL: none has come. */
 };
 
 /* Makes the first map of a new cluster, with all shards and group 0 spread over these nodes. Their

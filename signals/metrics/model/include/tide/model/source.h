@@ -27,8 +27,6 @@ struct tide_series_samples {
      * sample the number of raw samples that were between it and the one before it; -1 if it only
      * marks a counter reset. */
     const int64_t *omitted;
-    /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
-    bool no_nan;
     /* NULL if these are all samples of the range. Otherwise some are omitted (tide_batch.edges),
      * all are floats without start timestamps, and places has the index that each sample has among
      * all. It is shared like times_ms. */
@@ -36,6 +34,8 @@ struct tide_series_samples {
     size_t all_count; /* Number of all samples; only set with places. */
     /* Only timestamps are omitted: times_ms and places have `count` items, values has all_count. */
     bool all_values;
+    /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
+    bool no_nan;
 };
 /* Returns how many samples the series has in the range that was read. */
 static inline size_t tide_samples_all(const struct tide_series_samples *samples)
