@@ -1,5 +1,6 @@
 /* Property: no body makes more than the bound, whatever it claims; errors are INVALID or TOO_LARGE.
- * A Snappy body becomes what libsnappy makes of it. The first byte chooses the encoding. */
+ * A Snappy body becomes what libsnappy makes of it, unless it is in the framing format, which that
+ * library does not read. The first byte chooses the encoding. */
 #include "tide/codec/compression.h"
 
 #include "tide/base/assert.h"
@@ -19,7 +20,10 @@ static void check_snappy(struct tide_slice body, enum tide_err err, const struct
     const bool valid =
         snappy_uncompress((const char *)body.ptr, body.len, expected, &len) == SNAPPY_OK;
 
-    TIDE_ASSERT(valid == (err == TIDE_OK));
+    if (tide_slice_starts(body, TIDE_SLICE("\xff\x06\0\0sNaPpY")))
+        TIDE_ASSERT(!valid); /* Or the two formats would be ambiguous. */
+    else
+        TIDE_ASSERT(valid == (err == TIDE_OK));
     TIDE_ASSERT(!valid || (len == out->len && (len == 0 || memcmp(expected, out->ptr, len) == 0)));
 }
 
