@@ -169,6 +169,11 @@ step_upgrade() {
 
 # Starts to build the Go programs of the step `clients`, in the time that the other steps leave.
 programs_start() {
+    # With so little time, the handshakes of the downloads would time out.
+    python3 tests/support/programs.py --download otelcol prometheus >"$results/programs.log" 2>&1 || {
+        cat "$results/programs.log"
+        exit 1
+    }
     # timeout passes a signal on to the compilers.
     $idle timeout 2h python3 tests/support/programs.py otelcol prometheus >"$results/programs.log" 2>&1 &
     programs_pid=$!

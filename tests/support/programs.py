@@ -1,6 +1,7 @@
 """Installs real clients and peers at the versions that tests/programs pins, once, into build/programs.
 
-    programs.py NAME...    prints the paths of Go programs
+    programs.py NAME...               prints the paths of Go programs
+    programs.py --download NAME...    only downloads their modules
 
 All functions need the network the first time, so call them outside of a sandbox."""
 import fcntl
@@ -76,6 +77,16 @@ def go_program(name):
     return str(installed(name, (SOURCES / folder).iterdir(), build))
 
 
+def go_download(name):
+    """Downloads what a program needs. Go does not retry a request that has timed out."""
+    for attempts_left in 2, 1, 0:
+        try:
+            return go(name.partition("-")[0], "list", "-deps", *GO_BUILDS[name])
+        except subprocess.CalledProcessError:
+            if not attempts_left:
+                raise
+
+
 def go_module(name, module):
     """Returns the folder with the source of a module that the program `name` is built from."""
     go(name, "mod", "download", module)
@@ -95,4 +106,8 @@ def python_with(name):
 
 
 if __name__ == "__main__":
-    print(*map(go_program, sys.argv[1:]), sep="\n")
+    if sys.argv[1:2] == ["--download"]:
+        for program in sys.argv[2:]:
+            go_download(program)
+    else:
+        print(*map(go_program, sys.argv[1:]), sep="\n")
