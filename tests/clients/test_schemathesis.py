@@ -27,7 +27,9 @@ class Schemathesis(unittest.TestCase):
                 "exclude-path-regex": "/tail$|/-/quit$",  # The first never ends, and the second ends the process.
             }
             command = [program, "run", programs.ROOT / "docs/openapi.json", *("--%s=%s" % o for o in options.items())]
-            self.assertEqual(subprocess.run(command, cwd=tide.side).returncode, 0, tide.log())
+            hooks = pathlib.Path(__file__).resolve().parent / "applications/schemathesis_hooks.py"
+            done = subprocess.run(command, cwd=tide.side, env=dict(os.environ, SCHEMATHESIS_HOOKS=str(hooks)))
+            self.assertEqual(done.returncode, 0, tide.log())
             self.assertEqual(tide.stop(), 0, tide.log())
 
 
