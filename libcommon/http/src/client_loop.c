@@ -3,6 +3,7 @@
 #include "client_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/integer.h"
 #include "tide/base/list.h"
 #include "tide/base/mem.h"
@@ -16,17 +17,30 @@
 #define WAIT_MS_MAX 60000
 /* Addresses of containers change often. */
 #define DNS_CACHE_S 5L
+#define POOLS_MAX 32
+#define POOL_DESCRIPTORS_MIN 1024
+#define WAKE_EVENT UINT64_MAX
+
+/* At the end of each request, a multi handle scans all its connections and DNS entries for old
+ * ones. With 10,000 hosts that takes several times as long as the request. So the URLs are hashed
+ * to several handles. */
+struct pool {
+    struct tide_http_client_loop *loop;
+    CURLM *multi;
+    int64_t timer_ms; /* When curl wants to be called, by the monotonic clock. */
+};
 
 struct tide_http_client_loop {
-    CURLM *multi;
-    int poll_fd, wake_fd;
-    int64_t timer_ms; /* When curl wants to be called, by the monotonic clock. */
+    struct pool pools[POOLS_MAX];
+    size_t pool_count;
+    int poll_fd, wake_fd; /* An event has the index of a pool in its high half, and the socket. */
     tide_http_client_done done;
     struct tide_list transfers;
 };
 
 struct transfer {
     struct tide_list_node node;
+    CURLM *multi;
     struct tide_http_client_request request;
     struct tide__attempt attempt;
     struct tide_diag diag;
@@ -34,10 +48,11 @@ struct transfer {
 
 static int on_socket(CURL *curl, curl_socket_t fd, int what, void *context, void *unused)
 {
-    const struct tide_http_client_loop *loop = context;
+    const struct pool *pool = context;
+    const struct tide_http_client_loop *loop = pool->loop;
     struct epoll_event event = {.events = ((what & CURL_POLL_IN) != 0 ? EPOLLIN : 0u) |
                                           ((what & CURL_POLL_OUT) != 0 ? EPOLLOUT : 0u),
-                                .data.fd = fd};
+                                .data.u64 = (uint64_t)(pool - loop->pools) << 32 | (uint32_t)fd};
 
     (void)curl, (void)unused;
     if (what == CURL_POLL_REMOVE)
@@ -49,40 +64,50 @@ static int on_socket(CURL *curl, curl_socket_t fd, int what, void *context, void
 
 static int on_timer(CURLM *multi, long after_ms, void *context)
 {
-    struct tide_http_client_loop *loop = context;
+    struct pool *pool = context;
 
     (void)multi;
-    loop->timer_ms = after_ms < 0 ? INT64_MAX : tide_clock_mono_ms() + after_ms;
+    pool->timer_ms = after_ms < 0 ? INT64_MAX : tide_clock_mono_ms() + after_ms;
     return 0;
+}
+
+static bool pool_init(struct pool *pool, struct tide_http_client_loop *loop, long descriptors)
+{
+    *pool = (struct pool){.loop = loop, .multi = curl_multi_init(), .timer_ms = INT64_MAX};
+    curl_multi_setopt(pool->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
+    curl_multi_setopt(pool->multi, CURLMOPT_SOCKETDATA, pool);
+    curl_multi_setopt(pool->multi, CURLMOPT_TIMERFUNCTION, on_timer);
+    curl_multi_setopt(pool->multi, CURLMOPT_TIMERDATA, pool);
+    /* The rest of the process needs descriptors, too. */
+    curl_multi_setopt(pool->multi, CURLMOPT_MAXCONNECTS, descriptors / 4);
+    curl_multi_setopt(pool->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, descriptors / 2);
+    return pool->multi != NULL;
 }
 
 enum tide_err tide_http_client_loop_new(tide_http_client_done done,
                                         struct tide_http_client_loop **out)
 {
     struct tide_http_client_loop *loop = tide_mem_new(sizeof(*loop));
-    struct epoll_event wake = {.events = EPOLLIN};
+    struct epoll_event wake = {.events = EPOLLIN, .data.u64 = WAKE_EVENT};
     struct rlimit files = {0};
+    bool ok;
 
     if (loop == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide__curl_init();
+    getrlimit(RLIMIT_NOFILE, &files);
     loop->done = done;
-    loop->timer_ms = INT64_MAX;
-    loop->multi = curl_multi_init();
+    loop->pool_count = (size_t)tide_max_i64(
+        tide_min_i64((int64_t)(files.rlim_cur / POOL_DESCRIPTORS_MIN), POOLS_MAX), 1);
     loop->poll_fd = epoll_create1(EPOLL_CLOEXEC);
-    loop->wake_fd = wake.data.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (loop->multi == NULL || epoll_ctl(loop->poll_fd, EPOLL_CTL_ADD, loop->wake_fd, &wake) != 0) {
+    loop->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    ok = epoll_ctl(loop->poll_fd, EPOLL_CTL_ADD, loop->wake_fd, &wake) == 0;
+    for (size_t i = 0; ok && i < loop->pool_count; i++)
+        ok = pool_init(&loop->pools[i], loop, (long)(files.rlim_cur / loop->pool_count));
+    if (!ok) {
         tide_http_client_loop_free(loop);
         return TIDE_ERR_NO_MEMORY;
     }
-    curl_multi_setopt(loop->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
-    curl_multi_setopt(loop->multi, CURLMOPT_SOCKETDATA, loop);
-    curl_multi_setopt(loop->multi, CURLMOPT_TIMERFUNCTION, on_timer);
-    curl_multi_setopt(loop->multi, CURLMOPT_TIMERDATA, loop);
-    /* The rest of the process needs descriptors, too. */
-    getrlimit(RLIMIT_NOFILE, &files);
-    curl_multi_setopt(loop->multi, CURLMOPT_MAXCONNECTS, (long)(files.rlim_cur / 4));
-    curl_multi_setopt(loop->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)(files.rlim_cur / 2));
     *out = loop;
     return TIDE_OK;
 }
@@ -92,7 +117,7 @@ static void finish(struct tide_http_client_loop *loop, struct transfer *t, CURLc
     struct tide_http_client_response response;
     const enum tide_err err = tide__attempt_end(&t->attempt, code, &response);
 
-    curl_multi_remove_handle(loop->multi, t->attempt.client->curl);
+    curl_multi_remove_handle(t->multi, t->attempt.client->curl);
     tide_list_remove(&loop->transfers, &t->node);
     loop->done(t->request.context, err, &t->diag, response.status, t->attempt.client);
     tide_http_client_free(t->attempt.client);
@@ -109,7 +134,8 @@ void tide_http_client_loop_free(struct tide_http_client_loop *loop)
         t->attempt.err = TIDE_ERR_CANCELED;
         finish(loop, t, CURLE_OK);
     }
-    curl_multi_cleanup(loop->multi);
+    for (size_t i = 0; i < loop->pool_count; i++)
+        curl_multi_cleanup(loop->pools[i].multi);
     if (loop->poll_fd >= 0)
         close(loop->poll_fd);
     if (loop->wake_fd >= 0)
@@ -128,6 +154,7 @@ void tide_http_client_loop_start(struct tide_http_client_loop *loop,
         loop->done(request->context, TIDE_ERR_NO_MEMORY, &(struct tide_diag){""}, 0, NULL);
         return;
     }
+    t->multi = loop->pools[tide_hash64(tide_slice_str(request->url), 0) % loop->pool_count].multi;
     t->request = *request;
     t->attempt.request = &t->request;
     t->attempt.diag = &t->diag;
@@ -139,35 +166,50 @@ void tide_http_client_loop_start(struct tide_http_client_loop *loop,
     /* With a directory of authorities, curl would parse their bundle again for each connection. */
     curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* A timeout does not wait for a DNS lookup. */
-    if (t->attempt.err != TIDE_OK || curl_multi_add_handle(loop->multi, curl) != CURLM_OK)
+    if (t->attempt.err != TIDE_OK || curl_multi_add_handle(t->multi, curl) != CURLM_OK)
         finish(loop, t, CURLE_OUT_OF_MEMORY);
+}
+
+/* Handles the timeouts of a pool, and finishes its requests that have ended. */
+static void pool_run(struct pool *pool, int64_t now_ms)
+{
+    int left;
+
+    if (pool->timer_ms <= now_ms) {
+        pool->timer_ms = INT64_MAX;
+        curl_multi_socket_action(pool->multi, CURL_SOCKET_TIMEOUT, 0, &left);
+    }
+    for (const CURLMsg *message; (message = curl_multi_info_read(pool->multi, &left)) != NULL;) {
+        char *transfer = NULL;
+
+        curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &transfer);
+        finish(pool->loop, (void *)transfer, message->data.result);
+    }
 }
 
 void tide_http_client_loop_run(struct tide_http_client_loop *loop, int64_t wait_ms)
 {
     struct epoll_event events[EVENTS_MAX];
+    int64_t now_ms = tide_clock_mono_ms();
     int count, left;
     eventfd_t wakes;
 
-    wait_ms =
-        tide_min_i64(tide_min_i64(wait_ms, WAIT_MS_MAX), loop->timer_ms - tide_clock_mono_ms());
+    wait_ms = tide_min_i64(wait_ms, WAIT_MS_MAX);
+    for (size_t i = 0; i < loop->pool_count; i++)
+        wait_ms = tide_min_i64(wait_ms, loop->pools[i].timer_ms - now_ms);
     count = epoll_wait(loop->poll_fd, events, EVENTS_MAX, (int)tide_max_i64(wait_ms, 0));
     for (int i = 0; i < count; i++) {
-        if (events[i].data.fd == loop->wake_fd)
+        const uint64_t event = events[i].data.u64;
+
+        if (event == WAKE_EVENT)
             eventfd_read(loop->wake_fd, &wakes);
         else /* Without flags, curl tests the socket, which it may have closed and opened again. */
-            curl_multi_socket_action(loop->multi, events[i].data.fd, 0, &left);
+            curl_multi_socket_action(loop->pools[event >> 32].multi, (int)(event & UINT32_MAX), 0,
+                                     &left);
     }
-    if (loop->timer_ms <= tide_clock_mono_ms()) {
-        loop->timer_ms = INT64_MAX;
-        curl_multi_socket_action(loop->multi, CURL_SOCKET_TIMEOUT, 0, &left);
-    }
-    for (const CURLMsg *message; (message = curl_multi_info_read(loop->multi, &left)) != NULL;) {
-        char *transfer = NULL;
-
-        curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &transfer);
-        finish(loop, (void *)transfer, message->data.result);
-    }
+    now_ms = tide_clock_mono_ms();
+    for (size_t i = 0; i < loop->pool_count; i++)
+        pool_run(&loop->pools[i], now_ms);
 }
 
 void tide_http_client_loop_wake(struct tide_http_client_loop *loop)

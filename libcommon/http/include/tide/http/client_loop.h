@@ -1,5 +1,6 @@
-/* Many HTTP requests at once on one thread, with libcurl's multi interface. They share their
- * connections. A request that hangs costs only its socket. Threads: one, except for wake. */
+/* Many HTTP requests at once on one thread, with libcurl's multi interface. Those to one URL
+ * share their connections. A request that hangs costs only its socket. Threads: one, except for
+ * wake. */
 #ifndef TIDE_HTTP_CLIENT_LOOP_H
 #define TIDE_HTTP_CLIENT_LOOP_H
 
