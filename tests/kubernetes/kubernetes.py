@@ -21,6 +21,7 @@ from waiting import TIMEOUT_S, wait_until
 
 CONDA_PACKAGES = ["kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm", "etcd"]
 ROUTER, API_PORT, SERVICES = "10.200.0.1", 6443, "10.201.0.0/16"
+API_SERVICE = "10.201.0.1"  # Where pods reach the API server.
 # The kubelet changes these settings of the whole machine unless they have these values. It gets ordinary files in their
 # place.
 KERNEL_SETTINGS = {
@@ -186,7 +187,7 @@ class Kubernetes:
             "--kubeconfig=" + os.environ["KUBECONFIG"],
         )
         certificates.authority(authority, "kubernetes")
-        certificates.certificate(str(self.folder / "api"), authority, 1, "api", "IP:" + ROUTER)
+        certificates.certificate(str(self.folder / "api"), authority, 1, "api", f"IP:{ROUTER},IP:{API_SERVICE}")
         self.write("tokens.csv", token + ",admin,admin,system:masters\n")
         server = "https://%s:%d" % (ROUTER, API_PORT)
         self.write(
