@@ -8,6 +8,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* Small, so that inputs overflow the ring. */
 #define COUNT_MAX 4u
 
+/* Those of a histogram may share their time. */
+static bool is_before(const struct tide_exemplar *a, const struct tide_exemplar *b)
+{
+    if (a->ts_ms != b->ts_ms)
+        return a->ts_ms < b->ts_ms;
+    return a->bits == b->bits || tide_value(a->bits) < tide_value(b->bits);
+}
+
 static enum tide_err restore(struct tide_slice bytes, struct tide_buf *again)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -26,7 +34,7 @@ static enum tide_err restore(struct tide_slice bytes, struct tide_buf *again)
         for (size_t i = 0; i < count; i++) {
             TIDE_ASSERT(i == 0 || tide_labels_cmp(items[i - 1].series, items[i].series) < 0);
             for (size_t k = 1; k < items[i].count; k++)
-                TIDE_ASSERT(items[i].exemplars[k - 1].ts_ms < items[i].exemplars[k].ts_ms);
+                TIDE_ASSERT(is_before(&items[i].exemplars[k - 1], &items[i].exemplars[k]));
         }
         tide_exemplars_write(store, again);
     }
