@@ -88,14 +88,6 @@ struct tide_slice query_text(const json_t *string)
                                json_string_length(string)};
 }
 
-static bool needs_quotes(const char *name)
-{
-    for (const char *c = name; *c != '\0'; c++)
-        if (*c != '_' && !tide_is_alpha((uint8_t)*c) && (c == name || !tide_is_digit((uint8_t)*c)))
-            return true;
-    return false;
-}
-
 void query_add_labels(struct tide_buf *out, json_t *labels)
 {
     const char *separator = "", *name;
@@ -105,10 +97,10 @@ void query_add_labels(struct tide_buf *out, json_t *labels)
     json_object_foreach(labels, name, value)
     {
         tide_buf_str(out, separator);
-        if (needs_quotes(name))
-            tide_print_quoted(out, tide_slice_str(name));
-        else
+        if (tide_is_identifier(tide_slice_str(name), false))
             tide_buf_str(out, name);
+        else
+            tide_print_quoted(out, tide_slice_str(name));
         tide_buf_byte(out, '=');
         tide_print_quoted(out, query_text(value));
         separator = ", ";

@@ -3,6 +3,7 @@
 
 #include "client.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
 #include "tide/base/rfc3339.h"
 #include "tide/base/text.h"
@@ -24,9 +25,7 @@ static void add_series(struct tide_buf *out, json_t *labels)
 {
     const struct tide_slice name = query_text(json_object_get(labels, "__name__"));
 
-    if (name.len > 0 && (name.ptr[0] < '0' || name.ptr[0] > '9') &&
-        strspn((const char *)name.ptr,
-               "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_:") == name.len) {
+    if (tide_is_identifier(name, true)) {
         tide_buf_slice(out, name);
         (void)json_object_del(labels, "__name__");
     }
