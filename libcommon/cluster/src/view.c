@@ -120,7 +120,7 @@ static int64_t save(void *context)
     struct tide_cluster_view *view = context;
     const struct tide_cluster_map *map;
     struct tide_diag diag = {""};
-    char path[PATH_BYTES + 16];
+    char path[TIDE__PATH_BYTES + 16];
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&view->lock);
@@ -332,7 +332,7 @@ static void load(struct tide_cluster_view *view)
 {
     struct tide_cluster_map *map = NULL;
     struct tide_diag diag = {""};
-    char path[PATH_BYTES + 16];
+    char path[TIDE__PATH_BYTES + 16];
     enum tide_err err;
 
     snprintf(path, sizeof(path), "%s/cluster.map", view->dir);

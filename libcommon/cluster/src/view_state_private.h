@@ -3,6 +3,7 @@
 #define TIDE_CLUSTER_VIEW_STATE_PRIVATE_H
 
 #include "messages_private.h"
+#include "node_identity_private.h"
 #include "view_private.h"
 
 #include "tide/base/worker.h"
@@ -12,7 +13,6 @@
 
 /* How often the thread looks after the streams. */
 #define TICK_MS 100
-#define PATH_BYTES 4096
 #define LEADERS (TIDE_SHARDS_MAX + 1u)
 
 /* A stream from a seed or a node. */
@@ -98,8 +98,8 @@ struct tide_cluster_view {
     /* Tables with splits that a recovery has undone. Requests may still use them. */
     struct tide_split_table **old_splits;
     size_t old_splits_count, old_splits_capacity;
-    struct tide_diag excluded; /* Why this process can no longer take part; "": it can. */
-    char dir[PATH_BYTES];      /* "": maps are not kept. */
+    struct tide_diag excluded;  /* Why this process can no longer take part; "": it can. */
+    char dir[TIDE__PATH_BYTES]; /* "": maps are not kept. */
 };
 
 /* ---- view.c ---- */
