@@ -16,12 +16,12 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A recorded program is scraped that often, once a second. */
 /* The default of --fill: the range of the graphs. Prometheus takes samples that are up to an hour
  * old. */
 #define FILL_MS 1800000
 #define FILL_SCRAPES 120
 #define FILL_SCRAPES_MAX 1000000
+/* A recorded program is scraped that often, once a second. */
 #define LIKE_SCRAPES 20
 #define HOUR_MS 3600000.0
 /* A history begins after 1970. */

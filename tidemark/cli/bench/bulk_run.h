@@ -6,7 +6,6 @@
 #include "api.h"
 #include "options.h"
 
-/* The end of the help of both commands. */
 struct bulk_options {
     struct http_client_options client;
     struct option_texts processes;

@@ -36,8 +36,8 @@ struct sender_stats {
     int64_t making_ns;     /* Time spent on bodies, over all connections, */
     int64_t waiting_ns;    /* and on waiting for responses. */
     int64_t behind_ms;     /* How late the latest connection is. Always 0 without a time or rate. */
-    struct latencies
-        latencies; /* Of acknowledged requests. With on_time, from when they were due. */
+    /* Of acknowledged requests. With on_time, from when they were due. */
+    struct latencies latencies;
 };
 /* Removes what had been sent before an earlier call of sender_stats(). */
 void sender_stats_since(struct sender_stats *stats, const struct sender_stats *earlier);

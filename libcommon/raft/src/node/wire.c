@@ -15,8 +15,8 @@
 #define COPY_BYTES_MAX 1024
 
 /* Old versions refuse other flags, so some have a second meaning in messages that are not about
- * votes: in reads, the first one says that the response has an index. In appends and their results,
- * the second one reports a full disk, and the last one is about quiescence. */
+ * votes: in reads, the first one says that the response has an index. In results of appends, the
+ * second one reports a full disk. There and in appends, the last one is about quiescence. */
 enum flag {
     FLAG_PRE_VOTE = 1,
     FLAG_WITH_INDEX = 1,
