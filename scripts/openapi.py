@@ -586,6 +586,12 @@ OPERATIONS = {
             "loki-query! line_limit limit" + RANGE,
         ),
         Operation(
+            "/loki/api/v1/patterns",
+            "Patterns of lines, with their numbers in each step",
+            as_json(record(data=OBJECTS)),
+            "loki-query! limit step" + RANGE,
+        ),
+        Operation(
             "/loki/api/v1/drilldown-limits",
             "Limits and features for Logs Drilldown",
             as_json(record(pattern_ingester_enabled=BOOLEAN)),

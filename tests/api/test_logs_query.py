@@ -2,6 +2,7 @@
 import json
 import os
 import pty
+import random
 import ssl
 import struct
 import subprocess
@@ -156,7 +157,7 @@ class Queries(Shared):
         ):
             self.refused(400, words, "query_range", query=query, **params)
         self.refused(504, "timed out", "query_range", query=query, timeout=-1)
-        self.refused(404, "not found", "patterns", query=query)
+        self.refused(404, "not found", "nothing", query=query)
         self.refused(400, "aggregateBy", "index/volume", query=query, aggregateBy="x")
         for path in ("detected_fields", "tail"):
             self.refused(400, "needs a log query", path, query="vector(1)")
@@ -261,6 +262,43 @@ class Queries(Shared):
         )
         limits = self.json("drilldown-limits", {"X-Scope-OrgID": "small"})["limits"]
         self.assertEqual((limits["max_entries_limit_per_query"], limits["max_query_length"]), (10, "2h"))
+
+    def patterns(self, query, **params):
+        data = self.json("patterns", {"X-Scope-OrgID": "patterns"}, query=query, **params)["data"]
+        return [(each["pattern"], each["samples"]) for each in data]
+
+    def test_patterns(self):
+        lines = ["user %s logged in at 12:00:%02d" % (name, i) for i, name in enumerate(("ann", "bob", "eve"))]
+        lines += ['{"msg":"cache miss","n":%d}' % i for i in range(2)] + ['{"msg":"disk full","n":7}', ""]
+        self.push("few", [(T0 + i * 5 * S, line) for i, line in enumerate(lines)], tenant="patterns")
+        t = T0 // S
+        expected = [
+            ("user <_> logged in at <_>", [[t, 2], [t + 10, 1]]),
+            ('{"msg":"cache miss","n":<_>}', [[t + 10, 1], [t + 20, 1]]),
+            ('{"msg":"disk full","n":<_>}', [[t + 20, 1]]),
+        ]
+        self.assertEqual(self.patterns('{app="few"}', step="10s"), expected)
+        self.assertEqual(self.patterns('{app="few"}', step="10s", limit=1), expected[:1])
+        self.assertEqual(self.patterns('{app="few"} | json | n="7"', step="10s"), expected[2:])
+        self.refused(400, "needs a log query", "patterns", query='rate({app="few"}[1m])')
+
+    def test_patterns_count_each_line_once_in_any_order_and_select_their_lines(self):
+        rng = random.Random(1)
+        parts = ["a", "b", "c c c", "1", " ", " ", ":", "/", "=", "<a>", "<_>", "`", "\u00e9", '"', " " * 50, "x" * 50]
+        lines = ["".join(rng.choices(parts, k=rng.choice((1, 3, 6, 900)))) for _ in range(150)]
+        lines += ["no such user " + " ".join(rng.choices("abcdefgh", k=20)) for _ in range(2000)]
+        results = []
+        for app in ("ordered", "shuffled"):
+            self.push(app, [(T0 + 1 + i, line) for i, line in enumerate(lines)], tenant="patterns")
+            results.append(self.patterns('{app="%s"}' % app, limit=5000))
+            rng.shuffle(lines)
+        self.assertEqual(results[0], results[1])
+        self.assertEqual(sum(samples[0][1] for _, samples in results[0]), len(lines))
+        self.assertLess(len(results[0]), 300)
+        for pattern, samples in results[0]:
+            query = 'sum(count_over_time({app="ordered"} |> `%s` [1m]))' % pattern
+            found = self.json("query", {"X-Scope-OrgID": "patterns"}, query=query, time=T0 + S)["data"]["result"]
+            self.assertGreaterEqual(int(found[0]["value"][1]) if found else 0, samples[0][1], pattern)
 
     def test_a_template_that_reads_the_clock_is_not_cached(self):
         query = 'max_over_time({app="web"} | label_format n=`{{ unixEpochMillis now }}` | unwrap n [1m])'

@@ -91,6 +91,7 @@ class LogQueries(unittest.TestCase):
             ]
         return answers + [
             self.ask(tenant, "labels"),
+            self.ask(tenant, "patterns", query=ALL, step=40),
             self.ask(tenant, "label/pod/values", query='{app="1"}'),
             self.ask(tenant, "series", **{"match[]": '{app!="1", pod=~".+"}'}),
         ]

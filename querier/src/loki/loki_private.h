@@ -82,6 +82,7 @@ enum tide_err tide__loki_stats(struct call *call);
 enum tide_err tide__loki_volume(struct call *call);
 enum tide_err tide__loki_volume_range(struct call *call);
 enum tide_err tide__loki_detected_fields(struct call *call);
+enum tide_err tide__loki_patterns(struct call *call);
 enum tide_err tide__loki_tail(struct call *call);
 
 #endif

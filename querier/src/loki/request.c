@@ -100,7 +100,7 @@ static enum tide_err drilldown_limits(struct call *call)
     tide_json_field_bool(json, "pattern_persistence_enabled", false);
     tide_json_field_bool(json, "volume_enabled", true);
     tide_json_object_end(json);
-    tide_json_field_bool(json, "pattern_ingester_enabled", false);
+    tide_json_field_bool(json, "pattern_ingester_enabled", true);
     tide_json_field_str(json, "version", "unknown");
     tide__response_end(&response, NULL, 0, NULL, 0);
     return TIDE_OK;
@@ -149,6 +149,7 @@ const struct endpoint tide__loki_endpoints[] = {
     {"GET,POST", "/loki/api/v1/detected_fields", TIDE_HTTP_READ, tide__loki_detected_fields, NULL},
     {"GET,POST", "/loki/api/v1/detected_field/*/values", TIDE_HTTP_READ, tide__loki_detected_fields,
      NULL},
+    {"GET,POST", "/loki/api/v1/patterns", TIDE_HTTP_READ, tide__loki_patterns, NULL},
     {"GET", "/loki/api/v1/drilldown-limits", TIDE_HTTP_READ, drilldown_limits, NULL},
     {"GET", "/loki/api/v1/tail", TIDE_HTTP_READ, tide__loki_tail, NULL},
     {"GET", "/loki/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, NULL, tide__handle_version},

@@ -3,6 +3,7 @@
 #include "support_source.h"
 
 #include "hits_private.h"
+#include "patterns/patterns_private.h"
 #include "range/values_private.h"
 
 #include "tide/base/assert.h"
@@ -63,6 +64,15 @@ static void take_hits(struct tide_reader in, struct tide_query_limits *limits,
     tide__hits_deinit(&hits);
 }
 
+static void take_templates(struct tide_reader in, struct tide_query_limits *limits)
+{
+    struct tide__template_table table = {.step_count = 8, .memory.limits = limits};
+
+    while (in.rest.len > 0 && tide__template_table_take(&table, tide_get_bytes(&in)) == TIDE_OK)
+        continue;
+    tide__template_table_deinit(&table);
+}
+
 static void take_cells(struct tide_reader in, enum tide_logql_range_op op,
                        struct tide_query_limits *limits)
 {
@@ -98,6 +108,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TIDE_ASSERT(arena != NULL);
     if (choice < TIDE_LOGQL_RANGE_OPS)
         take_cells(in, (enum tide_logql_range_op)choice, &limits);
+    else if (choice == 'P')
+        take_templates(in, &limits);
     else if (choice < 128)
         take_hits(in, &limits, arena);
     else

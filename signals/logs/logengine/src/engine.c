@@ -228,6 +228,23 @@ enum tide_err tide_logs_labels(struct tide_logs_engine *engine,
                           : tide__result_end(result, tide__fetch_labels(result, &request), out);
 }
 
+/* Divides the time range of a request into steps. */
+static enum tide_err set_steps(struct tide__request *request, int64_t step_ns,
+                               struct tide_diag *diag)
+{
+    const int64_t last_ns = request->end_ns - request->start_ns - 1;
+
+    if (last_ns < 0)
+        return TIDE_OK;
+    if (step_ns <= 0 || last_ns / step_ns >= TIDE_LOGS_VOLUME_STEPS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the query needs a positive step, and at most %u steps",
+                             TIDE_LOGS_VOLUME_STEPS_MAX);
+    request->step_ns = step_ns;
+    request->step_count = (uint32_t)(last_ns / step_ns) + 1;
+    return TIDE_OK;
+}
+
 enum tide_err tide_logs_volumes(struct tide_logs_engine *engine,
                                 const struct tide_logs_params *params,
                                 const struct tide_logs_volume_params *volume,
@@ -243,19 +260,30 @@ enum tide_err tide_logs_volumes(struct tide_logs_engine *engine,
     request.key = volume->key;
     request.names = volume->names;
     request.name_count = volume->name_count;
-    if (volume->has_steps && params->end_ns > params->start_ns) {
-        const int64_t last_ns = params->end_ns - params->start_ns - 1;
-
-        request.step_ns = params->step_ns;
-        if (params->step_ns > 0 && last_ns / params->step_ns < TIDE_LOGS_VOLUME_STEPS_MAX)
-            request.step_count = (uint32_t)(last_ns / params->step_ns) + 1;
-        else
-            err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "volumes need a positive step, and at most %u steps",
-                                TIDE_LOGS_VOLUME_STEPS_MAX);
-    }
+    if (volume->has_steps)
+        err = set_steps(&request, params->step_ns, diag);
     if (err == TIDE_OK)
         err = tide__fetch_volumes(result, &request);
+    return tide__result_end(result, err, out);
+}
+
+/* ---- Patterns ---- */
+
+enum tide_err tide_logs_patterns(struct tide_logs_engine *engine,
+                                 const struct tide_logs_params *params,
+                                 struct tide_query_limits *limits, struct tide_logs_result **out,
+                                 struct tide_diag *diag)
+{
+    struct tide__request request = index_request(TIDE__PATTERNS, params);
+    struct tide__result *result;
+    enum tide_err err = tide__result_begin(engine, params, limits, &result, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    request.limit = params->limit;
+    err = set_steps(&request, params->step_ns, diag);
+    if (err == TIDE_OK && request.step_count > 0)
+        err = tide__fetch_patterns(result, &request);
     return tide__result_end(result, err, out);
 }
 

@@ -82,6 +82,8 @@ static enum tide_err run(struct tide__job *job)
         return tide__job_volumes(job);
     case TIDE__MATCHES:
         return tide__job_matches(job);
+    case TIDE__PATTERNS:
+        return tide__job_patterns(job);
     default:
         return tide__job_labels(job);
     }

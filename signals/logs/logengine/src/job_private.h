@@ -40,6 +40,7 @@ TIDE_CHECK_RESULT enum tide_err tide__job_aggregate(struct tide__job *job);
 TIDE_CHECK_RESULT enum tide_err tide__job_volumes(struct tide__job *job);
 TIDE_CHECK_RESULT enum tide_err tide__job_labels(struct tide__job *job);
 TIDE_CHECK_RESULT enum tide_err tide__job_matches(struct tide__job *job);
+TIDE_CHECK_RESULT enum tide_err tide__job_patterns(struct tide__job *job);
 
 /* Adds the label of the tenant if the request is federated. It may reset `scratch`, and use it for
  * the result. Errors: TIDE_ERR_NO_MEMORY. */

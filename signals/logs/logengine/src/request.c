@@ -58,7 +58,7 @@ enum tide_err tide__request_read(struct tide_slice message, struct tide_arena *a
 
     if (query == NULL)
         return err;
-    if ((unsigned)query->kind > TIDE__MATCHES || query->key > TIDE_LOGS_BY_NAME)
+    if ((unsigned)query->kind > TIDE__PATTERNS || query->key > TIDE_LOGS_BY_NAME)
         return TIDE_ERR_UNSUPPORTED;
     if (!is_valid(query))
         return TIDE_ERR_CORRUPT;

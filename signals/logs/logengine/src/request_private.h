@@ -8,7 +8,14 @@
 #include "tide/scatter/scatter.h"
 
 /* The values are those of logs.Query.Kind. */
-enum tide__kind { TIDE__HITS, TIDE__AGGREGATE, TIDE__VOLUMES, TIDE__LABELS, TIDE__MATCHES };
+enum tide__kind {
+    TIDE__HITS,
+    TIDE__AGGREGATE,
+    TIDE__VOLUMES,
+    TIDE__LABELS,
+    TIDE__MATCHES,
+    TIDE__PATTERNS
+};
 
 /* The first byte of a record is the kind of its request, or this. */
 #define TIDE__RECORD_STATS 255u

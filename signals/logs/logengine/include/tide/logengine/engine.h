@@ -85,6 +85,18 @@ struct tide_logs_volume {
     size_t step_count;
 };
 
+struct tide_logs_pattern_sample {
+    uint32_t step; /* The time from start_ns + step * step_ns to the next step. */
+    uint64_t lines;
+};
+
+/* Lines that differ only in their variables. */
+struct tide_logs_pattern {
+    struct tide_slice text; /* With <_> for each variable. All its lines pass the filter |>. */
+    const struct tide_logs_pattern_sample *samples; /* The steps that have lines, in order. */
+    size_t sample_count;
+};
+
 /* The work of all processes together. */
 struct tide_logs_stats {
     uint64_t parts;   /* Parts of scans that were read. */
@@ -94,7 +106,7 @@ struct tide_logs_stats {
     int64_t eval_ns;  /* Wall time of the query. */
 };
 
-/* Each function sets one of the first four members, and the others are empty. */
+/* Each function sets one of the first five members, and the others are empty. */
 struct tide_logs_result {
     /* A scalar, a vector or a matrix; NULL after a log query. Label values may be empty. */
     const struct tide_engine_result *metric;
@@ -106,6 +118,8 @@ struct tide_logs_result {
     size_t volume_count;
     const struct tide_slice *texts; /* Sorted, without duplicates. */
     size_t text_count;
+    const struct tide_logs_pattern *patterns; /* The one with the most lines first. */
+    size_t pattern_count;
     struct tide_logs_stats stats;
 };
 
@@ -136,6 +150,15 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_matches(struct tide_logs_engine *engin
                                                   struct tide_query_limits *limits,
                                                   struct tide_matches *matches,
                                                   struct tide_diag *diag);
+
+/* Sets `patterns` to the `limit` most frequent ones among the lines that a log query returns. Each
+ * line that is not empty counts for one pattern. It uses step_ns, for at most
+ * TIDE_LOGS_VOLUME_STEPS_MAX steps. Errors: also TIDE_ERR_UNSUPPORTED from an ingester of 0.1.0. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_patterns(struct tide_logs_engine *engine,
+                                                   const struct tide_logs_params *params,
+                                                   struct tide_query_limits *limits,
+                                                   struct tide_logs_result **out,
+                                                   struct tide_diag *diag);
 
 /* The next two read only indexes. params->expr is a log query, of which only the selector counts,
  * or empty or "{}" for all streams. */
