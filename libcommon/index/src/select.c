@@ -14,6 +14,10 @@
 /* Checking a candidate's label costs about as much as checking this many values of the
  * dictionary. */
 #define CANDIDATE_COST 4u
+/* A list of more literals is long. Looking one up costs about as much as intersecting
+ * LITERAL_COST references. */
+#define FEW_LITERALS 16u
+#define LITERAL_COST 32u
 
 struct term {
     const struct tide_matcher *matcher;
@@ -36,6 +40,12 @@ static bool is_pattern(const struct term *term)
     bool negative = term->matcher->op == TIDE_MATCH_NE || term->matcher->op == TIDE_MATCH_NRE;
 
     return negative == term->take_out;
+}
+
+static bool is_long_list(const struct term *term)
+{
+    return is_pattern(term) && term->matcher->kind == TIDE_MATCH_LITERALS &&
+           term->matcher->literal_count > FEW_LITERALS;
 }
 
 static enum tide_err gather_add(struct gather *gather, uint32_t id)
@@ -170,7 +180,9 @@ static enum tide_err apply(struct tide__set *set, struct tide__deferred *deferre
     if (candidates == 0)
         return TIDE_OK;
     if (!term->listed) {
-        if (candidates < (uint64_t)CANDIDATE_COST * term->values.name->value_count)
+        if (candidates < (is_long_list(term)
+                              ? term->matcher->literal_count
+                              : (uint64_t)CANDIDATE_COST * term->values.name->value_count))
             return filter(set, deferred, term);
         err = list_values(set, deferred, term);
         if (err != TIDE_OK)
@@ -216,10 +228,19 @@ static enum tide_err run(struct tide__set *set, struct tide__deferred *deferred,
                          size_t count)
 {
     size_t next = 0;
+    uint64_t fewest = UINT64_MAX; /* Series of the smallest set to keep. */
     enum tide_err err = tide_query_check(set->memory.limits);
 
+    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+        if (!is_cheap(&terms[i]) || is_long_list(&terms[i]))
+            continue;
+        err = list_values(set, deferred, &terms[i]);
+        if (!terms[i].take_out && terms[i].values.series < fewest)
+            fewest = terms[i].values.series;
+    }
+    /* Otherwise a long list waits, because the other terms may leave only a few candidates. */
     for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        if (is_cheap(&terms[i]))
+        if (is_long_list(&terms[i]) && fewest / LITERAL_COST > terms[i].matcher->literal_count)
             err = list_values(set, deferred, &terms[i]);
     if (err != TIDE_OK)
         return err;
