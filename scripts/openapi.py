@@ -151,6 +151,7 @@ PARAMETERS = {
     "timeout": (STRING, DURATION),
     "max_source_resolution": (STRING, "The coarsest downsampled data to use: 0, 5m, 1h or auto."),
     "nocache": (STRING, "1 bypasses the results cache."),
+    "optimize": (BOOLEAN, "False evaluates the query as it is written."),
     "browse": (STRING, "1: the query does not count as a use of its metrics."),
     "stats": (STRING, "Any value adds statistics, and `all` those of each step."),
     "partial_response": (BOOLEAN, "Omit unavailable shards instead of failing."),
@@ -253,7 +254,7 @@ TENANT = {
 
 READ = " timeout consistency token"
 PARTIAL = READ + " partial_response"
-PROMQL = " limit lookback_delta max_source_resolution nocache browse stats" + PARTIAL
+PROMQL = " limit lookback_delta max_source_resolution nocache optimize browse stats" + PARTIAL
 RANGE = " loki-start loki-end since" + PARTIAL
 LOG_FIELDS = "extra_label label_fields time_field"
 MONITOR = "monitor-service! spanKind groupByOperation endTs lookback jaeger-step ratePer" + PARTIAL
@@ -324,7 +325,7 @@ OPERATIONS = {
             "/api/v1/explain",
             "What a query would read",
             data(record(steps=INTEGER, seriesMax=INTEGER, samplesMax=INTEGER, tree=OBJECT)),
-            "query! time start end step" + READ,
+            "query! time start end step optimize" + READ,
         ),
         Operation(
             "/api/v1/query_exemplars",

@@ -14,6 +14,7 @@ SCRAPES = 240
 INTERVAL_MS = 15_000
 JOBS = 6
 TENANTS = "anonymous|b"
+JOIN = 'sum by (code) (rate(requests_total[5m]) * on (instance) group_left load{job="1"})'
 PARTS = [  # The ingesters evaluate all of these, so the querier selects no series.
     "sum by (job) (rate(requests_total[5m]))",
     "avg(load)",
@@ -29,6 +30,9 @@ PARTS = [  # The ingesters evaluate all of these, so the querier selects no seri
     'rate(requests_total{job="1"}[10m])',
     "sort_desc(load @ 1700001000 > scalar(avg(load)))",
     "absent(nothing)",
+    JOIN,
+    'sum by (class) (label_replace(requests_total, "class", "${1}xx", "code", "(.).."))',
+    "load > 90 and on (instance) seconds_bucket",
 ]
 OTHERS = [
     'requests_total{job="2"}[2m]',
@@ -117,6 +121,28 @@ class Parts(unittest.TestCase):
         for query in OTHERS:
             self.ask(query)
 
+    def test_the_optimizer_shows_its_rules_and_can_be_turned_off(self):
+        for optimize, rules, series in (("true", ["dynamic_filter", "broadcast_join"], 15), ("false", None, 65)):
+            params = {"query": JOIN, "time": START_MS // 1000 + 600, "optimize": optimize}
+            tree = self.querier.get("/api/v1/explain", **params).json()["data"]["tree"]
+            self.assertEqual(tree["expr"]["plan"].get("rules"), rules)
+            self.assertEqual(tree["plan"]["evaluatedBy"], "ingesters" if rules else "querier")
+            stats = self.querier.get("/api/v1/query", **params, stats=1).json()["data"]["stats"]
+            self.assertEqual(stats["samples"]["seriesRead"], series)
+
+    def test_cached_results_of_joins_follow_the_other_side(self):
+        times = {"start": START_MS // 1000 + 600, "end": START_MS // 1000 + 840, "step": 60}
+        join = "load and on (instance) chosen"
+        for n in range(3):
+            body = v1_series({"__name__": "chosen", "instance": "10.0.0.%d:80" % n}, [(START_MS + 600_000, 1.0)])
+            for node in (self.alone, self.cluster.distributors[0]):
+                self.assertEqual(node.write(body).status, 204)
+            for node in (self.alone, self.querier):
+                for query in (join, "sum by (instance) (%s)" % join):
+                    self.assertEqual(
+                        len(node.get("/api/v1/query_range", query=query, **times).json()["data"]["result"]), n + 1
+                    )
+
     def test_long_queries_over_churn_are_split_and_evaluated_by_the_ingesters(self):
         """A matrix of all pods and steps would have 80 MB. Each pod lives for five steps."""
         pods, first = 1400, START_MS // 1000 - 7 * 86400
@@ -173,7 +199,8 @@ class Parts(unittest.TestCase):
                 plan = node.get("/api/v1/explain", **params).json()["data"]
                 # A chunk with timestamps of its own is counted as a whole, since it is not decoded.
                 self.assertGreaterEqual(plan["samplesMax"], stats["samples"]["samplesRead"], query)
-                self.assertLess(plan["samplesMax"], 2 * stats["samples"]["samplesRead"] + 1, query)
+                if "dynamic_filter" not in str(plan):  # What it omits depends on samples.
+                    self.assertLess(plan["samplesMax"], 2 * stats["samples"]["samplesRead"] + 1, query)
                 for most, used in (("seriesMax", "seriesRead"), ("bytesMax", "bytesRead")):
                     self.assertGreaterEqual(plan[most], stats["samples"][used], query)
 

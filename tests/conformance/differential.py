@@ -156,6 +156,16 @@ def joined(answers):
     }
 
 
+def is_as_written(optimized, written):
+    """Returns whether the optimizer has left an answer as it is. It may only omit annotations about native histograms,
+    of series that it has not read."""
+    for kind in ("warnings", "infos"):
+        kept, every = (set(answer.get(kind, ())) for answer in (optimized, written))
+        if kept - every or not all("histogram" in text for text in every - kept):
+            return False
+    return all(optimized.get(key) == written.get(key) for key in ("status", "data", "errorType", "error"))
+
+
 class Run:
     def __init__(self, out=sys.stdout, failures=None, nearly=None):
         self.out, self.failures, self.nearly = out, failures, nearly
@@ -185,7 +195,11 @@ class Run:
 
     def one(self, ours, theirs, params):
         self.counts["queries"] += 1
-        answers = [self.answer(ours, params), self.answer(theirs, params)]
+        answers = [self.answer(ours, {**params, "optimize": "false"}), self.answer(theirs, params)]
+        optimized = self.answer(ours, params)
+        if not is_as_written(optimized, answers[0]):
+            self.differs(params, [optimized, answers[1]], Difference("optimizer", "the answer differs without it"))
+            return
         comparison = Comparison(params["query"], *answers)
         try:
             comparison.run()

@@ -1,5 +1,5 @@
-"""The statistics of queries (`stats=all`) must be those of a real Prometheus 3. docs/api.md lists what differs. A query
-must not read more or need more than `/api/v1/explain` tells."""
+"""The statistics of queries (`stats=all`) must be those of a real Prometheus 3. docs/api.md lists what differs, such
+as the optimizer. A query must not read more or need more than `/api/v1/explain` tells."""
 import re
 import unittest
 
@@ -15,7 +15,7 @@ PER_STEP = "--enable-feature=promql-per-step-stats"
 class Statistics(unittest.TestCase):
     def compare(self, ours, theirs, params):
         """Returns whether both count the same peak, or None if there is nothing to compare."""
-        answers = [api.ask({**params, "stats": "all"}) for api in (ours, theirs)]
+        answers = [api.ask({**params, "stats": "all", "optimize": "false"}) for api in (ours, theirs)]
         if any(answer["status"] != "success" for answer in answers) or "info(" in params["query"]:
             return None
         one, other = (answer["data"]["stats"]["samples"] for answer in answers)
@@ -27,7 +27,7 @@ class Statistics(unittest.TestCase):
         return one["peakSamples"] == other["peakSamples"]
 
     def check_plan(self, api, params, samples):
-        reply = api.ask(params, "explain")
+        reply = api.ask({**params, "optimize": "false"}, "explain")
         self.assertEqual(reply["status"], "success", params)
         most, read = (
             [entry[key] for key in keys]

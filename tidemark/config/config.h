@@ -95,6 +95,7 @@ struct config {
     uint32_t query_concurrent_max, query_threads;
     uint64_t query_memory_bytes_max, query_total_memory_bytes_max, query_cache_bytes_max;
     uint64_t query_samples_max, query_series_max;
+    bool query_optimizer;
     bool query_use_start_timestamps;
 
     bool scraper_stores_external_labels;

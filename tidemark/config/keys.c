@@ -282,6 +282,8 @@ static const struct config_key keys[] = {
     {"query.log_queries_longer_than", CONFIG_DURATION, AT(query_slow_ms), "10s", CONFIG_RELOADS,
      .help = "Slower queries are logged. 0 disables the slow query log.",
      .also_known_as = "slow"},
+    {"query.optimizer", CONFIG_BOOL, AT(query_optimizer), "true", 0,
+     .help = "Optimizes joins and label functions in PromQL. Results do not depend on it."},
     {"query.use_start_timestamps", CONFIG_BOOL, AT(query_use_start_timestamps), "false", 0,
      .help = "Makes `rate`, `increase`, `irate` and `resets` use start timestamps. Queriers and "
              "rulers should agree."},

@@ -329,6 +329,7 @@ static enum tide_err make_engine(struct process *process)
     const struct tide_engine_options options = {.threads = c->query_threads,
                                                 .lookback_ms = c->query_lookback_ms,
                                                 .uses_pushdown = c->in_cluster,
+                                                .uses_optimizer = c->query_optimizer,
                                                 .cache_bytes_max = c->query_cache_bytes_max,
                                                 .selects = tide_metric_usage_record,
                                                 .selects_context = process->usage,

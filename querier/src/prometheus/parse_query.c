@@ -211,6 +211,13 @@ static void write_plan(struct tide_json *json, const struct tide_node_plan *plan
     tide_json_field_str(json, "evaluatedBy", plan->is_pushed_down ? "ingesters" : "querier");
     if (plan->reason != NULL)
         tide_json_field_str(json, "reason", plan->reason);
+    if (plan->rules != 0) {
+        tide_json_field_array(json, "rules");
+        for (enum tide_optimizer_rule rule = 0; rule < TIDE_OPTIMIZER_RULES; rule++)
+            if ((plan->rules >> rule & 1) != 0)
+                tide_json_string(json, tide_slice_str(tide_optimizer_rule_name(rule)));
+        tide_json_array_end(json);
+    }
     if (plan->reads) {
         tide_json_field_u64(json, "seriesMax", plan->series);
         tide_json_field_u64(json, "samplesMax", plan->samples);

@@ -211,6 +211,7 @@ static enum tide_err source_resolution(struct call *call, int64_t *resolution_ma
 static enum tide_err common_params(struct call *call, struct run *run)
 {
     struct tide_engine_params *params = &run->params;
+    bool optimizes = true;
     enum tide_err err = tide_http_api_param_limit(call->x, "limit", &run->limit, &call->diag);
 
     run->queue_ns = tide_http_waited_ms(call->x) * 1000000;
@@ -227,6 +228,9 @@ static enum tide_err common_params(struct call *call, struct run *run)
         err = tide_http_api_param_bool(call->x, "nocache", &params->no_cache, &call->diag);
     if (err == TIDE_OK)
         err = tide_http_api_param_bool(call->x, "browse", &params->is_exploratory, &call->diag);
+    if (err == TIDE_OK)
+        err = tide_http_api_param_bool(call->x, "optimize", &optimizes, &call->diag);
+    params->no_optimizer = !optimizes;
     if (params->lookback_ms <= 0)
         params->lookback_ms = call->bounds.lookback_ms;
     if (err == TIDE_OK && !tide_http_param(call->x, "query", &params->expr))

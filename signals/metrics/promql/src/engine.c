@@ -1,4 +1,5 @@
 #include "cache/results_cache_private.h"
+#include "optimizer/optimizer_private.h"
 #include "result_private.h"
 #include "split_by_interval_private.h"
 #include "stats/explain_private.h"
@@ -6,6 +7,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -19,18 +21,28 @@
 #define LOOKBACK_MS_DEFAULT INT64_C(300000)
 #define SUBQUERY_STEP_MS_DEFAULT INT64_C(60000)
 
+/* If an optimized query has failed, it is evaluated as written for up to this long, so that a rule
+ * or a panel is not evaluated twice each time. The engine remembers about this many queries. */
+#define FALLBACK_MS 600000
+#define FALLBACK_SLOTS 1024
+
+TIDE_COUNTER(fallbacks_total, "tide_promql_optimizer_fallbacks_total", "",
+             "Optimized queries that were evaluated again as written.");
+
 struct tide_engine {
     struct tide_thread_pool *pool;
     _Atomic int64_t lookback_ms;
     _Atomic int64_t subquery_step_ms;
     uint64_t matrix_bytes_max;
     bool uses_pushdown;
+    bool uses_optimizer;
     bool use_start_timestamps;
     _Atomic int64_t pushdown_from_ms;    /* Nothing is pushed down before this time. */
     struct tide__results_cache *results; /* NULL: there is none. */
     void (*selects)(void *context, struct tide_slice tenant, const struct tide_selector *selector);
     void *selects_context;
     struct tide_logql_evaluator logql;
+    _Atomic uint64_t fallbacks[FALLBACK_SLOTS]; /* Of fallback_key(). Relaxed: they are hints. */
 };
 
 /* After an ingester has reported that it does not support pushdown, the querier does not try it for
@@ -50,10 +62,12 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
         options->subquery_step_ms > 0 ? options->subquery_step_ms : SUBQUERY_STEP_MS_DEFAULT;
     engine->matrix_bytes_max = options->matrix_bytes_max;
     engine->uses_pushdown = options->uses_pushdown;
+    engine->uses_optimizer = options->uses_optimizer;
     engine->use_start_timestamps = options->use_start_timestamps;
     engine->selects = options->selects;
     engine->selects_context = options->selects_context;
     tide_metrics_register("tide_promql_split_");
+    tide_metrics_register("tide_promql_optimizer_");
     if (engine->uses_pushdown)
         tide_metrics_register("tide_promql_pushdown");
     err =
@@ -322,6 +336,38 @@ static void report_selectors(const struct tide_engine *engine, const struct tide
         report_selectors(engine, eval, child);
 }
 
+static uint64_t fallback_key(const struct tide_engine_params *params)
+{
+    const uint64_t period = (uint64_t)tide_clock_mono_ms() / FALLBACK_MS;
+
+    return tide_hash64(params->expr, tide_hash64(params->tenant, period));
+}
+
+static bool may_optimize(const struct tide_engine *engine, const struct tide_engine_params *params)
+{
+    const uint64_t key = fallback_key(params);
+
+    /* Ingesters of 0.1.0 would reject the request, which would pause all pushdown. */
+    return engine->uses_optimizer && !params->no_optimizer &&
+           (!engine->uses_pushdown || tide_format() >= TIDE_FORMAT_0_2) &&
+           atomic_load_explicit(&engine->fallbacks[key % FALLBACK_SLOTS], memory_order_relaxed) !=
+               key;
+}
+
+/* Replaces an optimized evaluation that has failed. Either a guard did not hold, or the query has
+ * errors, and the first one in the order of its text must be reported. */
+static enum tide_err fall_back(struct tide_engine *engine, struct tide_engine_params params,
+                               const struct tide_source *source, struct tide_query_limits *limits,
+                               struct tide_engine_result **out, struct tide_diag *diag)
+{
+    const uint64_t key = fallback_key(&params);
+
+    tide_metric_add(&fallbacks_total, 1);
+    atomic_store_explicit(&engine->fallbacks[key % FALLBACK_SLOTS], key, memory_order_relaxed);
+    params.no_optimizer = true;
+    return tide_engine_query(engine, &params, source, limits, out, diag);
+}
+
 enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_engine_params *params,
                                 const struct tide_source *source, struct tide_query_limits *limits,
                                 struct tide_engine_result **out, struct tide_diag *diag)
@@ -330,17 +376,28 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
     struct tide__eval *eval;
     enum tide_err err = tide__engine_begin(engine, params, source, limits, &eval, diag);
     int64_t prepared_ns;
+    uint64_t series, samples;
 
     if (err != TIDE_OK)
         return err;
+    series = atomic_load(&eval->limits->series);
+    samples = atomic_load(&eval->limits->samples);
+    if (may_optimize(engine, params))
+        err = tide__optimize(eval, engine->uses_pushdown);
     prepared_ns = tide_clock_mono_ns();
-    if (eval->explains) {
+    if (err == TIDE_OK && eval->explains) {
         err = tide__explain(eval, engine->uses_pushdown, &tide__result_of(eval)->base.plan);
-    } else {
+    } else if (err == TIDE_OK) {
         err = run_with_pushdown(engine, eval);
         if (err == TIDE_OK && engine->selects != NULL && !params->is_exploratory &&
             atomic_load(&eval->limits->series) > 0)
             report_selectors(engine, eval, eval->query.root);
+    }
+    if (err == TIDE_ERR_EXECUTION && eval->optimized != NULL) {
+        atomic_store(&eval->limits->series, series);
+        atomic_store(&eval->limits->samples, samples);
+        tide__engine_end(eval, err, NULL);
+        return fall_back(engine, *params, source, limits, out, diag);
     }
     if (err == TIDE_OK) {
         *out = &tide__result_of(eval)->base;

@@ -1,5 +1,6 @@
 /* Evaluates the nodes of a syntax tree as scalars or vectors. */
 #include "functions/numeric_private.h"
+#include "optimizer/optimizer_private.h"
 #include "split_by_interval_private.h"
 #include "stats/node_stats_private.h"
 #include "stats/sample_stats_private.h"
@@ -432,21 +433,20 @@ static enum tide_err eval_binary(struct tide__eval *eval, const struct tide_expr
                                  struct tide__matrix **out)
 {
     const struct tide_binary *binary = &expr->u.binary;
-    struct tide__matrix *lhs;
-    struct tide__matrix *rhs;
+    struct tide__matrix *lhs = NULL, *rhs = NULL;
     enum tide_err err;
 
-    err = tide__eval_vector(eval, binary->lhs, &lhs);
-    if (err != TIDE_OK)
-        return err;
-    err = tide__eval_vector(eval, binary->rhs, &rhs);
-    if (err == TIDE_OK) {
-        if (tide_binary_op_is_set(binary->op))
-            err = tide__binary_set(eval, expr, lhs, rhs, out);
-        else
-            err = tide__binary_match(eval, expr, lhs, rhs, out);
-        tide__matrix_free(rhs);
+    if (tide__has_rule(eval, expr, TIDE_OPTIMIZER_DYNAMIC_FILTER) && !eval->explains) {
+        err = tide__dynamic_filter_eval(eval, expr, &lhs, &rhs);
+    } else {
+        err = tide__eval_vector(eval, binary->lhs, &lhs);
+        if (err == TIDE_OK)
+            err = tide__eval_vector(eval, binary->rhs, &rhs);
     }
+    if (err == TIDE_OK)
+        err = tide_binary_op_is_set(binary->op) ? tide__binary_set(eval, expr, lhs, rhs, out)
+                                                : tide__binary_match(eval, expr, lhs, rhs, out);
+    tide__matrix_free(rhs);
     tide__matrix_free(lhs);
     return err;
 }
@@ -598,17 +598,20 @@ enum tide_err tide__eval_vector(struct tide__eval *eval, const struct tide_expr 
     enum tide_err err;
 
     expr = tide_expr_unparen(expr);
-    *out = tide__eval_kept(eval, expr);
-    if (*out != NULL)
-        return TIDE_OK;
+    err = tide__pushdown_broadcast(eval, expr);
+    *out = err == TIDE_OK ? tide__eval_kept(eval, expr) : NULL;
+    if (err != TIDE_OK || *out != NULL)
+        return err;
     before = tide__node_enter(eval, expr);
     if (eval->is_fixed[expr->id] && eval->grid->step_count > 1)
         err = eval_fixed(eval, expr, out);
     else
         err = eval_plain(eval, expr, out);
     tide__node_leave(eval, before);
-    if (err != TIDE_OK)
+    if (err != TIDE_OK) {
+        *out = NULL;
         return err;
+    }
     TIDE_ASSERT(*out != NULL);
     tide__node_series(eval, expr, *out);
     /* Functions over values in memory do not check the deadline themselves. */
@@ -622,6 +625,9 @@ enum tide_err tide__eval_vector(struct tide__eval *eval, const struct tide_expr 
     }
     /* If the matrix is already kept, it came from an inner node and is stored under that node's
      * key. */
-    return eval->is_shared[expr->id] && !(*out)->cached ? tide__eval_keep(eval, expr, *out)
-                                                        : TIDE_OK;
+    if (eval->is_shared[expr->id] && !(*out)->cached)
+        err = tide__eval_keep(eval, expr, *out);
+    if (err != TIDE_OK)
+        *out = NULL;
+    return err;
 }

@@ -110,8 +110,9 @@ struct tide__eval {
 
     struct tide__set_entry *sets;
     struct tide__shared *shared;
-    bool explains;                /* Samples are only counted (explain_private.h). */
-    struct tide__plan_node *plan; /* The nodes that other processes evaluate. NULL: none. */
+    bool explains;                     /* Samples are only counted (explain_private.h). */
+    struct tide__plan_node *plan;      /* The nodes that other processes evaluate. NULL: none. */
+    struct tide__optimized *optimized; /* By node id. NULL: the query is evaluated as written. */
     struct tide__pushdown_state pushdown_state;
     bool wants_sample_stats; /* Whether nodes are counted (sample_stats_private.h). */
     struct tide__sample_stats *sample_stats;
@@ -281,7 +282,8 @@ bool tide__annotations_equal(const struct tide__annotations *a, const struct tid
 
 /* ---- eval_node.c ---- */
 
-/* Evaluates an instant vector expression. The caller frees the matrix. */
+/* Evaluates an instant vector expression. The caller frees the matrix. It is NULL after a failure.
+ */
 TIDE_CHECK_RESULT enum tide_err
 tide__eval_vector(struct tide__eval *eval, const struct tide_expr *expr, struct tide__matrix **out);
 /* Returns a hash of the node and the steps of a grid. */
@@ -329,6 +331,11 @@ TIDE_CHECK_RESULT enum tide_err tide__pushdown_plan(struct tide__eval *eval);
  * this query must read series instead, and TIDE_ERR_UNSUPPORTED if all queries must. */
 TIDE_CHECK_RESULT enum tide_err tide__pushdown_eval(struct tide__eval *eval,
                                                     const struct tide_expr *expr);
+/* Does the same for an aggregation above broadcast joins, which tide__pushdown_eval() omits. If the
+ * lookup sides are too large, it pushes down the nodes below instead. Does nothing for other nodes.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__pushdown_broadcast(struct tide__eval *eval,
+                                                         const struct tide_expr *expr);
 
 /* ---- expr_info.c ---- */
 

@@ -1,6 +1,6 @@
 /* Analyses a query before its evaluation. Finds nodes that are equal, nodes that have one value for
  * all steps, and how the histograms of each selector are used. */
-#include "eval_private.h"
+#include "optimizer/optimizer_private.h"
 
 #include "tide/base/mem.h"
 
@@ -228,7 +228,9 @@ static enum tide_err walk(struct info_walk *w, const struct tide_expr *expr, uin
         tide_buf_u64(buf, w->eval->hashes[child->id].hi);
         tide_buf_u64(buf, w->eval->hashes[child->id].lo);
     }
-    w->eval->hashes[expr->id] = tide_hash128(tide_buf_view(buf), 0);
+    /* The value of an otherwise equal selector must not replace the check of the guards. */
+    w->eval->hashes[expr->id] =
+        tide_hash128(tide_buf_view(buf), tide__guards_hash(tide__optimized_of(w->eval, expr), 0));
     return tide_buf_ok(buf);
 }
 

@@ -71,6 +71,7 @@ static enum tide_err key_of(const struct incremental *r, struct tide_hash128 *ou
     tide_buf_u64(&buf, (uint64_t)(grid->start_ms % grid->step_ms));
     tide_buf_byte(&buf, (uint8_t)__builtin_clzll(grid->step_count));
     tide_buf_byte(&buf, eval->use_start_timestamps);
+    tide_buf_byte(&buf, eval->optimized != NULL);
     tide_buf_u64(&buf, (uint64_t)eval->lookback_ms);
     tide_buf_u64(&buf, (uint64_t)eval->subquery_step_ms);
     tide_buf_u64(&buf, (uint64_t)eval->resolution_max_ms);

@@ -1,6 +1,9 @@
 /* The querier's side of pushdown. Sends all pushed-down subexpressions ("targets") to the ingesters
  * in one request, before the rest of the tree is evaluated with their values. If the steps are
- * split, each interval has its own request. */
+ * split, each interval has its own request. So have targets that need the value of
+ * another side of a join, for a dynamic filter or a broadcast. */
+#include "broadcast_private.h"
+#include "optimizer/lineage_private.h"
 #include "partial_private.h"
 #include "planner_private.h"
 #include "split_by_interval_private.h"
@@ -16,6 +19,9 @@
 /* A subexpression that returns rows is pushed down if it has at most this many steps for each
  * sample that it replaces. Its response takes one round trip, and a selection takes two. */
 #define STEPS_PER_SAMPLE 2
+/* Ingesters cannot cache the result of a broadcast join. With more samples for each step, reading
+ * them at each refresh of a graph would cost more than sending cached rows. */
+#define BROADCAST_SAMPLES_PER_STEP 8
 
 TIDE_COUNTER(pushdowns_total, "tide_promql_pushdowns_total", "",
              "Subexpressions pushed down to the ingesters.");
@@ -73,15 +79,29 @@ static bool is_worth_it(const struct exchange *a, const struct tide_expr *expr)
            grid->step_count <= STEPS_PER_SAMPLE * count_samples(a->eval, expr, span_ms);
 }
 
-/* Adds a target at the current steps. Equal nodes share it. */
-static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr)
+/* Returns whether a node is pushed down with a broadcast at the current steps. */
+static bool broadcasts(const struct tide__eval *eval, const struct tide_expr *expr)
 {
+    const struct tide__grid *grid = eval->grid;
+
+    return tide__plan_broadcasts(&eval->plan[expr->id]) &&
+           (eval->no_cache || grid->step_count == 1 ||
+            grid->step_ms / SCRAPE_MS <= BROADCAST_SAMPLES_PER_STEP);
+}
+
+/* Adds a target at the current steps. Equal nodes share it. */
+static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr,
+                                struct tide_slice broadcast)
+{
+    const struct tide_expr *selector = tide__lineage_selector(expr);
     const struct tide__grid *grid = a->eval->grid;
     const struct tide__pushdown_target target = {
         .node = a->eval->hashes[expr->id],
         .start_ms = grid->start_ms,
         .step_ms = grid->step_ms,
         .step_count = grid->step_count,
+        .filters = selector == NULL ? NULL : tide__optimized_of(a->eval, selector)->filters,
+        .broadcast = broadcast,
     };
     struct tide__partial *partial;
     enum tide_err err;
@@ -118,6 +138,27 @@ static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr
     return TIDE_OK;
 }
 
+static enum tide_err find_targets(struct exchange *a, const struct tide_expr *expr);
+
+/* Finds the targets in those operands of a node that need no value of another operand. */
+static enum tide_err find_targets_below(struct exchange *a, const struct tide_expr *expr)
+{
+    const struct tide_expr *build = tide__optimized_of(a->eval, expr)->build, *child;
+    enum tide_err err = TIDE_OK;
+
+    if (broadcasts(a->eval, expr)) {
+        for (; err == TIDE_OK && expr != NULL; expr = tide__input_of(expr))
+            if (tide__is_join(expr))
+                err = find_targets(a, tide__lookup_of(expr));
+        return err;
+    }
+    if (build != NULL && !a->eval->explains)
+        return find_targets(a, build);
+    for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
+        err = find_targets(a, child);
+    return err;
+}
+
 /* Finds the targets in an expression that is evaluated on the current grid, and the steps at which
  * each is needed, as the evaluator will need them. */
 static enum tide_err find_targets(struct exchange *a, const struct tide_expr *expr)
@@ -126,7 +167,6 @@ static enum tide_err find_targets(struct exchange *a, const struct tide_expr *ex
     const struct tide__grid *outer = eval->grid;
     const struct tide__grid *inner = outer;
     const bool is_subquery = expr->kind == TIDE_EXPR_SUBQUERY;
-    const struct tide_expr *child;
     enum tide_err err = TIDE_OK;
 
     if (is_subquery && eval->pushdown_state.defers_subqueries)
@@ -144,10 +184,9 @@ static enum tide_err find_targets(struct exchange *a, const struct tide_expr *ex
     eval->grid = inner;
     a->depth += is_subquery;
     if (a->plan[expr->id].is_pushed_down)
-        err = add_target(a, expr);
+        err = add_target(a, expr, (struct tide_slice){0});
     else
-        for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
-            err = find_targets(a, child);
+        err = find_targets_below(a, expr);
     a->depth -= is_subquery;
     eval->grid = outer;
     return err;
@@ -253,6 +292,7 @@ static enum tide_err send_request(struct exchange *a)
                    .explains = eval->explains},
         .subquery_step_ms = eval->subquery_step_ms,
         .use_start_timestamps = eval->use_start_timestamps,
+        .is_optimized = eval->optimized != NULL,
         .matrix_bytes_max = may_split(a) ? eval->matrix_bytes_max : 0,
         .targets = a->targets,
         .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
@@ -373,7 +413,7 @@ enum tide_err tide__pushdown_plan(struct tide__eval *eval)
     eval->plan = tide__eval_alloc(eval, count * sizeof(*eval->plan));
     if (eval->plan == NULL)
         return tide__eval_no_memory(eval);
-    tide__plan_query(&eval->query, eval->plan);
+    tide__plan_query(eval, eval->plan);
     if (!eval->wants_sample_stats)
         return TIDE_OK;
     eval->pushdowns = tide__eval_alloc(eval, count * sizeof(*eval->pushdowns));
@@ -399,13 +439,15 @@ static void change_state(const struct exchange *a, enum tide_err err)
     }
 }
 
-enum tide_err tide__pushdown_eval(struct tide__eval *eval, const struct tide_expr *expr)
+/* Evaluates the targets in an expression. With a broadcast, the expression is the only target. */
+static enum tide_err push_down(struct tide__eval *eval, const struct tide_expr *expr,
+                               struct tide_slice broadcast)
 {
     struct exchange a = {.eval = eval, .plan = eval->plan};
     enum tide_err err = tide__interval_check_steps(eval);
 
     if (err == TIDE_OK)
-        err = find_targets(&a, expr);
+        err = broadcast.len > 0 ? add_target(&a, expr, broadcast) : find_targets(&a, expr);
     if (err == TIDE_OK && (a.count > 0 || eval->explains))
         err = send_request(&a);
     if (err == TIDE_OK && !eval->explains)
@@ -424,5 +466,25 @@ enum tide_err tide__pushdown_eval(struct tide__eval *eval, const struct tide_exp
     tide_mem_free(a.targets);
     if (err != TIDE_OK && !eval->explains)
         change_state(&a, err);
+    return err;
+}
+
+enum tide_err tide__pushdown_eval(struct tide__eval *eval, const struct tide_expr *expr)
+{
+    return push_down(eval, expr, (struct tide_slice){0});
+}
+
+enum tide_err tide__pushdown_broadcast(struct tide__eval *eval, const struct tide_expr *expr)
+{
+    struct tide_buf values = {0};
+    enum tide_err err;
+
+    if (eval->plan == NULL || !broadcasts(eval, expr) || tide__eval_kept(eval, expr) != NULL)
+        return TIDE_OK;
+    err = tide__broadcast_write(eval, expr, &values);
+    if (err == TIDE_OK && eval->plan != NULL) /* A subquery may have given up pushdown. */
+        err = push_down(eval, values.len > 0 ? expr : expr->u.aggregation.expr,
+                        tide_buf_view(&values));
+    tide_buf_deinit(&values);
     return err;
 }

@@ -2,23 +2,13 @@
  * depends on series, then the highest nodes that need only some of the series at a time. */
 #include "planner_private.h"
 
-#include "functions/functions_private.h"
+#include "optimizer/lineage_private.h"
 
 /* ---- What a node needs ---- */
 
 static bool has_value(const struct tide__plan_node *node)
 {
     return node->reach != TIDE__REACH_NONE;
-}
-
-/* Returns true for functions that compute each row from one row of their argument. */
-static bool is_by_row(enum tide_fn fn)
-{
-    const struct tide__function *function = tide__function(fn);
-
-    if (fn == TIDE_FN_TIMESTAMP || fn == TIDE_FN_START_TIMESTAMP)
-        return true;
-    return fn != TIDE_FN_ABSENT_OVER_TIME && function != NULL && function->matrix == NULL;
 }
 
 static void needs_all_series(struct tide__plan_node *node, const char *reason)
@@ -45,17 +35,20 @@ static void join_children(const struct tide_expr *expr, struct tide__plan_node *
         }
         node->reach = TIDE__REACH_ROWS;
         node->selector = below->selector;
+        node->needs_broadcast = below->needs_broadcast;
     }
 }
 
-static void plan_call(const struct tide_expr *expr, struct tide__plan_node *nodes)
+static void plan_call(const struct tide__eval *eval, const struct tide_expr *expr,
+                      struct tide__plan_node *nodes)
 {
     struct tide__plan_node *node = &nodes[expr->id];
 
     join_children(expr, nodes);
     if (expr->u.call.fn == TIDE_FN_LOGQL)
         needs_all_series(node, "the function reads logs, with requests of its own");
-    else if (node->reach == TIDE__REACH_ROWS && !is_by_row(expr->u.call.fn))
+    else if (node->reach == TIDE__REACH_ROWS && !tide__is_row_function(expr->u.call.fn) &&
+             !tide__has_rule(eval, expr, TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN))
         needs_all_series(node, "the function compares or joins series");
 }
 
@@ -70,25 +63,21 @@ static void plan_aggregation(const struct tide_expr *expr, struct tide__plan_nod
     node->reach = TIDE__REACH_STATES;
 }
 
-static bool is_same_matcher(const struct tide_matcher *a, const struct tide_matcher *b)
-{
-    return a->op == b->op && tide_slice_eq(a->name, b->name) && tide_slice_eq(a->value, b->value);
-}
-
 /* Returns true if both select the same series of one metric. Their times may differ. */
 static bool is_same_metric(const struct tide_selector *a, const struct tide_selector *b)
 {
     if (a->name.len == 0 || a->matcher_count != b->matcher_count)
         return false;
     for (size_t i = 0; i < a->matcher_count; i++)
-        if (!is_same_matcher(&a->matchers[i], &b->matchers[i]))
+        if (!tide__is_same_matcher(&a->matchers[i], &b->matchers[i]))
             return false;
     return true;
 }
 
 /* Operators between vectors match all labels but the metric name, unless the query says otherwise.
  * If both sides have the same series of one metric, each series meets only itself. */
-static void plan_operator(const struct tide_expr *expr, struct tide__plan_node *nodes)
+static void plan_operator(const struct tide__eval *eval, const struct tide_expr *expr,
+                          struct tide__plan_node *nodes)
 {
     const struct tide_binary *binary = &expr->u.binary;
     const struct tide_matching *matching = &binary->matching;
@@ -102,6 +91,12 @@ static void plan_operator(const struct tide_expr *expr, struct tide__plan_node *
     }
     if (!has_value(lhs) && !has_value(rhs))
         return;
+    if (tide__has_rule(eval, expr, TIDE_OPTIMIZER_BROADCAST_JOIN) &&
+        nodes[tide__input_of(expr)->id].reach == TIDE__REACH_ROWS) {
+        *node = nodes[tide__input_of(expr)->id];
+        node->needs_broadcast = true;
+        return;
+    }
     if (lhs->reach != TIDE__REACH_ROWS || rhs->reach != TIDE__REACH_ROWS)
         needs_all_series(node, NULL);
     else if (!is_same_metric(lhs->selector, rhs->selector))
@@ -113,13 +108,14 @@ static void plan_operator(const struct tide_expr *expr, struct tide__plan_node *
         *node = (struct tide__plan_node){.reach = TIDE__REACH_ROWS, .selector = lhs->selector};
 }
 
-static void plan_node(const struct tide_expr *expr, struct tide__plan_node *nodes)
+static void plan_node(const struct tide__eval *eval, const struct tide_expr *expr,
+                      struct tide__plan_node *nodes)
 {
     struct tide__plan_node *node = &nodes[expr->id];
     const struct tide_expr *child;
 
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        plan_node(child, nodes);
+        plan_node(eval, child, nodes);
     *node = (struct tide__plan_node){.reach = TIDE__REACH_NONE};
     switch (expr->kind) {
     case TIDE_EXPR_SELECTOR:
@@ -127,13 +123,13 @@ static void plan_node(const struct tide_expr *expr, struct tide__plan_node *node
         node->selector = &expr->u.selector;
         break;
     case TIDE_EXPR_CALL:
-        plan_call(expr, nodes);
+        plan_call(eval, expr, nodes);
         break;
     case TIDE_EXPR_AGGREGATE:
         plan_aggregation(expr, nodes);
         break;
     case TIDE_EXPR_BINARY:
-        plan_operator(expr, nodes);
+        plan_operator(eval, expr, nodes);
         break;
     default:
         join_children(expr, nodes);
@@ -157,7 +153,7 @@ static void mark_pushdowns(const struct tide_expr *expr, struct tide__plan_node 
         return;
     }
     if (expr->kind != TIDE_EXPR_PAREN && expr->type == TIDE_PROMQL_VECTOR &&
-        node->reach != TIDE__REACH_ALL_SERIES) {
+        node->reach != TIDE__REACH_ALL_SERIES && !node->needs_broadcast) {
         node->is_pushed_down = true;
         return;
     }
@@ -169,9 +165,11 @@ static void mark_pushdowns(const struct tide_expr *expr, struct tide__plan_node 
     }
 }
 
-void tide__plan_query(const struct tide_promql *query, struct tide__plan_node *nodes)
+void tide__plan_query(const struct tide__eval *eval, struct tide__plan_node *nodes)
 {
+    const struct tide_promql *query = &eval->query;
+
     memset(nodes, 0, query->node_count * sizeof(*nodes));
-    plan_node(query->root, nodes);
+    plan_node(eval, query->root, nodes);
     mark_pushdowns(query->root, nodes);
 }

@@ -1,10 +1,9 @@
 /* The plan of a query: which nodes of its syntax tree are evaluated where the samples are. It
- * depends on the tree alone. */
+ * depends on the tree and the marks of the optimizer alone. */
 #ifndef TIDE_PROMQL_PUSHDOWN_PLANNER_PRIVATE_H
 #define TIDE_PROMQL_PUSHDOWN_PLANNER_PRIVATE_H
 
-#include "tide/promql/ast.h"
-#include "tide/promql/parse.h"
+#include "eval_private.h"
 
 /* The way in which the value of a node is made of series. */
 enum tide__reach {
@@ -20,6 +19,9 @@ struct tide__plan_node {
     /* Whether the node is the root of a pushed-down subexpression: it can be evaluated for some of
      * the series at a time, while its parent needs all of them (partial_private.h). */
     bool is_pushed_down;
+    /* Its reach holds only if the lookup sides of the joins in its lineage are broadcast. Nodes
+     * below it are marked as pushed down, for the case that those are too large. */
+    bool needs_broadcast;
     /* Why a node outside of all pushed-down subexpressions must be evaluated in one process. A
      * static text, or NULL if a child node is the reason. */
     const char *reason;
@@ -27,7 +29,13 @@ struct tide__plan_node {
     const struct tide_selector *selector;
 };
 
-/* Fills `nodes`, which has room for query->node_count entries, by node id. */
-void tide__plan_query(const struct tide_promql *query, struct tide__plan_node *nodes);
+/* Returns whether a node is an aggregation that is pushed down with a broadcast. */
+static inline bool tide__plan_broadcasts(const struct tide__plan_node *node)
+{
+    return node->needs_broadcast && node->reach == TIDE__REACH_STATES;
+}
+
+/* Fills `nodes`, which has room for all nodes of the query, by node id. */
+void tide__plan_query(const struct tide__eval *eval, struct tide__plan_node *nodes);
 
 #endif

@@ -1,7 +1,9 @@
 /* The ingester's side of pushdown: evaluates subexpressions for queriers. */
 #include "tide/promql/pushdown.h"
 
+#include "broadcast_private.h"
 #include "cache/incremental_eval_private.h"
+#include "optimizer/lineage_private.h"
 #include "partial_private.h"
 #include "split_by_interval_private.h"
 #include "stats/node_stats_private.h"
@@ -234,6 +236,33 @@ static const struct tide_expr *find_node(const struct tide__eval *eval,
     return found;
 }
 
+/* Evaluates a node with the filters and the broadcast of its target. */
+static enum tide_err evaluate_node(struct serving *a, struct tide__eval *eval,
+                                   const struct tide_expr *node)
+{
+    const struct tide__pushdown_target *target = &a->pushdown_request.targets[a->target];
+    const struct tide__partial_sink sink = {a, take_piece};
+    const struct tide_expr *selector = tide__lineage_selector(node);
+    const uint64_t scope = eval->scope;
+    enum tide_err err = TIDE_OK;
+
+    if (target->filters == NULL && target->broadcast.len == 0)
+        return tide__incremental_partial(eval, node, sink);
+    if (selector == NULL || eval->optimized == NULL)
+        return TIDE_ERR_NEWER;
+    eval->optimized[selector->id].filters = target->filters;
+    eval->scope = tide__matcher_list_hash(target->filters, scope);
+    if (target->broadcast.len > 0) {
+        eval->results = NULL; /* The result depends on samples of other shards. */
+        err = tide__broadcast_read(eval, node, target->broadcast);
+    }
+    if (err == TIDE_OK)
+        err = tide__incremental_partial(eval, node, sink);
+    eval->optimized[selector->id].filters = NULL;
+    eval->scope = scope;
+    return err;
+}
+
 static enum tide_err evaluate_target(struct serving *a, struct tide__eval *eval)
 {
     const struct tide__pushdown_target *target = &a->pushdown_request.targets[a->target];
@@ -250,7 +279,7 @@ static enum tide_err evaluate_target(struct serving *a, struct tide__eval *eval)
                          &eval->grid);
     before = tide__node_enter(eval, node);
     if (err == TIDE_OK)
-        err = tide__incremental_partial(eval, node, (struct tide__partial_sink){a, take_piece});
+        err = evaluate_node(a, eval, node);
     tide__node_leave(eval, before);
     if (err != TIDE_OK || !eval->wants_sample_stats)
         return err;
@@ -323,7 +352,9 @@ static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
         (struct tide_slice){(const uint8_t *)a->shards, a->shard_count * sizeof(*a->shards)}, 0);
     /* No result is kept that lacks samples: see on_missing(). */
     tide__engine_use_cache(a->pushdown->options.engine, eval);
-    if (eval->explains)
+    if (a->pushdown_request.is_optimized)
+        err = tide__optimize(eval, true);
+    if (err == TIDE_OK && eval->explains)
         err = tide__engine_run(eval);
     for (a->target = 0; err == TIDE_OK && a->target < a->pushdown_request.count; a->target++)
         err = evaluate_target(a, eval);

@@ -4,6 +4,8 @@
 
 /* A new layout or a changed meaning of states gets a new version. */
 #define VERSION 3u
+/* The request of an optimized query, whose targets have more fields. 0.1.0 rejects it. */
+#define VERSION_OPTIMIZED 4u
 /* 0.1.0 also sends the same layout as versions 1 and 2. */
 #define VERSION_MIN 1u
 /* Flags of a request. */
@@ -19,12 +21,22 @@
 
 /* ---- Requests ---- */
 
+static void write_join_inputs(const struct tide__pushdown_target *target, struct tide_buf *out)
+{
+    tide_buf_uvarint(out, tide__matcher_list_count(target->filters));
+    for (const struct tide__matcher_list *f = target->filters; f != NULL; f = f->next) {
+        tide_buf_bytes(out, f->matcher.name);
+        tide_buf_bytes(out, f->matcher.value);
+    }
+    tide_buf_bytes(out, target->broadcast);
+}
+
 void tide__pushdown_request_write(const struct tide__pushdown_request *request,
                                   struct tide_buf *out)
 {
     const struct tide_engine_params *params = &request->params;
 
-    tide_buf_byte(out, VERSION);
+    tide_buf_byte(out, request->is_optimized ? VERSION_OPTIMIZED : VERSION);
     tide_buf_bytes(out, params->expr);
     tide_buf_byte(out,
                   (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
@@ -48,6 +60,8 @@ void tide__pushdown_request_write(const struct tide__pushdown_request *request,
         tide_buf_varint(out, request->targets[i].start_ms);
         tide_buf_varint(out, request->targets[i].step_ms);
         tide_buf_uvarint(out, request->targets[i].step_count);
+        if (request->is_optimized)
+            write_join_inputs(&request->targets[i], out);
     }
 }
 
@@ -76,6 +90,25 @@ static void get_target(struct tide_reader *r, struct tide__pushdown_target *out)
         tide_get_fail(r);
 }
 
+/* *filters_left is the number of filters that the request may still have. */
+static enum tide_err get_join_inputs(struct tide_reader *r, struct tide_arena *arena,
+                                     size_t *filters_left, struct tide__pushdown_target *out)
+{
+    const size_t count = (size_t)tide_get_uvarint_max(r, *filters_left);
+    enum tide_err err = tide_get_ok(r);
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct tide_slice name = tide_get_bytes(r), pattern = tide_get_bytes(r);
+
+        if (r->failed || name.len == 0 || name.len + pattern.len > TIDE__FILTER_BYTES_MAX)
+            return TIDE_ERR_CORRUPT;
+        err = tide__filter_add(&out->filters, name, pattern, arena);
+        --*filters_left;
+    }
+    out->broadcast = tide_get_bytes(r);
+    return err == TIDE_ERR_INVALID ? TIDE_ERR_CORRUPT : err;
+}
+
 enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_arena *arena,
                                           struct tide__pushdown_request *out)
 {
@@ -83,10 +116,13 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
     struct tide_engine_params *params = &out->params;
     const uint8_t version = tide_get_byte(&r);
     uint8_t flags;
+    size_t filters_left = (size_t)TIDE__ORDERED_JOINS_MAX * TIDE__FILTER_LABELS_MAX;
+    enum tide_err err = TIDE_OK;
 
     *out = (struct tide__pushdown_request){0};
-    if (version < VERSION_MIN || version > VERSION)
+    if (version < VERSION_MIN || version > VERSION_OPTIMIZED)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
+    out->is_optimized = version == VERSION_OPTIMIZED;
     params->expr = tide_get_bytes(&r);
     flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES |
                                   USE_START_TIMESTAMPS | MAY_SPLIT);
@@ -110,9 +146,12 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
     out->targets = tide_arena_new_array(arena, out->count, sizeof(*out->targets));
     if (out->targets == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < out->count; i++)
+    for (size_t i = 0; err == TIDE_OK && i < out->count; i++) {
         get_target(&r, &out->targets[i]);
-    return tide_get_end(&r);
+        if (out->is_optimized)
+            err = get_join_inputs(&r, arena, &filters_left, &out->targets[i]);
+    }
+    return err == TIDE_OK ? tide_get_end(&r) : err;
 }
 
 /* ---- Summaries ---- */

@@ -2,7 +2,7 @@
 #ifndef TIDE_PROMQL_PUSHDOWN_WIRE_PRIVATE_H
 #define TIDE_PROMQL_PUSHDOWN_WIRE_PRIVATE_H
 
-#include "eval_private.h"
+#include "optimizer/optimizer_private.h"
 
 /* Maximum number of pushed-down subexpressions of one query. Further nodes are read as series. */
 #define TIDE__PUSHDOWN_MAX 1000u
@@ -13,12 +13,16 @@ struct tide__pushdown_target {
     int64_t start_ms;
     int64_t step_ms;
     uint64_t step_count;
+    /* The following need tide__pushdown_request.is_optimized. */
+    const struct tide__matcher_list *filters; /* For the selector at the end of its lineage. */
+    struct tide_slice broadcast;              /* See broadcast_private.h. Empty if there is none. */
 };
 
 struct tide__pushdown_request {
     struct tide_engine_params params; /* The tenant is not sent. */
     int64_t subquery_step_ms;
     bool use_start_timestamps;
+    bool is_optimized; /* The targets are nodes of the optimized query. */
     /* tide_engine_options explains it. 0: the querier cannot split the steps into intervals. */
     uint64_t matrix_bytes_max;
     struct tide__pushdown_target *targets;

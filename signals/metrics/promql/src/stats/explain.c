@@ -1,5 +1,6 @@
 #include "explain_private.h"
 
+#include "optimizer/lineage_private.h"
 #include "pushdown/planner_private.h"
 #include "sample_stats_private.h"
 
@@ -32,6 +33,16 @@ enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_e
     return TIDE_OK;
 }
 
+/* Returns whether a node uses the kept value of an operand that occurs several times. Aggregations
+ * that stream prefer computing rows again to holding them. */
+static bool uses_shared(const struct tide_expr *expr, const struct tide_expr *operand)
+{
+    if (expr->kind != TIDE_EXPR_AGGREGATE || expr->u.aggregation.op >= TIDE_AGG_TOPK)
+        return expr->kind != TIDE_EXPR_MATRIX && expr->kind != TIDE_EXPR_PAREN;
+    return operand->kind == TIDE_EXPR_AGGREGATE || tide__is_join(operand) ||
+           (operand->kind == TIDE_EXPR_CALL && !tide__is_row_function(operand->u.call.fn));
+}
+
 /* Describes a node and those below it. `is_pushed_down` is set if its parent is pushed down. */
 static void describe(const struct tide__eval *eval, const struct tide_expr *expr,
                      bool is_pushed_down, struct tide_node_plan *nodes,
@@ -42,8 +53,14 @@ static void describe(const struct tide__eval *eval, const struct tide_expr *expr
     struct tide_node_plan *node = &nodes[expr->id];
     const struct tide_expr *child;
 
-    is_pushed_down = is_pushed_down || (planned != NULL && planned->is_pushed_down);
-    *node = (struct tide_node_plan){.is_pushed_down = is_pushed_down};
+    is_pushed_down =
+        is_pushed_down ||
+        (planned != NULL && (planned->is_pushed_down || tide__plan_broadcasts(planned)));
+    *node = (struct tide_node_plan){.rules = tide__optimized_of(eval, expr)->rules,
+                                    .is_pushed_down = is_pushed_down};
+    if (!is_pushed_down)
+        node->rules &=
+            ~(1u << TIDE_OPTIMIZER_BROADCAST_JOIN | 1u << TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN);
     if (planned != NULL && !is_pushed_down)
         node->reason = planned->reason;
     /* Ingesters of 0.1.0 also send counts for an aggregation: its groups. */
@@ -59,8 +76,15 @@ static void describe(const struct tide__eval *eval, const struct tide_expr *expr
             plan->bytes += node->bytes;
         }
     }
-    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
-        describe(eval, child, is_pushed_down, nodes, plan);
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
+        const struct tide_expr *operand = tide_expr_unparen(child);
+        const bool is_broadcast = tide__has_rule(eval, expr, TIDE_OPTIMIZER_BROADCAST_JOIN) &&
+                                  operand == tide__lookup_of(expr);
+
+        describe(eval, child, is_pushed_down && !is_broadcast, nodes, plan);
+        if (eval->is_shared[operand->id] && uses_shared(expr, operand))
+            nodes[operand->id].rules |= 1u << TIDE_OPTIMIZER_COMMON_SUBEXPRESSION;
+    }
 }
 
 enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,

@@ -310,7 +310,7 @@ static enum tide_err scratch_for(struct tide__stream_worker *worker, size_t coun
 
 /* ---- Rows ---- */
 
-static bool is_counter_name(struct tide_slice name)
+bool tide__is_counter_name(struct tide_slice name)
 {
     return name.len == 0 || tide_slice_ends(name, TIDE_SLICE("_total")) ||
            tide_slice_ends(name, TIDE_SLICE("_sum")) ||
@@ -325,7 +325,7 @@ static enum tide_err check_counter(struct tide__stream *stream, size_t i)
 
     if (stream->counter_one_name)
         atomic_store_explicit(&stream->counter_check, false, memory_order_relaxed);
-    if (err == TIDE_OK && !is_counter_name(name))
+    if (err == TIDE_OK && !tide__is_counter_name(name))
         tide__annotate(stream->eval, true, stream->counter_pos,
                        "metric might not be a counter, name does not end in "
                        "_total/_sum/_count/_bucket: \"%.*s\"",

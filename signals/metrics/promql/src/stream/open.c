@@ -1,4 +1,5 @@
 /* Creates streams from expressions and selects their samples. */
+#include "optimizer/optimizer_private.h"
 #include "range_windows_private.h"
 #include "split_by_interval_private.h"
 #include "stats/explain_private.h"
@@ -86,6 +87,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
                            struct tide_series_set **out)
 {
     const struct tide_selector *selector = &expr->u.selector;
+    const struct tide__optimized *optimized = tide__optimized_of(eval, expr);
     struct tide__set_entry *entry;
     struct tide_hash128 key;
     struct tide_diag diag = {""};
@@ -102,6 +104,8 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
 
     if (err != TIDE_OK)
         return err;
+    key.hi = tide__guards_hash(optimized, key.hi);
+    key.lo = tide__matcher_list_hash(optimized->filters, key.lo);
     eval->reads_downsampled = eval->reads_downsampled || downsample.resolution_max_ms > 0;
     /* Equal selectors share one selection. */
     for (entry = eval->sets; entry != NULL; entry = entry->next) {
@@ -117,7 +121,7 @@ enum tide_err tide__select(struct tide__eval *eval, const struct tide_expr *expr
         return tide__eval_no_memory(eval);
     entry->too_coarse_ms = 0;
     select.downsample.too_coarse_ms = &entry->too_coarse_ms;
-    err = eval->source->select(eval->source->context, &select, eval->limits, &entry->set, &diag);
+    err = tide__optimized_select(eval, expr, &select, &entry->set, &diag);
     if (err != TIDE_OK)
         return source_failed(eval, err, &diag, "series");
     entry->key = key;

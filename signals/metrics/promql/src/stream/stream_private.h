@@ -151,6 +151,8 @@ TIDE_CHECK_RESULT enum tide_err tide__stream_row(struct tide__batch_run *run, si
 /* Gets the metric name of series i. Errors: those of the set. */
 TIDE_CHECK_RESULT enum tide_err tide__stream_metric(const struct tide__stream *stream, size_t i,
                                                     struct tide_slice *out);
+/* Returns whether rate() accepts a metric name without an annotation. */
+bool tide__is_counter_name(struct tide_slice name);
 bool tide__stream_drops_name(const struct tide__stream *stream, size_t i);
 /* Get the labels of series i. They are in `arena`, in the slot's arena, or in the stream's
  * source. */

@@ -15,6 +15,9 @@ struct tide_engine_options {
     int64_t subquery_step_ms; /* Resolution of `[1h:]`. 0 means 1 minute. */
     /* True if subexpressions may be pushed down to the source (pushdown.h). */
     bool uses_pushdown;
+    /* Queries are optimized (docs/promql.md). With pushdown, that needs the format level of 0.2.0.
+     * Pushed-down subexpressions use the setting of the engine that sends them. */
+    bool uses_optimizer;
     /* rate, increase, irate and resets use the start timestamps of samples. Pushed-down
      * subexpressions use the setting of the engine that sends them. */
     bool use_start_timestamps;
@@ -66,7 +69,8 @@ struct tide_engine_params {
     unsigned threads_max;
     /* The query only explores the data: tide_engine_options.selects is not called. */
     bool is_exploratory;
-    bool no_cache; /* Neither reads from nor writes to the results cache. */
+    bool no_cache;     /* Neither reads from nor writes to the results cache. */
+    bool no_optimizer; /* Evaluates the query as it is written. */
     /* Computes the statistics that are marked below. The results cache is not used. */
     bool wants_sample_stats;
     /* Computes tide_engine_stats.nodes. Needs wants_sample_stats. */
@@ -101,8 +105,21 @@ static inline bool tide_result_has(const struct tide_result_series *series, size
     return series->present == NULL || ((series->present[i / 64] >> (i % 64)) & 1) != 0;
 }
 
+/* docs/promql.md describes the rules. */
+enum tide_optimizer_rule {
+    TIDE_OPTIMIZER_MATCHER_PROPAGATION,
+    TIDE_OPTIMIZER_DYNAMIC_FILTER,
+    TIDE_OPTIMIZER_BROADCAST_JOIN,
+    TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN,
+    TIDE_OPTIMIZER_COMMON_SUBEXPRESSION,
+    TIDE_OPTIMIZER_RULES /* Their number. */
+};
+/* Returns a static text, such as "dynamic_filter". */
+const char *tide_optimizer_rule_name(enum tide_optimizer_rule rule);
+
 /* The plan of a node of a query. */
 struct tide_node_plan {
+    unsigned rules; /* Bit i is set if rule i of enum tide_optimizer_rule applies to the node. */
     /* Ingesters evaluate it, each for its own series. */
     bool is_pushed_down;
     /* Why it is not pushed down; NULL if it is, or if only a child node is the reason. */
@@ -115,7 +132,7 @@ struct tide_node_plan {
 };
 
 struct tide_engine_plan {
-    const struct tide_expr *root;
+    const struct tide_expr *root;       /* With the matchers that the optimizer has added. */
     const struct tide_node_plan *nodes; /* By tide_expr.id. */
     uint64_t steps;
     uint64_t series, samples, bytes; /* Upper bounds for the members of tide_engine_stats. */
