@@ -106,11 +106,27 @@ static void remove_series(struct model *m, uint32_t one_in)
 
 static struct tide_matcher random_matcher(struct model *m)
 {
-    static const char *const patterns[] = {
-        "",         ".*",     ".+",        "api.*",      "api.+",
-        "web-1.*",  ".*7.*",  ".*0",       "x1|x2|",     "api3|x4|web-0",
-        "x?",       "x[0-9]", "db/[0-9]+", "(api|x)1.*", ".*[13]",
-        "web-1.?3", "no",     "x.*5.*",    "|api.*"};
+    static const char *const patterns[] = {"",
+                                           ".*",
+                                           ".+",
+                                           "api.*",
+                                           "api.+",
+                                           "web-1.*",
+                                           ".*7.*",
+                                           ".*0",
+                                           "x1|x2|",
+                                           "api3|x4|web-0",
+                                           "x?",
+                                           "x[0-9]",
+                                           "db/[0-9]+",
+                                           "(api|x)1.*",
+                                           ".*[13]",
+                                           "web-1.?3",
+                                           "no",
+                                           "x.*5.*",
+                                           "|api.*",
+                                           "(api|x|web-)(0|1|2|3|4|5|6)",
+                                           "|(api|x)(1|2|3)(|0|1)"};
     uint32_t name = support_below(&m->seed, NAMES + 1);
     enum tide_match_op op = (enum tide_match_op)support_below(&m->seed, 4);
     const char *label = name == NAMES ? "absent" : names[name];
