@@ -325,6 +325,28 @@ static enum tide_err run_with_pushdown(struct tide_engine *engine, struct tide__
     return err;
 }
 
+static bool note_series(void *found, const union tide_source_response *response)
+{
+    *(bool *)found = *(bool *)found || response->stats.series > 0;
+    return true;
+}
+
+/* Returns whether a query has read series, or might have without the optimizer. A metric is in use
+ * even while the other side of its join is empty. */
+static bool has_met_series(const struct tide__eval *eval)
+{
+    const struct tide_source_request request = {
+        .kind = TIDE_REQUEST_STATS,
+        .select = {.tenant = eval->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
+    struct tide_diag diag = {""};
+    bool found = atomic_load(&eval->limits->series) > 0;
+
+    if (!found && eval->optimized != NULL && eval->source->request != NULL)
+        (void)eval->source->request(eval->source->context, &request, eval->limits,
+                                    (struct tide_response_sink){&found, note_series}, &diag);
+    return found;
+}
+
 static void report_selectors(const struct tide_engine *engine, const struct tide__eval *eval,
                              const struct tide_expr *expr)
 {
@@ -390,7 +412,7 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
     } else if (err == TIDE_OK) {
         err = run_with_pushdown(engine, eval);
         if (err == TIDE_OK && engine->selects != NULL && !params->is_exploratory &&
-            atomic_load(&eval->limits->series) > 0)
+            has_met_series(eval))
             report_selectors(engine, eval, eval->query.root);
     }
     if (err == TIDE_ERR_EXECUTION && eval->optimized != NULL) {
