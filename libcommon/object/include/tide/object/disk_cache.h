@@ -1,0 +1,32 @@
+/* A bounded cache of remote objects on a local disk, which survives a restart. Its files may be
+ * deleted or damaged at any time: no failure of the cache makes a read fail, or return other bytes.
+ * The format is in docs/format/disk-cache.md.
+ *
+ * Threads: any. */
+#ifndef TIDE_OBJECT_DISK_CACHE_H
+#define TIDE_OBJECT_DISK_CACHE_H
+
+#include "tide/base/blob.h"
+
+/* Objects are fetched and cached in aligned pages. With its checksum, a page takes 64 KiB. */
+#define TIDE_DISK_CACHE_PAGE_BYTES ((size_t)65528)
+
+struct tide_disk_cache;
+
+struct tide_disk_cache_options {
+    const char *dir;    /* Created when it is needed. No other process may use it. Copied. */
+    uint64_t bytes_max; /* Each reading thread may briefly exceed it by a page. 0: it is emptied. */
+    uint64_t disk_free_bytes_min; /* The cache shrinks while less is free on its disk. */
+};
+
+/* Opens a cache. Pages of an earlier process are served at once. New ones are stored when a thread
+ * has counted those. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_disk_cache_open(const struct tide_disk_cache_options *options,
+                                                     struct tide_disk_cache **out);
+/* Closes it. Its blobs may be closed afterwards, but not read. NULL is allowed. */
+void tide_disk_cache_close(struct tide_disk_cache *cache);
+/* Makes a blob read through the cache. Its name and size must identify its content forever. Does
+ * nothing if cache is NULL, the blob is not remote, or there is no memory. */
+void tide_disk_cache_wrap(struct tide_disk_cache *cache, struct tide_blob *blob);
+
+#endif

@@ -1,0 +1,376 @@
+/* Each page is a file, which is named after a hash of its object and position. A reader trusts only
+ * the checksum, which covers that hash, too. So files are neither synced nor renamed, and the map
+ * in memory serves only to bound their size. */
+#include "tide/object/disk_cache.h"
+
+#include "tide/base/binary.h"
+#include "tide/base/clock.h"
+#include "tide/base/file.h"
+#include "tide/base/hash.h"
+#include "tide/base/map.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/worker.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PAGE_BYTES TIDE_DISK_CACHE_PAGE_BYTES
+#define CHECKSUM_BYTES 8u
+#define KEY_DIGITS 32u
+#define DIR_BYTES 4200u
+#define PATH_BYTES (DIR_BYTES + 64u)
+/* Files take a multiple of this on the disk. */
+#define FILE_UNIT_BYTES 4096u
+/* The cache does not learn that an object was deleted, so erased data leaves it by age. */
+#define AGE_MS_MAX (INT64_C(7) * 24 * 3600 * 1000)
+#define SCAN_MS 3600000
+/* How often the free space is checked while the cache has pages. */
+#define TRIM_MS 5000
+
+#define READS_HELP "Pages of objects that were looked up in the disk cache."
+TIDE_COUNTER(hits, "tide_object_cache_reads_total", "result=\"hit\"", READS_HELP);
+TIDE_COUNTER(misses, "tide_object_cache_reads_total", "result=\"miss\"", READS_HELP);
+TIDE_COUNTER(failures, "tide_object_cache_failures_total", "",
+             "Pages of the disk cache that were damaged or could not be written.");
+TIDE_GAUGE(cached_bytes, "tide_object_cache_bytes", "", "Size of the pages in the disk cache.");
+
+struct key {
+    char text[KEY_DIGITS + 1];
+};
+
+struct page {
+    struct tide_map_node node;
+    uint64_t bytes;
+};
+
+struct tide_disk_cache {
+    char dir[DIR_BYTES];
+    uint64_t bytes_max, disk_free_bytes_min;
+    struct tide_worker *worker;
+    int64_t scan_ms;        /* For the worker: the next scan, by tide_clock_mono_ms(). */
+    atomic_bool is_counted; /* The map has the pages of earlier processes. */
+
+    pthread_mutex_t lock;  /* A leaf, not held during I/O. Guards the rest. */
+    struct tide_map pages; /* By key, least recently used first. */
+    uint64_t bytes;
+};
+
+struct cached_blob {
+    struct tide_disk_cache *cache;
+    struct tide_blob remote;
+    atomic_bool is_suspect; /* A reader has rejected its bytes, so all pages are fetched again. */
+};
+
+/* ---- The bound ---- */
+
+static void path_of(const struct tide_disk_cache *cache, struct tide_slice key,
+                    char out[PATH_BYTES])
+{
+    snprintf(out, PATH_BYTES, "%s/%.32s", cache->dir, (const char *)key.ptr);
+}
+
+static void remove_file(const struct tide_disk_cache *cache, struct tide_slice key)
+{
+    char path[PATH_BYTES];
+
+    path_of(cache, key, path);
+    (void)unlink(path);
+}
+
+/* Sets the size of a page's file, or forgets the page if that is 0. Returns whether it is counted.
+ */
+static bool account(struct tide_disk_cache *cache, struct tide_slice key, uint64_t file_bytes)
+{
+    struct page *page;
+
+    pthread_mutex_lock(&cache->lock);
+    page = tide_map_get(&cache->pages, key);
+    if (page == NULL)
+        page = tide_map_add(&cache->pages, key, sizeof(*page));
+    if (page != NULL) {
+        cache->bytes -= page->bytes;
+        page->bytes = (file_bytes + FILE_UNIT_BYTES - 1) / FILE_UNIT_BYTES * FILE_UNIT_BYTES;
+        cache->bytes += page->bytes;
+    }
+    if (page != NULL && file_bytes == 0) {
+        tide_map_remove(&cache->pages, &page->node);
+        tide_mem_free(page);
+        page = NULL;
+    }
+    pthread_mutex_unlock(&cache->lock);
+    return page != NULL;
+}
+
+static void touch(struct tide_disk_cache *cache, struct tide_slice key)
+{
+    struct page *page;
+
+    pthread_mutex_lock(&cache->lock);
+    page = tide_map_get(&cache->pages, key);
+    if (page != NULL)
+        tide_map_touch(&cache->pages, &page->node);
+    pthread_mutex_unlock(&cache->lock);
+}
+
+/* Evicts pages until both limits hold. Returns whether any are left. */
+static bool trim(struct tide_disk_cache *cache)
+{
+    uint64_t free_bytes;
+
+    if (tide_file_free_bytes(cache->dir, &free_bytes, NULL) != TIDE_OK)
+        free_bytes = cache->disk_free_bytes_min;
+    while (true) {
+        struct page *page;
+        bool evicts;
+
+        pthread_mutex_lock(&cache->lock);
+        page = tide_map_first(&cache->pages);
+        evicts = page != NULL &&
+                 (cache->bytes > cache->bytes_max || free_bytes < cache->disk_free_bytes_min);
+        if (evicts) {
+            tide_map_remove(&cache->pages, &page->node);
+            cache->bytes -= page->bytes;
+        }
+        tide_metric_set(&cached_bytes, (int64_t)cache->bytes);
+        pthread_mutex_unlock(&cache->lock);
+        if (!evicts)
+            return page != NULL;
+        remove_file(cache, page->node.key);
+        free_bytes += page->bytes;
+        tide_mem_free(page);
+    }
+}
+
+/* Counts the files, and deletes those that are too old. */
+static void scan(struct tide_disk_cache *cache)
+{
+    const int64_t oldest_s = (tide_clock_wall_ms() - AGE_MS_MAX) / 1000;
+    DIR *dir = opendir(cache->dir);
+    const struct dirent *entry;
+
+    if (dir == NULL)
+        return;
+    while (!tide_worker_stopping(cache->worker) && (entry = readdir(dir)) != NULL) {
+        const struct tide_slice key = tide_slice_str(entry->d_name);
+        struct stat status;
+
+        if (key.len == KEY_DIGITS && strspn(entry->d_name, "0123456789abcdef") == KEY_DIGITS &&
+            fstatat(dirfd(dir), entry->d_name, &status, 0) == 0 &&
+            !account(cache, key, status.st_mtime < oldest_s ? 0 : (uint64_t)status.st_size))
+            remove_file(cache, key);
+    }
+    closedir(dir);
+}
+
+static int64_t turn(void *context)
+{
+    struct tide_disk_cache *cache = context;
+
+    if (tide_clock_mono_ms() >= cache->scan_ms) {
+        scan(cache);
+        cache->scan_ms = tide_clock_mono_ms() + SCAN_MS;
+        atomic_store(&cache->is_counted, true);
+    }
+    return trim(cache) ? TRIM_MS : TIDE_WORKER_IDLE;
+}
+
+/* ---- Pages ---- */
+
+/* Returns the key of the page that begins at this offset. It points into *out. */
+static struct tide_slice key_of(const struct cached_blob *blob, uint64_t offset, struct key *out)
+{
+    const uint64_t position[2] = {blob->remote.size, offset};
+    const struct tide_hash128 hash =
+        tide_hash128(tide_slice_str(blob->remote.name), tide_hash64(TIDE_MAP_KEY(position), 0));
+
+    snprintf(out->text, sizeof(out->text), "%016" PRIx64 "%016" PRIx64, hash.hi, hash.lo);
+    return tide_slice_str(out->text);
+}
+
+static uint64_t checksum_of(struct tide_slice key, struct tide_slice content)
+{
+    return tide_hash64(content, tide_hash64(key, 0));
+}
+
+static size_t page_bytes(const struct cached_blob *blob, uint64_t offset)
+{
+    return blob->remote.size - offset < PAGE_BYTES ? (size_t)(blob->remote.size - offset)
+                                                   : PAGE_BYTES;
+}
+
+/* Appends a page, and returns true, if the cache has it intact. */
+static bool page_load(const struct cached_blob *blob, uint64_t offset, struct tide_buf *out)
+{
+    const size_t len = page_bytes(blob, offset);
+    uint8_t *room = tide_buf_reserve(out, len + CHECKSUM_BYTES);
+    struct key text;
+    const struct tide_slice key = key_of(blob, offset, &text);
+    char path[PATH_BYTES];
+    bool is_intact;
+    int fd;
+
+    path_of(blob->cache, key, path);
+    fd = room == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    is_intact = read(fd, room, len + CHECKSUM_BYTES) == (ssize_t)(len + CHECKSUM_BYTES) &&
+                tide_load_le64(room + len) == checksum_of(key, (struct tide_slice){room, len});
+    close(fd);
+    touch(blob->cache, key);
+    tide_metric_add(is_intact ? &hits : &failures, 1);
+    out->len += is_intact ? len : 0;
+    return is_intact;
+}
+
+static void page_store(const struct cached_blob *blob, uint64_t offset, struct tide_slice content)
+{
+    struct tide_disk_cache *cache = blob->cache;
+    struct key text;
+    const struct tide_slice key = key_of(blob, offset, &text);
+    uint8_t checksum[CHECKSUM_BYTES];
+    char path[PATH_BYTES];
+    bool is_written;
+    int fd;
+
+    tide_store_le64(checksum, checksum_of(key, content));
+    path_of(cache, key, path);
+    (void)mkdir(cache->dir, 0750);
+    /* Not truncated, because another thread may have stored the same bytes for a third to read. */
+    fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
+    is_written = fd >= 0 && write(fd, content.ptr, content.len) == (ssize_t)content.len &&
+                 write(fd, checksum, CHECKSUM_BYTES) == CHECKSUM_BYTES;
+    if (fd >= 0)
+        close(fd);
+    if (!account(cache, key, is_written ? content.len + CHECKSUM_BYTES : 0)) {
+        remove_file(cache, key);
+        tide_metric_add(&failures, 1);
+    }
+    (void)trim(cache);
+}
+
+/* ---- Blobs ---- */
+
+/* Appends the pages between two offsets with one request, and stores them. */
+static enum tide_err fetch(const struct cached_blob *blob, uint64_t begin, uint64_t end,
+                           struct tide_buf *out, struct tide_diag *diag)
+{
+    const size_t first = out->len;
+    const enum tide_err err =
+        blob->remote.read(blob->remote.context, begin, (size_t)(end - begin), out, diag);
+
+    for (uint64_t at = begin; err == TIDE_OK && at < end; at += PAGE_BYTES) {
+        tide_metric_add(&misses, 1);
+        if (atomic_load(&blob->cache->is_counted))
+            page_store(blob, at,
+                       (struct tide_slice){out->ptr + first + (at - begin), page_bytes(blob, at)});
+    }
+    tide_worker_wake(blob->cache->worker); /* It is idle while the cache is empty. */
+    return err;
+}
+
+static enum tide_err blob_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
+                               struct tide_diag *diag)
+{
+    const struct cached_blob *blob = context;
+    const uint64_t size = blob->remote.size, begin = offset - offset % PAGE_BYTES;
+    struct tide_buf pages = {0};
+    uint64_t at = begin, end;
+    enum tide_err err;
+
+    if (len == 0 || offset > size || len > size - offset)
+        return blob->remote.read(blob->remote.context, offset, len, out, diag);
+    end = (offset + len - 1) / PAGE_BYTES * PAGE_BYTES;
+    end += page_bytes(blob, end);
+    if (tide_buf_reserve(&pages, (size_t)(end - begin) + CHECKSUM_BYTES) == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (at < end && !atomic_load(&blob->is_suspect) && page_load(blob, at, &pages))
+        at += PAGE_BYTES;
+    err = at < end ? fetch(blob, at, end, &pages, diag) : TIDE_OK;
+    if (err == TIDE_OK) {
+        tide_buf_add(out, pages.ptr + (offset - begin), len);
+        err = tide_buf_ok(out);
+    }
+    tide_buf_deinit(&pages);
+    return err;
+}
+
+/* The object may have been corrupt when it was cached, and have been repaired since. */
+static bool blob_try_remote(void *context, uint64_t *size)
+{
+    struct cached_blob *blob = context;
+
+    *size = blob->remote.size;
+    return !atomic_exchange(&blob->is_suspect, true);
+}
+
+static void blob_close(void *context)
+{
+    struct cached_blob *blob = context;
+
+    tide_blob_close(&blob->remote);
+    tide_mem_free(blob);
+}
+
+void tide_disk_cache_wrap(struct tide_disk_cache *cache, struct tide_blob *blob)
+{
+    struct cached_blob *cached;
+
+    if (cache == NULL || cache->bytes_max == 0 || !blob->remote || blob->name == NULL)
+        return;
+    cached = tide_mem_new(sizeof(*cached));
+    if (cached == NULL)
+        return;
+    cached->cache = cache;
+    cached->remote = *blob;
+    *blob = (struct tide_blob){.context = cached,
+                               .size = blob->size,
+                               .read = blob_read,
+                               .try_other_copy = blob_try_remote,
+                               .close = blob_close,
+                               .name = blob->name,
+                               .remote = true};
+}
+
+/* ---- Opening and closing ---- */
+
+enum tide_err tide_disk_cache_open(const struct tide_disk_cache_options *options,
+                                   struct tide_disk_cache **out)
+{
+    struct tide_disk_cache *cache = tide_mem_new(sizeof(*cache));
+    enum tide_err err;
+
+    if (cache == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    snprintf(cache->dir, sizeof(cache->dir), "%s", options->dir);
+    cache->bytes_max = options->bytes_max;
+    cache->disk_free_bytes_min = options->disk_free_bytes_min;
+    if (access(cache->dir, F_OK) != 0) {
+        atomic_store(&cache->is_counted, true);
+        cache->scan_ms = tide_clock_mono_ms() + SCAN_MS;
+    }
+    pthread_mutex_init(&cache->lock, NULL);
+    tide_metrics_register("tide_object_cache_");
+    err = tide_worker_new(turn, cache, 1, &cache->worker);
+    if (err == TIDE_OK)
+        *out = cache;
+    else
+        tide_disk_cache_close(cache);
+    return err;
+}
+
+void tide_disk_cache_close(struct tide_disk_cache *cache)
+{
+    if (cache == NULL)
+        return;
+    tide_worker_free(cache->worker);
+    tide_map_clear(&cache->pages, tide_mem_free);
+    pthread_mutex_destroy(&cache->lock);
+    tide_mem_free(cache);
+}
