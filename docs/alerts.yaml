@@ -95,6 +95,11 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations: {summary: "The object store is unavailable, so samples cannot be flushed and memory usage grows", runbook: "docs/alerts.md#tidemarkobjectstoreunavailable"}
+      - alert: TidemarkTieringFailing
+        expr: increase(tide_ingester_tiering_failures_total[15m]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "Old blocks cannot be moved to the cold store, so disk usage grows", runbook: "docs/alerts.md#tidemarktieringfailing"}
       - alert: TidemarkCompactionsFailing
         expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}

@@ -1,6 +1,6 @@
 """Processes of a cluster crash and hang, replicas are moved, and the shared store rejects writes for a while, as
-samples move from heads to blocks. Queries must always return every acknowledged sample once. At the end all replicas
-must be equal, bit for bit.
+samples move from heads to blocks and on to a cold store. Queries must always return every acknowledged sample once. At
+the end all replicas must be equal, bit for bit.
 
 BLOCKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
 import os
@@ -11,7 +11,7 @@ import unittest
 
 from cluster import Cluster
 from faults import wait_ready
-from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
+from moving import AT, TIERING, TIMES, Refusing, compacting, deleting, hours_pass, tidy, tiered
 from seed import SEED
 from steps import Load, Watcher
 from waiting import TIMEOUT_S
@@ -27,13 +27,14 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.store = tempfile.TemporaryDirectory(prefix="tidemark-store-")
+        self.cold = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-cold-"))
         self.cluster = Cluster(
             ingesters=4,
             distributors=1,
             queriers=1,
             shards=SHARDS,
             checkpoint_threshold="256KiB",
-            more="blocks: {store: %s}\n" % self.store.name,
+            more="blocks: {store: %s}\n" % self.store.name + TIERING % self.cold,
         )
         self.compactor = self.cluster.add("c1", "compactor")
 
@@ -58,8 +59,8 @@ class Faults(unittest.TestCase):
         node.resume()
         wait_ready(self.cluster, node)
 
-    def refuse(self):
-        with Refusing(self.store.name):
+    def refuse(self, store):
+        with Refusing(store):
             time.sleep(self.rng.uniform(1, 8))
 
     def move(self):
@@ -74,7 +75,8 @@ class Faults(unittest.TestCase):
             "the compactor is killed": lambda: self.kill(self.compactor),
             "the compactor is suspended": lambda: self.suspend(self.compactor),
             "the querier is killed": lambda: self.kill(self.cluster.queriers[0]),
-            "the store refuses": self.refuse,
+            "the store refuses": lambda: self.refuse(self.store.name),
+            "the cold store refuses": lambda: self.refuse(self.cold),
             "replicas move": self.move,
         }
 
@@ -88,7 +90,12 @@ class Faults(unittest.TestCase):
             load = Load(cluster, writers=6, series=40, samples_per_second=12000, seed=SEED, times=TIMES)
             watcher = Watcher(lambda: [querier], load.writers, AT, seed=SEED)
             # Two at once, because operators may not know of each other.
-            helpers = [compacting(querier), compacting(querier), deleting(distributor, querier)]
+            helpers = [
+                compacting(querier),
+                compacting(querier),
+                deleting(distributor, querier),
+                tiered(distributor, querier),
+            ]
             with load:
                 load.wait_for_progress()
                 for thread in (watcher, *helpers):
@@ -99,6 +106,7 @@ class Faults(unittest.TestCase):
                     happened[name] = happened.get(name, 0) + 1
                     faults[name]()
                     hours_pass(self.store.name, but_last=20)
+                    hours_pass(self.cold)  # No age protects these objects from a wrong sweep.
                     time.sleep(self.rng.uniform(0, 1.5))
                 load.wait_for_progress()
                 for thread in (*reversed(helpers), watcher):  # Deletions first: merges begin again after each of them.
@@ -115,6 +123,8 @@ class Faults(unittest.TestCase):
                 )
             )
             print(load.figures())
+            print("%d rounds through the cold store" % helpers[-1].done)
+            self.assertGreater(helpers[-1].done, 0)
             cluster.wait_settled()
             checked = load.check(querier)
             replicas = cluster.compare_digests()

@@ -1,7 +1,7 @@
 """A model-based test of the whole program. It runs random sequences of writes of samples, log lines and spans,
-compactions, deletions, changes of the retention, backups, edits of rules, alerts, splits and crashes, and compares all
-data with a model after each step (tests/support/model). A seed gives the same sequence on any machine. A failure prints
-its seed and a shortened sequence.
+compactions, deletions, changes of the retention, tiering, backups, edits of rules, alerts, splits and crashes, and
+compares all data with a model after each step (tests/support/model). A seed gives the same sequence on any machine. A
+failure prints its seed and a shortened sequence.
 
 TEST_SEED             the first seed
 MODEL_SECONDS         runs further seeds for this time, half of it in one process and half in a cluster

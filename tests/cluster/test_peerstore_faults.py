@@ -1,13 +1,14 @@
 """A cluster keeps its blocks on the disks of its ingesters. Samples of any age move into blocks every few seconds,
 blocks are merged and samples are deleted, while disks are lost, damaged and full, replicas move, processes crash and
 hang, and the network fails. Queries must always return every acknowledged sample once. At the end the disks must be
-equal, and one alone must have every sample.
+equal, and one alone must have every sample that is not in the cold store.
 
 OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI. Network faults and
 a full disk need root permissions."""
 import os
 import random
 import shutil
+import tempfile
 import time
 import unittest
 
@@ -15,7 +16,7 @@ import copies
 import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
-from moving import AT, TIMES, compacting, deleting, hours_pass, until_answered
+from moving import AT, TIERING, TIMES, compacting, deleting, hours_pass, tiered, until_answered
 from seed import SEED
 from steps import Load, Watcher
 from waiting import TIMEOUT_S, wait_until
@@ -31,6 +32,7 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.network, self.disk = namespaces_allowed(), mounts_allowed()
+        self.cold = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-cold-"))
         self.cluster = Cluster(
             ingesters=4,
             distributors=1,
@@ -40,6 +42,7 @@ class Faults(unittest.TestCase):
             network=self.network,
             disk_mib=DISK_MIB if self.disk else None,
             clocks=True,
+            more=TIERING % self.cold,
         )
         self.addCleanup(self.cluster.close)
 
@@ -116,6 +119,7 @@ class Faults(unittest.TestCase):
             copies.wait_complete(self.cluster, only_missing=True)
             for node in self.cluster.ingesters:
                 hours_pass(copies.folder(node), but_last=20)
+            hours_pass(self.cold)
         return happened
 
     # ---- The test ----
@@ -126,7 +130,7 @@ class Faults(unittest.TestCase):
         watcher = Watcher(lambda: [querier], load.writers, AT, seed=SEED)
         try:
             cluster.start()
-            helpers = [compacting(querier), deleting(distributor, querier)]
+            helpers = [compacting(querier), deleting(distributor, querier), tiered(distributor, querier)]
             with load:
                 load.wait_for_progress()
                 for thread in (watcher, *helpers):
@@ -151,6 +155,8 @@ class Faults(unittest.TestCase):
                 )
             )
             print(load.figures())
+            print("%d rounds through the cold store" % helpers[-1].done)
+            self.assertGreater(helpers[-1].done, 0)
             self.check_each_disk(load)
             self.assertEqual(watcher.unanswered, {})
         except BaseException:
@@ -174,6 +180,7 @@ class Faults(unittest.TestCase):
         must have every sample."""
         cluster, (querier,) = self.cluster, self.cluster.queriers
         cluster.wait_settled()
+        cluster.cli("set", "tiering.after=1y")  # The disks must not change while they are compared.
         checked = load.check(querier)
         replicas = cluster.compare_digests()
         leaving = self.rng.choice(cluster.ingesters)

@@ -30,12 +30,12 @@ def files(node, shard="*"):
 
 
 def catalog(leader, shard):
-    """Returns the sizes of a shard's blocks by name, or None if the node does not lead the shard."""
+    """Returns the sizes of a shard's hot blocks by name, or None if the node does not lead the shard."""
     answer = call(leader.rpc, "/tide.Shard/Ask", message({1: CATALOG, 2: shard}))
     if answer is None:
         return None
     entries = fields(fields(answer).get(4, [b""])[0]).get(1, [])
-    return {entry[3][0].decode(): entry[6][0] for entry in map(fields, entries)}
+    return {entry[3][0].decode(): entry[6][0] for entry in map(fields, entries) if b"cold-" not in entry[3][0]}
 
 
 def is_listed(cluster, name):

@@ -139,6 +139,7 @@ static enum tide_err resolve(struct config *c, struct tide_diag *diag)
     config_values_store(c->values, 0, c);
     c->logs_share.cache_bytes_max = c->blocks_cache_bytes_max / 4;
     c->traces_share.cache_bytes_max = c->logs_share.cache_bytes_max;
+    c->blocks_disk_cache_is_default = config_given(c->values, "blocks.disk_cache_size") == NULL;
     err = config_resolve_cluster(c, diag);
     if (err == TIDE_OK)
         err = resolve_server(c, diag);

@@ -118,10 +118,12 @@ struct config {
     uint64_t blocks_cache_bytes_max, blocks_compaction_bytes_per_s;
     uint32_t blocks_compaction_concurrency;
     bool blocks_downsample;
-    struct {
-        const char *endpoint, *region, *access_key, *secret_key;
-        bool path_style;
-    } s3;
+    bool blocks_disk_cache_is_default; /* Derived: the next key is not given. */
+    uint64_t blocks_disk_cache_bytes_max;
+    struct tide_objects_options s3; /* Without its url. */
+
+    struct tide_objects_options cold_store; /* Its url is NULL without tiering. */
+    struct tide_tiering tiering;
 
     /* These are only meaningful if in_cluster is set. */
     struct config_strings seeds;

@@ -572,6 +572,10 @@ static const struct config_key keys[] = {
      .help = "The size of the cache for the pages of blocks that queries read. Ingesters have another "
              "quarter of it for logs.",
      .min = MIB, .also_known_as = "cache_bytes_max"},
+    {"blocks.disk_cache_size", CONFIG_SIZE, AT(blocks_disk_cache_bytes_max), "1GiB", 0,
+     .help = "The size of the cache in `data_dir` for what queries read from the bucket of "
+             "`tiering.store`. If the key is given, it also serves a bucket in `blocks.store`. 0 "
+             "turns it off."},
     {"blocks.compaction_concurrency", CONFIG_INTEGER, AT(blocks_compaction_concurrency), NULL,
      CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of shards that this process compacts at a time.",
@@ -609,6 +613,35 @@ static const struct config_key keys[] = {
      .help = "Puts the bucket name into the path instead of the host name, as many servers other "
              "than Amazon's require.",
      .also_known_as = "bucket_lookup_type force_path_style"},
+
+    /* ---- tiering ---- */
+
+    {"tiering.store", CONFIG_STRING, AT(cold_store.url), NULL, SHARED,
+     .help = "The cold store, to which old blocks move: the URL of a bucket as in `blocks.store`, "
+             "or an absolute path. A change does not migrate the blocks that are there.",
+     .default_help = "no tiering"},
+    {"tiering.after", CONFIG_RETENTION, AT(tiering.after_ms), NULL, SHARED,
+     .help = "A block moves to the cold store when all its data is older than this.",
+     .min = 1000, .default_help = "`30d`"},
+    {"tiering.interval", CONFIG_DURATION, AT(tiering.interval_ms), NULL, SHARED,
+     .help = "How often ingesters look for blocks to move. A block moves when it is found for the "
+             "second time, so that late data can be compacted first.",
+     .min = 10, .default_help = "`1m`"},
+    {"tiering.s3.endpoint", CONFIG_STRING, AT(cold_store.endpoint), NULL,
+     SHARED,
+     .help = "As `blocks.s3.endpoint`, for the cold store."},
+    {"tiering.s3.region", CONFIG_STRING, AT(cold_store.region), NULL,
+     SHARED,
+     .help = "As `blocks.s3.region`, for the cold store."},
+    {"tiering.s3.access_key_id", CONFIG_STRING, AT(cold_store.access_key), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "As `blocks.s3.access_key_id`, for the cold store."},
+    {"tiering.s3.secret_access_key", CONFIG_STRING, AT(cold_store.secret_key), NULL,
+     CONFIG_RELOADS_STANDALONE | CONFIG_SECRET,
+     .help = "As `blocks.s3.secret_access_key`, for the cold store."},
+    {"tiering.s3.path_style", CONFIG_BOOL, AT(cold_store.path_style), NULL,
+     SHARED,
+     .help = "As `blocks.s3.path_style`, for the cold store.", .default_help = "`false`"},
 
     /* ---- ruler: tide_ruler_settings_load() reads these ---- */
 

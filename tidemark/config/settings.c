@@ -5,17 +5,18 @@
 #include "tide/cluster/settings.h"
 
 #define STORE "blocks.store"
+#define COLD_STORE "tiering.store"
+#define TIERING_AFTER_MS (INT64_C(30) * 24 * 3600 * 1000)
+#define TIERING_INTERVAL_MS 60000
 
 /* ---- The block store ---- */
 
 struct tide_objects_options config_store(const struct config *config)
 {
-    return (struct tide_objects_options){.url = config->blocks_store,
-                                         .endpoint = config->s3.endpoint,
-                                         .region = config->s3.region,
-                                         .access_key = config->s3.access_key,
-                                         .secret_key = config->s3.secret_key,
-                                         .path_style = config->s3.path_style};
+    struct tide_objects_options options = config->s3;
+
+    options.url = config->blocks_store;
+    return options;
 }
 
 static struct tide_slice without_slashes(const char *path)
@@ -29,34 +30,70 @@ static struct tide_slice without_slashes(const char *path)
 
 /* The store need not be reachable yet: a directory may be mounted later. In a cluster the
  * credentials may be missing, because not every process needs them. */
-static enum tide_err check_store(const struct config *c, struct tide_diag *diag)
+static enum tide_err check_location(const struct config *c, const char *key,
+                                    struct tide_objects_options options, struct tide_diag *diag)
 {
-    struct tide_objects_options options = config_store(c);
     const char *url = options.url;
     struct tide_diag cause = {{0}};
     enum tide_err err;
+
+    if (tide_slice_eq(without_slashes(url), without_slashes(c->data_dir)))
+        return config_fail(c->values, key, diag,
+                           "%s is the data directory; use a subdirectory, such as %s/blocks", url,
+                           url);
+    if (strstr(url, "://") == NULL)
+        return TIDE_OK;
+    if (c->in_cluster)
+        options.access_key = options.secret_key = "unknown";
+    err = tide_objects_check(&options, &cause);
+    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
+        return err;
+    return config_fail(c->values, key, diag, "%s", cause.text);
+}
+
+static bool is_relative(const char *url)
+{
+    return url[0] != '/' && strstr(url, "://") == NULL;
+}
+
+static enum tide_err check_store(const struct config *c, struct tide_diag *diag)
+{
+    const char *url = c->blocks_store;
 
     if (strcmp(url, TIDE_OBJECTS_CLUSTER) == 0)
         return c->in_cluster ? TIDE_OK
                              : config_fail(c->values, STORE, diag,
                                            "\"cluster\" is only for processes of a cluster; omit "
                                            "the key to keep blocks in the data directory");
-    if (tide_slice_eq(without_slashes(url), without_slashes(c->data_dir)))
+    if (c->in_cluster && is_relative(url))
         return config_fail(c->values, STORE, diag,
-                           "%s is the data directory; use a subdirectory, such as %s/blocks", url,
+                           "\"%s\" is not cluster, none, an absolute path or the URL of a bucket",
                            url);
-    if (strstr(url, "://") == NULL)
-        return !c->in_cluster || url[0] == '/'
-                   ? TIDE_OK
-                   : config_fail(c->values, STORE, diag,
-                                 "\"%s\" is not cluster, none, an absolute path or an s3:// URL",
-                                 url);
-    if (c->in_cluster)
-        options.access_key = options.secret_key = "unknown";
-    err = tide_objects_check(&options, &cause);
-    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
-        return err;
-    return config_fail(c->values, STORE, diag, "%s", cause.text);
+    return check_location(c, STORE, config_store(c), diag);
+}
+
+/* The defaults are not in the table of keys, because they would become settings of every cluster,
+ * which 0.1.0 does not know. */
+static enum tide_err resolve_tiering(struct config *c, struct tide_diag *diag)
+{
+    const char *url = c->cold_store.url;
+
+    if (url == NULL) {
+        c->tiering = (struct tide_tiering){0, 0};
+        return TIDE_OK;
+    }
+    if (c->tiering.after_ms == 0)
+        c->tiering.after_ms = TIERING_AFTER_MS;
+    if (c->tiering.interval_ms == 0)
+        c->tiering.interval_ms = TIERING_INTERVAL_MS;
+    if (is_relative(url))
+        return config_fail(c->values, COLD_STORE, diag,
+                           "\"%s\" is not an absolute path or the URL of a bucket", url);
+    if (c->blocks_store != NULL &&
+        tide_slice_eq(without_slashes(url), without_slashes(c->blocks_store)))
+        return config_fail(c->values, COLD_STORE, diag,
+                           "%s is also " STORE "; use another bucket or prefix", url);
+    return check_location(c, COLD_STORE, c->cold_store, diag);
 }
 
 enum tide_err config_resolve_shared(struct config *c, struct tide_diag *diag)
@@ -73,6 +110,8 @@ enum tide_err config_resolve_shared(struct config *c, struct tide_diag *diag)
         c->blocks_store = NULL;
     if (c->blocks_store != NULL)
         err = check_store(c, diag);
+    if (err == TIDE_OK)
+        err = resolve_tiering(c, diag);
     return err == TIDE_OK ? config_resolve_tenants(c, diag) : err;
 }
 

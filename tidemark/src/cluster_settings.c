@@ -3,6 +3,7 @@
 #include "process.h"
 #include "standalone_object_store.h"
 #include "tide/base/clock.h"
+#include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -17,6 +18,9 @@ TIDE_GAUGE(differing, "tide_cluster_settings_mismatched", "",
 /* Compactions drop no exemplars for this long after the settings have changed, so that a wrong
  * retention can be corrected. */
 #define EXEMPLAR_GRACE_MS 3600000
+/* The disk cache leaves this much above the reserves for writes: twice the margin of logs. */
+#define CACHE_MARGIN_PART 8u
+#define CACHE_MARGIN_BYTES_MAX (UINT64_C(2) << 30)
 
 struct cluster_settings {
     const struct config *own; /* The configuration at the start of the process. */
@@ -50,12 +54,44 @@ static bool same_text(const char *a, const char *b)
     return a == b || (a != NULL && b != NULL && strcmp(a, b) == 0);
 }
 
+static bool same_options(const struct tide_objects_options *a, const struct tide_objects_options *b)
+{
+    return same_text(a->url, b->url) && same_text(a->endpoint, b->endpoint) &&
+           same_text(a->region, b->region) && a->path_style == b->path_style &&
+           same_text(a->access_key, b->access_key) && same_text(a->secret_key, b->secret_key) &&
+           same_text(a->sse, b->sse) && same_text(a->sse_kms_key_id, b->sse_kms_key_id) &&
+           same_text(a->storage_class, b->storage_class);
+}
+
 static bool same_store(const struct config *a, const struct config *b)
 {
-    return same_text(a->blocks_store, b->blocks_store) &&
-           same_text(a->s3.endpoint, b->s3.endpoint) && same_text(a->s3.region, b->s3.region) &&
-           a->s3.path_style == b->s3.path_style && same_text(a->s3.access_key, b->s3.access_key) &&
-           same_text(a->s3.secret_key, b->s3.secret_key);
+    return same_text(a->blocks_store, b->blocks_store) && same_options(&a->s3, &b->s3);
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static enum tide_err cache_open(struct tide_objects *objects, const struct config *c)
+{
+    const uint64_t reserve_bytes =
+        larger(c->disk_free_bytes_min,
+               larger(c->logs_share.disk_free_bytes_min, c->traces_share.disk_free_bytes_min));
+    char dir[4200];
+    struct tide_disk_cache_options options = {dir, c->blocks_disk_cache_bytes_max, reserve_bytes};
+    struct tide_disk_cache *cache = NULL;
+    uint64_t size, free_bytes;
+    enum tide_err err;
+
+    snprintf(dir, sizeof(dir), "%s/cache", c->data_dir);
+    if (tide_file_disk_bytes(c->data_dir, &size, &free_bytes, NULL) == TIDE_OK)
+        options.disk_free_bytes_min += size / CACHE_MARGIN_PART < CACHE_MARGIN_BYTES_MAX
+                                           ? size / CACHE_MARGIN_PART
+                                           : CACHE_MARGIN_BYTES_MAX;
+    err = tide_disk_cache_open(&options, &cache);
+    tide_objects_migration_set_cache(objects, cache, !c->blocks_disk_cache_is_default);
+    return err;
 }
 
 /* Uses the store of c, and the previous store in the settings previous_store; previous_store_mark
@@ -245,6 +281,8 @@ static enum tide_err take_locked(struct cluster_settings *cluster_settings, stru
     const struct tide_ingester_options options = process_ingester_options(next, NULL);
     enum tide_err err = tide_limits_set(cluster_settings->limits, &next->limits);
 
+    if (err == TIDE_OK && !same_options(&cluster_settings->now.cold_store, &next->cold_store))
+        err = tide_objects_migration_set_cold(cluster_settings->objects, &next->cold_store);
     if (err == TIDE_OK && cluster_settings->ingester != NULL)
         err = tide_ingester_settings_set(cluster_settings->ingester, &options);
     if (err != TIDE_OK) {
@@ -509,6 +547,10 @@ enum tide_err cluster_settings_new(const struct config *own, struct cluster_sett
     err = tide_buf_ok(&cluster_settings->given);
     if (err == TIDE_OK)
         err = tide_limits_new(&cluster_settings->limits);
+    if (err == TIDE_OK)
+        err = tide_objects_migration_set_cold(cluster_settings->objects, &own->cold_store);
+    if (err == TIDE_OK)
+        err = cache_open(cluster_settings->objects, own);
     if (err == TIDE_OK && own->in_cluster)
         err = tide_split_table_new(&cluster_settings->splits);
     if (err == TIDE_OK && !own->in_cluster)

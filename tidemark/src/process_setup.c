@@ -35,6 +35,7 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
         .tenant_count = config->tenant_count,
         .selectors = config->selectors,
         .downsamples = config->blocks_downsample && config->blocks_store != NULL,
+        .tiering = config->tiering,
         .checkpoint_log_bytes = config->checkpoint_log_bytes,
         .disk_free_bytes_min = config->disk_free_bytes_min,
         .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,

@@ -121,6 +121,7 @@ struct candidates {
     size_t count, capacity;
     int64_t before_ms;   /* Objects that are younger are never removed. */
     bool whole;          /* The list has all objects of the store. */
+    bool is_cold;        /* The store is the cold one. */
     bool again;          /* They were removed before. */
     struct links *links; /* NULL: blocks that may have links stay. */
 };
@@ -128,9 +129,9 @@ struct candidates {
 /* Removes those of the objects that belong to the shard and that its catalog does not list. Returns
  * how many of the shard's blocks are missing from the store, if the list is complete. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c);
-/* Removes unused objects, and counts blocks missing from the store, for the shards that this node
- * leads. The store must be ours. */
-void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop);
+/* Removes unused objects, and counts blocks missing from the hot or the cold store, for the shards
+ * that this node leads. The store must be ours. */
+void tide__gc(struct tide_ingester *ingester, bool is_cold, const _Atomic bool *stop);
 
 /* ---- gc_compacted_blocks.c ---- */
 
@@ -139,6 +140,8 @@ void tide__replaced_free(struct replaced *replaced); /* NULL is allowed. */
 /* Adds the blocks that the change will replace to out. */
 void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
                          struct candidates *out);
+/* Adds one block, without its downsampled blocks. */
+void tide__replaced_find_one(struct tide_shard *shard, const char *name, struct candidates *out);
 /* Takes over these blocks after the change. */
 void tide__replaced_add(struct tide_shard *shard, struct candidates *found);
 struct replaced_use {
@@ -159,10 +162,52 @@ void tide__replaced_gc(struct tide_ingester *ingester);
  * TIDE_ERR_IO: it is another store than before; errors of the store itself. */
 TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester *ingester,
                                                       struct tide_diag *diag);
+/* Does the same for the cold store. The leader of shard 0 makes it ours, unless a shard has cold
+ * blocks. Further error: TIDE_ERR_NOT_LEADER, that leader may not have done so yet. */
+TIDE_CHECK_RESULT enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester,
+                                                           struct tide_diag *diag);
+
+/* ---- block_copy.c ---- */
+
+/* Copies blocks between object stores, one at a time, on the thread of its worker. */
+struct copier {
+    struct tide_ingester *ingester;
+    struct tide_worker *worker;
+    int64_t ready_ns; /* When the rate limit allows the next piece, by tide_clock_mono_ns(). */
+    char path[4200];  /* The file of the block that is being copied. */
+    _Atomic bool stop;
+};
+
+struct block_copy {
+    struct tide_objects *from, *to;
+    const char *name, *new_name;
+    uint32_t shard;
+    bool reads_back; /* The copy is downloaded again, and compared with the original. */
+};
+
+/* Verifies a block and copies it. Errors with diag: TIDE_ERR_NOT_FOUND and TIDE_ERR_CORRUPT, of the
+ * original; TIDE_ERR_IO, also if the copy differs; TIDE_ERR_CANCELED; those of files and stores. */
+TIDE_CHECK_RESULT enum tide_err
+tide__block_copy(struct copier *copier, const struct block_copy *copy, struct tide_diag *diag);
+
+/* ---- tiering.c ---- */
+
+/* All zeros at first. Times are by tide_clock_mono_ms(). Threads: that of the copier. */
+struct tiering {
+    struct tide_map due; /* The blocks to move, by name. Free them with tide_mem_free(). */
+    int64_t scanned_ms, retry_ms;
+    uint64_t sweeps;   /* That of the ingester at the last sweep of the cold store. */
+    uint32_t failures; /* Consecutive ones. */
+};
+
+/* Moves one block to the cold store, or sweeps that. Returns the milliseconds until the next step.
+ */
+int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier);
 
 /* ---- object_store_migration.c ---- */
 
-/* Starts copying blocks from the previous store, whenever there is one. The shards must be open. */
+/* Starts copying blocks from the previous store, and to the cold store, whenever there is one. The
+ * shards must be open. */
 TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
 void tide__migration_stop(struct tide_ingester *ingester);
 

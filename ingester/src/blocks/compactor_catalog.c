@@ -78,6 +78,9 @@ static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id
         err = tide_block_entry_from_message(change->with[i], &entry);
         if (err != TIDE_OK)
             return tide_diag_err(diag, err, "new block %zu has an invalid name or time range", i);
+        /* It only replaces itself. Flushes would wait with this thread for the cold store. */
+        if (tide_block_name_is_cold(entry.name))
+            continue;
         snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(entry.name));
         err = tide_objects_get(tide_objects_current(objects), name, &blob, diag);
         if (err == TIDE_OK)

@@ -329,7 +329,7 @@ static void sweep(struct flusher *flusher)
     const enum tide_err err = check_object_store(flusher, &diag);
 
     if (err == TIDE_OK)
-        tide__gc(flusher->ingester, &flusher->stop);
+        tide__gc(flusher->ingester, false, &flusher->stop);
     else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_WARN, "ingester", "failed to delete unused objects from the object store",
                  "error=%s", diag.text);
@@ -365,6 +365,7 @@ static bool run_locked(struct flusher *flusher)
     if (now_ms >= flusher->sweep_ms) {
         flusher->sweep_ms = now_ms + SWEEP_MS;
         sweep(flusher);
+        atomic_fetch_add(&flusher->ingester->sweeps, 1);
     }
     if (now_ms >= flusher->look_ms)
         (void)!check_object_store(flusher, NULL); /* It has logged what is wrong. */

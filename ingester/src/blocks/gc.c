@@ -8,6 +8,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/object/migration.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,7 +33,8 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     uint32_t shard;
 
     (void)size;
-    if (strlen(name) > TIDE_BLOCK_NAME_BYTES_MAX || !tide_block_name_shard(name, &shard))
+    if (strlen(name) > TIDE_BLOCK_NAME_BYTES_MAX || !tide_block_name_shard(name, &shard) ||
+        tide_block_name_is_cold(tide_slice_str(name)) != c->is_cold)
         return true;
     c->whole =
         tide_mem_grow((void **)&c->list, &c->capacity, c->count + 1, sizeof(*c->list)) == TIDE_OK;
@@ -41,6 +43,11 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     c->list[c->count] = (struct candidate){.shard = shard, .modified_ms = modified_ms};
     memcpy(c->list[c->count++].name, name, strlen(name) + 1);
     return true;
+}
+
+static bool in_peerstore(const struct tide_ingester *ingester, const struct candidates *c)
+{
+    return !c->is_cold && tide_objects_is_peerstore(ingester->options.objects);
 }
 
 /* ---- What the store lacks ---- */
@@ -65,7 +72,8 @@ static void note_suspect(void *context, const struct tide_block_entry *block)
     struct candidate wanted;
 
     if (block->name.len == 0 || block->name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
-        suspects->count == SUSPECTS_MAX)
+        suspects->count == SUSPECTS_MAX ||
+        tide_block_name_is_cold(block->name) != suspects->listed->is_cold)
         return;
     snprintf(wanted.name, sizeof(wanted.name), "%.*s", TIDE_SLICE_ARGS(block->name));
     if (!suspects->has_links && tide_block_name_target(block->name, &target))
@@ -92,7 +100,7 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
                               struct shard_state *state, const struct candidates *listed)
 {
     struct suspects suspects = {.listed = listed,
-                                .has_links = tide_objects_is_peerstore(ingester->options.objects),
+                                .has_links = in_peerstore(ingester, listed),
                                 .names = tide_mem_array(SUSPECTS_MAX, sizeof(*suspects.names))};
     const struct tide_catalog_sink sink = {&suspects, note_suspect, NULL};
     const char *first = NULL;
@@ -125,25 +133,27 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
 
 /* ---- Unreferenced objects ---- */
 
-static void remove_object(struct tide_ingester *ingester, const struct candidates *c, size_t i)
+/* Returns whether the object is gone. */
+static bool remove_object(struct tide_ingester *ingester, const struct candidates *c, size_t i)
 {
     struct tide_diag diag = {{0}};
 
-    if (tide_objects_remove(ingester->options.objects, c->list[i].name, &diag) == TIDE_OK)
-        tide_metric_add(&swept, !c->again);
-    else
+    if (tide_objects_remove(ingester->options.objects, c->list[i].name, &diag) != TIDE_OK) {
         tide_log(TIDE_LOG_WARN, "ingester", "failed to delete an object", "error=%s", diag.text);
+        return false;
+    }
+    tide_metric_add(&swept, !c->again);
+    return true;
 }
 
 /* Returns whether another shard may need an object that the state does not list. */
 static bool is_linked(const struct shard_state *state, const struct candidate *block,
-                      struct links *links)
+                      const struct candidates *c)
 {
     const uint32_t epoch = state->routing_epoch;
 
-    return epoch != block->unshared_epoch &&
-           !tide_objects_is_peerstore(state->ingester->options.objects) &&
-           tide__links_may_exist(links, block->shard, epoch, block->name);
+    return epoch != block->unshared_epoch && !in_peerstore(state->ingester, c) &&
+           tide__links_may_exist(c->links, block->shard, epoch, block->name);
 }
 
 /* Removes an object that looks old, unless it has been published by now. It may in fact be new, if
@@ -158,6 +168,8 @@ static bool remove_orphan(struct tide_ingester *ingester, struct shard_state *st
     struct tide_pinned pinned;
     bool is_current = false;
 
+    if (c->is_cold) /* It cannot be published any more: see tiering.c. */
+        return remove_object(ingester, c, i);
     while (pthread_rwlock_trywrlock(&ingester->publish_lock) != 0) {
         if (tide_clock_mono_ms() >= until_ms)
             return false;
@@ -186,8 +198,7 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
     if (tide_ingester_pin(ingester, &select, NULL, &pinned, NULL) != TIDE_OK) {
         /* Leaders change with each move. The sweep would free these disks only after an hour. */
         for (size_t i = 0; i < c->count; i++)
-            if (c->list[i].shard == shard && c->list[i].is_dropped &&
-                tide_objects_is_peerstore(ingester->options.objects))
+            if (c->list[i].shard == shard && c->list[i].is_dropped && in_peerstore(ingester, c))
                 remove_object(ingester, c, i);
         return 0;
     }
@@ -203,8 +214,7 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
             c->list[i].modified_ms >= c->before_ms ||
             c->list[i].modified_ms >= now_ms - TIDE__ORPHAN_MS)
             continue;
-        if (is_named(pinned.pins[0].state, name) ||
-            is_linked(pinned.pins[0].state, &c->list[i], c->links))
+        if (is_named(pinned.pins[0].state, name) || is_linked(pinned.pins[0].state, &c->list[i], c))
             continue;
         if (c->list[i].modified_ms == INT64_MIN) /* It was replaced, so it had been published. */
             remove_object(ingester, c, i);
@@ -217,13 +227,18 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
 
 /* ---- The whole store ---- */
 
-void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
+void tide__gc(struct tide_ingester *ingester, bool is_cold, const _Atomic bool *stop)
 {
-    struct candidates c = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS, .whole = true};
+    struct tide_objects *objects =
+        is_cold ? tide_objects_cold(ingester->options.objects) : ingester->options.objects;
+    struct candidates c = {
+        .before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS, .whole = true, .is_cold = is_cold};
     struct tide_diag diag = {{0}};
     uint64_t lacks = 0;
 
-    if (tide_objects_list(ingester->options.objects, "", see_object, &c, &diag) != TIDE_OK) {
+    if (objects == NULL)
+        return;
+    if (tide_objects_list(objects, "", see_object, &c, &diag) != TIDE_OK) {
         c.whole = false;
         tide_log(TIDE_LOG_WARN, "ingester", "failed to list the object store", "error=%s",
                  diag.text);
@@ -240,8 +255,9 @@ void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
             lacks += tide__gc_shard(ingester, i, &c);
     }
     if (c.whole) {
-        tide_metric_set(&missing, (int64_t)lacks);
-        atomic_store_explicit(&ingester->blocks_missing, lacks, memory_order_relaxed);
+        atomic_store(is_cold ? &ingester->cold_blocks_missing : &ingester->blocks_missing, lacks);
+        tide_metric_set(&missing,
+                        (int64_t)(ingester->blocks_missing + ingester->cold_blocks_missing));
     }
     tide__links_free(c.links);
     tide_mem_free(c.list);

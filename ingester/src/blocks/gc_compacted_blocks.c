@@ -72,8 +72,32 @@ static void note(void *context, const struct tide_block_entry *block)
                               .bytes = block->bytes,
                               .unshared_epoch = block->share == 0 ? search->routing_epoch : 0};
 
+    if (tide_block_name_is_cold(block->name))
+        return; /* Left to the sweep, so that flushes never wait for the cold store. */
     snprintf(found.name, sizeof(found.name), "%.*s", TIDE_SLICE_ARGS(block->name));
     append(search->out, &found);
+}
+
+static struct search search_in(const struct shard_state *state, struct candidates *out)
+{
+    const uint32_t epoch = state->routing_epoch;
+
+    /* All retired states have the same epoch. */
+    return (struct search){out, epoch == TIDE__EPOCH_RETIRED ? 0 : epoch};
+}
+
+void tide__replaced_find_one(struct tide_shard *shard, const char *name, struct candidates *out)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    struct search search = search_in(state, out);
+    const struct tide_block_entry *block;
+
+    pthread_rwlock_rdlock(&state->lock);
+    block = tide__catalog_find(&state->blocks, tide_slice_str(name));
+    if (block != NULL)
+        note(&search, block);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
 }
 
 void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
@@ -87,9 +111,7 @@ void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
         tide_slice_eq(tide_proto_slice(change->with[0]->name), tide_proto_slice(change->names[0])))
         return; /* The block stays. */
     state = tide__shard_state(shard);
-    search.routing_epoch = state->routing_epoch;
-    if (search.routing_epoch == TIDE__EPOCH_RETIRED) /* All retired states have this one. */
-        search.routing_epoch = 0;
+    search = search_in(state, out);
     pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < change->n_names; i++)
         tide__catalog_list_replaced(&state->blocks, tide_proto_slice(change->names[i]), &sink);
@@ -135,7 +157,7 @@ void tide__replaced_add(struct tide_shard *shard, struct candidates *found)
 
 /* ---- Removing ---- */
 
-/* Returns the size of all blocks in the shards that this node leads. */
+/* Returns the size of the hot blocks in the shards that this node leads. */
 static uint64_t led_bytes(struct tide_ingester *ingester)
 {
     uint64_t bytes = 0;
@@ -149,7 +171,7 @@ static uint64_t led_bytes(struct tide_ingester *ingester)
             struct shard_state *state = tide__shard_state(shard);
 
             pthread_rwlock_rdlock(&state->lock);
-            bytes += state->blocks.bytes;
+            bytes += state->blocks.hot_bytes;
             pthread_rwlock_unlock(&state->lock);
             tide__state_unref(state);
         }

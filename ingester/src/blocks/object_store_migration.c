@@ -1,12 +1,12 @@
 /* Copies blocks from the previous object store into the new one, for the shards that this node
  * leads. Until that is done, all processes read from both (tide/object/migration.h). A shard is
  * done when the new store has all blocks that its log names. After a crash or a change of leaders
- * the next pass finds what is still missing. */
+ * the next pass finds what is still missing. The same thread moves blocks to the cold store. */
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/file.h"
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -15,13 +15,9 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #define POLL_MS 1000
 #define RETRY_MS 30000
-/* Queries and writes must hardly notice it. Checkpoints are sent at the same rate. */
-#define BYTES_PER_S (UINT64_C(64) << 20)
-#define PIECE_BYTES (UINT64_C(4) << 20)
 
 TIDE_GAUGE(blocks_left, "tide_ingester_store_migration_pending_blocks", "",
            "Blocks still to be copied from the previous object store, in shards that this ingester "
@@ -40,14 +36,13 @@ struct migration {
     uint64_t mark;    /* The ownership marker of the previous store. */
     uint64_t closed;  /* The ownership marker of the last previous store that no node can write
                          blocks to. */
-    char path[4200];  /* The file of the block that is being copied. */
     uint64_t failed;  /* The mark for which the last pass failed; 0: it did not. */
     int64_t retry_ms; /* After a failure: when to try again, by tide_clock_mono_ms(). */
-    int64_t ready_ns; /* When the limit allows the next piece, by tide_clock_mono_ns(). */
     struct tide_cluster_map *map; /* The one that names the change; NULL without a cluster. */
     bool on_ingesters;            /* The new store is the disks of the ingesters. */
     bool remembers;               /* Shards may know what was copied from a previous store. */
-    struct tide_worker *worker;
+    struct copier copier;
+    struct tiering tiering;
 };
 
 /* A block that the new store lacks. */
@@ -100,6 +95,8 @@ static void see_named(void *context, const struct tide_block_entry *block)
     struct tide_block_name target;
     struct tide_hash128 hash;
 
+    if (tide_block_name_is_cold(block->name))
+        return;
     (void)tide_block_name_target(block->name, &target);
     hash = tide_hash128(tide_slice_str(target.text), 0);
     if (pass->listed_count > 0 &&
@@ -251,59 +248,6 @@ static enum tide_err count(struct migration *migration, struct pass *pass, struc
 
 /* ---- Copying ---- */
 
-/* Waits as long as the limit demands after reading some bytes. */
-static void throttle(struct migration *migration, uint64_t bytes)
-{
-    const int64_t now_ns = tide_clock_mono_ns();
-
-    if (migration->ready_ns < now_ns)
-        migration->ready_ns = now_ns;
-    migration->ready_ns += (int64_t)(bytes * 1000000000 / BYTES_PER_S);
-    tide_worker_sleep(migration->worker, (migration->ready_ns - now_ns) / 1000000);
-}
-
-static enum tide_err download(struct migration *migration, const char *name, struct tide_diag *diag)
-{
-    struct tide_file_writer *writer = NULL;
-    struct tide_buf piece = {0};
-    struct tide_blob blob;
-    enum tide_err err = tide_objects_get(migration->previous, name, &blob, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    err = tide_file_writer_begin(migration->path, &writer, diag);
-    for (uint64_t at = 0; err == TIDE_OK && at < blob.size; at += piece.len) {
-        const uint64_t left = blob.size - at;
-
-        piece.len = 0;
-        err = blob.read(blob.context, at, (size_t)(left < PIECE_BYTES ? left : PIECE_BYTES), &piece,
-                        diag);
-        if (err == TIDE_OK)
-            err = tide_file_writer_add(writer, tide_buf_view(&piece), diag);
-        throttle(migration, piece.len);
-        if (err == TIDE_OK && tide_worker_stopping(migration->worker))
-            err = TIDE_ERR_CANCELED;
-    }
-    if (err == TIDE_OK)
-        err = tide_file_writer_commit(writer, diag);
-    else
-        tide_file_writer_abort(writer);
-    tide_buf_deinit(&piece);
-    tide_blob_close(&blob);
-    return err;
-}
-
-static enum tide_err verify(const struct migration *migration, const struct pending *pending,
-                            struct tide_diag *diag)
-{
-    struct tide_blob blob;
-    const enum tide_err err = tide_blob_open_file(migration->path, &blob, diag);
-
-    return err == TIDE_OK
-               ? tide__block_verify(migration->ingester, pending->shard, pending->name, &blob, diag)
-               : err;
-}
-
 /* Returns whether the log still names the block. A compaction may have replaced it by another one,
  * which is in the new store. */
 static bool is_named(struct tide_shard *shard, const char *name)
@@ -345,12 +289,13 @@ static enum tide_err copy(struct migration *migration, const struct pending *pen
 
     if (is_open(migration, shard) && is_named(shard, pending->name) &&
         !is_there(migration, pending)) {
-        err = download(migration, pending->name, diag);
-        if (err == TIDE_OK)
-            err = verify(migration, pending, diag);
-        if (err == TIDE_OK)
-            err = tide_objects_put(migration->newest, pending->name, migration->path, diag);
-        (void)unlink(migration->path);
+        const struct block_copy block = {.from = migration->previous,
+                                         .to = migration->newest,
+                                         .name = pending->name,
+                                         .new_name = pending->name,
+                                         .shard = pending->shard};
+
+        err = tide__block_copy(&migration->copier, &block, diag);
         if (err == TIDE_OK)
             tide_metric_add(&copied_bytes, (int64_t)pending->bytes);
         else if (!is_named(shard, pending->name))
@@ -386,7 +331,8 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
     if (pass->pending_count > 0)
         tide_log(TIDE_LOG_INFO, "ingester", "migrating blocks from the previous object store",
                  "blocks=%zu bytes=%llu", pass->pending_count, (unsigned long long)bytes);
-    for (size_t i = 0; i < pass->pending_count && !tide_worker_stopping(migration->worker); i++) {
+    for (size_t i = 0; i < pass->pending_count && !tide_worker_stopping(migration->copier.worker);
+         i++) {
         struct tide_diag diag = {{0}};
         const enum tide_err err = copy(migration, &pass->pending[i], &diag);
 
@@ -491,9 +437,8 @@ static bool find_previous(struct migration *migration)
     return migration->map != NULL && migration->map->previous_store_mark == migration->mark;
 }
 
-static int64_t turn(void *context)
+static int64_t migrate(struct migration *migration)
 {
-    struct migration *migration = context;
     const struct tide_ingester_options *options = &migration->ingester->options;
     bool again = false;
     enum tide_err err = TIDE_OK;
@@ -513,7 +458,18 @@ static int64_t turn(void *context)
     atomic_store_explicit(&migration->ingester->copy_err,
                           (uint32_t)(err == TIDE_ERR_CANCELED ? TIDE_OK : err),
                           memory_order_relaxed);
-    return err == TIDE_OK && again && !tide_worker_stopping(migration->worker) ? 0 : POLL_MS;
+    return err == TIDE_OK && again ? 0 : POLL_MS;
+}
+
+static int64_t turn(void *context)
+{
+    struct migration *migration = context;
+    int64_t wait_ms = migrate(migration);
+
+    if (wait_ms > 0 && !migration->copier.stop)
+        wait_ms =
+            tide_min_i64(wait_ms, tide__tiering_step(&migration->tiering, &migration->copier));
+    return migration->copier.stop ? POLL_MS : wait_ms;
 }
 
 enum tide_err tide__migration_start(struct tide_ingester *ingester)
@@ -526,17 +482,20 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
     if (migration == NULL)
         return TIDE_ERR_NO_MEMORY;
     ingester->migration = migration;
-    migration->ingester = ingester;
+    migration->ingester = migration->copier.ingester = ingester;
     migration->newest = tide_objects_current(ingester->options.objects);
-    snprintf(migration->path, sizeof(migration->path), "%s/archive/copied", ingester->data_dir);
-    return tide_worker_new(turn, migration, 1, &migration->worker);
+    snprintf(migration->copier.path, sizeof(migration->copier.path), "%s/archive/copied",
+             ingester->data_dir);
+    return tide_worker_new(turn, migration, 1, &migration->copier.worker);
 }
 
 void tide__migration_stop(struct tide_ingester *ingester)
 {
     if (ingester->migration == NULL)
         return;
-    tide_worker_free(ingester->migration->worker);
+    ingester->migration->copier.stop = true;
+    tide_worker_free(ingester->migration->copier.worker);
+    tide_map_clear(&ingester->migration->tiering.due, tide_mem_free);
     tide_cluster_map_free(ingester->migration->map);
     tide_mem_free(ingester->migration);
     ingester->migration = NULL;

@@ -16,6 +16,9 @@
 #define FOLLOW_MS 2000
 #define FOLLOW_POLL_MS 50
 
+/* The cold store needs no random mark, because the catalogs show whether one was used before. */
+#define COLD_MARK 0xc01du
+
 /* Gets the remembered mark, 0 for none. Then proposed is remembered, unless it is 0. */
 static enum tide_err remember(const struct tide_ingester *ingester, uint64_t proposed,
                               uint64_t *mark, struct tide_diag *diag)
@@ -86,4 +89,65 @@ enum tide_err tide__ownership_check(const struct tide_ingester *ingester, struct
             return tide_diag_err(diag, TIDE_ERR_IO, "%s", cause.text);
         tide_clock_sleep_ms(FOLLOW_POLL_MS);
     }
+}
+
+/* ---- The cold store ---- */
+
+static void note_cold(void *context, const struct tide_block_entry *block)
+{
+    if (tide_block_name_is_cold(block->name))
+        *(bool *)context = true;
+}
+
+static void skip_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    (void)context, (void)tombstone;
+}
+
+/* Sets *found if any shard lists a cold block. Errors: TIDE_ERR_NOT_LEADER, this node does not lead
+ * shard 0; those of listing. */
+static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found)
+{
+    const struct tide_catalog_sink sink = {found, note_cold, skip_tombstone};
+    const struct replicas *replicas = ingester->replicas;
+    enum tide_err err = TIDE_OK;
+
+    if (replicas != NULL &&
+        replicas->cluster.leader(replicas->cluster.context, 0) != replicas->cluster.node)
+        return TIDE_ERR_NOT_LEADER;
+    for (uint32_t i = 0; err == TIDE_OK && !*found && i < ingester->shard_count; i++) {
+        struct tide_diag unused = {{0}};
+        uint64_t index;
+        uint32_t epoch;
+
+        err = replicas == NULL ? ingester->catalog.list(ingester, i, &sink, &index, &unused)
+                               : replicas->cluster.list_blocks(replicas->cluster.context, i, &sink,
+                                                               &epoch, &unused);
+    }
+    return err;
+}
+
+/* Only one node claims the store, so that no other uses a directory that they do not share. */
+enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    const struct tide_objects_owner owner = {ingester->identity_seed, COLD_MARK};
+    struct tide_objects *cold = tide_objects_cold(ingester->options.objects);
+    struct tide_diag why = {{0}};
+    bool was_used = false;
+    char path[4200];
+    uint64_t mark;
+    enum tide_err err;
+
+    if (cold == NULL)
+        return tide_diag_err(diag, TIDE_ERR_IO, "tiering.store is not set");
+    err = tide_objects_check_owner(cold, &owner, &mark, &why);
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    if (err == TIDE_ERR_NOT_FOUND)
+        err = find_cold_block(ingester, &was_used);
+    if (err != TIDE_OK || was_used)
+        return tide_diag_err(diag, was_used ? TIDE_ERR_IO : err, "tiering.store: %s", why.text);
+    snprintf(path, sizeof(path), "%s/archive/cold-identity", ingester->data_dir);
+    err = tide_objects_claim(cold, &owner, path, diag);
+    return err == TIDE_OK ? tide_objects_check_owner(cold, &owner, &mark, diag) : err;
 }

@@ -69,6 +69,8 @@ static void gather(void *context, const struct tide_block_entry *block)
     struct repair_list *repairs = g->repairs;
     const char *name;
 
+    if (tide_block_name_is_cold(block->name))
+        return;
     if (g->err == TIDE_OK)
         g->err = tide_mem_grow((void **)&repairs->list, &g->capacity, repairs->count + 1,
                                sizeof(*repairs->list));
@@ -91,7 +93,7 @@ void tide__repair_list_clear(struct repair_list *repairs)
     *repairs = (struct repair_list){0};
 }
 
-/* Gets all blocks of the shard. */
+/* Gets all hot blocks of the shard. */
 static enum tide_err repairs_all(struct tide_shard *shard, struct repair_list *out)
 {
     struct gathering g = {.repairs = out, .err = TIDE_OK};

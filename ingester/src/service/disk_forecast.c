@@ -43,7 +43,7 @@ struct kind {
 
 static bool is_of(const struct tide_block_entry *entry, const struct kind *kind)
 {
-    return entry->signal == kind->signal &&
+    return entry->signal == kind->signal && !tide_block_name_is_cold(entry->name) &&
            (tide_level_resolution_ms(entry->level) > 0) == kind->rows;
 }
 
@@ -99,7 +99,8 @@ static double kept_ms(const struct tide_signal_retention *retention, bool rows)
 
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              const struct tide_shard_range *range, uint32_t shards,
-                             const struct tide_map *tenant_sizes, struct blocks_growth *sum)
+                             const struct tide_map *tenant_sizes, int64_t hot_ms,
+                             struct blocks_growth *sum)
 {
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
@@ -126,6 +127,8 @@ void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_se
             double most = rate * (kept_ms(&retention, kind.rows) + (double)WINDOW_MS);
 
             sum->bytes += kind.bytes;
+            if (hot_ms > 0)
+                most = fmin(most, rate * ((double)hot_ms + (double)WINDOW_MS));
             if (retention.bytes_max > 0)
                 most = fmin(most, bytes_max);
             if (rate <= 0 || most <= (double)kind.bytes)
@@ -170,7 +173,7 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
                                                          .tenants = options->tenants,
                                                          .tenant_count = options->tenant_count},
                                 &state->range, ingester->initial_count, &ingester->tenant_sizes,
-                                &sum);
+                                options->tiering.after_ms, &sum);
         pthread_mutex_unlock(&ingester->settings_lock);
         pthread_rwlock_unlock(&state->lock);
         sum.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);

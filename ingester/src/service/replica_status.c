@@ -60,11 +60,11 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         out->memory_bytes += tide__is_bulk(head->signal) ? 0 : usage.bytes;
         memory_bytes += usage.bytes;
     }
-    out->stored_bytes = state->blocks.bytes;
+    out->stored_bytes = state->blocks.hot_bytes;
     out->block_count = state->blocks.count;
     if (tide__disk_has_blocks(shard->ingester) &&
-        state->blocks.bytes > out->blocks_under_replicated_bytes)
-        out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
+        state->blocks.hot_bytes > out->blocks_under_replicated_bytes)
+        out->disk_bytes = state->blocks.hot_bytes - out->blocks_under_replicated_bytes;
     pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     pthread_mutex_lock(&shard->files_lock);
@@ -242,7 +242,9 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
         (enum tide_err)atomic_load_explicit(&ingester->store_err, memory_order_relaxed));
     out->copy_failure = failure_text(
         (enum tide_err)atomic_load_explicit(&ingester->copy_err, memory_order_relaxed));
-    out->blocks_missing = atomic_load_explicit(&ingester->blocks_missing, memory_order_relaxed);
+    out->blocks_missing =
+        atomic_load_explicit(&ingester->blocks_missing, memory_order_relaxed) +
+        atomic_load_explicit(&ingester->cold_blocks_missing, memory_order_relaxed);
     out->samples_deleted = atomic_load_explicit(&ingester->samples_deleted, memory_order_relaxed);
     tide__repair_report(ingester, out);
     out->memory_full_ms = (uint64_t)atomic_load_explicit(&ingester->full_ms, memory_order_relaxed);

@@ -130,6 +130,21 @@ static void apply_forget(struct tide_shard *shard, const Store__Forget *forget,
     tide__state_prune(state);
 }
 
+static enum tide_err apply_move(struct tide_shard *shard, const Store__Move *move,
+                                enum tide_err *outcome)
+{
+    enum tide_err err;
+
+    pthread_rwlock_wrlock(&shard->state->lock);
+    err = tide__catalog_move(&shard->state->blocks, move);
+    pthread_rwlock_unlock(&shard->state->lock);
+    tide__catalog_note_change(shard);
+    if (err != TIDE_ERR_CONFLICT)
+        return err;
+    *outcome = err;
+    return TIDE_OK;
+}
+
 static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uint8_t kind,
                                    const void *message, enum tide_err *outcome)
 {
@@ -159,6 +174,8 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_FORGET:
         apply_forget(shard, message, outcome);
         return TIDE_OK;
+    case TIDE__ITEM_MOVE:
+        return apply_move(shard, message, outcome);
     case TIDE__ITEM_RECOVERY:
         tide__state_invalidate_refs(shard->state);
         return TIDE_OK;

@@ -119,6 +119,11 @@ bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice ten
     return false;
 }
 
+uint64_t tide__block_hot_bytes(const struct tide_block_entry *entry)
+{
+    return tide_block_name_is_cold(entry->name) ? 0 : tide_block_part(entry, entry->bytes);
+}
+
 uint64_t tide__catalog_next_index(struct catalog *blocks)
 {
     TIDE_ASSERT(blocks->last % 2 == 0); /* Odd indexes are for compactions. */
@@ -155,6 +160,7 @@ enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_
     blocks->list[place] = block;
     blocks->count++;
     blocks->bytes += tide_block_part(entry, entry->bytes);
+    blocks->hot_bytes += tide__block_hot_bytes(entry);
     note_block(blocks, entry, false);
     return TIDE_OK;
 }
@@ -165,6 +171,7 @@ static void block_free(struct catalog *blocks, struct block *block)
     if (block == NULL)
         return;
     blocks->bytes -= tide_block_part(&block->entry, block->entry.bytes);
+    blocks->hot_bytes -= tide__block_hot_bytes(&block->entry);
     note_block(blocks, &block->entry, true);
     tide_mem_free(block);
 }

@@ -23,7 +23,8 @@ struct tombstone;
 struct catalog {
     struct block **list; /* By rising name. */
     size_t count, capacity;
-    uint64_t bytes; /* Size of all blocks. Of a shared one only its part counts. */
+    uint64_t bytes;     /* Size of all blocks. Of a shared one only its part counts. */
+    uint64_t hot_bytes; /* The same without the blocks in the cold store. */
     struct tombstone **tombstones;
     size_t tombstone_count, tombstone_capacity;
     /* Index for the blocks that are being built from a seal; 0: none are. Tombstones with a higher
@@ -45,6 +46,9 @@ void tide__catalog_deinit(struct catalog *blocks);
 /* Removes all blocks but no tombstone, and gives the tombstones to a shard. For a state that nobody
  * reads yet. */
 void tide__catalog_clear_blocks(struct catalog *blocks, uint32_t shard);
+
+/* Returns what a block adds to catalog.hot_bytes. */
+uint64_t tide__block_hot_bytes(const struct tide_block_entry *entry);
 
 /* Returns the index for the next change, which is higher than all before. */
 uint64_t tide__catalog_next_index(struct catalog *blocks);
@@ -166,6 +170,10 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_add_all(struct catalog *blocks, ui
  * blocks. Others: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
                                                      const Store__Replace *change);
+
+/* Gives a block its cold name, unless it has that already. Errors, which change nothing:
+ * TIDE_ERR_CONFLICT, the block is gone; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__catalog_move(struct catalog *blocks, const Store__Move *move);
 
 /* ---- Checkpoints ---- */
 

@@ -50,6 +50,8 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
         return &store__split__descriptor;
     case TIDE__ITEM_FORGET:
         return &store__forget__descriptor;
+    case TIDE__ITEM_MOVE:
+        return &store__move__descriptor;
     case TIDE__ITEM_RECOVERY:
         return &store__recovery__descriptor;
     case TIDE__ITEM_PUT:

@@ -345,9 +345,11 @@ struct tide_ingester {
     struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
 
     /* For reports. Relaxed: statistics. */
-    _Atomic uint32_t store_err;       /* enum tide_err: why the object store cannot be used. */
-    _Atomic uint32_t copy_err;        /* Why blocks cannot be copied from the previous store. */
-    _Atomic uint64_t blocks_missing;  /* Missing blocks of shards that this node leads. */
+    _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
+    _Atomic uint32_t copy_err;  /* Why blocks cannot be copied from the previous store. */
+    /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
+    _Atomic uint64_t blocks_missing, cold_blocks_missing;
+    _Atomic uint64_t sweeps;          /* Of the hot store. One of the cold store follows each. */
     _Atomic uint64_t samples_deleted; /* By retention, in shards that this node leads. */
 
     pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers and their version. */
@@ -628,8 +630,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_SPLIT_LINKS 0x94u        /* Split, with links */
 #define TIDE__ITEM_FORGET 0x95u             /* Forget */
 #define TIDE__ITEM_RECOVERY 0x96u           /* Recovery */
+#define TIDE__ITEM_MOVE 0x97u               /* Move */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_RECOVERY
+#define TIDE__ITEM_LAST TIDE__ITEM_MOVE
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

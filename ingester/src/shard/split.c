@@ -67,8 +67,7 @@ static size_t weigh_blocks(const struct catalog *blocks, enum split_measure meas
 
         if (i == 0 || !tide_slice_eq(entry->tenant, tide__catalog_at(blocks, i - 1)->tenant))
             list[count++] = (struct tenant_weight){tide_tenant_hash(entry->tenant), 0};
-        list[count - 1].weight +=
-            measure == SPLIT_BY_BLOCKS ? 1 : tide_block_part(entry, entry->bytes);
+        list[count - 1].weight += measure == SPLIT_BY_BLOCKS ? 1 : tide__block_hot_bytes(entry);
     }
     return count;
 }

@@ -175,7 +175,18 @@ static enum tide_err download(struct backup *backup, const char *name, uint64_t 
     return err;
 }
 
-/* Copies a block, unless the repository has it. Of a link it stores the target. */
+/* Gets the name that a block had before any split or move to the cold store, so that the repository
+ * has it once. Returns whether that is another name. */
+static bool repository_name(struct tide_slice name, struct tide_block_name *out)
+{
+    struct tide_block_name object, hot;
+
+    (void)tide_block_name_target(name, &object);
+    (void)tide_block_name_target(tide_block_name_hot(tide_slice_str(object.text), &hot), out);
+    return !tide_slice_eq(name, tide_slice_str(out->text));
+}
+
+/* Copies a block to the name `target`, unless the repository has it. */
 static enum tide_err copy_block(struct backup *backup, const struct tide_block_entry *block,
                                 const char *name, const char *target, struct tide_diag *diag)
 {
@@ -256,7 +267,7 @@ static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
         if (tide_block_entry_from_message(manifest->blocks[done], &block) != TIDE_OK)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server listed an invalid block");
         snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block.name));
-        if (tide_block_name_target(block.name, &target))
+        if (repository_name(block.name, &target))
             manifest->blocks[done]->name =
                 tide_proto_bytes(tide_arena_copy(backup->arena, tide_slice_str(target.text)));
         if (manifest->blocks[done]->name.data == NULL)

@@ -269,6 +269,9 @@ enum tide_err tide_objects_lazy_set(struct tide_objects *objects,
         !copy_text(strings, options->access_key, &copy.access_key) ||
         !copy_text(strings, options->secret_key, &copy.secret_key) ||
         !copy_text(strings, options->session_token, &copy.session_token) ||
+        !copy_text(strings, options->sse, &copy.sse) ||
+        !copy_text(strings, options->sse_kms_key_id, &copy.sse_kms_key_id) ||
+        !copy_text(strings, options->storage_class, &copy.storage_class) ||
         !copy_text(strings, options->ca_file, &copy.ca_file)) {
         tide_arena_free(strings);
         return TIDE_ERR_NO_MEMORY;

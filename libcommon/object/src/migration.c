@@ -2,12 +2,16 @@
 
 #include "tide/base/mem.h"
 #include "tide/object/backend.h"
+#include "tide/signal/block_name.h"
 
 #include <stdatomic.h>
 
 struct migration {
     struct tide_objects objects;
-    struct tide_objects *current, *previous; /* Stores that are opened lazily. */
+    struct tide_objects *current, *previous, *cold; /* Stores that are opened lazily. */
+    struct tide_disk_cache *cache;                  /* May be NULL. */
+    bool caches_current;
+    _Atomic uint64_t cold_sets;
     /* The mark of the previous store. 0: there is none, or the stores are being set. */
     _Atomic uint64_t mark;
     _Atomic uint64_t sets; /* Raised before and after the stores are set, so it is odd meanwhile. */
@@ -18,12 +22,23 @@ static struct migration *migration_of(struct tide_objects *objects)
     return (struct migration *)objects;
 }
 
+static bool is_cold(const char *name)
+{
+    return tide_block_name_is_cold(tide_slice_str(name));
+}
+
+/* Returns the store in which an object of this name is created and deleted. */
+static struct tide_objects *store_of(struct tide_objects *objects, const char *name)
+{
+    return is_cold(name) ? migration_of(objects)->cold : migration_of(objects)->current;
+}
+
 static enum tide_err migration_put(struct tide_objects *objects, const char *name, const char *path,
                                    struct tide_diag *diag)
 {
-    struct tide_objects *current = migration_of(objects)->current;
+    struct tide_objects *store = store_of(objects, name);
 
-    return current->kind->put(current, name, path, diag);
+    return store->kind->put(store, name, path, diag);
 }
 
 /* Only an object that the current store lacks is copied in the previous one. After any other error
@@ -34,6 +49,8 @@ static enum tide_err migration_copy(struct tide_objects *objects, const char *fr
     const struct migration *migration = migration_of(objects);
     struct tide_objects *current = migration->current, *previous = migration->previous;
 
+    if (is_cold(from))
+        return migration->cold->kind->copy(migration->cold, from, to, diag);
     while (true) {
         const uint64_t sets = atomic_load(&migration->sets);
         struct tide_diag why = {{0}};
@@ -56,6 +73,20 @@ static enum tide_err migration_copy(struct tide_objects *objects, const char *fr
         if (sets % 2 == 0 && sets == atomic_load(&migration->sets))
             return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s", why.text);
     }
+}
+
+static enum tide_err get_cold(const struct migration *migration, const char *name, uint64_t size,
+                              struct tide_blob *out, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    if (!tide_objects_is_configured(migration->cold))
+        return tide_diag_err(diag, TIDE_ERR_IO,
+                             "the block is in the cold store, but tiering.store is not set");
+    err = tide_objects_backend_get(migration->cold, name, size, out, diag);
+    if (err == TIDE_OK && size > 0)
+        tide_disk_cache_wrap(migration->cache, out);
+    return err;
 }
 
 static enum tide_err get_once(const struct migration *migration, const char *name,
@@ -83,6 +114,8 @@ static enum tide_err migration_get(struct tide_objects *objects, const char *nam
 {
     const struct migration *migration = migration_of(objects);
 
+    if (is_cold(name))
+        return get_cold(migration, name, 0, out, diag);
     while (true) {
         const uint64_t sets = atomic_load(&migration->sets);
         struct tide_diag why = {{0}};
@@ -103,10 +136,15 @@ static enum tide_err migration_get_sized(struct tide_objects *objects, const cha
     const struct migration *migration = migration_of(objects);
     const uint64_t sets = atomic_load(&migration->sets);
 
+    if (is_cold(name))
+        return get_cold(migration, name, size, out, diag);
     if (sets % 2 == 0 && !tide_objects_is_configured(migration->previous)) {
         const enum tide_err err =
             tide_objects_backend_get(migration->current, name, size, out, diag);
 
+        if (err == TIDE_OK && migration->caches_current &&
+            !tide_objects_is_peerstore(migration->current))
+            tide_disk_cache_wrap(migration->cache, out);
         if (sets == atomic_load(&migration->sets))
             return err;
         if (err == TIDE_OK)
@@ -118,9 +156,9 @@ static enum tide_err migration_get_sized(struct tide_objects *objects, const cha
 static enum tide_err migration_remove(struct tide_objects *objects, const char *name,
                                       struct tide_diag *diag)
 {
-    struct tide_objects *current = migration_of(objects)->current;
+    struct tide_objects *store = store_of(objects, name);
 
-    return current->kind->remove(current, name, diag);
+    return store->kind->remove(store, name, diag);
 }
 
 static enum tide_err migration_list(struct tide_objects *objects, const char *prefix,
@@ -135,12 +173,15 @@ static void migration_cancel(struct tide_objects *objects)
 {
     tide_objects_cancel(migration_of(objects)->current);
     tide_objects_cancel(migration_of(objects)->previous);
+    tide_objects_cancel(migration_of(objects)->cold);
 }
 
 static void migration_close(struct tide_objects *objects)
 {
     tide_objects_close(migration_of(objects)->current);
     tide_objects_close(migration_of(objects)->previous);
+    tide_objects_close(migration_of(objects)->cold);
+    tide_disk_cache_close(migration_of(objects)->cache);
     tide_mem_free(objects);
 }
 
@@ -157,7 +198,8 @@ static bool migration_own(struct tide_objects *objects)
 static bool migration_remote(struct tide_objects *objects)
 {
     return tide_objects_is_remote(migration_of(objects)->current) ||
-           tide_objects_is_remote(migration_of(objects)->previous);
+           tide_objects_is_remote(migration_of(objects)->previous) ||
+           tide_objects_is_remote(migration_of(objects)->cold);
 }
 
 static const struct tide_objects_backend migration_kind = {.put = migration_put,
@@ -175,14 +217,17 @@ static const struct tide_objects_backend migration_kind = {.put = migration_put,
 enum tide_err tide_objects_migration(struct tide_objects **out)
 {
     struct migration *migration = tide_mem_new(sizeof(*migration));
-    enum tide_err err =
-        migration == NULL ? TIDE_ERR_NO_MEMORY : tide_objects_lazy(&migration->current);
+    enum tide_err err;
 
+    if (migration == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_objects_lazy(&migration->current);
+    if (err == TIDE_OK)
+        err = tide_objects_lazy(&migration->cold);
     if (err == TIDE_OK)
         err = tide_objects_lazy(&migration->previous);
     if (err != TIDE_OK) {
-        tide_objects_close(migration == NULL ? NULL : migration->current);
-        tide_mem_free(migration);
+        migration_close(&migration->objects);
         return err;
     }
     migration->objects.kind = &migration_kind;
@@ -208,6 +253,22 @@ enum tide_err tide_objects_migration_set(struct tide_objects *objects,
     return err;
 }
 
+enum tide_err tide_objects_migration_set_cold(struct tide_objects *objects,
+                                              const struct tide_objects_options *cold)
+{
+    const enum tide_err err = tide_objects_lazy_set(migration_of(objects)->cold, cold);
+
+    atomic_fetch_add(&migration_of(objects)->cold_sets, 1);
+    return err;
+}
+
+void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache,
+                                      bool all)
+{
+    migration_of(objects)->cache = cache;
+    migration_of(objects)->caches_current = all;
+}
+
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,
                                           struct tide_objects *cluster)
 {
@@ -228,7 +289,17 @@ struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_
     return *mark != 0 ? migration_of(objects)->previous : NULL;
 }
 
+struct tide_objects *tide_objects_cold(struct tide_objects *objects)
+{
+    return objects->kind == &migration_kind &&
+                   tide_objects_is_configured(migration_of(objects)->cold)
+               ? migration_of(objects)->cold
+               : NULL;
+}
+
 uint64_t tide_objects_generation(struct tide_objects *objects)
 {
-    return objects->kind == &migration_kind ? atomic_load(&migration_of(objects)->sets) : 0;
+    return objects->kind == &migration_kind ? atomic_load(&migration_of(objects)->sets) +
+                                                  atomic_load(&migration_of(objects)->cold_sets)
+                                            : 0;
 }

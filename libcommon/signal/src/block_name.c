@@ -11,8 +11,10 @@
 /* Longest file name in a folder, because an object store may be a folder. */
 #define FOLDER_NAME_BYTES_MAX 255u
 #define END ".block"
-/* Longest text for slashes, numbers and END. */
-#define REST_BYTES_MAX 96u
+#define COLD "cold-"
+#define COLD_BYTES (sizeof(COLD "0123456789abcdef-") - 1)
+/* Longest text for slashes, numbers, the prefixes of links and of cold blocks, and END. */
+#define REST_BYTES_MAX 136u
 _Static_assert(FOLDER_NAME_BYTES_MAX + REST_BYTES_MAX <= TIDE_BLOCK_NAME_BYTES_MAX,
                "names may be too long");
 
@@ -127,6 +129,48 @@ bool tide_block_name_link(struct tide_slice name, uint32_t shard, struct tide_bl
            snprintf(out->text, sizeof(out->text), "%.*s/%" PRIu32 "/%" PRIu32 "@%s",
                     (int)strcspn(target.text, "/"), target.text, shard, origin,
                     strrchr(target.text, '/') + 1) < (int)sizeof(out->text);
+}
+
+/* Returns the position of "cold-RANDOM-" in a name, or 0 if it has none. */
+static size_t cold_at(struct tide_slice name)
+{
+    size_t at = name.len;
+
+    while (at > 0 && name.ptr[at - 1] != '/')
+        at--;
+    while (at < name.len && (tide_is_digit(name.ptr[at]) || name.ptr[at] == '@'))
+        at++;
+    return name.len - at > COLD_BYTES && memcmp(name.ptr + at, COLD, strlen(COLD)) == 0 ? at : 0;
+}
+
+bool tide_block_name_is_cold(struct tide_slice name)
+{
+    return cold_at(name) > 0;
+}
+
+enum tide_err tide_block_name_cold(const char *name, struct tide_block_name *out,
+                                   struct tide_diag *diag)
+{
+    const char *file = strrchr(name, '/');
+    uint64_t random;
+    const enum tide_err err = tide_random_bytes(&random, sizeof(random), diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (file == NULL || tide_block_name_is_cold(tide_slice_str(name)) ||
+        snprintf(out->text, sizeof(out->text), "%.*s/" COLD "%016" PRIx64 "-%s", (int)(file - name),
+                 name, random, file + 1) >= (int)sizeof(out->text))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not the name of a hot block", name);
+    return TIDE_OK;
+}
+
+struct tide_slice tide_block_name_hot(struct tide_slice name, struct tide_block_name *out)
+{
+    const size_t at = cold_at(name), end = at > 0 ? at + COLD_BYTES : 0;
+
+    snprintf(out->text, sizeof(out->text), "%.*s%.*s", (int)at, (const char *)name.ptr,
+             (int)(name.len - end), (const char *)name.ptr + end);
+    return tide_slice_str(out->text);
 }
 
 uint32_t tide_block_name_tenant_hash(const char *name)

@@ -473,6 +473,12 @@ def downsample(system, model, enabled, restart):
     configure(system, model, restart, downsample=enabled)
 
 
+@operation(3, after=["1h", "1h", "20d"], restart=BOTH)
+def tiering(system, model, after, restart):
+    """From now on, old blocks move to a cold store during the other steps."""
+    configure(system, model, restart, tiering=after)
+
+
 @operation(1, restart=BOTH)
 def retention_short(system, model, restart):
     configure(system, model, restart, retention=RETENTION, keep_downsampled=False)

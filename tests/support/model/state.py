@@ -147,6 +147,7 @@ DEFAULT_SETTINGS = {
     "keep_downsampled": False,
     "selector": False,
     "size_limit": False,
+    "tiering": None,
 }
 
 

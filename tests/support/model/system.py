@@ -87,6 +87,7 @@ class System:
         """Replaces the store by an empty one with the default retention."""
         self.destroy()
         self.shards = shards
+        self.cold_store = tempfile.mkdtemp(prefix="cold-", dir=self.folder.name)
         if self.clustered:
             self.cluster = Cluster(
                 ingesters=0,
@@ -227,6 +228,8 @@ class System:
             "retention_5m": settings["retention"],
             "retention_1h": keep,
         }
+        tiering = {"store": self.cold_store, "after": settings["tiering"], "interval": "50ms"}
+        tiering = ["%s: %s" % pair for pair in tiering.items() if settings["tiering"]]
         selectors = SELECTORS if settings["selector"] else ""
         if self.clustered:
             words = [
@@ -234,6 +237,7 @@ class System:
                 "retention_selectors=" + selectors,
                 "limits.tenants.%s.retention_size=%d" % (SIZED_TENANT, settings["size_limit"]),
             ] + ["blocks.%s=%s" % pair for pair in blocks.items()]
+            words += ["tiering." + line.replace(": ", "=") for line in tiering]
 
             def attempt():
                 code, text = self.cluster.cli("set", *words, check=False)
@@ -249,6 +253,7 @@ class System:
                 + "shards: %d\nretention: %s\nblocks:\n" % (self.shards, settings["retention"])
             )
             file.writelines("  %s: %s\n" % pair for pair in blocks.items())
+            file.write("tiering: {%s}\n" % ", ".join(tiering))
         if restart:
             self.restart()
         else:

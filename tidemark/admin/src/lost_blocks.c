@@ -4,6 +4,7 @@
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/codec/json.h"
+#include "tide/object/migration.h"
 #include "tide/proto/proto.h"
 #include "tide/querier/querier.h"
 #include "tide/signal/block_name.h"
@@ -62,8 +63,9 @@ static bool is_lost(struct search *search, struct tide_slice name)
 
     (void)tide_block_name_target(name, &target);
     if (tide_map_get(&search->stored,
-                     tide_objects_is_peerstore(objects) ? name : tide_slice_str(target.text)) !=
-        NULL)
+                     tide_objects_is_peerstore(objects) && !tide_block_name_is_cold(name)
+                         ? name
+                         : tide_slice_str(target.text)) != NULL)
         return false;
     /* It may be newer than the listing, in the previous store, or on a node that is down. */
     snprintf(own.text, sizeof(own.text), "%.*s", TIDE_SLICE_ARGS(name));
@@ -125,11 +127,14 @@ static void handle_list(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
     struct search search = {.api = context, .json = tide_json(&body)};
+    struct tide_objects *cold = tide_objects_cold(search.api->objects);
     uint32_t count = tide_shard_client_count(search.api->client);
     enum tide_err err = count == 0 ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
 
     if (err == TIDE_OK && tide_objects_is_configured(search.api->objects))
         err = tide_objects_list(search.api->objects, "", see_object, &search, &search.diag);
+    if (err == TIDE_OK && cold != NULL)
+        err = tide_objects_list(cold, "", see_object, &search, &search.diag);
     tide_json_object_begin(&search.json);
     tide_json_field_string(&search.json, "status", TIDE_SLICE("success"));
     tide_json_field_array(&search.json, "data");

@@ -121,6 +121,12 @@ struct tide_bulk_options {
     uint64_t cache_bytes_max;     /* For the pages of its blocks that queries read on this node. */
 };
 
+/* When blocks move to the cold store of tide_ingester_options.objects (tide/object/migration.h). */
+struct tide_tiering {
+    int64_t after_ms;    /* A block is due when all its data is this old. 0: none moves. */
+    int64_t interval_ms; /* Above 0: how often due blocks are looked for, and how long they wait. */
+};
+
 struct tide_ingester_options {
     struct tide_signals signals; /* What it stores. The same on all nodes of a cluster. */
     const struct tide_ingester_cluster *cluster; /* NULL: no cluster. */
@@ -135,6 +141,7 @@ struct tide_ingester_options {
     /* Compactors create downsampled blocks. If those are kept for longer than samples, samples stay
      * until they are downsampled. */
     bool downsamples;
+    struct tide_tiering tiering;
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */

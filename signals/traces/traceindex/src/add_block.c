@@ -22,6 +22,7 @@ TIDE_COUNTER(added, "tide_traces_index_added_fragments_total", "",
 struct adding {
     struct tide_traces_index *index;
     const struct block_set *set;
+    struct tide_slice name; /* The key of the block in the set. */
     uint64_t seed, number, fragments;
     struct lsm_batch *batch;
     struct tide_buf before, after; /* The value of a trace. */
@@ -164,7 +165,7 @@ static enum tide_err take_number(struct adding *adding)
     return err;
 }
 
-static enum tide_err write_record(struct adding *adding, const struct tide_block_entry *entry)
+static enum tide_err write_record(struct adding *adding)
 {
     const struct key key = tide__block_key(adding->number);
     struct tide_buf *value = &adding->after;
@@ -173,7 +174,7 @@ static enum tide_err write_record(struct adding *adding, const struct tide_block
     tide_buf_reset(value);
     tide_buf_uvarint(value, adding->set->shard);
     tide_buf_bytes(value, tide__set_tenant(adding->set));
-    tide_buf_bytes(value, entry->name);
+    tide_buf_bytes(value, adding->name);
     tide_buf_uvarint(value, adding->fragments);
     err = tide_buf_ok(value);
     if (err == TIDE_OK) {
@@ -202,7 +203,7 @@ static enum tide_err add(struct adding *adding, const struct tide_block_entry *e
     if (err == TIDE_OK)
         err = add_chunks(adding, &reader);
     if (err == TIDE_OK)
-        err = write_record(adding, entry);
+        err = write_record(adding);
     tide__lsm_batch_free(adding->batch);
     tide_buf_deinit(&adding->before);
     tide_buf_deinit(&adding->after);
@@ -214,8 +215,10 @@ static enum tide_err add(struct adding *adding, const struct tide_block_entry *e
 enum tide_err tide__index_add_block(struct tide_traces_index *index, struct block_set *set,
                                     const struct tide_block_entry *entry, struct tide_diag *diag)
 {
+    struct tide_block_name room;
     struct adding adding = {.index = index,
                             .set = set,
+                            .name = tide_block_name_hot(entry->name, &room),
                             .seed = tide__tenant_seed(index, entry->tenant),
                             .fragments = entry->series,
                             .diag = diag};
@@ -226,7 +229,7 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
 
     pthread_mutex_lock(&index->lock);
     TIDE_ASSERT(set->is_busy); /* So `named` stays valid without the lock. */
-    named = tide__named_locked(set, entry->name);
+    named = tide__named_locked(set, adding.name);
     pthread_mutex_unlock(&index->lock);
     err = named == NULL ? TIDE_ERR_NO_MEMORY : add(&adding, entry, &cause);
     is_of_block = err != TIDE_OK && err != TIDE_ERR_NO_MEMORY && !adding.has_index_failed &&
@@ -239,7 +242,7 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
         TIDE_ASSERT(named->number == 0); /* Else the digest would count the block twice. */
         named->number = adding.number;
         named->failure = TIDE_OK;
-        set->digest += tide__name_hash(entry->name);
+        set->digest += tide__name_hash(adding.name);
     } else if (adding.number != 0) {
         tide__number_retire_locked(index, adding.number);
     }

@@ -12,13 +12,14 @@
 #include "lsm_private.h"
 
 #include "tide/base/map.h"
+#include "tide/signal/block_name.h"
 #include "tide/traceindex/index.h"
 
 /* The blocks of a tenant in a shard. Its key is the shard's number and the tenant's name. */
 struct block_set {
     struct tide_map_node node;
     uint32_t shard;
-    struct tide_map blocks; /* Of struct named_block. */
+    struct tide_map blocks; /* Of struct named_block, by tide_block_name_hot(). */
     uint64_t digest;        /* The sum of tide__name_hash() of those with a number. */
     bool is_busy;           /* A thread updates it. Only that thread changes it. */
 };

@@ -68,6 +68,17 @@ static enum tide_err list(const struct tide_traces_catalog *catalog, struct tide
     return view->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
+/* A block keeps its entries when it moves to the cold store. */
+static struct named_block *named_of(const struct block_set *set,
+                                    const struct tide_block_entry *entry)
+{
+    struct tide_block_name room;
+
+    return tide_map_get(&set->blocks, tide_block_name_is_cold(entry->name)
+                                          ? tide_block_name_hot(entry->name, &room)
+                                          : entry->name);
+}
+
 /* Gives the listed blocks their numbers, or failures that are not due for a retry. Returns whether
  * each has one. */
 static bool resolve_locked(struct tide_traces_index_view *view, const struct block_set *set)
@@ -78,8 +89,7 @@ static bool resolve_locked(struct tide_traces_index_view *view, const struct blo
     view->ticket = ++view->index->last_ticket;
     for (size_t i = 0; i < view->block_count; i++) {
         struct tide_indexed_block *block = &view->blocks[i];
-        const struct named_block *named =
-            set == NULL ? NULL : tide_map_get(&set->blocks, block->entry.name);
+        const struct named_block *named = set == NULL ? NULL : named_of(set, &block->entry);
 
         block->number = named == NULL ? 0 : named->number;
         block->failure = named == NULL ? TIDE_OK : named->failure;
@@ -135,7 +145,7 @@ static enum tide_err retire_unlisted(struct tide_traces_index_view *view, struct
     TIDE_MAP_EACH (struct named_block, named, &set->blocks)
         named->is_listed = false;
     for (size_t i = 0; i < view->block_count; i++) {
-        struct named_block *named = tide_map_get(&set->blocks, view->blocks[i].entry.name);
+        struct named_block *named = named_of(set, &view->blocks[i].entry);
 
         if (named != NULL)
             named->is_listed = true;
@@ -187,7 +197,7 @@ static enum tide_err update(struct tide_traces_index_view *view,
         err = retire_unlisted(view, set, diag);
     for (size_t i = 0; err == TIDE_OK && i < view->block_count; i++) {
         const struct tide_block_entry *entry = &view->blocks[i].entry;
-        const struct named_block *named = tide_map_get(&set->blocks, entry->name);
+        const struct named_block *named = named_of(set, entry);
 
         if (more != NULL && fragments >= TURN_FRAGMENTS) {
             *more = true;
@@ -275,7 +285,9 @@ static void tenants_add(struct tenants *tenants, struct tide_slice name, uint64_
 
 static void digest_block(void *context, const struct tide_block_entry *entry)
 {
-    tenants_add(context, entry->tenant, tide__name_hash(entry->name));
+    struct tide_block_name room;
+
+    tenants_add(context, entry->tenant, tide__name_hash(tide_block_name_hot(entry->name, &room)));
 }
 
 static void skip_tombstone(void *context, const struct tide_tombstone *tombstone)

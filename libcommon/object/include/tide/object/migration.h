@@ -1,9 +1,13 @@
 /* A store whose address changes while it is in use. New objects go into the current store. Objects
  * that it lacks are read from the previous one, until they have been copied and the previous store
- * is no longer set. */
+ * is no longer set.
+ *
+ * Blocks with cold names (tide/signal/block_name.h) are in a third store, the cold one. No call for
+ * another name uses it, and neither does a listing. */
 #ifndef TIDE_OBJECT_MIGRATION_H
 #define TIDE_OBJECT_MIGRATION_H
 
+#include "tide/object/disk_cache.h"
 #include "tide/object/object.h"
 
 /* Creates a migrating store without any store. tide_objects_is_configured() returns whether it has
@@ -23,6 +27,16 @@ TIDE_CHECK_RESULT enum tide_err
 tide_objects_migration_set(struct tide_objects *objects, const struct tide_objects_options *current,
                            const struct tide_objects_options *previous, uint64_t mark);
 
+/* Sets the cold store in the same way. */
+TIDE_CHECK_RESULT enum tide_err
+tide_objects_migration_set_cold(struct tide_objects *objects,
+                                const struct tide_objects_options *cold);
+/* Makes the blobs of tide_objects_get_sized() read through a cache: those of a cold bucket, and
+ * with `all` those of the current one, too. The store takes ownership of the cache. Call it before
+ * the store is used. */
+void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache,
+                                      bool all);
+
 /* Sets the store that TIDE_OBJECTS_CLUSTER stands for: see tide_objects_lazy_set_peerstore(). */
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,
                                           struct tide_objects *cluster);
@@ -33,6 +47,9 @@ struct tide_objects *tide_objects_current(struct tide_objects *objects);
 /* Returns the previous store of a migrating store and sets *mark; NULL if there is none, and for
  * any other store. It lives as long as objects. */
 struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark);
+/* Returns the cold store of a migrating store; NULL if it has no address, and for any other store.
+ * It lives as long as objects. */
+struct tide_objects *tide_objects_cold(struct tide_objects *objects);
 /* Returns a number that changes whenever the stores are set; 0 for any other store. A blob stays
  * bound to the store in which it was found, so whoever keeps one must open it again after a change.
  */

@@ -1,5 +1,6 @@
 /* Object stores, where immutable blocks are kept. An object has a name, is written once as a whole,
- * and is read in ranges. A store is a local folder, or a bucket of S3 or of a compatible server. */
+ * and is read in ranges. A store is a local folder, or a bucket: of S3 or a compatible server, of
+ * Azure Blob Storage, or of Google Cloud Storage. */
 #ifndef TIDE_OBJECT_OBJECT_H
 #define TIDE_OBJECT_OBJECT_H
 
@@ -15,10 +16,12 @@
 struct tide_objects; /* An open store. Threads: any number may use it at once; only one may close
                         it. */
 
-/* Options of a store. All are copied. NULL or 0 means the default given below. All but url apply to
- * S3 only. */
+/* Options of a store. All are copied. NULL or 0 means the default given below. A folder needs only
+ * url. Those from endpoint to path_style apply to S3 only; the other services take theirs from the
+ * environment (docs/storage.md). */
 struct tide_objects_options {
-    /* Path of a folder, "s3://BUCKET" or "s3://BUCKET/PREFIX". */
+    /* Path of a folder, or "s3://BUCKET", "azure://ACCOUNT/CONTAINER" or "gs://BUCKET", which
+     * "/PREFIX" may follow. */
     const char *url;
     /* "https://HOST[:PORT]". Default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon's server for
      * the region. */
@@ -32,6 +35,9 @@ struct tide_objects_options {
     /* PEM file with the authority of the server's certificate. Default: AWS_CA_BUNDLE or the
      * system's authorities. */
     const char *ca_file;
+    /* For new objects: the server-side encryption, such as "AES256" or "aws:kms", its key, and the
+     * storage class. Default: those of the bucket. */
+    const char *sse, *sse_kms_key_id, *storage_class;
     /* Use HOST/BUCKET instead of BUCKET.HOST. Always so if the host is an IP address. */
     bool path_style;
     /* Open the store without contacting the server or creating the folder, so that a process can

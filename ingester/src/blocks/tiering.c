@@ -1,0 +1,273 @@
+/* Moves the old blocks of the shards that this node leads to the cold store (docs/tiering.md). A
+ * block is copied under a new name and read back. Then the shard's log renames it, and the hot
+ * copies are deleted like the sources of a compaction.
+ *
+ * No sweep deletes an object that is published later. Each attempt has its own name, and only the
+ * leader that uploaded it publishes it, in the same term. That leader sweeps on this thread, and
+ * any other one proves a later term after it has listed the store. */
+#include "blocks_private.h"
+
+#include "tide/base/backoff.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/object/migration.h"
+
+#include <stdio.h>
+
+/* The pause after a failure doubles between these. */
+#define RETRY_MS_MIN 1000
+#define RETRY_MS_MAX 30000
+/* Leaders change, and another node may be about to claim the store: not worth a warning at once. */
+#define QUIET_FAILURES 3u
+/* A block that cannot be read waits this long, while the others move. */
+#define BAD_BLOCK_MS 600000
+#define NO_TERM UINT64_MAX
+
+TIDE_GAUGE(pending_bytes, "tide_ingester_tiering_pending_bytes", "",
+           "Size of the blocks that wait to be moved to the cold store, in shards that this "
+           "ingester leads.");
+TIDE_COUNTER(moved_bytes, "tide_ingester_tiering_moved_bytes_total", "",
+             "Bytes moved to the cold store.");
+TIDE_COUNTER(failures, "tide_ingester_tiering_failures_total", "",
+             "Failed attempts to use the cold store, or to move a block to it.");
+
+struct due_block {
+    struct tide_map_node node;
+    uint64_t bytes;
+    int64_t seen_ms;  /* The last scan that found it. */
+    int64_t ready_ms; /* Until then compaction may take it, as is likely for late data. */
+    uint32_t shard;
+};
+
+/* ---- Finding blocks ---- */
+
+/* Shared blocks wait until they are rewritten, because each shard would upload the whole file. */
+static void scan_shard(struct tiering *tiering, struct shard_state *state,
+                       struct tide_tiering settings)
+{
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const int64_t before_ms = tide__time_before(now_ms, settings.after_ms);
+
+    pthread_rwlock_rdlock(&state->lock);
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
+        struct due_block *block;
+
+        if (entry->max_ms >= before_ms || entry->share > 0 || tide_block_name_is_cold(entry->name))
+            continue;
+        block = tide_map_get(&tiering->due, entry->name);
+        if (block == NULL) {
+            block = tide_map_add(&tiering->due, entry->name, sizeof(*block));
+            if (block == NULL)
+                break; /* The next scan finds it. */
+            block->bytes = entry->bytes;
+            block->shard = entry->shard;
+            block->ready_ms = tiering->scanned_ms + settings.interval_ms;
+            tide_metric_add(&pending_bytes, (int64_t)block->bytes);
+        }
+        block->seen_ms = tiering->scanned_ms;
+    }
+    pthread_rwlock_unlock(&state->lock);
+}
+
+static void drop(struct tiering *tiering, struct due_block *block)
+{
+    tide_metric_add(&pending_bytes, -(int64_t)block->bytes);
+    tide_map_remove(&tiering->due, &block->node);
+    tide_mem_free(block);
+}
+
+static void scan(struct tiering *tiering, struct tide_ingester *ingester,
+                 struct tide_tiering settings)
+{
+    tiering->scanned_ms = tide_clock_mono_ms();
+    for (uint32_t i = 0; settings.after_ms > 0 && i < ingester->shard_count; i++) {
+        struct tide_shard *shard = tide__shard_use(ingester, i);
+
+        if (shard == NULL)
+            continue;
+        if (tide__shard_proposes(shard)) {
+            struct shard_state *state = tide__shard_state(shard);
+
+            scan_shard(tiering, state, settings);
+            tide__state_unref(state);
+        }
+        tide__shard_release(shard);
+    }
+    TIDE_MAP_EACH (struct due_block, block, &tiering->due)
+        if (block->seen_ms != tiering->scanned_ms)
+            drop(tiering, block);
+}
+
+/* ---- Moving one block ---- */
+
+static bool is_splitting(struct replicas *replicas, uint32_t shard)
+{
+    bool splits;
+
+    if (replicas == NULL)
+        return false;
+    pthread_mutex_lock(&replicas->lock);
+    splits = replicas->map != NULL && tide_cluster_map_is_splitting(replicas->map, shard);
+    pthread_mutex_unlock(&replicas->lock);
+    return splits;
+}
+
+/* Returns the term in which this node leads the shard; NO_TERM if it does not, or the block is
+ * gone. */
+static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *block)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, block->shard);
+    struct shard_state *state;
+    uint64_t term;
+
+    if (shard == NULL)
+        return NO_TERM;
+    term = tide__shard_proposes(shard) ? atomic_load(&shard->term) : NO_TERM;
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->lock);
+    if (!tide__catalog_has(&state->blocks, block->node.key))
+        term = NO_TERM;
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return term;
+}
+
+static enum tide_err publish(struct tide_ingester *ingester, const struct block_copy *copy)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, copy->shard);
+    Store__Move move = STORE__MOVE__INIT;
+    struct candidates replaced = {.count = 0};
+    struct tide_buf item = {0};
+    enum tide_err err;
+
+    if (shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    move.name = tide_proto_bytes(tide_slice_str(copy->name));
+    move.cold_name = tide_proto_bytes(tide_slice_str(copy->new_name));
+    tide__replaced_find_one(shard, copy->name, &replaced);
+    tide__item_write(TIDE__ITEM_MOVE, &move, &item);
+    err = tide__shard_propose_wait(shard, &item, NULL);
+    tide__replaced_add(shard, &replaced); /* It stays if the catalog still lists it. */
+    tide__shard_release(shard);
+    return err;
+}
+
+/* Does not hold the shard while it waits for the store. Errors: TIDE_ERR_CONFLICT, the block is not
+ * to be moved by this node now; those of the steps. */
+static enum tide_err move(struct copier *copier, const struct due_block *block,
+                          struct tide_diag *diag)
+{
+    struct tide_ingester *ingester = copier->ingester;
+    struct tide_objects *objects = ingester->options.objects;
+    const uint64_t term = term_of(ingester, block), generation = tide_objects_generation(objects);
+    struct tide_block_name name, cold_name;
+    const struct block_copy copy = {objects,        objects,      name.text,
+                                    cold_name.text, block->shard, true};
+    enum tide_err err;
+
+    /* A split begins again whenever the catalog changes. */
+    if (term == NO_TERM || is_splitting(ingester->replicas, block->shard))
+        return TIDE_ERR_CONFLICT;
+    snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->node.key));
+    err = tide__ownership_check_cold(ingester, diag);
+    if (err == TIDE_OK)
+        err = tide_block_name_cold(name.text, &cold_name, diag);
+    if (err != TIDE_OK)
+        return err;
+    err = tide__block_copy(copier, &copy, diag);
+    if (term != term_of(ingester, block) || generation != tide_objects_generation(objects))
+        err = TIDE_ERR_CONFLICT;
+    if (err == TIDE_OK) /* After an error the entry may still be committed, so the copy stays. */
+        return publish(ingester, &copy);
+    if (err != TIDE_ERR_UNAVAILABLE) /* The sweep deletes what is left. */
+        (void)!tide_objects_remove(objects, cold_name.text, NULL);
+    return err;
+}
+
+/* Errors: TIDE_END, no block is ready; those after which other blocks would fail, too. */
+static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
+                               struct tide_diag *diag)
+{
+    struct due_block *block = tide_map_first(&tiering->due);
+    enum tide_err err;
+
+    while (block != NULL && block->ready_ms > tiering->scanned_ms)
+        block = tide_map_next(block);
+    if (block == NULL)
+        return TIDE_END;
+    err = move(copier, block, diag);
+    if (err == TIDE_OK)
+        tide_metric_add(&moved_bytes, (int64_t)block->bytes);
+    if (err == TIDE_OK || err == TIDE_ERR_CONFLICT) {
+        drop(tiering, block);
+        return TIDE_OK;
+    }
+    tide_map_touch(&tiering->due, &block->node); /* A smaller one may fit on a full disk. */
+    if (err != TIDE_ERR_NOT_FOUND && err != TIDE_ERR_CORRUPT)
+        return err;
+    block->ready_ms = tide_clock_mono_ms() + BAD_BLOCK_MS;
+    tide_metric_add(&failures, 1);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "cannot move an unreadable block to the cold store; will retry", "block=%.*s error=%s",
+             TIDE_SLICE_ARGS(block->node.key), diag->text);
+    return TIDE_OK;
+}
+
+/* ---- Steps ---- */
+
+static enum tide_err sweep(struct tiering *tiering, struct copier *copier, struct tide_diag *diag)
+{
+    const uint64_t sweeps = copier->ingester->sweeps;
+    const enum tide_err err = tide__ownership_check_cold(copier->ingester, diag);
+
+    if (err == TIDE_OK) {
+        tide__gc(copier->ingester, true, &copier->stop);
+        tiering->sweeps = sweeps;
+    }
+    return err;
+}
+
+static void back_off(struct tiering *tiering, enum tide_err err, const struct tide_diag *diag)
+{
+    tiering->retry_ms =
+        tide_clock_mono_ms() + tide_backoff_ms(tiering->failures++, RETRY_MS_MIN, RETRY_MS_MAX);
+    if (err == TIDE_ERR_CANCELED ||
+        (err == TIDE_ERR_NOT_LEADER && tiering->failures <= QUIET_FAILURES))
+        return;
+    tide_metric_add(&failures, 1);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "tiering is paused, and blocks stay where they are; will retry", "error=%s",
+             diag->text[0] != '\0' ? diag->text : tide_err_text(err));
+}
+
+int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier)
+{
+    struct tide_ingester *ingester = copier->ingester;
+    struct tide_diag diag = {{0}};
+    struct tide_tiering settings;
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&ingester->settings_lock);
+    settings = ingester->options.tiering;
+    pthread_mutex_unlock(&ingester->settings_lock);
+    if (settings.after_ms == 0 ||
+        tide_clock_mono_ms() - tiering->scanned_ms >= settings.interval_ms)
+        scan(tiering, ingester, settings);
+    if (settings.after_ms == 0 || tide_format() < TIDE_FORMAT_0_2)
+        return TIDE_WORKER_IDLE;
+    if (tide_clock_mono_ms() < tiering->retry_ms)
+        return settings.interval_ms;
+    if (tiering->sweeps != ingester->sweeps)
+        err = sweep(tiering, copier, &diag);
+    if (err == TIDE_OK)
+        err = move_next(tiering, copier, &diag);
+    if (err == TIDE_OK || err == TIDE_END)
+        tiering->failures = 0;
+    else
+        back_off(tiering, err, &diag);
+    return err == TIDE_OK ? 0 : settings.interval_ms;
+}

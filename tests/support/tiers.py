@@ -1,0 +1,81 @@
+"""Data of all signals for the tests of tiered storage."""
+import os
+import time
+
+import logs
+import traces
+from moving import hours_pass
+from tidemark import block_paths, v1_series
+from traces import MS, Span
+from waiting import answered, wait_until
+
+DAY_MS = 86400 * 1000
+NOW_MS = int(time.time()) * 1000
+OLD_MS = (NOW_MS // DAY_MS - 40) * DAY_MS + 3600 * 1000
+COUNT = 30
+ALL = (COUNT, COUNT, COUNT)
+SETTINGS = "span_metrics: {interval: 0s}\nlogs: {retention: 1y}\ntraces: {retention: 1y}\n"
+
+
+def config(store, more=""):
+    return SETTINGS + "tiering: {store: '%s', interval: 50ms, %s}\n" % (store, more)
+
+
+def write(node, ms, tenant="a"):
+    """Writes COUNT samples, lines and traces."""
+    samples = b"".join(v1_series({"__name__": "m", "n": str(n)}, [(ms, 1.0)]) for n in range(COUNT))
+    for request in (
+        lambda: node.write(samples, tenant=tenant),
+        lambda: logs.push(node, [({"app": "a", "n": str(n)}, [(ms * MS, "line")]) for n in range(COUNT)], tenant),
+        lambda: traces.push(node, [Span(ms + n, 1, ms * MS) for n in range(COUNT)], tenant),
+    ):
+        reply = answered(request)
+        assert reply.status in (200, 204), reply
+
+
+def counts(node, ms=OLD_MS, tenant="a"):
+    """Returns how many of them are found."""
+    begin, end = (ms - 1000) * MS, (ms + 1000) * MS
+    return (
+        len(node.query("m[1s]", ms / 1000, tenant)),
+        len(logs.entries(node, '{app="a"}', begin, end, tenant)),
+        len(traces.search(node, begin, end, tenant)),
+    )
+
+
+def admin(node, path, tenant="a"):
+    reply = answered(lambda: node.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": tenant}))
+    assert reply.status in (200, 204), reply
+
+
+def flush(node):
+    """It also starts a sweep."""
+    admin(node, "backup")
+
+
+def await_cold(node, tenant="a", hot=0):
+    """Waits until all but `hot` blocks are cold, and returns the number of those."""
+
+    def moved():
+        stats = node.block_stats(tenant)
+        return (
+            not stats["unreachableShards"] and stats.get("coldBlocks") == stats["blocks"] - hot and stats["coldBlocks"]
+        )
+
+    return wait_until(moved, lambda: "%s\n%s" % (node.block_stats(tenant), node.log()))
+
+
+def names(store):
+    return {os.path.relpath(path, store) for path in block_paths(store)}
+
+
+def sweep_until(node, stores, condition):
+    """Makes the objects of some directories old, and has them swept."""
+
+    def swept():
+        for store in stores:
+            hours_pass(store)
+        flush(node)
+        return condition()
+
+    wait_until(swept, lambda: str([names(store) for store in stores]))
