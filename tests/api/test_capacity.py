@@ -330,6 +330,15 @@ class Capacity(unittest.TestCase):
         self.assertGreater(s3["longQuery"]["s3WaitSeconds"], 0)
         self.assertEqual((disk["costPerMonth"]["s3"], disk["longQuery"]["s3Requests"]), (0, 0))
 
+    def test_tiering_divides_the_blocks_between_disks_and_s3(self):
+        args = ("--series", "100k", "--logs", "1GB", "--logs-retention", "1y", "--replicas", "1")
+        disk, tiered = ask(*args), ask(*args, "--tiering-after", "30d")
+        hot, whole = tiered["eachNode"]["blocksBytes"], disk["eachNode"]["blocksBytes"]
+        self.assertLess(hot, 0.15 * whole)
+        self.assertAlmostEqual(hot + tiered["blocks"]["s3Bytes"], whole, delta=2)
+        self.assertEqual(tiered["longQuery"]["s3Requests"], 0)
+        self.assertGreater(ask(*args, "--tiering-after", "10d")["longQuery"]["s3Requests"], 0)
+
     def test_downsampling_keeps_and_reads_years_for_less(self):
         args = ("--series", "1M", "--long-range", "5y")
         samples, rows = ask(*args, "--retention", "5y"), ask(

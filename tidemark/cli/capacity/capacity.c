@@ -31,7 +31,7 @@ struct arguments {
     int64_t long_range_ms, long_step_ms, long_offset_ms;
     int64_t row_retention_ms[CAPACITY_RESOLUTIONS];
     double churn, queries, samples_read, long_queries, cores; /* NAN: not given. */
-    int64_t logs_retention_ms, traces_retention_ms;
+    int64_t logs_retention_ms, traces_retention_ms, cold_after_ms;
     uint64_t memory_bytes, disk_bytes, logs_bytes, logs_scanned_bytes;
     struct option_texts from, costs;
     struct http_client_options client;
@@ -70,6 +70,8 @@ static enum tide_err check_arguments(const struct arguments *a, struct tide_diag
         return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --churn or --lifetime");
     if (strcmp(a->store, "disk") != 0 && strcmp(a->store, "s3") != 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--store: must be disk or s3");
+    if (a->cold_after_ms > 0 && strcmp(a->store, "disk") != 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--tiering-after needs --store disk");
     if (!a->downsample && (a->row_retention_ms[0] > 0 || a->row_retention_ms[1] > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--retention-5m and --retention-1h need --downsample");
@@ -97,7 +99,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                                     struct tide_diag *diag)
 {
     const char *retention = NULL, *retention_5m = NULL, *retention_1h = NULL,
-               *logs_retention = NULL, *traces_retention = NULL;
+               *logs_retention = NULL, *traces_retention = NULL, *cold_after = NULL;
     const struct option_row rows[] = {
         OPTION_SECTION("Workload"),
         {"--series N", OPTION_COUNT, &a->series, "Active series, such as 100k or 2M."},
@@ -149,6 +151,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         OPTION_SECTION("Blocks"),
         {"--store disk|s3", OPTION_TEXT, &a->store,
          "On the disks of the replicas, or once in S3 (default: disk)."},
+        {"--tiering-after DURATION", OPTION_TEXT, &cold_after,
+         "Move older blocks from the disks to S3 (default: never)."},
         {"--downsample", OPTION_FLAG, &a->downsample,
          "Add data downsampled to 5 minutes and 1 hour."},
         {"--retention-5m DURATION", OPTION_TEXT, &retention_5m,
@@ -186,6 +190,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         err = read_retention("--logs-retention", logs_retention, &a->logs_retention_ms, diag);
     if (err == TIDE_OK)
         err = read_retention("--traces-retention", traces_retention, &a->traces_retention_ms, diag);
+    if (err == TIDE_OK)
+        err = read_retention("--tiering-after", cold_after, &a->cold_after_ms, diag);
     return err == TIDE_OK ? check_arguments(a, diag) : err;
 }
 
@@ -216,6 +222,7 @@ static enum tide_err find_history(const struct arguments *a, struct asked *asked
     double kept_s = load->retention_s;
 
     load->s3 = strcmp(a->store, "s3") == 0;
+    load->cold_after_s = (double)a->cold_after_ms / 1000;
     load->downsample = a->downsample;
     for (int i = 0; a->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         load->row_retention_s[i] =

@@ -188,6 +188,16 @@ static struct reading reading_of(const struct capacity_load *load,
     return sum;
 }
 
+/* Returns the part of the query's range that is in S3. */
+static double s3_part(const struct capacity_load *load)
+{
+    const double cold_s = load->long_offset_s + load->long_range_s - load->cold_after_s;
+
+    if (load->cold_after_s == 0)
+        return load->s3 ? 1 : 0;
+    return fmin(fmax(cold_s / load->long_range_s, 0), 1);
+}
+
 struct capacity_query capacity_long_query(const struct capacity_load *load,
                                           const struct capacity_costs *costs, double shards,
                                           double nodes)
@@ -228,9 +238,10 @@ struct capacity_query capacity_long_query(const struct capacity_load *load,
                      fmin(1, parsed_bytes / nodes / BUFFERS_FULL_BYTES) * costs->long_buffer_bytes +
                      fmin(windows * costs->long_window_bytes, WINDOWS_BYTES_MAX) +
                      points * per_target * costs->long_sum_bytes;
-    if (load->s3) {
+    if (s3_part(load) > 0) {
         q.s3_requests = r.blocks + r.selected_blocks * costs->s3_block_requests +
                         r.postings_blocks + q.read_bytes / CAPACITY_S3_READ_BYTES;
+        q.s3_requests *= s3_part(load);
         q.cold_cpu_s += q.s3_requests * costs->s3_request_cpu;
         q.memory_bytes += costs->s3_connection_bytes *
                           fmin(S3_CONNECTIONS, q.s3_requests / nodes / S3_CONNECTION_REQUESTS);

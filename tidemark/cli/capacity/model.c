@@ -163,6 +163,25 @@ struct capacity_blocks capacity_blocks(const struct capacity_load *load,
     return blocks_of(load, (struct deployment){costs, nodes, shards_of(load, costs, nodes)});
 }
 
+static double total_bytes(struct capacity_blocks blocks)
+{
+    return blocks.samples_bytes + blocks.rows_bytes + blocks.logs.bytes + blocks.traces.bytes;
+}
+
+/* Returns the load without its cold blocks. They leave the disks as if they had expired. */
+static struct capacity_load hot_load(const struct capacity_load *load)
+{
+    const double hot_s = load->cold_after_s > 0 ? load->cold_after_s : INFINITY;
+    struct capacity_load hot = *load;
+
+    hot.retention_s = fmin(hot.retention_s, hot_s);
+    hot.logs.retention_s = fmin(hot.logs.retention_s, hot_s);
+    hot.traces.retention_s = fmin(hot.traces.retention_s, hot_s);
+    for (int i = 0; i < CAPACITY_RESOLUTIONS; i++)
+        hot.row_retention_s[i] = fmin(hot.row_retention_s[i], hot_s);
+    return hot;
+}
+
 /* ---- A long query ---- */
 
 static double copies_of(const struct capacity_load *load, struct deployment on)
@@ -181,6 +200,10 @@ static struct capacity_query query_of(const struct capacity_load *load, struct d
 
 /* ---- S3 ---- */
 
+/* With tiering: the default of blocks.disk_cache_size, and the requests that read a block back. */
+#define DISK_CACHE_BYTES 1073741824.0
+#define READ_BACK_BYTES 4194304.0
+
 static struct capacity_s3 s3_of(const struct capacity_load *load, struct deployment on)
 {
     const struct capacity_costs *costs = on.costs;
@@ -195,12 +218,29 @@ static struct capacity_s3 s3_of(const struct capacity_load *load, struct deploym
     const double read = unmerged + rows * merged;
 
     return (struct capacity_s3){
-        .bytes = blocks.samples_bytes + blocks.rows_bytes + blocks.logs.bytes + blocks.traces.bytes,
+        .bytes = total_bytes(blocks),
         .writes =
             CAPACITY_MONTH_S * (objects + written / S3_PART_BYTES + on.shards / S3_LIST_EACH_S),
         .reads = CAPACITY_MONTH_S *
                  (objects * (1 + costs->s3_block_requests) + read / CAPACITY_S3_READ_BYTES +
                   load->long_queries_per_hour / HOUR_S * query_of(load, on).s3_requests)};
+}
+
+/* A block is written once, after a check of the store's owner, and read back. */
+static struct capacity_s3 cold_store_of(const struct capacity_load *load, struct deployment on)
+{
+    const struct capacity_load hot = hot_load(load);
+    const struct capacity_blocks blocks = blocks_of(load, on);
+    const double objects = on.shards * (load->downsample ? 1 + CAPACITY_RESOLUTIONS : 1) /
+                           capacity_merged_s(load, on.costs, on.shards);
+    const double moved = (blocks.samples_bytes_per_day + blocks.rows_bytes_per_day) / DAY_S;
+
+    return (struct capacity_s3){.bytes = total_bytes(blocks) - total_bytes(blocks_of(&hot, on)),
+                                .writes = CAPACITY_MONTH_S * (2 * objects + moved / S3_PART_BYTES +
+                                                              2.0 * on.nodes / S3_LIST_EACH_S),
+                                .reads = CAPACITY_MONTH_S * (2 * objects + moved / READ_BACK_BYTES +
+                                                             load->long_queries_per_hour / HOUR_S *
+                                                                 query_of(load, on).s3_requests)};
 }
 
 /* ---- Nodes ---- */
@@ -263,7 +303,8 @@ static double raft_bytes(double replicas, double checkpoint_bytes, bool splits)
 static struct capacity_use use_of(const struct capacity_load *load, struct deployment on)
 {
     const struct capacity_costs *costs = on.costs;
-    const struct capacity_blocks blocks = blocks_of(load, on);
+    const struct capacity_load hot = hot_load(load);
+    const struct capacity_blocks blocks = blocks_of(&hot, on);
     const struct capacity_query query = query_of(load, on);
     const double rate = samples_per_s(load), nodes = on.nodes, copies = copies_of(load, on);
     const double replicas = ceil(on.shards * copies / nodes), share = replicas / on.shards;
@@ -292,12 +333,14 @@ static struct capacity_use use_of(const struct capacity_load *load, struct deplo
     use.disk_bytes =
         use.blocks_bytes + use.compaction_bytes + use.chunks_bytes + DISK_FREE_BYTES_MIN +
         raft_bytes(replicas, (use.series_bytes + use.chunks_bytes) / replicas, nodes > 1);
-    add_bulk(&load->logs,
+    if (load->cold_after_s > 0)
+        use.disk_bytes += DISK_CACHE_BYTES;
+    add_bulk(&hot.logs,
              (struct bulk_costs){costs->line_write_cpu, costs->line_scan_cpu,
                                  costs->line_block_bytes, costs->line_sent_bytes,
                                  costs->line_copied_bytes, costs->lines_memory_bytes},
              bulk_nodes, copies, load->s3 ? 0 : copies, &use);
-    add_bulk(&load->traces,
+    add_bulk(&hot.traces,
              (struct bulk_costs){costs->span_write_cpu, costs->span_scan_cpu,
                                  costs->span_block_bytes, costs->span_sent_bytes,
                                  costs->span_copied_bytes, costs->spans_memory_bytes},
@@ -339,9 +382,8 @@ static uint32_t nodes_after_failure(const struct capacity_load *load,
 static bool splits_by_size(const struct capacity_load *load, const struct capacity_machine *machine,
                            struct deployment on)
 {
-    const struct capacity_blocks all = blocks_of(load, on);
-    const double bytes =
-        (all.samples_bytes + all.rows_bytes + all.logs.bytes + all.traces.bytes) / on.shards;
+    const struct capacity_load hot = hot_load(load);
+    const double bytes = total_bytes(blocks_of(&hot, on)) / on.shards;
 
     return bytes > (double)TIDE_PLACEMENT_SHARD_BYTES_MAX ||
            (!load->s3 && machine->disk_bytes > 0 &&
@@ -385,6 +427,8 @@ enum tide_err capacity_plan(const struct capacity_load *load, const struct capac
     plan.query = query_of(load, on);
     if (load->s3)
         plan.s3 = s3_of(load, on);
+    else if (load->cold_after_s > 0)
+        plan.s3 = cold_store_of(load, on);
     plan.disk_bytes = machine->disk_bytes > 0 ? machine->disk_bytes
                                               : plan.degraded.disk_bytes / CAPACITY_DISK_FULL;
     *out = plan;

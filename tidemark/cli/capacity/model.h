@@ -33,9 +33,10 @@ struct capacity_load {
     double targets;    /* That have these series; at least 1, and at most `series`. */
     double interval_s; /* Between two samples of a series. */
     double retention_s;
-    uint32_t replicas; /* 1, 3 or 5 */
-    uint32_t zones;    /* Over which the nodes are spread. 0: a single node may fail, no zone. */
-    uint32_t shards;   /* 0: as many as Tidemark has by default. */
+    double cold_after_s; /* Older blocks move from the disks to S3. 0: there is no tiering. */
+    uint32_t replicas;   /* 1, 3 or 5 */
+    uint32_t zones;      /* Over which the nodes are spread. 0: a single node may fail, no zone. */
+    uint32_t shards;     /* 0: as many as Tidemark has by default. */
     double churn_per_hour; /* The part of the series that is replaced by new ones each hour. */
     double queries_per_s;
     double samples_read; /* By each query. */

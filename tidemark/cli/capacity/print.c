@@ -210,7 +210,7 @@ static void print_money(const struct answer *answer)
     printf("cost      %s %s a month: machines %s, disks %s, network %s", count_text(money.sum, sum),
            answer->prices->currency, count_text(money.machines, machines),
            count_text(money.disks, disks), count_text(money.network, network));
-    if (answer->asked->load.s3)
+    if (answer->plan->s3.bytes > 0)
         printf(", S3 %s", count_text(money.s3, s3));
     printf("\n");
 }
@@ -233,7 +233,7 @@ static void print_parts(const struct answer *answer)
     printf(". Compaction needs %s on each node.\n", bytes_text(plan->normal.compaction_bytes, a));
     printf("That is with %.2f bytes a value, which depends on your data (--cost block_bytes=…).\n",
            (plan->nodes == 1 ? answer->model->alone : answer->model->cluster).block_bytes);
-    if (answer->asked->load.s3)
+    if (plan->s3.bytes > 0)
         printf("S3: %s, with %s writes and at most %s reads a month.\n",
                bytes_text(plan->s3.bytes, a), count_text(plan->s3.writes, b),
                count_text(plan->s3.reads, c));
@@ -258,7 +258,7 @@ static void print_query(const struct answer *answer)
     if (q->nodes > 1)
         printf(", on each of %.0f nodes", q->nodes);
     printf("\nread      %s cold", bytes_text(q->read_bytes, a));
-    if (answer->asked->load.s3)
+    if (q->s3_requests > 0)
         printf(", in %s requests to S3, which add %s at a latency of %s",
                count_text(q->s3_requests, a), time_text(q->s3_wait_s, b),
                time_text(CAPACITY_S3_LATENCY_S, c));
