@@ -193,14 +193,18 @@ class Tidemark(Store):
         return self.probe.disk_bytes(*folders)
 
 
+def s3_bucket(folder, latency_ms):
+    """Returns the process of a bucket, which is not started yet, and a section of the configuration for it."""
+    bucket = Process([sys.executable, ROOT / "bench/harness/s3_bucket.py", "{address}", folder / "bucket", latency_ms])
+    s3 = {"endpoint": f"http://127.0.0.1:{bucket.port}", "path_style": True}
+    return bucket, {"store": "s3://blocks", "s3": {**s3, "access_key_id": "a", "secret_access_key": "b"}}
+
+
 class TidemarkWithS3(Tidemark):
     """One process whose bucket responds after `latency_ms`."""
 
     def make_nodes(self, setup, options):
-        script, latency_ms = ROOT / "bench/harness/s3_bucket.py", options.pop("latency_ms", 20)
-        self.bucket = Process([sys.executable, script, "{address}", self.folder / "bucket", latency_ms])
-        s3 = {"endpoint": f"http://127.0.0.1:{self.bucket.port}", "path_style": True}
-        blocks = {"store": "s3://blocks", "s3": {**s3, "access_key_id": "a", "secret_access_key": "b"}}
+        self.bucket, blocks = s3_bucket(self.folder, options.pop("latency_ms", 20))
         return [self.configure(tidemark.Tidemark(self.data_dir, json.dumps({"blocks": blocks})), setup, options)]
 
     @property
