@@ -21,6 +21,7 @@
 #   containers  the image in Docker and Podman
 #   kubernetes  the Helm chart on a real Kubernetes
 #   seaweedfs   the tests of S3 with SeaweedFS
+#   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
 #   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #
 # --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
@@ -223,6 +224,13 @@ step_seaweedfs() {
     run_or_skip tests/deploy/seaweedfs.py
 }
 
+step_clouds() {
+    say "Azure, Google Cloud and S3 with their emulators"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    [ -n "${OBJECT_TOOL:-}" ] || build release object_tool
+    PYTHONPATH=tests/support:tests/object python3 tests/deploy/clouds.py
+}
+
 step_arm64() {
     say "arm64 under qemu-user"
     scripts/get-arm64-sysroot.sh
@@ -275,7 +283,7 @@ for step in $steps; do
     kubernetes) packages="$packages kubernetes quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
-    clients) packages="$packages unit quickstart clients" ;;
+    clients | clouds) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

@@ -188,7 +188,11 @@ class Config(unittest.TestCase):
         keys = "s3: {access_key_id: a, secret_access_key: b%s}"
         for cluster in ("", "cluster: {seeds: ['a:1'], listen: '10.0.0.1:9095'}\n"):
             for store, more in (
-                ("gs://bucket", ""),
+                ("ftp://bucket", ""),
+                ("azure://account", ""),
+                ("s3://bucket", ", sse: yes"),
+                ("s3://bucket", ", sse_kms_key_id: k"),
+                ("s3://bucket", ", storage_class: GLACIER"),
                 ("s3://", ""),
                 ("s3://b", ""),
                 ("s3://bucket/a//b", ""),
@@ -196,7 +200,14 @@ class Config(unittest.TestCase):
                 ("s3://bucket", ", region: 'a:b'"),
             ):
                 self.assert_refused(cluster + "blocks: {store: '%s', %s}" % (store, keys % more), "blocks.store")
-            for store in ("s3://bucket", "s3://bucket/some/prefix", "/mnt/blocks", "none"):
+            for store in (
+                "s3://bucket",
+                "s3://bucket/some/prefix",
+                "gs://bucket",
+                "azure://account/container",
+                "/mnt/blocks",
+                "none",
+            ):
                 self.assertEqual(check(cluster + "blocks: {store: '%s', %s}" % (store, keys % ""))[0], 0, store)
         self.assert_refused(
             "blocks: {store: 's3://bucket', s3: {endpoint: 'http://storage:9000'}}", "blocks.store", "access key"

@@ -180,7 +180,7 @@ class Roles(unittest.TestCase):
         self.assertNotIn("session-2", self.tokens())
         self.log.seek(0)
         log = self.log.read()
-        self.assertIn("failed to refresh the S3 credentials", log)
+        self.assertIn("failed to refresh the credentials of a bucket", log)
         self.assertIn("HTTP 500", log)
         for secret in ("session-", "identity-of-the-pod", KEYS["AWS_SECRET_ACCESS_KEY"]):
             self.assertNotIn(secret, log)

@@ -35,6 +35,8 @@ def file_of(content, name="source"):
 class Contract:
     """Each test has its own store."""
 
+    BACKSLASH_IS_SLASH = Server is SeaweedFS
+
     def setUp(self):
         self.store = self.open()
         self.assertEqual(self.store.opened, ("ok", ""))
@@ -78,7 +80,7 @@ class Contract:
             "!()*@:,$[]\\^`{|}~",
             "x" * 255,
         ]
-        if Server is SeaweedFS:  # It turns a backslash into a slash. No name of a tenant or of a block has one.
+        if self.BACKSLASH_IS_SLASH:  # No name of a tenant or of a block has one.
             names = [name.replace("\\", "") for name in names]
         for name in names:
             with self.subTest(name=name):
@@ -136,15 +138,10 @@ class Folder(Contract, unittest.TestCase):
         return Store(tempfile.mkdtemp(dir=folder))
 
 
-class S3(Contract, unittest.TestCase):
-    count = 0
+class BucketContract(Contract):
+    """tests/deploy/clouds.py runs it with other services."""
 
-    def endpoint(self):
-        return {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % server.port}
-
-    def open(self):
-        S3.count += 1
-        return Store("s3://blocks/test%d/" % S3.count, self.endpoint(), part_bytes=PART, connections_max=4)
+    REPLACED = "replaced"
 
     def test_an_object_that_was_replaced_is_not_mixed_with_the_new_one(self):
         self.ok(self.store.put("a", file_of(b"old content")))
@@ -152,7 +149,7 @@ class S3(Contract, unittest.TestCase):
         self.ok(self.store.put("a", file_of(b"new content")))
         answer = self.store.read(0, 3, folder + "/got")
         self.assertEqual(answer.status, "NOT_FOUND")
-        self.assertIn("replaced", answer.text)
+        self.assertIn(self.REPLACED, answer.text)
         self.ok(self.store.remove("a"))
         self.assertEqual(self.store.read(0, 3, folder + "/got").status, "NOT_FOUND")
 
@@ -168,6 +165,17 @@ class S3(Contract, unittest.TestCase):
             with self.subTest(name=name, size=size):
                 self.ok(self.store.open(name, size))
                 self.assertEqual(self.store.read(size - 3, 3, folder + "/got").status, status)
+
+
+class S3(BucketContract, unittest.TestCase):
+    count = 0
+
+    def endpoint(self):
+        return {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % server.port}
+
+    def open(self):
+        S3.count += 1
+        return Store("s3://blocks/test%d/" % S3.count, self.endpoint(), part_bytes=PART, connections_max=4)
 
 
 class Access(unittest.TestCase):

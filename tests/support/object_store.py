@@ -21,6 +21,7 @@ from waiting import TIMEOUT_S, wait_until
 TOOL = os.environ.get("OBJECT_TOOL", "build/release/bin/object_tool")
 SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "s3_server.py")
 KEYS = {"AWS_ACCESS_KEY_ID": "test:tester", "AWS_SECRET_ACCESS_KEY": "testing"}
+CLOUDS = ("AWS_", "AZURE_", "GOOGLE_", "GCE_")
 Answer = collections.namedtuple("Answer", "status text")
 
 
@@ -29,8 +30,8 @@ class Store:
     given."""
 
     def __init__(self, url, env=None, log=None, **options):
-        words = ["%s=%d" % option for option in options.items()]
-        environment = {name: value for name, value in os.environ.items() if not name.upper().startswith("AWS_")}
+        words = ["%s=%s" % option for option in options.items()]
+        environment = {name: value for name, value in os.environ.items() if not name.upper().startswith(CLOUDS)}
         environment.update(KEYS, no_proxy="*", **(env or {}))
         self.process = subprocess.Popen(
             [TOOL, url, *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, env=environment

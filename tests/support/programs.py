@@ -20,6 +20,7 @@ SOURCES, FOLDER = ROOT / "tests/programs", ROOT / "build/programs"
 GO_VERSION = (1, 26, 8)  # As in the files go.mod.
 # The last arguments of `go build`. Optimization and the discovery of clouds would take minutes longer to compile.
 GO_BUILDS = {
+    "fakegcs": ["-gcflags=all=-N -l -dwarf=false", "-tags=disable_grpc_modules", "github.com/fsouza/fake-gcs-server"],
     "otelcol": ["-gcflags=all=-N -l -dwarf=false", "."],
     "prometheus": ["-tags=remove_all_sd", "github.com/prometheus/prometheus/cmd/prometheus"],
     "prometheus-kubernetes": [
@@ -103,6 +104,18 @@ def python_with(name):
         subprocess.run([path / "bin/python", "-m", "pip", "install", *options, "-r", requirements], check=True)
 
     return str(installed(name, [requirements], install) / "bin/python")
+
+
+def node_programs(name):
+    """Returns the folder with the programs of the packages of tests/programs/NAME."""
+
+    def install(path):
+        shutil.copytree(SOURCES / name, path, dirs_exist_ok=True)
+        subprocess.run(
+            ["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"], cwd=path, check=True
+        )
+
+    return installed(name, (SOURCES / name).iterdir(), install) / "node_modules/.bin"
 
 
 if __name__ == "__main__":

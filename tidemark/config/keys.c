@@ -560,7 +560,8 @@ static const struct config_key keys[] = {
     /* ---- blocks ---- */
 
     {"blocks.store", CONFIG_STRING, AT(blocks_store), NULL, SHARED,
-     .help = "Where blocks are stored: a directory, `s3://BUCKET/PREFIX`, `cluster` for the "
+     .help = "Where blocks are stored: a directory, `s3://BUCKET/PREFIX`, "
+             "`azure://ACCOUNT/CONTAINER/PREFIX`, `gs://BUCKET/PREFIX`, `cluster` for the "
              "ingesters' own disks, or `none` to keep all samples in memory. After a change, "
              "existing blocks are migrated to the new store.",
      .default_help = "`blocks` in `data_dir`; `cluster` in a cluster"},
@@ -613,6 +614,19 @@ static const struct config_key keys[] = {
      .help = "Puts the bucket name into the path instead of the host name, as many servers other "
              "than Amazon's require.",
      .also_known_as = "bucket_lookup_type force_path_style"},
+    {"blocks.s3.sse", CONFIG_STRING, AT(s3.sse), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "The server-side encryption of the objects that this process writes: `AES256`, "
+             "`aws:kms` or `aws:kms:dsse`.",
+     .default_help = "that of the server"},
+    {"blocks.s3.sse_kms_key_id", CONFIG_STRING, AT(s3.sse_kms_key_id), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "The id or ARN of the key for `aws:kms`.",
+     .default_help = "that of the server"},
+    {"blocks.s3.storage_class", CONFIG_STRING, AT(s3.storage_class), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "The storage class of the objects that this process writes, such as `STANDARD_IA`.",
+     .default_help = "that of the server"},
 
     /* ---- tiering ---- */
 
@@ -642,6 +656,15 @@ static const struct config_key keys[] = {
     {"tiering.s3.path_style", CONFIG_BOOL, AT(cold_store.path_style), NULL,
      SHARED,
      .help = "As `blocks.s3.path_style`, for the cold store.", .default_help = "`false`"},
+    {"tiering.s3.sse", CONFIG_STRING, AT(cold_store.sse), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "As `blocks.s3.sse`, for the cold store."},
+    {"tiering.s3.sse_kms_key_id", CONFIG_STRING, AT(cold_store.sse_kms_key_id), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "As `blocks.s3.sse_kms_key_id`, for the cold store."},
+    {"tiering.s3.storage_class", CONFIG_STRING, AT(cold_store.storage_class), NULL,
+     CONFIG_RELOADS_STANDALONE,
+     .help = "As `blocks.s3.storage_class`, for the cold store."},
 
     /* ---- ruler: tide_ruler_settings_load() reads these ---- */
 

@@ -236,10 +236,6 @@ static void set_credentials(struct tide__attempt *a, const struct tide_http_clie
         add_header(a, FORMAT(a, "Authorization: %.*s %s", TIDE_SLICE_ARGS(type),
                              terminated(a, c->credentials.text)));
     }
-    if (a->request->aws_sigv4 != NULL) {
-        SET(a, CURLOPT_AWS_SIGV4, a->request->aws_sigv4);
-        SET(a, CURLOPT_PATH_AS_IS, 1L); /* A ".." in the path is part of an object's name. */
-    }
 }
 
 static void set_pem(struct tide__attempt *a, CURLoption option,
@@ -308,9 +304,7 @@ static void set_method(struct tide__attempt *a)
 
     if (strcmp(method, "HEAD") == 0) {
         SET(a, CURLOPT_NOBODY, 1L);
-    } else if (a->request->aws_sigv4 != NULL && method[0] == 'P') {
-        /* An upload has no default Content-Type, which S3 would store with the object. Removing
-         * that header does not work: curl 7.88 would still sign it. */
+    } else if (a->request->is_upload) {
         SET(a, CURLOPT_CUSTOMREQUEST, method);
         SET(a, CURLOPT_UPLOAD, 1L);
         SET(a, CURLOPT_INFILESIZE_LARGE, (curl_off_t)body.len);

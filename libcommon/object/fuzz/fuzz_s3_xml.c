@@ -1,6 +1,6 @@
 /* Property: any response is either a page of a listing or invalid, and a page's objects are whole
  * records with a key; the text of an element fits where it is put. */
-#include "s3_private.h"
+#include "bucket_private.h"
 
 #include "tide/base/assert.h"
 
@@ -9,10 +9,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct tide_slice xml = {data, size};
-    struct tide__s3_page page = {0};
+    struct tide__bucket_page page = {0};
     char text[16];
 
-    if (tide__s3_read_page(xml, &page) == TIDE_OK) {
+    if (tide__s3_read_page(xml, &page) == TIDE_OK || tide__azure_read_page(xml, &page) == TIDE_OK ||
+        tide__gcs_service.read_page(xml, &page) == TIDE_OK) {
         struct tide_reader reader = tide_reader(tide_buf_view(&page.objects));
 
         while (reader.rest.len > 0) {
@@ -22,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
         TIDE_ASSERT(page.next.len == 0 || page.next.ptr[page.next.len - 1] == '\0');
     }
-    if (tide__s3_read_element(xml, "Error/Code", text, sizeof(text)))
+    if (tide__xml_element(xml, "Error/Code", text, sizeof(text)))
         TIDE_ASSERT(strlen(text) < sizeof(text));
     tide_buf_deinit(&page.objects);
     tide_buf_deinit(&page.next);

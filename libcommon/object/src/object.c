@@ -81,12 +81,8 @@ enum tide_err tide__objects_open_now(const struct tide_objects_options *options,
 {
     if (options->url == NULL || options->url[0] == '\0')
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the object store has no address");
-    if (strncmp(options->url, "s3://", 5) == 0)
-        return tide__s3_open(options, out, diag);
     if (strstr(options->url, "://") != NULL)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "%s: an object store must be a directory or s3://BUCKET",
-                             options->url);
+        return tide__bucket_open(options, out, diag);
     return tide__folder_open(options->url, !options->skip_check, out, diag);
 }
 

@@ -11,7 +11,8 @@ enum tide_err tide__objects_open_now(const struct tide_objects_options *options,
 /* Opens a folder. If make is false, the folder is created when the first object is put. */
 enum tide_err tide__folder_open(const char *path, bool make, struct tide_objects **out,
                                 struct tide_diag *diag);
-enum tide_err tide__s3_open(const struct tide_objects_options *options, struct tide_objects **out,
-                            struct tide_diag *diag);
+/* Errors: also TIDE_ERR_UNSUPPORTED, no service has the scheme of the URL. */
+enum tide_err tide__bucket_open(const struct tide_objects_options *options,
+                                struct tide_objects **out, struct tide_diag *diag);
 
 #endif

@@ -1,250 +1,247 @@
-/* A bucket of S3, or of a compatible server, as object store. */
-#include "s3_private.h"
+/* Amazon S3 and compatible servers: settings, signatures and listings. */
+#include "bucket_private.h"
 
-#include "tide/base/mem.h"
+#include "tide/base/hex.h"
 
-/* If the server is down when a process starts, it should report that soon. */
-#define CHECK_DEADLINE_MS 15000
-#define PAGE_OBJECTS 1000
-/* Keys have up to 1,024 bytes; the rest of an element has some hundred. */
-#define PAGE_BYTES_MAX ((size_t)8 << 20)
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
 
-static struct tide__s3 *s3_of(struct tide_objects *objects)
+#define SHA256_BYTES 32
+
+/* ---- Settings ---- */
+
+/* Returns whether a bucket's name can be put before this host. IP addresses have no subdomains. */
+static bool has_subdomains(const char *host)
 {
-    return (struct tide__s3 *)objects;
+    return host[0] != '[' && strspn(host, "0123456789.") < strcspn(host, ":/");
 }
 
-/* ---- Reading ---- */
-
-struct object {
-    struct tide__s3 *s3;
-    uint64_t size;
-    char etag[TIDE__S3_ETAG_BYTES_MAX + 1];
-    const char *name; /* Points into label. */
-    char label[];     /* "s3://BUCKET/PREFIX/NAME" */
-};
-
-static enum tide_err object_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
-                                 struct tide_diag *diag)
+static enum tide_err set_url(struct tide__bucket *s3, const struct tide_objects_options *options,
+                             const char *bucket, const char *region, struct tide_diag *diag)
 {
-    const struct object *object = context;
-    const struct tide__s3_request request = {
-        .method = "GET",
-        .name = object->name,
-        .if_match = object->etag[0] != '\0' ? object->etag : NULL,
-        .offset = offset,
-        .range_bytes = len,
-        .object_bytes = object->etag[0] == '\0' ? object->size : 0,
-        .into = out,
-        .into_bytes_max = len,
-    };
-    struct tide__s3_response response;
+    const char *endpoint = tide__setting(options->endpoint, "AWS_ENDPOINT_URL_S3",
+                                         tide__setting(NULL, "AWS_ENDPOINT_URL", NULL));
+    const char *scheme;
+    const char *host;
+    enum tide_err err;
 
-    if (offset > object->size || len > object->size - offset)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s ends before byte %llu", object->label,
-                             (unsigned long long)offset + len);
-    if (len == 0)
+    if (endpoint == NULL)
+        endpoint = tide_arena_printf(s3->strings, "https://s3.%s.amazonaws.com", region);
+    err = tide__bucket_endpoint(s3, &endpoint, diag);
+    if (err != TIDE_OK)
+        return err;
+    scheme = endpoint[4] == 's' ? "https://" : "http://";
+    host = endpoint + strlen(scheme);
+    /* A certificate for *.HOST does not cover names with another dot. */
+    if (options->path_style || !has_subdomains(host) ||
+        (scheme[4] == 's' && strchr(bucket, '.') != NULL))
+        s3->url = tide_arena_printf(s3->strings, "%s%s/%s/", scheme, host, bucket);
+    else
+        s3->url = tide_arena_printf(s3->strings, "%s%s.%s/", scheme, bucket, host);
+    return s3->url != NULL ? TIDE_OK : TIDE_ERR_NO_MEMORY;
+}
+
+static enum tide_err set_keys(struct tide__bucket *s3, const struct tide_objects_options *options,
+                              struct tide_diag *diag)
+{
+    const char *access = tide__setting(options->access_key, "AWS_ACCESS_KEY_ID", NULL);
+    const char *secret = tide__setting(options->secret_key, "AWS_SECRET_ACCESS_KEY", NULL);
+    const char *token = options->session_token;
+
+    if (access == NULL && secret == NULL)
+        s3->role = tide__s3_find_role(s3);
+    if (s3->role != TIDE__S3_ROLE_NONE) {
+        s3->fetch_keys = tide__s3_fetch_keys;
         return TIDE_OK;
-    /* Reserved at once, so that the buffer does not double while data arrives. */
-    if (tide_buf_reserve(out, len) == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    return tide__s3_send(object->s3, &request, &response, diag);
+    }
+    if (access == NULL || secret == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%s: no %s: neither in the configuration nor as %s in the environment",
+                             options->url, access == NULL ? "access key" : "secret key",
+                             access == NULL ? "AWS_ACCESS_KEY_ID" : "AWS_SECRET_ACCESS_KEY");
+    /* The session token from the environment belongs to the access key from the environment. */
+    if (token == NULL && options->access_key == NULL)
+        token = tide__setting(NULL, "AWS_SESSION_TOKEN", NULL);
+    return tide__credentials_new(access, secret, token, INT64_MAX, &s3->keys);
 }
 
-/* etag is empty if it is not known. */
-static enum tide_err object_open(struct tide__s3 *s3, const char *name, uint64_t size,
-                                 const char *etag, struct tide_blob *out)
+static enum tide_err set_creation_headers(struct tide__bucket *s3,
+                                          const struct tide_objects_options *options,
+                                          struct tide_diag *diag)
 {
-    const size_t place_len = strlen(s3->place), name_len = strlen(name);
-    struct object *object = tide_mem_alloc(sizeof(*object) + place_len + name_len + 1);
+    static const char *const names[TIDE__REQUEST_HEADERS] = {
+        "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
+        "x-amz-storage-class"};
+    const char *sse = options->sse, *class = options->storage_class;
+    const char *const values[TIDE__REQUEST_HEADERS] = {sse, options->sse_kms_key_id, class};
+    const bool is_kms =
+        sse != NULL && (strcmp(sse, "aws:kms") == 0 || strcmp(sse, "aws:kms:dsse") == 0);
 
-    if (object == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    object->s3 = s3;
-    object->size = size;
-    memcpy(object->etag, etag, strlen(etag) + 1);
-    memcpy(object->label, s3->place, place_len);
-    memcpy(object->label + place_len, name, name_len + 1);
-    object->name = object->label + place_len;
-    *out = (struct tide_blob){.context = object,
-                              .size = size,
-                              .read = object_read,
-                              .close = tide_mem_free,
-                              .name = object->label,
-                              .remote = true};
+    if (sse != NULL && !is_kms && strcmp(sse, "AES256") != 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "sse: \"%s\" is not AES256, aws:kms or aws:kms:dsse", sse);
+    if (options->sse_kms_key_id != NULL && !is_kms)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "sse_kms_key_id needs sse: aws:kms");
+    if (class != NULL && (strcmp(class, "GLACIER") == 0 || strcmp(class, "DEEP_ARCHIVE") == 0))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "storage_class: objects in %s cannot be read at once; use GLACIER_IR",
+                             class);
+    for (size_t i = 0; i < TIDE__REQUEST_HEADERS; i++) {
+        if (values[i] == NULL)
+            continue;
+        if (!tide__token_is_plain(values[i]))
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "\"%s\" is not a valid %s", values[i],
+                                 names[i]);
+        s3->creation_headers[i] = tide_arena_printf(s3->strings, "%s: %s", names[i], values[i]);
+        if (s3->creation_headers[i] == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
     return TIDE_OK;
 }
 
-static enum tide_err s3_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
-                            struct tide_diag *diag)
-{
-    struct tide__s3 *s3 = s3_of(objects);
-    const struct tide__s3_request request = {.method = "HEAD", .name = name};
-    struct tide__s3_response response;
-    const enum tide_err err = tide__s3_send(s3, &request, &response, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    if (response.size == UINT64_MAX)
-        return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the response has no Content-Length",
-                             s3->place, name);
-    return object_open(s3, name, response.size, response.etag, out);
-}
-
-static enum tide_err s3_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
-                                  struct tide_blob *out, struct tide_diag *diag)
-{
-    (void)diag;
-    return object_open(s3_of(objects), name, size, "", out);
-}
-
-static bool s3_remote(struct tide_objects *objects)
-{
-    (void)objects;
-    return true;
-}
-
-static enum tide_err s3_put(struct tide_objects *objects, const char *name, const char *path,
-                            struct tide_diag *diag)
-{
-    return tide__s3_put(s3_of(objects), name, path, diag);
-}
-
-static enum tide_err s3_copy(struct tide_objects *objects, const char *from, const char *to,
-                             struct tide_diag *diag)
-{
-    return tide__s3_copy(s3_of(objects), from, to, diag);
-}
-
-static enum tide_err s3_remove(struct tide_objects *objects, const char *name,
+static enum tide_err configure(struct tide__bucket *s3, const struct tide_objects_options *options,
                                struct tide_diag *diag)
 {
-    const struct tide__s3_request request = {.method = "DELETE", .name = name};
-    struct tide__s3_response response;
-    struct tide_diag why = {""};
-    enum tide_err err = tide__s3_send(s3_of(objects), &request, &response, &why);
+    const char *region = tide__setting(options->region, "AWS_REGION",
+                                       tide__setting(NULL, "AWS_DEFAULT_REGION", "us-east-1"));
+    enum tide_err err = set_url(s3, options, s3->name, region, diag);
 
-    if (err == TIDE_ERR_NOT_FOUND)
-        return TIDE_OK;
-    if (err != TIDE_OK)
-        tide_diag_set(diag, "%s", why.text);
-    return err;
-}
-
-/* ---- Listing ---- */
-
-/* Gets one page of a listing, beginning at page->next. */
-static enum tide_err get_page(struct tide__s3 *s3, const char *prefix, int objects_max,
-                              int64_t deadline_ms, struct tide__s3_page *page,
-                              struct tide_diag *diag)
-{
-    struct tide_buf query = {0};
-    struct tide_buf body = {0};
-    struct tide__s3_request request = {.method = "GET",
-                                       .into = &body,
-                                       .into_bytes_max = PAGE_BYTES_MAX,
-                                       .deadline_ms = deadline_ms};
-    struct tide__s3_response response;
-    enum tide_err err;
-
-    if (page->next.len > 0) {
-        tide_buf_str(&query, "continuation-token=");
-        tide__s3_encode(&query, (const char *)page->next.ptr, false);
-        tide_buf_byte(&query, '&');
-    }
-    tide_buf_printf(&query, "list-type=2&max-keys=%d&prefix=", objects_max);
-    tide__s3_encode(&query, s3->prefix, false);
-    tide__s3_encode(&query, prefix, false);
-    tide_buf_byte(&query, '\0');
-    err = tide_buf_ok(&query);
-    request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
-        err = tide__s3_send(s3, &request, &response, diag);
-    if (err == TIDE_OK) {
-        err = tide__s3_read_page(tide_buf_view(&body), page);
-        if (err == TIDE_ERR_CORRUPT)
-            err = tide_diag_err(diag, TIDE_ERR_IO, "%s: the response is not a list of objects",
-                                s3->place);
-    }
-    tide_buf_deinit(&query);
-    tide_buf_deinit(&body);
-    return err;
+        err = set_keys(s3, options, diag);
+    if (err == TIDE_OK)
+        err = set_creation_headers(s3, options, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (strpbrk(region, ":/") != NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s: invalid region", region);
+    s3->list_url = s3->url;
+    s3->region = tide_arena_printf(s3->strings, "%s", region);
+    return s3->region != NULL ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }
 
-/* Passes the objects of a page to sink. Returns false if sink wants no more. */
-static bool emit_page(const struct tide__s3 *s3, const struct tide__s3_page *page,
-                      tide_objects_sink sink, void *context)
+/* ---- Signatures. Source: AWS IAM User Guide, "Create a signed AWS API request". ---- */
+
+static bool sha256_hex(struct tide_slice bytes, char out[2 * SHA256_BYTES + 1])
 {
-    struct tide_reader reader = tide_reader(tide_buf_view(&page->objects));
-    const struct tide_slice prefix = tide_slice_str(s3->prefix);
+    uint8_t digest[SHA256_BYTES];
 
-    while (reader.rest.len > 0) {
-        char name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
-        /* No failure is possible: tide__s3_read_page() wrote these bytes. */
-        const uint64_t size = tide_get_uvarint(&reader);
-        const int64_t modified_ms = tide_get_varint(&reader);
-        const struct tide_slice key = tide_get_bytes(&reader);
-
-        if (!tide_slice_starts(key, prefix) || key.len - prefix.len >= sizeof(name))
-            continue;
-        memcpy(name, key.ptr + prefix.len, key.len - prefix.len);
-        name[key.len - prefix.len] = '\0';
-        if (tide_object_name_ok(name) && !sink(context, name, size, modified_ms))
-            return false;
-    }
+    if (EVP_Digest(bytes.ptr, bytes.len, digest, NULL, EVP_sha256(), NULL) != 1)
+        return false;
+    tide_hex_encode(digest, sizeof(digest), out);
     return true;
 }
 
-static enum tide_err s3_list(struct tide_objects *objects, const char *prefix,
-                             tide_objects_sink sink, void *context, struct tide_diag *diag)
+/* Replaces `hash`, that of the body, by that of the canonical request. Appends the headers' names.
+ */
+static bool hash_request(const struct tide__message *message, struct tide_buf *names,
+                         char hash[2 * SHA256_BYTES + 1])
 {
-    struct tide__s3 *s3 = s3_of(objects);
-    struct tide__s3_page page = {0};
-    enum tide_err err;
+    const char *query = message->request->query;
+    struct tide_buf text = {0};
+    bool ok;
 
-    do {
-        err = get_page(s3, prefix, PAGE_OBJECTS, 0, &page, diag);
-    } while (err == TIDE_OK && emit_page(s3, &page, sink, context) && page.next.len > 0);
-    tide_buf_deinit(&page.objects);
-    tide_buf_deinit(&page.next);
-    return err;
+    for (size_t i = 0; i < message->header_count; i++)
+        tide_buf_printf(names, "%s%.*s", i > 0 ? ";" : "", (int)strcspn(message->headers[i], ":"),
+                        message->headers[i]);
+    tide_buf_printf(&text, "%s\n%.*s\n%s\n", message->request->method,
+                    TIDE_SLICE_ARGS(message->path), query != NULL ? query : "");
+    tide__message_canonical(message, "", &text);
+    tide_buf_byte(&text, '\n');
+    tide_buf_slice(&text, tide_buf_view(names));
+    tide_buf_printf(&text, "\n%s", hash);
+    ok = !names->failed && !text.failed && sha256_hex(tide_buf_view(&text), hash);
+    tide_buf_deinit(&text);
+    return ok;
 }
 
-/* ---- The kind ---- */
-
-static void s3_cancel(struct tide_objects *objects)
+/* Replaces `hash`, that of the canonical request, by the signature. Each HMAC is the next one's
+ * key. */
+static bool sign(struct tide_arena *arena, const char *secret, const char *region, const char *now,
+                 char hash[2 * SHA256_BYTES + 1])
 {
-    struct tide__s3 *s3 = s3_of(objects);
+    const char *first = tide_arena_printf(arena, "AWS4%s", secret);
+    const char *const steps[] = {
+        tide_arena_printf(arena, "%.8s", now), region, "s3", "aws4_request",
+        tide_arena_printf(arena, "AWS4-HMAC-SHA256\n%s\n%.8s/%s/s3/aws4_request\n%s", now, now,
+                          region, hash)};
+    uint8_t macs[2][SHA256_BYTES];
+    struct tide_slice key;
 
-    atomic_store_explicit(&s3->canceled, true, memory_order_relaxed);
-    /* Takes the lock, so that no thread misses the signal between checking and waiting. */
-    pthread_mutex_lock(&s3->lock);
-    pthread_cond_broadcast(&s3->idle_more);
-    pthread_cond_broadcast(&s3->stopping);
-    pthread_mutex_unlock(&s3->lock);
+    if (first == NULL)
+        return false;
+    key = tide_slice_str(first);
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        if (steps[i] == NULL || HMAC(EVP_sha256(), key.ptr, (int)key.len, (const uint8_t *)steps[i],
+                                     strlen(steps[i]), macs[i % 2], NULL) == NULL)
+            return false;
+        key = (struct tide_slice){macs[i % 2], SHA256_BYTES};
+    }
+    tide_hex_encode(key.ptr, key.len, hash);
+    return true;
 }
 
-static void s3_close(struct tide_objects *objects)
+static void add_copy_source(const struct tide__bucket *s3, struct tide__message *message)
 {
-    tide__s3_free(s3_of(objects));
+    struct tide_buf path = {0};
+
+    tide__bucket_encode(&path, s3->prefix, true);
+    tide__bucket_encode(&path, message->request->copy_source, true);
+    if (path.failed)
+        message->failed = true;
+    else
+        TIDE__HEADER(message, "x-amz-copy-source: /%s/%.*s", s3->name,
+                     TIDE_SLICE_ARGS(tide_buf_view(&path)));
+    tide_buf_deinit(&path);
 }
 
-const struct tide_objects_backend tide__s3_backend = {.put = s3_put,
-                                                      .copy = s3_copy,
-                                                      .get = s3_get,
-                                                      .get_sized = s3_get_sized,
-                                                      .remote = s3_remote,
-                                                      .remove = s3_remove,
-                                                      .list = s3_list,
-                                                      .cancel = s3_cancel,
-                                                      .close = s3_close};
-
-enum tide_err tide__s3_check_access(struct tide__s3 *s3, struct tide_diag *diag)
+/* S3 compares both digests of the body with what it receives. */
+static enum tide_err authorize(const struct tide__bucket *s3, const struct tide__credentials *keys,
+                               struct tide__message *message)
 {
-    struct tide__s3_page page = {0};
-    enum tide_err err = get_page(s3, "", 1, CHECK_DEADLINE_MS, &page, diag);
+    char now[32] = "", hash[2 * SHA256_BYTES + 1];
+    struct tide_buf names = {0};
+    bool ok;
 
-    tide_buf_deinit(&page.objects);
-    tide_buf_deinit(&page.next);
-    return err;
+    if (!sha256_hex(message->request->body, hash))
+        return TIDE_ERR_NO_MEMORY;
+    (void)strftime(now, sizeof(now), "%Y%m%dT%H%M%SZ", &message->time);
+    TIDE__HEADER(message, "host: %.*s", TIDE_SLICE_ARGS(message->host));
+    TIDE__HEADER(message, "x-amz-content-sha256: %s", hash);
+    TIDE__HEADER(message, "x-amz-date: %s", now);
+    if (message->md5 != NULL)
+        TIDE__HEADER(message, "content-md5: %s", message->md5);
+    if (keys->token_header != NULL)
+        tide__message_add(message, keys->token_header);
+    if (message->request->copy_source != NULL)
+        add_copy_source(s3, message);
+    ok = !message->failed && hash_request(message, &names, hash) &&
+         sign(message->arena, keys->secret_key, s3->region, now, hash);
+    if (ok)
+        TIDE__HEADER(message,
+                     "authorization: AWS4-HMAC-SHA256 Credential=%s/%.8s/%s/s3/aws4_request, "
+                     "SignedHeaders=%.*s, Signature=%s",
+                     keys->access_key, now, s3->region, TIDE_SLICE_ARGS(tide_buf_view(&names)),
+                     hash);
+    tide_buf_deinit(&names);
+    return ok ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }
+
+/* ---- The service ---- */
+
+static void page_query(const char *prefix, const char *token, int objects_max, struct tide_buf *out)
+{
+    if (token[0] != '\0')
+        tide_buf_printf(out, "continuation-token=%s&", token);
+    tide_buf_printf(out, "list-type=2&max-keys=%d&prefix=%s", objects_max, prefix);
+}
+
+const struct tide__service tide__s3_service = {.scheme = "s3://",
+                                               .ca_variable = "AWS_CA_BUNDLE",
+                                               .configure = configure,
+                                               .authorize = authorize,
+                                               .stat = tide__bucket_head,
+                                               .read = tide__bucket_send,
+                                               .page_query = page_query,
+                                               .read_page = tide__s3_read_page,
+                                               .put = tide__s3_put,
+                                               .copy = tide__s3_copy};

@@ -1,6 +1,6 @@
 /* Uploads objects: small ones with one request, others in parts, with one part in memory at a time.
  * Compares what the server received with what was sent. Also copies objects. */
-#include "s3_private.h"
+#include "bucket_private.h"
 
 #include "tide/base/hex.h"
 #include "tide/base/mem.h"
@@ -11,7 +11,6 @@
 
 /* Source: Amazon S3 User Guide, "Amazon S3 multipart upload limits". */
 #define PARTS_MAX 10000u
-#define RESPONSE_BYTES_MAX 65536u
 /* Cleaning up on the server gets only this much time, because the server may be what failed. */
 #define CLEAN_UP_MS 5000
 /* The server copies objects of up to so many parts, 1 GiB by default. CopyObject takes at most
@@ -22,7 +21,7 @@
 #define COPIED_BYTES_PER_MS_MIN 16384u
 
 struct upload {
-    struct tide__s3 *s3;
+    struct tide__bucket *s3;
     const char *name;
     struct tide_blob file;
     struct tide_buf part;
@@ -36,7 +35,7 @@ struct upload {
 
 /* Returns whether the ETag matches the digest. parts is 0 if the object was sent in one request.
  * Source: Amazon S3 User Guide, "Checking object integrity". */
-static bool etag_matches(const struct tide__s3_response *response, const uint8_t md5[16],
+static bool etag_matches(const struct tide__bucket_response *response, const uint8_t md5[16],
                          size_t parts)
 {
     char wanted[64];
@@ -58,12 +57,12 @@ static bool etag_matches(const struct tide__s3_response *response, const uint8_t
     return strncasecmp(etag, wanted, len) == 0;
 }
 
-static void remove_corrupt(struct tide__s3 *s3, const char *name)
+static void remove_corrupt(struct tide__bucket *s3, const char *name)
 {
-    const struct tide__s3_request request = {
+    const struct tide__bucket_request request = {
         .method = "DELETE", .name = name, .deadline_ms = CLEAN_UP_MS, .even_canceled = true};
-    struct tide__s3_response response;
-    enum tide_err err = tide__s3_send(s3, &request, &response, NULL);
+    struct tide__bucket_response response;
+    enum tide_err err = tide__bucket_send(s3, &request, &response, NULL);
 
     (void)err; /* If this fails, readers of the object will notice the damage. */
 }
@@ -79,10 +78,12 @@ static enum tide_err corrupt_upload(const struct upload *upload, struct tide_dia
 
 static enum tide_err put_whole(struct upload *upload, struct tide_diag *diag)
 {
-    const struct tide__s3_request request = {
-        .method = "PUT", .name = upload->name, .body = tide_buf_view(&upload->part)};
-    struct tide__s3_response response;
-    enum tide_err err = tide__s3_send(upload->s3, &request, &response, diag);
+    const struct tide__bucket_request request = {.method = "PUT",
+                                                 .name = upload->name,
+                                                 .headers = upload->s3->creation_headers,
+                                                 .body = tide_buf_view(&upload->part)};
+    struct tide__bucket_response response;
+    enum tide_err err = tide__bucket_send(upload->s3, &request, &response, diag);
 
     if (err != TIDE_OK || etag_matches(&response, response.md5, 0))
         return err;
@@ -95,17 +96,18 @@ static enum tide_err put_whole(struct upload *upload, struct tide_diag *diag)
 static enum tide_err begin(struct upload *upload, struct tide_diag *diag)
 {
     struct tide_buf body = {0};
-    const struct tide__s3_request request = {.method = "POST",
-                                             .name = upload->name,
-                                             .query = "uploads=",
-                                             .into = &body,
-                                             .into_bytes_max = RESPONSE_BYTES_MAX};
-    struct tide__s3_response response;
-    enum tide_err err = tide__s3_send(upload->s3, &request, &response, diag);
+    const struct tide__bucket_request request = {.method = "POST",
+                                                 .name = upload->name,
+                                                 .query = "uploads=",
+                                                 .headers = upload->s3->creation_headers,
+                                                 .into = &body,
+                                                 .into_bytes_max = TIDE__RESPONSE_BYTES_MAX};
+    struct tide__bucket_response response;
+    enum tide_err err = tide__bucket_send(upload->s3, &request, &response, diag);
 
     if (err == TIDE_OK &&
-        !tide__s3_read_element(tide_buf_view(&body), "InitiateMultipartUploadResult/UploadId",
-                               upload->id, sizeof(upload->id)))
+        !tide__xml_element(tide_buf_view(&body), "InitiateMultipartUploadResult/UploadId",
+                           upload->id, sizeof(upload->id)))
         err = tide_diag_err(diag, TIDE_ERR_IO,
                             "%s%s: the response to CreateMultipartUpload has no upload id",
                             upload->s3->place, upload->name);
@@ -119,7 +121,7 @@ static enum tide_err make_query(const struct upload *upload, size_t number, stru
     if (number > 0)
         tide_buf_printf(out, "partNumber=%zu&", number);
     tide_buf_str(out, "uploadId=");
-    tide__s3_encode(out, upload->id, false);
+    tide__bucket_encode(out, upload->id, false);
     tide_buf_byte(out, '\0');
     return tide_buf_ok(out);
 }
@@ -127,14 +129,14 @@ static enum tide_err make_query(const struct upload *upload, size_t number, stru
 static enum tide_err put_part(struct upload *upload, size_t number, struct tide_diag *diag)
 {
     struct tide_buf query = {0};
-    struct tide__s3_request request = {
+    struct tide__bucket_request request = {
         .method = "PUT", .name = upload->name, .body = tide_buf_view(&upload->part)};
-    struct tide__s3_response response;
+    struct tide__bucket_response response;
     enum tide_err err = make_query(upload, number, &query);
 
     request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
-        err = tide__s3_send(upload->s3, &request, &response, diag);
+        err = tide__bucket_send(upload->s3, &request, &response, diag);
     tide_buf_deinit(&query);
     if (err != TIDE_OK)
         return err;
@@ -153,10 +155,10 @@ static enum tide_err put_part(struct upload *upload, size_t number, struct tide_
 /* Checks that the object exists and has the right size and digest. */
 static enum tide_err check_whole(struct upload *upload, struct tide_diag *diag)
 {
-    const struct tide__s3_request request = {.method = "HEAD", .name = upload->name};
-    struct tide__s3_response response;
+    const struct tide__bucket_request request = {.method = "HEAD", .name = upload->name};
+    struct tide__bucket_response response;
     uint8_t md5[16];
-    enum tide_err err = tide__s3_send(upload->s3, &request, &response, diag);
+    enum tide_err err = tide__bucket_send(upload->s3, &request, &response, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -173,11 +175,11 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
 {
     struct tide_buf query = {0};
     struct tide_buf body = {0};
-    struct tide__s3_request request = {.method = "POST",
-                                       .name = upload->name,
-                                       .into = &body,
-                                       .into_bytes_max = RESPONSE_BYTES_MAX};
-    struct tide__s3_response response = {0};
+    struct tide__bucket_request request = {.method = "POST",
+                                           .name = upload->name,
+                                           .into = &body,
+                                           .into_bytes_max = TIDE__RESPONSE_BYTES_MAX};
+    struct tide__bucket_response response = {0};
     struct tide_diag why = {""};
     enum tide_err err = make_query(upload, 0, &query);
 
@@ -187,7 +189,7 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
     request.query = (const char *)query.ptr;
     request.body = tide_buf_view(&upload->parts);
     if (err == TIDE_OK)
-        err = tide__s3_send(upload->s3, &request, &response, &why);
+        err = tide__bucket_send(upload->s3, &request, &response, &why);
     /* If the response to an earlier try was lost, the upload may already be complete. Then it does
      * not exist any more, but the object does. */
     if (err == TIDE_OK || (err == TIDE_ERR_NOT_FOUND && response.repeated))
@@ -203,29 +205,19 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
 static void abort_upload(struct upload *upload)
 {
     struct tide_buf query = {0};
-    struct tide__s3_request request = {.method = "DELETE",
-                                       .name = upload->name,
-                                       .deadline_ms = CLEAN_UP_MS,
-                                       .even_canceled = true};
-    struct tide__s3_response response;
+    struct tide__bucket_request request = {.method = "DELETE",
+                                           .name = upload->name,
+                                           .deadline_ms = CLEAN_UP_MS,
+                                           .even_canceled = true};
+    struct tide__bucket_response response;
     enum tide_err err = make_query(upload, 0, &query);
 
     request.query = (const char *)query.ptr;
     if (err == TIDE_OK)
-        err = tide__s3_send(upload->s3, &request, &response, NULL);
+        err = tide__bucket_send(upload->s3, &request, &response, NULL);
     /* If this fails, a rule of the bucket deletes the parts later: docs/storage.md. */
     (void)err;
     tide_buf_deinit(&query);
-}
-
-static enum tide_err read_part(struct upload *upload, uint64_t offset, size_t bytes,
-                               struct tide_diag *diag)
-{
-    if (bytes > upload->file.size - offset)
-        bytes = (size_t)(upload->file.size - offset);
-    upload->part.len = 0;
-    return bytes == 0 ? TIDE_OK
-                      : upload->file.read(upload->file.context, offset, bytes, &upload->part, diag);
 }
 
 static enum tide_err put_in_parts(struct upload *upload, struct tide_diag *diag)
@@ -241,7 +233,7 @@ static enum tide_err put_in_parts(struct upload *upload, struct tide_diag *diag)
         part_bytes = (size_t)(size / PARTS_MAX) + 1;
     tide_buf_str(&upload->parts, "<CompleteMultipartUpload>");
     for (uint64_t offset = 0; err == TIDE_OK && offset < size; offset += part_bytes) {
-        err = read_part(upload, offset, part_bytes, diag);
+        err = tide__read_part(&upload->file, offset, part_bytes, &upload->part, diag);
         if (err == TIDE_OK)
             err = put_part(upload, ++number, diag);
     }
@@ -252,9 +244,8 @@ static enum tide_err put_in_parts(struct upload *upload, struct tide_diag *diag)
     return err;
 }
 
-/* Uploads the content of a blob. */
-static enum tide_err put_blob(struct tide__s3 *s3, const char *name, const struct tide_blob *file,
-                              struct tide_diag *diag)
+enum tide_err tide__s3_put(struct tide__bucket *s3, const char *name, const struct tide_blob *file,
+                           struct tide_diag *diag)
 {
     struct upload *upload = tide_mem_new(sizeof(*upload));
     enum tide_err err;
@@ -265,7 +256,7 @@ static enum tide_err put_blob(struct tide__s3 *s3, const char *name, const struc
     upload->name = name;
     upload->file = *file;
     if (file->size <= s3->part_bytes) {
-        err = read_part(upload, 0, s3->part_bytes, diag);
+        err = tide__read_part(file, 0, s3->part_bytes, &upload->part, diag);
         if (err == TIDE_OK)
             err = put_whole(upload, diag);
     } else {
@@ -279,41 +270,30 @@ static enum tide_err put_blob(struct tide__s3 *s3, const char *name, const struc
     return err == TIDE_ERR_NOT_FOUND ? TIDE_ERR_UNAVAILABLE : err;
 }
 
-enum tide_err tide__s3_put(struct tide__s3 *s3, const char *name, const char *path,
-                           struct tide_diag *diag)
-{
-    struct tide_blob file = {0};
-    enum tide_err err = tide_blob_open_file(path, &file, diag);
-
-    if (err == TIDE_OK)
-        err = put_blob(s3, name, &file, diag);
-    tide_blob_close(&file);
-    return err;
-}
-
 /* ---- Copies ---- */
 
-static bool has_object(struct tide__s3 *s3, const char *name, uint64_t size)
+static bool has_object(struct tide__bucket *s3, const char *name, uint64_t size)
 {
-    const struct tide__s3_request request = {.method = "HEAD", .name = name};
-    struct tide__s3_response response;
+    const struct tide__bucket_request request = {.method = "HEAD", .name = name};
+    struct tide__bucket_response response;
 
-    return tide__s3_send(s3, &request, &response, NULL) == TIDE_OK && response.size == size;
+    return tide__bucket_send(s3, &request, &response, NULL) == TIDE_OK && response.size == size;
 }
 
-static enum tide_err copy_on_server(struct tide__s3 *s3, const char *from, const char *to,
+static enum tide_err copy_on_server(struct tide__bucket *s3, const char *from, const char *to,
                                     uint64_t size, struct tide_diag *diag)
 {
     struct tide_buf body = {0};
-    const struct tide__s3_request request = {
+    const struct tide__bucket_request request = {
         .method = "PUT",
         .name = to,
         .copy_source = from,
+        .headers = s3->creation_headers,
         .into = &body,
-        .into_bytes_max = RESPONSE_BYTES_MAX,
+        .into_bytes_max = TIDE__RESPONSE_BYTES_MAX,
         .deadline_ms = s3->deadline_ms + (int64_t)(size / COPIED_BYTES_PER_MS_MIN)};
-    struct tide__s3_response response;
-    const enum tide_err err = tide__s3_send(s3, &request, &response, diag);
+    struct tide__bucket_response response;
+    const enum tide_err err = tide__bucket_send(s3, &request, &response, diag);
 
     tide_buf_deinit(&body);
     /* Status 200 comes before the result, which may be cut off. */
@@ -325,17 +305,13 @@ static enum tide_err copy_on_server(struct tide__s3 *s3, const char *from, const
 }
 
 /* Large objects are downloaded and uploaded, instead of using UploadPartCopy. */
-enum tide_err tide__s3_copy(struct tide__s3 *s3, const char *from, const char *to,
-                            struct tide_diag *diag)
+enum tide_err tide__s3_copy(struct tide__bucket *s3, const char *from,
+                            const struct tide_blob *source, const char *to, struct tide_diag *diag)
 {
-    struct tide_blob source = {0};
-    enum tide_err err = tide__s3_backend.get(&s3->objects, from, &source, diag);
-
-    if (err == TIDE_OK && !has_object(s3, to, source.size))
-        err = source.size <= COPY_BYTES_MAX &&
-                      source.size <= (uint64_t)s3->part_bytes * COPY_PARTS_MAX
-                  ? copy_on_server(s3, from, to, source.size, diag)
-                  : put_blob(s3, to, &source, diag);
-    tide_blob_close(&source);
-    return err;
+    if (has_object(s3, to, source->size))
+        return TIDE_OK;
+    return source->size <= COPY_BYTES_MAX &&
+                   source->size <= (uint64_t)s3->part_bytes * COPY_PARTS_MAX
+               ? copy_on_server(s3, from, to, source->size, diag)
+               : tide__s3_put(s3, to, source, diag);
 }

@@ -2,6 +2,7 @@
  * a response line that begins with "ok" or with the name of an error.
  *
  *   object_tool URL [deadline_ms=N] [stall_ms=N] [part_bytes=N] [connections_max=N] [path_style=1]
+ *                   [sse=TEXT] [sse_kms_key_id=TEXT] [storage_class=TEXT]
  *
  *   put NAME PATH          open NAME [SIZE]: the object to read from then on; prints its size
  *   remove NAME            read OFFSET LEN PATH: into a file
@@ -44,6 +45,12 @@ static bool set_option(struct tide_objects_options *options, const char *text)
         options->connections_max = (size_t)n;
     else if (strncmp(text, "path_style=", 11) == 0)
         options->path_style = n != 0;
+    else if (strncmp(text, "sse=", 4) == 0)
+        options->sse = value + 1;
+    else if (strncmp(text, "sse_kms_key_id=", 15) == 0)
+        options->sse_kms_key_id = value + 1;
+    else if (strncmp(text, "storage_class=", 14) == 0)
+        options->storage_class = value + 1;
     else
         return false;
     return true;

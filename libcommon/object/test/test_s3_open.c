@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "s3_private.h"
+#include "bucket_private.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -48,20 +48,20 @@ static int clear_environment(void **state)
     return 0;
 }
 
-static const struct tide__s3 *opened(const struct tide_objects_options *options,
-                                     struct tide_objects **store)
+static const struct tide__bucket *opened(const struct tide_objects_options *options,
+                                         struct tide_objects **store)
 {
     struct tide_diag diag = {""};
 
     if (tide_objects_open(options, store, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
-    return (const struct tide__s3 *)*store;
+    return (const struct tide__bucket *)*store;
 }
 
 static void expect_url(struct tide_objects_options options, const char *url, const char *prefix)
 {
     struct tide_objects *store = NULL;
-    const struct tide__s3 *s3 = opened(&options, &store);
+    const struct tide__bucket *s3 = opened(&options, &store);
 
     assert_string_equal(s3->url, url);
     assert_string_equal(s3->prefix, prefix);
@@ -100,7 +100,7 @@ static void test_open__asks_the_environment(void **state)
     const struct tide_objects_options options = {.url = "s3://bucket", .skip_check = true};
     struct tide_objects_options own_keys = good();
     struct tide_objects *store = NULL;
-    const struct tide__s3 *s3;
+    const struct tide__bucket *s3;
 
     (void)state;
     setenv("AWS_ENDPOINT_URL", "http://10.0.0.1", 1);
@@ -110,7 +110,7 @@ static void test_open__asks_the_environment(void **state)
     setenv("AWS_SESSION_TOKEN", "its token", 1);
     s3 = opened(&options, &store);
     assert_string_equal(s3->url, "http://10.0.0.1/bucket/");
-    assert_string_equal(s3->signing, "aws:amz:there:s3");
+    assert_string_equal(s3->region, "there");
     assert_string_equal(s3->keys->access_key, "environment");
     assert_string_equal(s3->keys->secret_key, "its secret");
     assert_string_equal(s3->keys->token_header, "x-amz-security-token: its token");
@@ -189,7 +189,7 @@ static void test_open__names_the_bad_option(void **state)
     options.url = "s3://a_bucket?/x";
     refused(options, "bucket");
     options.url = "s3://key:hunter2@region/bucket";
-    refused(options, "S3");
+    refused(options, "must not have keys");
     options.url = "s3://bucket/a//b";
     refused(options, "prefix");
     options = good();

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "s3_private.h"
+#include "bucket_private.h"
 #include "tide/base/mem.h"
 
 #define DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
@@ -22,7 +22,7 @@
     "<Contents><Size>18446744073709551615</Size><Key>z</Key>"                                      \
     "<LastModified>1970-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>"
 
-static enum tide_err read_page(const char *xml, struct tide__s3_page *page)
+static enum tide_err read_page(const char *xml, struct tide__bucket_page *page)
 {
     return tide__s3_read_page(tide_slice_str(xml), page);
 }
@@ -36,7 +36,7 @@ static void expect_object(struct tide_reader *reader, const char *key, uint64_t 
     assert_int_equal(tide_get_ok(reader), TIDE_OK);
 }
 
-static void free_page(struct tide__s3_page *page)
+static void free_page(struct tide__bucket_page *page)
 {
     tide_buf_deinit(&page->objects);
     tide_buf_deinit(&page->next);
@@ -44,7 +44,7 @@ static void free_page(struct tide__s3_page *page)
 
 static void test_page__has_all_objects_and_where_it_goes_on(void **state)
 {
-    struct tide__s3_page page = {0};
+    struct tide__bucket_page page = {0};
     struct tide_reader reader;
     char xml[2000];
 
@@ -84,7 +84,7 @@ static void test_page__refuses_what_is_none(void **state)
         "<ListBucketResult><Contents><Key>a</Key><LastModified>today</LastModified></Contents>"
         "</ListBucketResult>",
     };
-    struct tide__s3_page page = {0};
+    struct tide__bucket_page page = {0};
 
     (void)state;
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
@@ -99,7 +99,7 @@ static void test_xml__has_bounds(void **state)
 {
     struct tide_buf deep = {0};
     struct tide_buf broad = {0};
-    struct tide__s3_page page = {0};
+    struct tide__bucket_page page = {0};
 
     (void)state;
     for (int i = 0; i < 1000; i++)
@@ -124,11 +124,11 @@ static void test_element__is_found_by_its_path(void **state)
     char out[10] = "";
 
     (void)state;
-    assert_true(tide__s3_read_element(xml, "Error/Code", out, sizeof(out)));
+    assert_true(tide__xml_element(xml, "Error/Code", out, sizeof(out)));
     assert_string_equal(out, "NoSuchKey");
-    assert_false(tide__s3_read_element(xml, "Error/Code", out, sizeof(out) - 1));
-    assert_false(tide__s3_read_element(xml, "Code", out, sizeof(out)));
-    assert_false(tide__s3_read_element(TIDE_SLICE("<Error><Code>x"), "Error/Code", out, 2));
+    assert_false(tide__xml_element(xml, "Error/Code", out, sizeof(out) - 1));
+    assert_false(tide__xml_element(xml, "Code", out, sizeof(out)));
+    assert_false(tide__xml_element(TIDE_SLICE("<Error><Code>x"), "Error/Code", out, 2));
 }
 
 static void test_page__survives_each_failed_allocation(void **state)
@@ -138,7 +138,7 @@ static void test_page__survives_each_failed_allocation(void **state)
     (void)state;
     snprintf(xml, sizeof(xml), LISTING, "false", "");
     for (int nth = 1;; nth++) {
-        struct tide__s3_page page = {0};
+        struct tide__bucket_page page = {0};
         enum tide_err err;
         bool fired;
 

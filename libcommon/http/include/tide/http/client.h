@@ -18,11 +18,9 @@ struct tide_http_client_request {
     const char *url;
     const char *const *headers; /* "Name: value". Items that are NULL or "" are skipped. */
     size_t header_count;
-    struct tide_slice body;                       /* For POST, and for a signed PUT. */
+    struct tide_slice body;                       /* For POST, and for an upload. */
     const struct tide_http_client_config *config; /* NULL: a zeroed one. */
-    /* Signs the request with AWS Signature Version 4, for a scope such as "aws:amz:REGION:s3". The
-     * username and password of the config are the keys. NULL: not signed. */
-    const char *aws_sigv4;
+    bool is_upload; /* A PUT or POST whose body has no default Content-Type. */
 
     /* Limits of one attempt. 0: none, except that connecting takes at most 300 s. */
     int64_t timeout_ms;

@@ -1,5 +1,6 @@
-/* Reads S3's XML with Expat. All sizes are limited, because the server is not trusted. */
-#include "s3_private.h"
+/* Reads the XML of S3 and Azure with Expat. All sizes are limited, because the server is not
+ * trusted. */
+#include "bucket_private.h"
 
 #include "tide/base/number.h"
 
@@ -128,7 +129,7 @@ static void take_wanted(void *context, const char *path, const struct tide_buf *
     wanted->found = true;
 }
 
-bool tide__s3_read_element(struct tide_slice xml, const char *path, char *out, size_t out_bytes)
+bool tide__xml_element(struct tide_slice xml, const char *path, char *out, size_t out_bytes)
 {
     struct wanted wanted = {path, out, out_bytes, false};
 
@@ -137,8 +138,16 @@ bool tide__s3_read_element(struct tide_slice xml, const char *path, char *out, s
 
 /* ---- A page of a listing ---- */
 
+/* The paths of the elements of a listing, below its root. */
+struct listing_schema {
+    const char *root, *object, *key, *size, *modified, *next;
+    const char *more; /* NULL: the listing continues if `next` is not empty. */
+    bool (*read_time)(struct tide_slice text, int64_t *out_ms);
+};
+
 struct page_reading {
-    struct tide__s3_page *page;
+    const struct listing_schema *schema;
+    struct tide__bucket_page *page;
     struct tide_buf key; /* Fields of the object that is being read. */
     uint64_t size;
     int64_t modified_ms;
@@ -148,7 +157,7 @@ struct page_reading {
     bool bad;
 };
 
-bool tide__s3_read_time(struct tide_slice text, int64_t *out_ms)
+bool tide__read_time(struct tide_slice text, int64_t *out_ms)
 {
     char seconds[sizeof("2026-03-01T12:00:00Z")];
 
@@ -173,40 +182,59 @@ static bool read_size(const struct tide_buf *text, uint64_t *out)
     return text->len > 0;
 }
 
+/* Reads a time such as "Sun, 01 Mar 2026 12:00:00 GMT". Source: RFC 9110, section 5.6.7. */
+static bool read_http_time(struct tide_slice text, int64_t *out_ms)
+{
+    static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
+    const char *at = (const char *)text.ptr;
+    char iso[48];
+
+    for (size_t i = 0; i < 12 && text.len == strlen("Sun, 01 Mar 2026 12:00:00 GMT"); i++) {
+        if (memcmp(at + 8, months + 3 * i, 3) != 0)
+            continue;
+        snprintf(iso, sizeof(iso), "%.4s-%02zu-%.2sT%.8sZ", at + 12, i + 1, at + 5, at + 17);
+        return tide__read_time(tide_slice_str(iso), out_ms);
+    }
+    return false;
+}
+
 static void take_page(void *context, const char *path, const struct tide_buf *text)
 {
-    static const char root[] = "ListBucketResult/";
     struct page_reading *reading = context;
+    const struct listing_schema *schema = reading->schema;
+    const size_t root_len = strlen(schema->root);
 
-    if (strcmp(path, "ListBucketResult") == 0)
+    if (strcmp(path, schema->root) == 0)
         reading->listing = true;
-    if (strncmp(path, root, sizeof(root) - 1) != 0)
+    if (strncmp(path, schema->root, root_len) != 0 || path[root_len] != '/')
         return;
-    path += sizeof(root) - 1;
-    if (strcmp(path, "Contents/Key") == 0) {
+    path += root_len + 1;
+    if (strcmp(path, schema->key) == 0) {
         reading->key.len = 0;
         tide_buf_slice(&reading->key, tide_buf_view(text));
-    } else if (strcmp(path, "Contents/Size") == 0) {
+    } else if (strcmp(path, schema->size) == 0) {
         reading->bad |= !read_size(text, &reading->size);
-    } else if (strcmp(path, "Contents/LastModified") == 0) {
-        reading->bad |= !tide__s3_read_time(tide_buf_view(text), &reading->modified_ms);
-    } else if (strcmp(path, "Contents") == 0) {
+    } else if (strcmp(path, schema->modified) == 0) {
+        reading->bad |= !schema->read_time(tide_buf_view(text), &reading->modified_ms);
+    } else if (strcmp(path, schema->object) == 0) {
         reading->bad |= reading->key.len == 0;
         tide_buf_uvarint(&reading->page->objects, reading->size);
         tide_buf_varint(&reading->page->objects, reading->modified_ms);
         tide_buf_bytes(&reading->page->objects, tide_buf_view(&reading->key));
         reading->key.len = 0;
-    } else if (strcmp(path, "IsTruncated") == 0) {
+    } else if (schema->more != NULL && strcmp(path, schema->more) == 0) {
         reading->more = tide_slice_eq(tide_buf_view(text), TIDE_SLICE("true"));
-    } else if (strcmp(path, "NextContinuationToken") == 0) {
+    } else if (strcmp(path, schema->next) == 0) {
         reading->page->next.len = 0;
         tide_buf_add(&reading->page->next, text->ptr, text->len + 1);
+        reading->more |= schema->more == NULL && text->len > 0;
     }
 }
 
-enum tide_err tide__s3_read_page(struct tide_slice xml, struct tide__s3_page *page)
+static enum tide_err read_page(const struct listing_schema *schema, struct tide_slice xml,
+                               struct tide__bucket_page *page)
 {
-    struct page_reading reading = {.page = page};
+    struct page_reading reading = {.schema = schema, .page = page};
     enum tide_err err;
     bool no_memory;
 
@@ -223,4 +251,31 @@ enum tide_err tide__s3_read_page(struct tide_slice xml, struct tide__s3_page *pa
     else if (page->next.len <= 1)
         return TIDE_ERR_CORRUPT; /* The listing continues, but there is no token. */
     return reading.bad || !reading.listing ? TIDE_ERR_CORRUPT : TIDE_OK;
+}
+
+enum tide_err tide__s3_read_page(struct tide_slice xml, struct tide__bucket_page *page)
+{
+    static const struct listing_schema schema = {.root = "ListBucketResult",
+                                                 .object = "Contents",
+                                                 .key = "Contents/Key",
+                                                 .size = "Contents/Size",
+                                                 .modified = "Contents/LastModified",
+                                                 .next = "NextContinuationToken",
+                                                 .more = "IsTruncated",
+                                                 .read_time = tide__read_time};
+
+    return read_page(&schema, xml, page);
+}
+
+enum tide_err tide__azure_read_page(struct tide_slice xml, struct tide__bucket_page *page)
+{
+    static const struct listing_schema schema = {.root = "EnumerationResults",
+                                                 .object = "Blobs/Blob",
+                                                 .key = "Blobs/Blob/Name",
+                                                 .size = "Blobs/Blob/Properties/Content-Length",
+                                                 .modified = "Blobs/Blob/Properties/Last-Modified",
+                                                 .next = "NextMarker",
+                                                 .read_time = read_http_time};
+
+    return read_page(&schema, xml, page);
 }

@@ -1,13 +1,15 @@
-/* Sends signed requests to S3, interprets its errors, and retries those that are transient. */
-#include "s3_private.h"
+/* Sends signed requests to a bucket, interprets their errors, and retries those that are transient.
+ */
+#include "bucket_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
-#include "tide/base/hex.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
 
+#include <jansson.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 
@@ -31,12 +33,10 @@ TIDE_HISTOGRAM_SECONDS(request_seconds, "tide_object_s3_request_duration_seconds
 
 /* What all attempts of a request share. */
 struct prepared {
-    struct tide__s3 *s3;
-    const struct tide__s3_request *request;
+    struct tide__bucket *bucket;
+    const struct tide__bucket_request *request;
     struct tide_buf url;
-    /* Header lines. Those that the request does not have are empty. */
-    char sha256[96], md5[48], range[64], if_match[16 + TIDE__S3_ETAG_BYTES_MAX];
-    struct tide_buf copy_source;
+    char md5[25];                  /* Of the body, in Base64. */
     int64_t begin_ms, deadline_ms; /* On the monotonic clock. */
 };
 
@@ -45,30 +45,30 @@ struct prepared {
 static bool is_canceled(const struct prepared *prepared)
 {
     return !prepared->request->even_canceled &&
-           atomic_load_explicit(&prepared->s3->canceled, memory_order_relaxed);
+           atomic_load_explicit(&prepared->bucket->canceled, memory_order_relaxed);
 }
 
-static void note_response(struct tide__s3 *s3)
+static void note_response(struct tide__bucket *bucket)
 {
-    atomic_store_explicit(&s3->answered_ms, tide_clock_mono_ms(), memory_order_relaxed);
-    atomic_store_explicit(&s3->stalled_until_ms, 0, memory_order_relaxed);
+    atomic_store_explicit(&bucket->answered_ms, tide_clock_mono_ms(), memory_order_relaxed);
+    atomic_store_explicit(&bucket->stalled_until_ms, 0, memory_order_relaxed);
 }
 
 /* Returns TIDE_OK if the request may go on waiting. Errors: TIDE_ERR_CANCELED, and those of
  * tide_waiter_check(). The caller holds no lock. */
 static enum tide_err may_wait(const struct prepared *prepared)
 {
-    struct tide__s3 *s3 = prepared->s3;
+    struct tide__bucket *bucket = prepared->bucket;
     const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t answered_ms = atomic_load_explicit(&s3->answered_ms, memory_order_relaxed);
+    const int64_t answered_ms = atomic_load_explicit(&bucket->answered_ms, memory_order_relaxed);
 
     if (now_ms - prepared->begin_ms >= TIDE_WAITER_STALL_MS &&
         now_ms - answered_ms >= TIDE_WAITER_STALL_MS)
-        atomic_store_explicit(&s3->stalled_until_ms, now_ms + STALLED_MS, memory_order_relaxed);
+        atomic_store_explicit(&bucket->stalled_until_ms, now_ms + STALLED_MS, memory_order_relaxed);
     return is_canceled(prepared)
                ? TIDE_ERR_CANCELED
-               : tide_waiter_check(
-                     now_ms < atomic_load_explicit(&s3->stalled_until_ms, memory_order_relaxed));
+               : tide_waiter_check(now_ms < atomic_load_explicit(&bucket->stalled_until_ms,
+                                                                 memory_order_relaxed));
 }
 
 /* Takes the idle client that was used last, because its connection is probably still open. Errors:
@@ -76,37 +76,37 @@ static enum tide_err may_wait(const struct prepared *prepared)
 static enum tide_err acquire_client(const struct prepared *prepared, struct tide_http_client **out,
                                     struct tide_diag *diag)
 {
-    struct tide__s3 *s3 = prepared->s3;
+    struct tide__bucket *bucket = prepared->bucket;
     enum tide_err err = TIDE_OK;
 
     *out = NULL;
     while (*out == NULL && (err = may_wait(prepared)) == TIDE_OK) {
         const int64_t now_ms = tide_clock_mono_ms();
 
-        pthread_mutex_lock(&s3->lock);
-        if (s3->idle_count > 0) {
-            *out = s3->idle[--s3->idle_count];
-        } else if (s3->handle_count < s3->handles_max) {
+        pthread_mutex_lock(&bucket->lock);
+        if (bucket->idle_count > 0) {
+            *out = bucket->idle[--bucket->idle_count];
+        } else if (bucket->handle_count < bucket->handles_max) {
             err = tide_http_client_new(out);
-            s3->handle_count += err == TIDE_OK;
+            bucket->handle_count += err == TIDE_OK;
         } else if (now_ms < prepared->deadline_ms) {
-            tide_cond_wait_until(&s3->idle_more, &s3->lock, now_ms + TIDE_WAITER_POLL_MS);
+            tide_cond_wait_until(&bucket->idle_more, &bucket->lock, now_ms + TIDE_WAITER_POLL_MS);
         } else {
             err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "all connections are in use");
         }
-        pthread_mutex_unlock(&s3->lock);
+        pthread_mutex_unlock(&bucket->lock);
         if (err != TIDE_OK)
             break;
     }
     return err;
 }
 
-static void release_client(struct tide__s3 *s3, struct tide_http_client *client)
+static void release_client(struct tide__bucket *bucket, struct tide_http_client *client)
 {
-    pthread_mutex_lock(&s3->lock);
-    s3->idle[s3->idle_count++] = client;
-    pthread_cond_signal(&s3->idle_more);
-    pthread_mutex_unlock(&s3->lock);
+    pthread_mutex_lock(&bucket->lock);
+    bucket->idle[bucket->idle_count++] = client;
+    pthread_cond_signal(&bucket->idle_more);
+    pthread_mutex_unlock(&bucket->lock);
 }
 
 /* Implements tide_http_client_request.check. */
@@ -115,13 +115,13 @@ static enum tide_err check_transfer(void *context, bool has_progressed)
     const struct prepared *prepared = context;
 
     if (has_progressed)
-        note_response(prepared->s3);
+        note_response(prepared->bucket);
     return may_wait(prepared);
 }
 
 /* ---- Preparing a request ---- */
 
-void tide__s3_encode(struct tide_buf *out, const char *text, bool keep_slash)
+void tide__bucket_encode(struct tide_buf *out, const char *text, bool keep_slash)
 {
     for (; *text != '\0'; text++) {
         uint8_t c = (uint8_t)*text;
@@ -134,13 +134,13 @@ void tide__s3_encode(struct tide_buf *out, const char *text, bool keep_slash)
     }
 }
 
-static enum tide_err make_url(const struct tide__s3 *s3, const struct tide__s3_request *request,
-                              struct tide_buf *out)
+static enum tide_err make_url(const struct tide__bucket *bucket,
+                              const struct tide__bucket_request *request, struct tide_buf *out)
 {
-    tide_buf_str(out, s3->url);
-    if (request->name != NULL) {
-        tide__s3_encode(out, s3->prefix, true);
-        tide__s3_encode(out, request->name, true);
+    tide_buf_str(out, request->url != NULL ? request->url : bucket->url);
+    if (request->url == NULL) {
+        tide__bucket_encode(out, bucket->prefix, !bucket->service->escapes_slashes);
+        tide__bucket_encode(out, request->name, !bucket->service->escapes_slashes);
     }
     if (request->query != NULL)
         tide_buf_printf(out, "?%s", request->query);
@@ -148,39 +148,81 @@ static enum tide_err make_url(const struct tide__s3 *s3, const struct tide__s3_r
     return tide_buf_ok(out);
 }
 
-/* Writes the headers, including two digests of the body, which S3 compares with what it receives.
- */
-static enum tide_err make_headers(struct prepared *p, uint8_t md5[16])
+static struct tide_slice header_name(const char *line)
 {
-    const struct tide__s3_request *request = p->request;
-    uint8_t sha[32];
-    char text[2 * sizeof(sha) + 1];
+    return (struct tide_slice){(const uint8_t *)line, strcspn(line, ":")};
+}
 
-    if (EVP_Digest(request->body.ptr, request->body.len, sha, NULL, EVP_sha256(), NULL) != 1 ||
-        EVP_Digest(request->body.ptr, request->body.len, md5, NULL, EVP_md5(), NULL) != 1)
+void tide__message_add(struct tide__message *message, const char *line)
+{
+    size_t at = message->header_count;
+
+    TIDE_ASSERT(at < TIDE__MESSAGE_HEADERS_MAX);
+    if (line == NULL) {
+        message->failed = true;
+        return;
+    }
+    for (; at > 0 && tide_slice_cmp(header_name(message->headers[at - 1]), header_name(line)) > 0;
+         at--)
+        message->headers[at] = message->headers[at - 1];
+    message->headers[at] = line;
+    message->header_count++;
+}
+
+void tide__message_canonical(const struct tide__message *message, const char *prefix,
+                             struct tide_buf *out)
+{
+    for (size_t i = 0; i < message->header_count; i++) {
+        const struct tide_slice name = header_name(message->headers[i]);
+
+        if (tide_slice_starts(name, tide_slice_str(prefix)))
+            tide_buf_printf(out, "%.*s:%s\n", TIDE_SLICE_ARGS(name),
+                            message->headers[i] + name.len + strlen(": "));
+    }
+}
+
+/* The caller frees out->arena, also after an error. */
+static enum tide_err make_message(const struct prepared *p, const struct tide__credentials *keys,
+                                  struct tide__message *out)
+{
+    const struct tide__bucket_request *request = p->request;
+    const char *host = strstr((const char *)p->url.ptr, "://") + 3,
+               *path = host + strcspn(host, "/");
+    const time_t now_s = (time_t)(tide_clock_wall_ms() / 1000);
+    enum tide_err err;
+
+    *out = (struct tide__message){.request = request,
+                                  .host = {(const uint8_t *)host, (size_t)(path - host)},
+                                  .path = {(const uint8_t *)path, strcspn(path, "?")},
+                                  .md5 = request->body.len > 0 ? p->md5 : NULL,
+                                  .arena = tide_arena_new(0)};
+    if (out->arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    snprintf(p->sha256, sizeof(p->sha256), "x-amz-content-sha256: %.64s",
-             tide_hex_encode(sha, sizeof(sha), text));
-    if (request->body.len > 0) {
-        EVP_EncodeBlock((uint8_t *)text, md5, 16);
-        snprintf(p->md5, sizeof(p->md5), "Content-MD5: %.24s", text);
-    }
+    gmtime_r(&now_s, &out->time);
+    for (size_t i = 0; request->headers != NULL && i < TIDE__REQUEST_HEADERS; i++)
+        if (request->headers[i] != NULL)
+            tide__message_add(out, request->headers[i]);
     if (request->range_bytes > 0)
-        snprintf(p->range, sizeof(p->range), "Range: bytes=%llu-%llu",
-                 (unsigned long long)request->offset,
-                 (unsigned long long)(request->offset + request->range_bytes - 1));
+        TIDE__HEADER(out, "range: bytes=%llu-%llu", (unsigned long long)request->offset,
+                     (unsigned long long)(request->offset + request->range_bytes - 1));
     if (request->if_match != NULL)
-        snprintf(p->if_match, sizeof(p->if_match), "If-Match: %s", request->if_match);
-    if (request->copy_source != NULL) {
-        tide_buf_printf(&p->copy_source, "x-amz-copy-source: /%s/", p->s3->bucket);
-        tide__s3_encode(&p->copy_source, p->s3->prefix, true);
-        tide__s3_encode(&p->copy_source, request->copy_source, true);
-        tide_buf_byte(&p->copy_source, '\0');
-    }
-    return tide_buf_ok(&p->copy_source);
+        TIDE__HEADER(out, "if-match: %s", request->if_match);
+    err = p->bucket->service->authorize(p->bucket, keys, out);
+    return out->failed ? TIDE_ERR_NO_MEMORY : err;
 }
 
 /* ---- Interpreting the result ---- */
+
+/* Gets the message of an error in JSON, as Google sends it. */
+static void read_json_error(struct tide_slice body, char *out, size_t out_bytes)
+{
+    json_t *json = json_loadb((const char *)body.ptr, body.len, 0, NULL);
+    const char *text =
+        json_string_value(json_object_get(json_object_get(json, "error"), "message"));
+
+    snprintf(out, out_bytes, "%s", text != NULL ? text : "");
+    json_decref(json);
+}
 
 /* Interprets an error response. Sets *again if the request may be repeated. Source: Amazon S3 API
  * Reference, "Error responses". */
@@ -190,13 +232,16 @@ static enum tide_err judge_error(int status, struct tide_slice xml, bool *again,
     /* After these errors the request may be repeated, whatever the status. */
     static const char *const transient[] = {
         "RequestTimeout",   "SlowDown",      "BadDigest",          "XAmzContentSHA256Mismatch",
-        "OperationAborted", "InternalError", "ServiceUnavailable", "IncompleteBody"};
+        "OperationAborted", "InternalError", "ServiceUnavailable", "IncompleteBody",
+        "Md5Mismatch"};
     char code[64] = "";
     char message[300] = "";
     enum tide_err err = TIDE_ERR_IO;
 
-    tide__s3_read_element(xml, "Error/Code", code, sizeof(code));
-    tide__s3_read_element(xml, "Error/Message", message, sizeof(message));
+    tide__xml_element(xml, "Error/Code", code, sizeof(code));
+    if (!tide__xml_element(xml, "Error/Message", message, sizeof(message)))
+        read_json_error(xml, message, sizeof(message));
+    message[strcspn(message, "\r\n")] = '\0'; /* Azure adds lines with an id and the time. */
     *again = tide_http_status_is_retryable(status);
     for (size_t i = 0; i < sizeof(transient) / sizeof(transient[0]); i++)
         *again |= strcmp(code, transient[i]) == 0;
@@ -205,14 +250,15 @@ static enum tide_err judge_error(int status, struct tide_slice xml, bool *again,
     else if (status == 412)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "the object was replaced after it had been opened");
-    else if (status == 404 && strcmp(code, "NoSuchBucket") != 0)
+    else if (status == 404 && strcmp(code, "NoSuchBucket") != 0 &&
+             strcmp(code, "ContainerNotFound") != 0)
         err = TIDE_ERR_NOT_FOUND;
     return tide_diag_err(diag, err, "HTTP %d%s%s%s%s", status, code[0] != '\0' ? " " : "", code,
                          message[0] != '\0' ? ": " : "", message);
 }
 
 /* Interprets a response. Sets *again if the request may be retried. */
-static enum tide_err judge_response(const struct tide__s3_request *request,
+static enum tide_err judge_response(const struct tide__bucket_request *request,
                                     struct tide_http_client *client,
                                     const struct tide_http_client_response *http, bool *again,
                                     struct tide_diag *diag)
@@ -230,7 +276,7 @@ static enum tide_err judge_response(const struct tide__s3_request *request,
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                              "the object does not have the expected %llu bytes",
                              (unsigned long long)request->object_bytes);
-    if (status / 100 != 2)
+    if (status / 100 != 2 && !(status == 308 && request->accepts_308))
         return judge_error(status, http->error_body, again, diag);
     if (request->range_bytes > 0) {
         snprintf(text, sizeof(text), "bytes %llu-%llu/", (unsigned long long)request->offset,
@@ -247,7 +293,7 @@ static enum tide_err judge_response(const struct tide__s3_request *request,
     /* Joining parts or copying may take long, so S3 sends status 200 before it knows the result. */
     if (request->into != NULL &&
         (strcmp(request->method, "POST") == 0 || request->copy_source != NULL) &&
-        tide__s3_read_element(tide_buf_view(request->into), "Error/Code", text, sizeof(text)))
+        tide__xml_element(tide_buf_view(request->into), "Error/Code", text, sizeof(text)))
         return judge_error(status, tide_buf_view(request->into), again, diag);
     return TIDE_OK;
 }
@@ -260,9 +306,11 @@ static bool keys_expired(const char *method, const struct tide_http_client_respo
                                         "TokenRefreshRequired", "InvalidAccessKeyId"};
     char code[64] = "";
 
+    if (http->status == 401) /* A bearer token. */
+        return true;
     if (strcmp(method, "HEAD") == 0) /* Its response has no body that could give the reason. */
         return http->status == 400;
-    tide__s3_read_element(http->error_body, "Error/Code", code, sizeof(code));
+    tide__xml_element(http->error_body, "Error/Code", code, sizeof(code));
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         if (strcmp(code, codes[i]) == 0)
             return true;
@@ -272,31 +320,24 @@ static bool keys_expired(const char *method, const struct tide_http_client_respo
 
 /* ---- Attempts ---- */
 
-static enum tide_err transfer(const struct prepared *p, const struct tide__s3_credentials *keys,
+static enum tide_err transfer(const struct prepared *p, const struct tide__message *message,
                               struct tide_http_client *client,
                               struct tide_http_client_response *out, struct tide_diag *diag)
 {
     const int64_t begin_ns = tide_clock_mono_ns();
     const int64_t left_ms = p->deadline_ms - begin_ns / 1000000;
-    const char *const headers[] = {
-        keys->token_header, p->sha256,   p->md5,
-        p->range,           p->if_match, (const char *)p->copy_source.ptr};
-    const struct tide_http_client_config config = {
-        .username.text = tide_slice_str(keys->access_key),
-        .password.text = tide_slice_str(keys->secret_key),
-        .ca_bundle_path = p->s3->ca_file,
-        .disable_http2 = true};
+    const struct tide_http_client_config config = {.ca_bundle_path = p->bucket->ca_file,
+                                                   .disable_http2 = true};
     const struct tide_http_client_request request = {.method = p->request->method,
                                                      .url = (const char *)p->url.ptr,
-                                                     .headers = headers,
-                                                     .header_count =
-                                                         sizeof(headers) / sizeof(headers[0]),
+                                                     .headers = message->headers,
+                                                     .header_count = message->header_count,
                                                      .body = p->request->body,
                                                      .config = &config,
-                                                     .aws_sigv4 = p->s3->signing,
+                                                     .is_upload = p->request->method[0] == 'P',
                                                      .timeout_ms = left_ms > 0 ? left_ms : 1,
                                                      .connect_timeout_ms = CONNECT_MS,
-                                                     .idle_timeout_ms = p->s3->stall_ms,
+                                                     .idle_timeout_ms = p->bucket->stall_ms,
                                                      .into = p->request->into,
                                                      .into_bytes_max = p->request->into_bytes_max,
                                                      .check = check_transfer,
@@ -309,7 +350,7 @@ static enum tide_err transfer(const struct prepared *p, const struct tide__s3_cr
     return err == TIDE_ERR_TOO_LARGE ? TIDE_ERR_IO : err;
 }
 
-static void read_etag(struct tide_http_client *client, struct tide__s3_response *out)
+static void read_etag(struct tide_http_client *client, struct tide__bucket_response *out)
 {
     const char *encryption = tide_http_client_header(client, "x-amz-server-side-encryption");
     const char *etag;
@@ -319,75 +360,85 @@ static void read_etag(struct tide_http_client *client, struct tide__s3_response 
     snprintf(out->etag, sizeof(out->etag), "%s", strlen(etag) < sizeof(out->etag) ? etag : "");
 }
 
-static enum tide_err try_once(const struct prepared *prepared, struct tide__s3_credentials *keys,
-                              struct tide__s3_response *response, bool *again,
+static enum tide_err try_once(const struct prepared *prepared, struct tide__credentials *keys,
+                              struct tide__bucket_response *response, bool *again,
                               struct tide_diag *diag)
 {
-    const struct tide__s3_request *request = prepared->request;
+    const struct tide__bucket_request *request = prepared->request;
     const size_t len_before = request->into != NULL ? request->into->len : 0;
-    struct tide_http_client_response http;
+    struct tide_http_client_response http = {.status = 0};
+    struct tide__message message;
     struct tide_http_client *client;
     enum tide_err err = acquire_client(prepared, &client, diag);
 
     if (err != TIDE_OK)
         return err;
-    err = transfer(prepared, keys, client, &http, diag);
+    err = make_message(prepared, keys, &message);
+    if (err == TIDE_OK)
+        err = transfer(prepared, &message, client, &http, diag);
+    tide_arena_free(message.arena);
+    response->status = http.status;
     *again = http.is_retryable && err != TIDE_OK;
     response->size = http.content_length;
     if (err == TIDE_OK) {
         read_etag(client, response);
+        if (request->wanted_header != NULL)
+            snprintf(response->header, sizeof(response->header), "%s",
+                     tide_http_client_header(client, request->wanted_header));
         err = judge_response(request, client, &http, again, diag);
         if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
-            *again = tide__s3_credentials_refused(prepared->s3, keys);
+            *again = tide__credentials_refused(prepared->bucket, keys);
         if (!*again)
-            note_response(prepared->s3);
+            note_response(prepared->bucket);
     }
     tide_metric_add(err == TIDE_OK ? &requests_ok : &requests_failed, 1);
     if (err != TIDE_OK && request->into != NULL)
         request->into->len = len_before;
-    release_client(prepared->s3, client);
+    release_client(prepared->bucket, client);
     return err;
 }
 
 static enum tide_err try_with_keys(const struct prepared *prepared,
-                                   struct tide__s3_response *response, bool *again,
+                                   struct tide__bucket_response *response, bool *again,
                                    struct tide_diag *diag)
 {
-    struct tide__s3 *s3 = prepared->s3;
-    struct tide__s3_credentials *keys = NULL;
-    enum tide_err err = tide__s3_credentials_get(s3, prepared->deadline_ms, &keys, diag);
+    struct tide__bucket *bucket = prepared->bucket;
+    struct tide__credentials *keys = NULL;
+    enum tide_err err = tide__credentials_get(bucket, prepared->deadline_ms, &keys, diag);
 
     /* Without keys the call fails at once, so that a process without them starts quickly. */
     *again = false;
     if (err != TIDE_OK)
         return is_canceled(prepared) ? TIDE_ERR_CANCELED : err;
     err = try_once(prepared, keys, response, again, diag);
-    tide__s3_credentials_release(s3, keys);
+    tide__credentials_release(bucket, keys);
     return err;
 }
 
 /* Waits for wait_ms / 2 to wait_ms. Errors: those of may_wait(). */
 static enum tide_err back_off(const struct prepared *prepared, int64_t wait_ms)
 {
-    struct tide__s3 *s3 = prepared->s3;
+    struct tide__bucket *bucket = prepared->bucket;
     const int64_t until_ms = tide_clock_mono_ms() + tide_backoff_jitter_ms(wait_ms);
     enum tide_err err;
 
     while ((err = may_wait(prepared)) == TIDE_OK && tide_clock_mono_ms() < until_ms) {
         const int64_t soon_ms = tide_clock_mono_ms() + TIDE_WAITER_POLL_MS;
 
-        pthread_mutex_lock(&s3->lock);
+        pthread_mutex_lock(&bucket->lock);
         if (!is_canceled(prepared))
-            tide_cond_wait_until(&s3->stopping, &s3->lock, soon_ms < until_ms ? soon_ms : until_ms);
-        pthread_mutex_unlock(&s3->lock);
+            tide_cond_wait_until(&bucket->stopping, &bucket->lock,
+                                 soon_ms < until_ms ? soon_ms : until_ms);
+        pthread_mutex_unlock(&bucket->lock);
     }
     return err;
 }
 
 static enum tide_err try_with_retries(const struct prepared *prepared,
-                                      struct tide__s3_response *response, struct tide_diag *diag)
+                                      struct tide__bucket_response *response,
+                                      struct tide_diag *diag)
 {
-    const struct tide__s3 *s3 = prepared->s3;
+    const struct tide__bucket *bucket = prepared->bucket;
     /* A waiter gets its own timeout error, and so does not try again. */
     const bool is_waiters = tide_waiter_deadline(INT64_MAX) == prepared->deadline_ms;
 
@@ -411,31 +462,32 @@ static enum tide_err try_with_retries(const struct prepared *prepared,
         if (tries > 1)
             snprintf(effort, sizeof(effort), " (%u tries in %.1f s)", tries,
                      (double)(tide_clock_mono_ms() - prepared->begin_ms) / 1000);
-        return tide_diag_err(diag, err, "%s%s: %s%s", s3->place,
+        return tide_diag_err(diag, err, "%s%s: %s%s", bucket->place,
                              prepared->request->name != NULL ? prepared->request->name : "",
                              why.text[0] != '\0' ? why.text : tide_err_text(err), effort);
     }
 }
 
-enum tide_err tide__s3_send(struct tide__s3 *s3, const struct tide__s3_request *request,
-                            struct tide__s3_response *response, struct tide_diag *diag)
+enum tide_err tide__bucket_send(struct tide__bucket *bucket,
+                                const struct tide__bucket_request *request,
+                                struct tide__bucket_response *response, struct tide_diag *diag)
 {
-    int64_t wait_ms = request->deadline_ms > 0 ? request->deadline_ms : s3->deadline_ms;
+    int64_t wait_ms = request->deadline_ms > 0 ? request->deadline_ms : bucket->deadline_ms;
     const int64_t now_ms = tide_clock_mono_ms();
     struct prepared prepared = {
-        .s3 = s3,
+        .bucket = bucket,
         .request = request,
         .begin_ms = now_ms,
         .deadline_ms = tide_waiter_deadline(now_ms + wait_ms +
                                             (int64_t)(request->body.len / SENT_BYTES_PER_MS_MIN))};
-    enum tide_err err = make_url(s3, request, &prepared.url);
+    enum tide_err err = make_url(bucket, request, &prepared.url);
 
-    *response = (struct tide__s3_response){0};
-    if (err == TIDE_OK)
-        err = make_headers(&prepared, response->md5);
+    *response = (struct tide__bucket_response){0};
+    if (EVP_Digest(request->body.ptr, request->body.len, response->md5, NULL, EVP_md5(), NULL) != 1)
+        err = TIDE_ERR_NO_MEMORY;
+    EVP_EncodeBlock((uint8_t *)prepared.md5, response->md5, sizeof(response->md5));
     if (err == TIDE_OK)
         err = try_with_retries(&prepared, response, diag);
-    tide_buf_deinit(&prepared.copy_source);
     tide_buf_deinit(&prepared.url);
     return err;
 }

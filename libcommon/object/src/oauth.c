@@ -1,0 +1,207 @@
+/* Fetches OAuth 2.0 access tokens for Azure and Google Cloud. Sources: RFC 6749, section 5.1; RFC
+ * 7523; Microsoft Entra, "Client credentials flow" and "Use managed identities on a virtual machine
+ * to acquire an access token"; Google, "Using OAuth 2.0 for server to server applications" and
+ * "Authenticate workloads using service accounts". */
+#include "bucket_private.h"
+
+#include "tide/base/base64.h"
+#include "tide/base/clock.h"
+#include "tide/base/file.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/number.h"
+
+#include <jansson.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+
+#define AZURE_RESOURCE "https%3A%2F%2Fstorage.azure.com%2F"
+#define GOOGLE_SCOPE "https://www.googleapis.com/auth/devstorage.read_write"
+#define ASSERTION_LIFETIME_S 3600
+#define CLAIMS_BYTES_MAX 2048u
+#define SIGNATURE_BYTES_MAX 1024u /* For RSA keys of up to 8,192 bits. */
+
+/* Sends the request, and reads the token in its response. */
+static enum tide_err call(struct tide__fetch *fetch, const char *method,
+                          struct tide__credentials **out, struct tide_diag *diag)
+{
+    enum tide_err err = tide__fetch_call(fetch, method, diag);
+    json_t *json, *expires;
+    const char *token;
+    int64_t left_s;
+
+    if (err != TIDE_OK)
+        return err;
+    json = json_loads((const char *)fetch->response.ptr, JSON_REJECT_DUPLICATES, NULL);
+    token = json_string_value(json_object_get(json, "access_token"));
+    expires = json_object_get(json, "expires_in");
+    /* Azure's machines send the number as a string. */
+    if (!json_is_string(expires) ||
+        !tide_number_parse_i64(tide_slice_str(json_string_value(expires)), &left_s))
+        left_s = json_integer_value(expires);
+    left_s = tide_min_i64(left_s, TIDE__KEYS_LIFETIME_MS_MAX / 1000);
+    if (tide__token_is_plain(token) && left_s > 0)
+        err = tide__credentials_new("", token, NULL, tide_clock_mono_ms() + left_s * 1000, out);
+    else
+        err = tide_diag_err(diag, TIDE_ERR_IO, "%s: the response has no valid token",
+                            tide_log_url((const char *)fetch->url.ptr));
+    json_decref(json);
+    return err;
+}
+
+/* ---- Azure ---- */
+
+static enum tide_err call_entra(struct tide__fetch *fetch, const char *client,
+                                const char *token_file, struct tide__credentials **out,
+                                struct tide_diag *diag)
+{
+    const char *host =
+        tide__setting(NULL, "AZURE_AUTHORITY_HOST", "https://login.microsoftonline.com");
+    const char *tenant = tide__setting(NULL, "AZURE_TENANT_ID", NULL);
+    struct tide_buf token = {0};
+    enum tide_err err;
+
+    if (client == NULL || tenant == NULL)
+        return tide_diag_err(
+            diag, TIDE_ERR_IO,
+            "AZURE_FEDERATED_TOKEN_FILE needs AZURE_CLIENT_ID and AZURE_TENANT_ID");
+    err = tide__token_read(token_file, &token, diag);
+    if (err == TIDE_OK) {
+        tide_buf_printf(&fetch->url, "%s%s%s/oauth2/v2.0/token", host,
+                        host[strlen(host) - 1] == '/' ? "" : "/", tenant);
+        tide_buf_byte(&fetch->url, '\0');
+        tide_buf_str(&fetch->form,
+                     "grant_type=client_credentials&scope=" AZURE_RESOURCE ".default&client_id=");
+        tide__bucket_encode(&fetch->form, client, false);
+        tide_buf_str(&fetch->form, "&client_assertion_type=");
+        tide__bucket_encode(&fetch->form, "urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
+                            false);
+        tide_buf_str(&fetch->form, "&client_assertion=");
+        tide__bucket_encode(&fetch->form, (const char *)token.ptr, false);
+        err = call(fetch, "POST", out, diag);
+    }
+    tide_buf_deinit(&token);
+    return err;
+}
+
+enum tide_err tide__azure_fetch_token(struct tide__fetch *fetch, struct tide__credentials **out,
+                                      struct tide_diag *diag)
+{
+    const char *client = tide__setting(NULL, "AZURE_CLIENT_ID", NULL);
+    const char *token_file = tide__setting(NULL, "AZURE_FEDERATED_TOKEN_FILE", NULL);
+
+    if (token_file != NULL)
+        return call_entra(fetch, client, token_file, out, diag);
+    tide_buf_str(&fetch->url, tide__setting(NULL, "AZURE_POD_IDENTITY_AUTHORITY_HOST",
+                                            "http://169.254.169.254"));
+    tide_buf_str(&fetch->url,
+                 "/metadata/identity/oauth2/token?api-version=2018-02-01&resource=" AZURE_RESOURCE);
+    if (client != NULL) {
+        tide_buf_str(&fetch->url, "&client_id=");
+        tide__bucket_encode(&fetch->url, client, false);
+    }
+    tide_buf_byte(&fetch->url, '\0');
+    tide__fetch_text(&fetch->header, "Metadata: ", "true");
+    return call(fetch, "GET", out, diag);
+}
+
+/* ---- Google Cloud ---- */
+
+/* Appends a part of a JWT: URL-safe Base64 without padding. */
+static void write_jwt_part(struct tide_slice bytes, struct tide_buf *out)
+{
+    const size_t first = out->len;
+
+    tide_base64_encode(bytes, out);
+    while (out->len > first && out->ptr[out->len - 1] == '=')
+        out->len--;
+    for (size_t i = first; i < out->len; i++)
+        if (out->ptr[i] == '+' || out->ptr[i] == '/')
+            out->ptr[i] = out->ptr[i] == '+' ? '-' : '_';
+}
+
+/* Appends the signature of what the buffer holds. Returns false if the key cannot sign. */
+static bool sign_jwt(const char *pem, struct tide_buf *jwt)
+{
+    BIO *bio = BIO_new_mem_buf(pem, -1);
+    /* With an empty passphrase, OpenSSL does not ask the terminal for one. */
+    EVP_PKEY *key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, (char[]){""});
+    EVP_MD_CTX *digest = EVP_MD_CTX_new();
+    uint8_t signature[SIGNATURE_BYTES_MAX];
+    size_t len = sizeof(signature);
+    const bool ok = key != NULL && digest != NULL &&
+                    EVP_DigestSignInit(digest, NULL, EVP_sha256(), NULL, key) == 1 &&
+                    EVP_DigestSign(digest, signature, &len, jwt->ptr, jwt->len) == 1;
+
+    tide_buf_byte(jwt, '.');
+    if (ok)
+        write_jwt_part((struct tide_slice){signature, len}, jwt);
+    EVP_MD_CTX_free(digest);
+    EVP_PKEY_free(key);
+    BIO_free(bio);
+    ERR_clear_error();
+    return ok;
+}
+
+/* Prepares the request of a service account. Returns false if `account` is not the key of one. */
+static bool write_assertion(struct tide__fetch *fetch, json_t *account)
+{
+    const json_int_t now_s = tide_clock_wall_ms() / 1000;
+    const char *email, *pem, *url;
+    char text[CLAIMS_BYTES_MAX];
+    struct tide_buf jwt = {0};
+    json_t *claims;
+    size_t len;
+    bool ok;
+
+    if (json_unpack(account, "{s:s, s:s, s:s}", "client_email", &email, "private_key", &pem,
+                    "token_uri", &url) != 0)
+        return false;
+    claims = json_pack("{s:s, s:s, s:s, s:I, s:I}", "iss", email, "scope", GOOGLE_SCOPE, "aud", url,
+                       "iat", now_s, "exp", now_s + ASSERTION_LIFETIME_S);
+    len = json_dumpb(claims, text, sizeof(text), JSON_COMPACT);
+    json_decref(claims);
+    if (len == 0 || len > sizeof(text))
+        return false;
+    write_jwt_part(TIDE_SLICE("{\"alg\":\"RS256\",\"typ\":\"JWT\"}"), &jwt);
+    tide_buf_byte(&jwt, '.');
+    write_jwt_part((struct tide_slice){(const uint8_t *)text, len}, &jwt);
+    ok = sign_jwt(pem, &jwt);
+    tide__fetch_text(&fetch->url, url, "");
+    tide_buf_str(&fetch->form,
+                 "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=");
+    tide_buf_slice(&fetch->form, tide_buf_view(&jwt));
+    fetch->form.failed |= jwt.failed;
+    tide_buf_deinit(&jwt);
+    return ok;
+}
+
+static enum tide_err call_with_key(struct tide__fetch *fetch, const char *path,
+                                   struct tide__credentials **out, struct tide_diag *diag)
+{
+    struct tide_buf file = {0};
+    const enum tide_err err = tide_file_read(path, TIDE__RESPONSE_BYTES_MAX, &file, diag);
+    json_t *account = json_loadb((const char *)file.ptr, file.len, 0, NULL);
+    const bool ok = err == TIDE_OK && write_assertion(fetch, account);
+
+    json_decref(account);
+    tide_buf_deinit(&file);
+    return ok ? call(fetch, "POST", out, diag)
+              : tide_diag_err(diag, TIDE_ERR_IO, "%s is not the key file of a service account",
+                              path);
+}
+
+enum tide_err tide__gcs_fetch_token(struct tide__fetch *fetch, struct tide__credentials **out,
+                                    struct tide_diag *diag)
+{
+    const char *path = tide__setting(NULL, "GOOGLE_APPLICATION_CREDENTIALS", NULL);
+
+    if (path != NULL)
+        return call_with_key(fetch, path, out, diag);
+    tide_buf_printf(&fetch->url,
+                    "http://%s/computeMetadata/v1/instance/service-accounts/default/token",
+                    tide__setting(NULL, "GCE_METADATA_HOST", "169.254.169.254"));
+    tide_buf_byte(&fetch->url, '\0');
+    tide__fetch_text(&fetch->header, "Metadata-Flavor: ", "Google");
+    return call(fetch, "GET", out, diag);
+}
