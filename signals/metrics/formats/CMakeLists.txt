@@ -1,4 +1,4 @@
-tide_library(formats DEPS base proto codec model PACKAGES jansson)
+tide_library(formats DEPS base proto codec model object PACKAGES jansson)
 target_include_directories(tide_formats_support PUBLIC ../model/test)
 
 # Not a test: prints what one sample costs in each step. Build it by name.

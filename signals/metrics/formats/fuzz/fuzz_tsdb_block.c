@@ -5,6 +5,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -13,11 +14,28 @@ static struct tide_slice take(struct tide_reader *r, uint32_t len)
     return tide_get_slice(r, len < r->rest.len ? len : r->rest.len);
 }
 
+static enum tide_err read_memory(void *bytes, uint64_t at, size_t len, struct tide_buf *out,
+                                 struct tide_diag *diag)
+{
+    (void)diag;
+    tide_buf_add(out, (const uint8_t *)bytes + at, len);
+    return tide_buf_ok(out);
+}
+
+static struct tsdb_file file_of(struct tide_slice bytes, uint8_t sums)
+{
+    return (struct tsdb_file){
+        .path = tide_strdup("file"),
+        .blob = {.context = (void *)bytes.ptr, .size = bytes.len, .read = read_memory},
+        .ahead_bytes = 64,
+        .sums_ignored = sums == 0};
+}
+
 /* A reader of what is in memory, with the first file of chunks at hand. */
 static enum tide_err open_parts(struct tide_reader *r, struct tide_tsdb_reader *reader,
                                 struct tide_diag *diag)
 {
-    struct tsdb_file index = {.path = "index"}, tombstones = {.path = "tombstones"};
+    struct tsdb_file tombstones;
     uint32_t index_len, tombstones_len;
     uint8_t sums;
     enum tide_err err;
@@ -27,13 +45,16 @@ static enum tide_err open_parts(struct tide_reader *r, struct tide_tsdb_reader *
     tombstones_len = tide_get_u32(r);
     if (r->failed)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "too short");
-    index.sums_ignored = tombstones.sums_ignored = sums == 0;
-    index.bytes = take(r, index_len);
-    tombstones.bytes = take(r, tombstones_len);
-    reader->segment =
-        (struct tsdb_file){.path = "chunks", .bytes = r->rest, .sums_ignored = sums == 0};
-    err = tide__tsdb_index_open(index, &reader->index, diag);
-    return err == TIDE_OK ? tide__tsdb_tombstones_read(tombstones, &reader->tombstones, diag) : err;
+    reader->index.file = file_of(take(r, index_len), sums);
+    tombstones = file_of(take(r, tombstones_len), sums);
+    reader->segment = file_of(r->rest, sums);
+    reader->options.end_ms = INT64_MAX;
+    err = tide__tsdb_index_open(&reader->index, diag);
+    reader->series_end = reader->index.refs.count;
+    if (err == TIDE_OK)
+        err = tide__tsdb_tombstones_read(&tombstones, &reader->tombstones, diag);
+    tide__tsdb_file_close(&tombstones);
+    return err;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -57,7 +78,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             err = tide_tsdb_next_samples(reader, &samples, &diag);
             TIDE_ASSERT(err != TIDE_OK || samples.count > 0);
         }
-        if (err == TIDE_END && reader->series_next < reader->index.refs.len / 4)
+        if (err == TIDE_END && tide_tsdb_series_left(reader) > 0)
             err = TIDE_OK;
     }
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_END || err == TIDE_ERR_NO_MEMORY ||

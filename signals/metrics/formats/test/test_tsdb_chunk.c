@@ -193,7 +193,7 @@ static void test_tsdb_chunk__errors_are_reported(void **state)
         const char *word;
         unsigned encoding;
         enum tide_err err;
-    } bad[] = {{{same_time, sizeof(same_time)}, "encoding 4", 4, TIDE_ERR_UNSUPPORTED},
+    } bad[] = {{{same_time, sizeof(same_time)}, "encoding 7", 7, TIDE_ERR_UNSUPPORTED},
                {{same_time, sizeof(same_time)}, "encoding 0", 0, TIDE_ERR_UNSUPPORTED},
                {{same_time, sizeof(same_time)},
                 "not strictly increasing",

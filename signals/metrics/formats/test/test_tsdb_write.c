@@ -178,9 +178,8 @@ static void test_tsdb_write__the_reader_finds_the_same(void **state)
 
 /* Checks the label pairs of the table. They must be sorted, and each list must have the series with
  * that pair. */
-static void check_postings(const struct tsdb_index *index)
+static void check_table(struct tsdb_index *index, struct tide_slice all)
 {
-    const struct tide_slice all = index->file.bytes;
     const uint8_t *toc = all.ptr + all.len - TSDB_TOC_BYTES;
     const uint8_t *table = all.ptr + tide__be64(toc + 40);
     struct tide_reader r = tide_reader((struct tide_slice){table + 8, tide__be32(table) - 4});
@@ -203,7 +202,7 @@ static void check_postings(const struct tsdb_index *index)
         name = next_name;
         value = next_value;
         list = all.ptr + at;
-        for (size_t k = 0; k < index->refs.len / 4; k++) {
+        for (size_t k = 0; k < index->refs.count; k++) {
             struct tsdb_series series;
 
             tide_arena_reset(arena);
@@ -222,6 +221,43 @@ static void check_postings(const struct tsdb_index *index)
     assert_int_equal(r.rest.len, 0);
     assert_int_equal(pairs, labels);
     tide_arena_free(arena);
+}
+
+static void check_postings(struct tsdb_index *index)
+{
+    struct tide_file_map map;
+
+    assert_int_equal(tide_file_map(index->file.path, &map, NULL), TIDE_OK);
+    check_table(index, map.bytes);
+    tide_file_unmap(&map);
+}
+
+static void test_tsdb_write__parts_with_tiny_buffers_read_the_same(void **state)
+{
+    struct tide_tsdb_read_options options = {
+        .end_ms = INT64_MAX, .buffer_bytes = 100, .part_count = 7};
+    struct tide_tsdb_reader *whole, *part;
+    struct tide_labels expected, got;
+    struct tide_tsdb_meta meta;
+    char dir[] = "/tmp/tide-tsdb-XXXXXX", path[128];
+
+    (void)state;
+    assert_non_null(mkdtemp(dir));
+    assert_int_equal(write_block(dir, 300, &meta, &(struct tide_diag){""}), TIDE_OK);
+    snprintf(path, sizeof(path), "%s/%s", dir, meta.ulid);
+    assert_int_equal(tide_tsdb_open(path, &whole, NULL), TIDE_OK);
+    for (; options.part < options.part_count; options.part++) {
+        assert_int_equal(tide_tsdb_open_with(path, &options, &part, NULL), TIDE_OK);
+        while (tide_tsdb_next_series(part, &got, NULL) == TIDE_OK) {
+            assert_int_equal(tide_tsdb_next_series(whole, &expected, NULL), TIDE_OK);
+            assert_true(tide_labels_eq(got, expected));
+        }
+        tide_tsdb_close(part);
+    }
+    assert_int_equal(tide_tsdb_series_left(whole), 0);
+    tide_tsdb_close(whole);
+    remove_block(dir, meta.ulid);
+    assert_int_equal(rmdir(dir), 0);
 }
 
 static void test_tsdb_write__postings_are_those_of_the_labels(void **state)
@@ -312,6 +348,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tsdb_write__the_reader_finds_the_same),
+        cmocka_unit_test(test_tsdb_write__parts_with_tiny_buffers_read_the_same),
         cmocka_unit_test(test_tsdb_write__postings_are_those_of_the_labels),
         cmocka_unit_test(test_tsdb_write__what_cannot_be_leaves_nothing),
         cmocka_unit_test(test_tsdb_write__survives_each_failed_allocation),

@@ -198,6 +198,41 @@ void tide_write_encode_series(struct tide_buf *body, struct tide_labels labels,
     tide_buf_deinit(&records);
 }
 
+/* Stores a Sample record, and returns its end. */
+#define SAMPLE_BYTES_MAX (12 + TIDE_WIRE_VARINT_BYTES_MAX)
+static inline uint8_t *store_sample(uint8_t *to, struct tide_sample sample)
+{
+    uint8_t *end = tide_store_uvarint(to + 12, (uint64_t)sample.ts_ms);
+
+    to[0] = TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES);
+    to[1] = (uint8_t)(end - to - 2);
+    to[2] = TIDE_WIRE_TAG(1, TIDE_WIRE_64);
+    tide_store_le64(to + 3, sample.bits);
+    to[11] = TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT);
+    return end;
+}
+
+void tide_write_encode_floats(struct tide_buf *out, const int64_t *times_ms, const double *values,
+                              size_t count)
+{
+    uint8_t *to = tide_buf_reserve(out, count * SAMPLE_BYTES_MAX);
+
+    if (to == NULL)
+        return;
+    for (size_t i = 0; i < count; i++)
+        to = store_sample(to, (struct tide_sample){times_ms[i], tide_value_bits(values[i])});
+    out->len = (size_t)(to - out->ptr);
+}
+
+void tide_write_encode_histogram(struct tide_buf *out, int64_t ts_ms,
+                                 const struct tide_histogram *histogram)
+{
+    const size_t record = tide_protobuf_begin(out, 4);
+
+    put_histogram(out, ts_ms, histogram, false);
+    tide_protobuf_end(out, record);
+}
+
 void tide_write_encode_sample(struct tide_buf *body, struct tide_slice label_records,
                               struct tide_sample sample)
 {
@@ -210,13 +245,7 @@ void tide_write_encode_sample(struct tide_buf *body, struct tide_slice label_rec
     *to++ = TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES);
     to = tide_store_uvarint(to, content);
     tide_copy(to, label_records.ptr, label_records.len);
-    to += label_records.len;
-    *to++ = TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES);
-    *to++ = (uint8_t)inner;
-    *to++ = TIDE_WIRE_TAG(1, TIDE_WIRE_64);
-    tide_store_le64(to, sample.bits);
-    to[8] = TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT);
-    body->len = (size_t)(tide_store_uvarint(to + 9, (uint64_t)sample.ts_ms) - body->ptr);
+    body->len = (size_t)(store_sample(to + label_records.len, sample) - body->ptr);
 }
 
 void tide_write_encode_histogram_run(struct tide_buf *body, struct tide_slice label_records,

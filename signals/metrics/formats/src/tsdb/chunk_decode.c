@@ -2,6 +2,8 @@
  * is read. No more memory is allocated than the remaining bits can fill. */
 #include "chunk_private.h"
 
+#include "tide/base/binary.h"
+
 #include <math.h>
 
 /* ---- Bits ---- */
@@ -14,7 +16,7 @@ struct bits {
     bool over;
 };
 
-static uint64_t take(struct bits *bits, unsigned count) /* count is at most 64. */
+static uint64_t take_bytewise(struct bits *bits, unsigned count)
 {
     uint64_t v = 0;
 
@@ -25,7 +27,8 @@ static uint64_t take(struct bits *bits, unsigned count) /* count is at most 64. 
     }
     while (count > 0) {
         const unsigned room = 8 - (unsigned)(bits->at % 8);
-        const unsigned n = count < room ? count : room;
+        const unsigned most = count < 8 ? count : 8;
+        const unsigned n = most < room ? most : room;
 
         v = v << n | (((unsigned)bits->bytes[bits->at / 8] >> (room - n)) & ((1u << n) - 1));
         bits->at += n;
@@ -34,7 +37,17 @@ static uint64_t take(struct bits *bits, unsigned count) /* count is at most 64. 
     return v;
 }
 
-static unsigned take_ones(struct bits *bits, unsigned max)
+static inline uint64_t take(struct bits *bits, unsigned count) /* count is 1 to 64. */
+{
+    const size_t at = bits->at;
+
+    if (count > 56 || bits->end - at < 64)
+        return take_bytewise(bits, count);
+    bits->at += count;
+    return __builtin_bswap64(tide_load_le64(bits->bytes + at / 8)) << at % 8 >> (64 - count);
+}
+
+static inline unsigned take_ones(struct bits *bits, unsigned max)
 {
     unsigned n = 0;
 
@@ -73,27 +86,30 @@ struct number {
     uint8_t trailing;
 };
 
-static uint64_t next_float(struct bits *bits, struct number *n, bool first)
+/* Reads the bits in which a float differs from the previous one. */
+static uint64_t take_xor(struct bits *bits, struct number *n, bool has_window)
 {
-    if (first) {
-        n->v = take(bits, 64);
-    } else if (take(bits, 1) == 1) {
-        if (take(bits, 1) == 1) {
-            const unsigned leading = (unsigned)take(bits, 5);
-            unsigned width = (unsigned)take(bits, 6);
+    if (has_window) {
+        const unsigned leading = (unsigned)take(bits, 5);
+        unsigned width = (unsigned)take(bits, 6);
 
-            if (width == 0) /* 64 does not fit into six bits, so it is written as 0. */
-                width = 64;
-            if (leading + width > 64) {
-                bits->over = true;
-                return n->v;
-            }
-            n->leading = (uint8_t)leading;
-            n->trailing = (uint8_t)(64 - leading - width);
+        if (width == 0) /* 64 does not fit into six bits, so it is written as 0. */
+            width = 64;
+        if (leading + width > 64) {
+            bits->over = true;
+            return n->v;
         }
-        n->v ^= take(bits, 64u - n->leading - n->trailing) << n->trailing;
+        n->leading = (uint8_t)leading;
+        n->trailing = (uint8_t)(64 - leading - width);
     }
-    return n->v;
+    return n->v ^= take(bits, 64u - n->leading - n->trailing) << n->trailing;
+}
+
+static inline uint64_t next_float(struct bits *bits, struct number *n, bool first)
+{
+    if (first)
+        return n->v = take(bits, 64);
+    return take(bits, 1) == 0 ? n->v : take_xor(bits, n, take(bits, 1) == 1);
 }
 
 static uint64_t take_number(struct bits *bits, bool is_signed)
@@ -155,19 +171,70 @@ static uint64_t next_time(struct bits *bits, struct number *time, size_t i)
     return time->v += time->delta;
 }
 
-static enum tide_err decode_floats(struct bits *bits, size_t count, struct tide_arena *arena,
-                                   struct tide_series_samples *out, struct tide_diag *diag)
+/* Skips the start timestamp after sample i. The top bit of the header says whether the first sample
+ * has one. The other bits are the index from which on all have one, or 0. */
+static void skip_start(struct bits *bits, unsigned header, size_t i)
+{
+    if (i == 0 && header >= 0x80)
+        (void)take_uvarint(bits);
+    else if (header % 0x80 != 0 && i >= header % 0x80)
+        (void)take_number(bits, true);
+}
+
+/* Reads sample i of an XOR2 chunk into *time, and returns its value. Stale markers have their own
+ * codes, so *value keeps the last other value. */
+static uint64_t next_xor2(struct bits *bits, struct number *time, struct number *value, size_t i)
+{
+    /* The widths of the delta of deltas, by the number of ones in the control prefix. */
+    static const unsigned widths[] = {0, 0, 13, 20, 64, 0};
+    unsigned ones;
+
+    if (i < 2) {
+        (void)next_time(bits, time, i);
+    } else {
+        ones = take_ones(bits, 5);
+        if (widths[ones] > 0) { /* Two's complement, unlike take_signed(). */
+            const uint64_t sign = UINT64_C(1) << (widths[ones] - 1);
+
+            time->delta += (take(bits, widths[ones]) ^ sign) - sign;
+        }
+        time->v += time->delta;
+        if (widths[ones] == 0)
+            return ones == 0   ? value->v
+                   : ones == 5 ? TIDE_STALE_BITS
+                               : take_xor(bits, value, take(bits, 1) == 1);
+    }
+    if (i == 0) {
+        const uint64_t first = take(bits, 64);
+
+        value->v = first == TIDE_STALE_BITS ? 0 : first;
+        return first;
+    }
+    ones = take_ones(bits, 3);
+    return ones == 0 ? value->v : ones == 3 ? TIDE_STALE_BITS : take_xor(bits, value, ones == 2);
+}
+
+static enum tide_err decode_floats(struct bits *bits, size_t count, bool is_xor2,
+                                   struct tide_arena *arena, struct tide_series_samples *out,
+                                   struct tide_diag *diag)
 {
     int64_t *times_ms = tide_arena_new_array(arena, count + 1, sizeof(*times_ms));
     double *values = tide_arena_new_array(arena, count + 1, sizeof(*values));
+    const unsigned start_header = is_xor2 ? (unsigned)take(bits, 8) : 0;
     struct number time = {0}, value = {0};
     enum tide_err err = TIDE_OK;
 
     if (times_ms == NULL || values == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        times_ms[i] = (int64_t)next_time(bits, &time, i);
-        values[i] = tide_value(next_float(bits, &value, i == 0));
+        if (is_xor2) {
+            values[i] = tide_value(next_xor2(bits, &time, &value, i));
+            times_ms[i] = (int64_t)time.v;
+            skip_start(bits, start_header, i);
+        } else {
+            times_ms[i] = (int64_t)next_time(bits, &time, i);
+            values[i] = tide_value(next_float(bits, &value, i == 0));
+        }
         err = bits->over ? cut_off(diag) : check_time(times_ms, i, diag);
     }
     *out = (struct tide_series_samples){.times_ms = times_ms, .values = values, .count = count};
@@ -184,6 +251,7 @@ struct histograms {
     struct tide_histogram layout; /* The fields that all histograms of the chunk share. */
     struct number time, count, zero_count, sum;
     struct number *buckets; /* Positive buckets, then negative ones. */
+    unsigned flags, start_header;
     bool integers;
 };
 
@@ -375,7 +443,7 @@ static enum tide_err decode_histograms(struct histograms *h, size_t count,
     struct tide_histogram *items = tide_arena_new_array(arena, count + 1, sizeof(*items));
     const struct tide_histogram **histograms =
         tide_arena_new_array(arena, count + 1, sizeof(struct tide_histogram *));
-    uint64_t stored = take(&h->bits, 8) & TSDB_RESET_MASK;
+    uint64_t stored = h->flags & TSDB_RESET_MASK;
     enum tide_err err = take_layout(h);
 
     if (times_ms == NULL || values == NULL || items == NULL || histograms == NULL)
@@ -383,6 +451,7 @@ static enum tide_err decode_histograms(struct histograms *h, size_t count,
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         times_ms[i] = (int64_t)next_integer(&h->bits, &h->time, i == 0, true);
         err = take_histogram(h, i == 0, &items[i]);
+        skip_start(&h->bits, h->start_header, i);
         if (err == TIDE_OK)
             err = h->bits.over ? cut_off(h->diag) : check_time(times_ms, i, h->diag);
         if (err != TIDE_OK)
@@ -403,17 +472,21 @@ enum tide_err tide_tsdb_chunk_decode(unsigned encoding, struct tide_slice data,
 {
     struct bits bits = {.bytes = data.ptr, .end = 8 * data.len};
     struct histograms histograms = {.arena = arena, .diag = diag};
-    const size_t count = take(&bits, 16);
+    /* These encodings have the flags in the top bits of the count. */
+    const bool has_starts = encoding >= TIDE_TSDB_HISTOGRAM_ST;
+    const unsigned first = (unsigned)take(&bits, 16);
+    const size_t count = has_starts ? first & 0x3fff : first;
 
-    if (encoding != TIDE_TSDB_XOR && encoding != TIDE_TSDB_HISTOGRAM &&
-        encoding != TIDE_TSDB_FLOAT_HISTOGRAM)
+    if (encoding < TIDE_TSDB_XOR || encoding > TIDE_TSDB_FLOAT_HISTOGRAM_ST)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "chunks of encoding %u are not supported",
                              encoding);
     if (bits.over || count > bits.end)
         return cut_off(diag);
-    if (encoding == TIDE_TSDB_XOR)
-        return decode_floats(&bits, count, arena, out, diag);
+    if (encoding == TIDE_TSDB_XOR || encoding == TIDE_TSDB_XOR2)
+        return decode_floats(&bits, count, encoding == TIDE_TSDB_XOR2, arena, out, diag);
+    histograms.flags = has_starts ? first >> 8 : (unsigned)take(&bits, 8);
+    histograms.start_header = has_starts ? (unsigned)take(&bits, 8) : 0;
     histograms.bits = bits;
-    histograms.integers = encoding == TIDE_TSDB_HISTOGRAM;
+    histograms.integers = encoding == TIDE_TSDB_HISTOGRAM || encoding == TIDE_TSDB_HISTOGRAM_ST;
     return decode_histograms(&histograms, count, before, out);
 }

@@ -25,4 +25,13 @@ enum {
 bool tide__histogram_shows_reset(const struct tide_histogram *before,
                                  const struct tide_histogram *h);
 
+/* The encoding of chunks in Thanos' downsampled blocks. */
+#define TSDB_AGGREGATE_ENCODING 0xffu
+/* Decodes such a chunk of the named metric, like tide_tsdb_chunk_decode(). */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_aggregate_decode(struct tide_slice data,
+                                                            struct tide_slice metric,
+                                                            struct tide_arena *arena,
+                                                            struct tide_series_samples *out,
+                                                            struct tide_diag *diag);
+
 #endif

@@ -2,62 +2,76 @@
  * tsdb/docs/format/chunks.md. */
 #include "tsdb_private.h"
 
+#include "chunk_private.h"
 #include "tide/base/mem.h"
-#include "tide/formats/tsdb_chunk.h"
+#include "tide/base/text.h"
 
 #include <stdio.h>
 
 /* Memory limit for the samples of one chunk: thirty times as much as Prometheus' largest chunks
  * need. */
 #define CHUNK_SAMPLES_BYTES_MAX ((size_t)256 << 20)
+#define BUFFER_BYTES_DEFAULT ((size_t)16 << 20)
 
 /* ---- Opening ---- */
 
+/* Three buffers get an eighth of the memory each, and the symbols get half. */
+static enum tide_err open_file(const struct tide_tsdb_reader *reader, const char *name,
+                               struct tsdb_file *out, struct tide_diag *diag)
+{
+    return tide__tsdb_file_open(reader->options.bucket, reader->dir, name,
+                                (reader->options.buffer_bytes + 7) / 8, out, diag);
+}
+
 static enum tide_err open_index(struct tide_tsdb_reader *reader, struct tide_diag *diag)
 {
-    enum tide_err err;
+    const struct tide_tsdb_read_options *options = &reader->options;
+    enum tide_err err = open_file(reader, "index", &reader->index.file, diag);
 
-    reader->index_path = tide__tsdb_path(reader->dir, "index");
-    if (reader->index_path == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide_file_map(reader->index_path, &reader->index_map, diag);
-    if (err != TIDE_OK)
-        return err;
-    return tide__tsdb_index_open(
-        (struct tsdb_file){.path = reader->index_path, .bytes = reader->index_map.bytes},
-        &reader->index, diag);
+    reader->index.symbols.bytes_max = options->buffer_bytes / 2;
+    if (err == TIDE_OK)
+        err = tide__tsdb_index_open(&reader->index, diag);
+    reader->series_next = reader->index.refs.count * options->part / options->part_count;
+    reader->series_end = reader->index.refs.count * (options->part + 1) / options->part_count;
+    return err;
 }
 
 /* Reads the tombstones. Without the file, nothing was deleted. */
 static enum tide_err open_tombstones(struct tide_tsdb_reader *reader, struct tide_diag *diag)
 {
-    struct tide_file_map map = {{NULL, 0}};
     struct tide_diag missing = {""};
-    char *path = tide__tsdb_path(reader->dir, "tombstones");
-    enum tide_err err;
+    struct tsdb_file file;
+    enum tide_err err = open_file(reader, "tombstones", &file, &missing);
 
-    if (path == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide_file_map(path, &map, &missing);
     if (err == TIDE_OK)
-        err = tide__tsdb_tombstones_read((struct tsdb_file){.path = path, .bytes = map.bytes},
-                                         &reader->tombstones, diag);
+        err = tide__tsdb_tombstones_read(&file, &reader->tombstones, diag);
     else if (err == TIDE_ERR_NOT_FOUND)
         err = TIDE_OK;
     else
         tide_diag_set(diag, "%s", missing.text);
-    tide_file_unmap(&map);
-    tide_mem_free(path);
+    tide__tsdb_file_close(&file);
     return err;
 }
 
 enum tide_err tide_tsdb_open(const char *dir, struct tide_tsdb_reader **out, struct tide_diag *diag)
+{
+    const struct tide_tsdb_read_options all = {.start_ms = INT64_MIN,
+                                               .end_ms = INT64_MAX,
+                                               .buffer_bytes = BUFFER_BYTES_DEFAULT,
+                                               .part_count = 1};
+
+    return tide_tsdb_open_with(dir, &all, out, diag);
+}
+
+enum tide_err tide_tsdb_open_with(const char *dir, const struct tide_tsdb_read_options *options,
+                                  struct tide_tsdb_reader **out, struct tide_diag *diag)
 {
     struct tide_tsdb_reader *reader = tide_mem_new(sizeof(*reader));
     enum tide_err err;
 
     if (reader == NULL)
         return TIDE_ERR_NO_MEMORY;
+    reader->options = *options;
     reader->segment_number = UINT64_MAX;
     reader->labels = tide_arena_new(0);
     for (int i = 0; i < 2; i++)
@@ -83,19 +97,21 @@ void tide_tsdb_close(struct tide_tsdb_reader *reader)
     if (reader == NULL)
         return;
     tide__tsdb_index_close(&reader->index);
-    tide_file_unmap(&reader->index_map);
-    tide_file_unmap(&reader->segment_map);
+    tide__tsdb_file_close(&reader->segment);
     tide_mem_free(reader->tombstones.items);
     tide_arena_free(reader->labels);
     for (int i = 0; i < 2; i++)
         tide_arena_free(reader->chunks[i]);
-    tide_mem_free(reader->index_path);
-    tide_mem_free(reader->segment_path);
     tide_mem_free(reader->dir);
     tide_mem_free(reader);
 }
 
 /* ---- Series ---- */
+
+uint64_t tide_tsdb_series_left(const struct tide_tsdb_reader *reader)
+{
+    return reader->series_end - reader->series_next;
+}
 
 enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *reader, struct tide_labels *out,
                                     struct tide_diag *diag)
@@ -103,14 +119,13 @@ enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *reader, struct tide
     const struct tsdb_tombstones *stones = &reader->tombstones;
     enum tide_err err;
 
-    if (reader->series_next == reader->index.refs.len / 4)
+    if (reader->series_next == reader->series_end)
         return TIDE_END;
     tide_arena_reset(reader->labels);
-    err = tide__tsdb_index_series(&reader->index, reader->series_next, reader->labels,
+    err = tide__tsdb_index_series(&reader->index, reader->series_next++, reader->labels,
                                   &reader->series, diag);
     if (err != TIDE_OK)
         return err;
-    reader->series_next++;
     reader->samples = (struct tide_series_samples){.count = 0};
     reader->sample_next = 0;
     while (reader->series_tombstone < stones->count &&
@@ -126,6 +141,7 @@ enum tide_err tide_tsdb_next_series(struct tide_tsdb_reader *reader, struct tide
 static enum tide_err turn_to_segment(struct tide_tsdb_reader *reader, uint64_t number,
                                      struct tide_diag *diag)
 {
+    struct tide_slice header;
     char name[40];
     enum tide_err err;
 
@@ -133,43 +149,45 @@ static enum tide_err turn_to_segment(struct tide_tsdb_reader *reader, uint64_t n
         return TIDE_OK;
     if (reader->dir == NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a chunk file is missing");
-    tide_file_unmap(&reader->segment_map);
-    tide_mem_free(reader->segment_path);
+    tide__tsdb_file_close(&reader->segment);
     reader->segment_number = UINT64_MAX;
     snprintf(name, sizeof(name), "chunks/%06" PRIu64, number + 1);
-    reader->segment_path = tide__tsdb_path(reader->dir, name);
-    if (reader->segment_path == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide_file_map(reader->segment_path, &reader->segment_map, diag);
+    err = open_file(reader, name, &reader->segment, diag);
+    if (err == TIDE_OK)
+        err = tide__tsdb_peek(&reader->segment, 0, TSDB_SEGMENT_HEADER_BYTES, &header, diag);
     if (err != TIDE_OK)
         return err;
-    reader->segment =
-        (struct tsdb_file){.path = reader->segment_path, .bytes = reader->segment_map.bytes};
-    if (reader->segment.bytes.len < TSDB_SEGMENT_HEADER_BYTES ||
-        tide__be32(reader->segment.bytes.ptr) != TSDB_SEGMENT_MAGIC)
+    if (header.len < TSDB_SEGMENT_HEADER_BYTES || tide__be32(header.ptr) != TSDB_SEGMENT_MAGIC)
         return tide__tsdb_fail(&reader->segment, 0, "the file", "is not a chunk file", diag);
-    if (reader->segment.bytes.ptr[4] != TSDB_SEGMENT_VERSION)
-        return tide_diag_err(
-            diag, TIDE_ERR_UNSUPPORTED, "%s: version %u of chunk files is not supported, only %u",
-            reader->segment.path, reader->segment.bytes.ptr[4], TSDB_SEGMENT_VERSION);
+    if (header.ptr[4] != TSDB_SEGMENT_VERSION)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                             "%s: version %u of chunk files is not supported, only %u",
+                             reader->segment.path, header.ptr[4], TSDB_SEGMENT_VERSION);
     reader->segment_number = number;
     return TIDE_OK;
 }
 
 /* Reads the encoding and the data of the chunk at this position. */
-static enum tide_err read_chunk(const struct tsdb_file *file, uint64_t at, struct tide_slice *out,
+static enum tide_err read_chunk(struct tsdb_file *file, uint64_t at, struct tide_slice *out,
                                 struct tide_diag *diag)
 {
-    struct tide_reader r;
     uint64_t len;
+    const enum tide_err err = tide__tsdb_length(file, &at, "a chunk", &len, diag);
 
-    if (at >= file->bytes.len)
-        return tide__tsdb_fail(file, at, "a chunk", "begins past the end of the file", diag);
-    r = tide_reader((struct tide_slice){file->bytes.ptr + at, (size_t)(file->bytes.len - at)});
-    len = tide_get_uvarint_max(&r, UINT32_MAX);
-    if (r.failed)
-        return tide__tsdb_fail(file, at, "a chunk", "has no length", diag);
-    return tide__tsdb_summed(file, file->bytes.len - r.rest.len, len + 1, "a chunk", out, diag);
+    return err == TIDE_OK ? tide__tsdb_summed(file, at, len + 1, "a chunk", out, diag) : err;
+}
+
+/* Goes to the next chunk that may have samples in the time range. */
+static enum tide_err seek_chunk(struct tide_tsdb_reader *reader, struct tide_diag *diag)
+{
+    struct tsdb_series *s = &reader->series;
+    enum tide_err err;
+
+    do
+        err = tide__tsdb_next_chunk(&reader->index, s, diag);
+    while (err == TIDE_OK && s->first_ms <= s->last_ms &&
+           (s->last_ms < reader->options.start_ms || s->first_ms >= reader->options.end_ms));
+    return err;
 }
 
 static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_diag *diag)
@@ -179,7 +197,7 @@ static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_dia
         last.count == 0 || last.histograms == NULL ? NULL : last.histograms[last.count - 1];
     struct tide_slice chunk = {NULL, 0};
     struct tide_diag why = {""};
-    enum tide_err err = tide__tsdb_next_chunk(&reader->index, &reader->series, diag);
+    enum tide_err err = seek_chunk(reader, diag);
     const uint32_t at = (uint32_t)reader->series.chunk;
 
     if (err == TIDE_OK)
@@ -190,8 +208,14 @@ static enum tide_err next_chunk(struct tide_tsdb_reader *reader, struct tide_dia
         return err;
     reader->turn ^= 1;
     tide_arena_reset(reader->chunks[reader->turn]);
-    err = tide_tsdb_chunk_decode(chunk.ptr[0], (struct tide_slice){chunk.ptr + 1, chunk.len - 1},
-                                 before, reader->chunks[reader->turn], &reader->samples, &why);
+    if (chunk.ptr[0] == TSDB_AGGREGATE_ENCODING)
+        err = tide__tsdb_aggregate_decode(
+            tide_slice_from(chunk, 1),
+            tide_labels_get(reader->series.labels, TIDE_SLICE(TIDE_LABEL_METRIC)),
+            reader->chunks[reader->turn], &reader->samples, &why);
+    else
+        err = tide_tsdb_chunk_decode(chunk.ptr[0], tide_slice_from(chunk, 1), before,
+                                     reader->chunks[reader->turn], &reader->samples, &why);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "%s, byte %" PRIu32 ": cannot decode a chunk: %s",
                              reader->segment.path, at,
@@ -222,6 +246,8 @@ static size_t pass(struct tide_tsdb_reader *reader, size_t i, bool deleted)
 {
     const size_t from = i;
 
+    if (reader->tombstones.count == 0)
+        return deleted ? i : reader->samples.count;
     while (i < reader->samples.count && is_deleted(reader, reader->samples.times_ms[i]) == deleted)
         i++;
     if (deleted)

@@ -13,10 +13,10 @@ static int compare(const void *a, const void *b)
     return x->start_ms < y->start_ms ? -1 : x->start_ms > y->start_ms;
 }
 
-enum tide_err tide__tsdb_tombstones_read(struct tsdb_file file, struct tsdb_tombstones *out,
+enum tide_err tide__tsdb_tombstones_read(struct tsdb_file *file, struct tsdb_tombstones *out,
                                          struct tide_diag *diag)
 {
-    const struct tide_slice all = file.bytes;
+    struct tide_slice all;
     struct tsdb_tombstones stones = {NULL, 0};
     size_t capacity = 0;
     struct tide_slice content;
@@ -24,15 +24,16 @@ enum tide_err tide__tsdb_tombstones_read(struct tsdb_file file, struct tsdb_tomb
     enum tide_err err;
 
     *out = stones;
+    err = tide__tsdb_peek(file, 0, file->blob.size, &all, diag);
     if (all.len == 0)
-        return TIDE_OK;
+        return err;
     if (all.len < 9 || tide__be32(all.ptr) != TSDB_TOMBSTONES_MAGIC)
-        return tide__tsdb_fail(&file, 0, "the file", "is not a tombstones file", diag);
+        return tide__tsdb_fail(file, 0, "the file", "is not a tombstones file", diag);
     if (all.ptr[4] != TSDB_TOMBSTONES_VERSION)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "%s: version %u of tombstones is not supported, only %u", file.path,
+                             "%s: version %u of tombstones is not supported, only %u", file->path,
                              all.ptr[4], TSDB_TOMBSTONES_VERSION);
-    err = tide__tsdb_summed(&file, 5, all.len - 9, "the list of tombstones", &content, diag);
+    err = tide__tsdb_summed(file, 5, all.len - 9, "the list of tombstones", &content, diag);
     if (err != TIDE_OK)
         return err;
     r = tide_reader(content);
@@ -43,7 +44,7 @@ enum tide_err tide__tsdb_tombstones_read(struct tsdb_file file, struct tsdb_tomb
         stone.start_ms = tide_get_varint(&r);
         stone.end_ms = tide_get_varint(&r);
         if (r.failed) {
-            err = tide__tsdb_fail(&file, (uint64_t)(r.rest.ptr - all.ptr), "a tombstone",
+            err = tide__tsdb_fail(file, (uint64_t)(r.rest.ptr - all.ptr), "a tombstone",
                                   "is cut off", diag);
             break;
         }

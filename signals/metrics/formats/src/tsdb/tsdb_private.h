@@ -2,7 +2,9 @@
 #ifndef TIDE_FORMATS_TSDB_TSDB_PRIVATE_H
 #define TIDE_FORMATS_TSDB_TSDB_PRIVATE_H
 
+#include "tide/base/blob.h"
 #include "tide/base/file.h"
+#include "tide/base/map.h"
 #include "tide/formats/tsdb_block.h"
 #include "tide/labels/symbols.h"
 
@@ -45,11 +47,20 @@ static inline uint64_t tide__be64(const uint8_t *p)
     return (uint64_t)tide__be32(p) << 32 | tide__be32(p + 4);
 }
 
-/* A file in memory. */
+/* ---- Files ---- */
+
+/* Limit for what is read in one piece: a series, a chunk, the tombstones, or meta.json, which lists
+ * all blocks that its block was merged from. */
+#define TSDB_RECORD_BYTES_MAX ((size_t)64 << 20)
+
+/* Bytes from a file are valid until it is read again. */
 struct tsdb_file {
-    const char *path; /* For errors. */
-    struct tide_slice bytes;
-    bool sums_ignored; /* For fuzzing only: random input never has correct checksums. */
+    char *path; /* For errors. */
+    struct tide_blob blob;
+    struct tide_buf buffer;
+    uint64_t buffer_at;
+    size_t ahead_bytes; /* Above 0. */
+    bool sums_ignored;  /* For fuzzing only: random input never has correct checksums. */
 };
 
 /* Returns TIDE_ERR_CORRUPT, and sets diag to what is wrong and where. */
@@ -60,23 +71,67 @@ static inline enum tide_err tide__tsdb_fail(const struct tsdb_file *file, uint64
     tide_diag_set(diag, "%s, byte %" PRIu64 ": %s %s", file->path, at, what, why);
     return TIDE_ERR_CORRUPT;
 }
+/* Opens dir/name. The bucket may be NULL. The caller closes the file, also after an error. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_file_open(struct tide_objects *bucket, const char *dir,
+                                                     const char *name, size_t ahead_bytes,
+                                                     struct tsdb_file *out, struct tide_diag *diag);
+void tide__tsdb_file_close(struct tsdb_file *file);
+/* Gets size bytes at position `at`: fewer at the end of the file, and none after an error. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_peek(struct tsdb_file *file, uint64_t at, uint64_t size,
+                                                struct tide_slice *out, struct tide_diag *diag);
+/* Reads a varint below 2^32, and moves *at behind it. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_length(struct tsdb_file *file, uint64_t *at,
+                                                  const char *what, uint64_t *out,
+                                                  struct tide_diag *diag);
 /* Gets size bytes at position `at`, and checks the CRC-32C that follows them. */
-TIDE_CHECK_RESULT enum tide_err tide__tsdb_summed(const struct tsdb_file *file, uint64_t at,
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_summed(struct tsdb_file *file, uint64_t at,
                                                   uint64_t size, const char *what,
                                                   struct tide_slice *out, struct tide_diag *diag);
 
+/* The items of a part of the index that has a length, a count, the items and a checksum. */
+struct tsdb_section {
+    uint64_t at, end, count;
+};
+/* Checks such a part, which may be larger than memory. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_section(struct tsdb_file *file, uint64_t at,
+                                                   const char *what, struct tsdb_section *out,
+                                                   struct tide_diag *diag);
+
+/* Reads the meta.json of a folder that has its path and arena, or else sets its damage. */
+void tide__tsdb_meta_read(struct tide_objects *bucket, struct tide_tsdb_folder *folder);
+/* Prepares for doing that on several threads. */
+void tide__tsdb_meta_init(void);
+
 /* ---- Index ---- */
+
+struct tsdb_symbols {
+    struct tide_blob blob; /* The index, or a local copy of its table. */
+    struct tsdb_section table;
+    uint32_t *page_at;     /* Position of each page in the table, and the end of the last. */
+    struct tide_map pages; /* The cache. */
+    size_t bytes, bytes_max;
+    struct tide_buf scratch;
+};
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_symbols_open(struct tsdb_symbols *symbols,
+                                                        struct tsdb_file *file, uint64_t at,
+                                                        struct tide_diag *diag);
+void tide__tsdb_symbols_close(struct tsdb_symbols *symbols);
+/* Gets a symbol below table.count. It is valid until the next eviction. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_symbol(struct tsdb_symbols *symbols, uint64_t symbol,
+                                                  struct tide_slice *out, struct tide_diag *diag);
+/* Shrinks the cache to bytes_max. */
+void tide__tsdb_symbols_evict(struct tsdb_symbols *symbols);
 
 struct tsdb_index {
     struct tsdb_file file;
-    struct tide_slice symbols; /* Lengths and texts. */
-    uint32_t *symbol_at;       /* Position of each symbol in them. */
-    uint32_t symbol_count;
-    struct tide_slice refs; /* References of all series, 4 bytes each, sorted. */
+    struct tsdb_symbols symbols;
+    struct tsdb_section refs;   /* References of all series, 4 bytes each, sorted. */
+    struct tsdb_file refs_file; /* The same file. It owns only its buffer. */
 };
 
-/* Checks the parts that all series need. Borrows file.path and file.bytes. */
-TIDE_CHECK_RESULT enum tide_err tide__tsdb_index_open(struct tsdb_file file, struct tsdb_index *out,
+/* Checks the parts that all series need. The caller has set file and symbols.bytes_max, and closes
+ * the index also after an error. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_index_open(struct tsdb_index *index,
                                                       struct tide_diag *diag);
 void tide__tsdb_index_close(struct tsdb_index *index);
 
@@ -90,9 +145,10 @@ struct tsdb_series {
     bool begun;
     /* The current chunk: number of the file in the upper half, position in the lower. */
     uint64_t chunk;
+    int64_t first_ms, last_ms; /* Its time range. */
 };
-/* Gets series i of refs. The pairs are in arena; the texts borrow from the file. */
-TIDE_CHECK_RESULT enum tide_err tide__tsdb_index_series(const struct tsdb_index *index, size_t i,
+/* Gets series i of refs. The pairs are in arena; the texts are valid until the next call. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_index_series(struct tsdb_index *index, size_t i,
                                                         struct tide_arena *arena,
                                                         struct tsdb_series *out,
                                                         struct tide_diag *diag);
@@ -113,7 +169,7 @@ struct tsdb_tombstones {
     size_t count;
 };
 /* Reads all tombstones. The file may be empty. */
-TIDE_CHECK_RESULT enum tide_err tide__tsdb_tombstones_read(struct tsdb_file file,
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_tombstones_read(struct tsdb_file *file,
                                                            struct tsdb_tombstones *out,
                                                            struct tide_diag *diag);
 
@@ -121,21 +177,18 @@ TIDE_CHECK_RESULT enum tide_err tide__tsdb_tombstones_read(struct tsdb_file file
 
 struct tide_tsdb_reader {
     char *dir; /* NULL while fuzzing: then there are no files besides those in memory. */
-    struct tide_file_map index_map;
-    char *index_path;
+    struct tide_tsdb_read_options options;
     struct tsdb_index index;
     struct tsdb_tombstones tombstones;
     size_t series_tombstone; /* First tombstone that may apply to the current series, */
     size_t tombstone;        /* and to the next samples of the chunk. */
 
-    size_t series_next;
+    size_t series_next, series_end;
     struct tsdb_series series;
     struct tide_arena *labels;
 
-    struct tide_file_map segment_map; /* The open chunk file. */
-    char *segment_path;
-    struct tsdb_file segment;
-    uint64_t segment_number; /* Counted from 0; UINT64_MAX if none is open. */
+    struct tsdb_file segment; /* The open chunk file. */
+    uint64_t segment_number;  /* Counted from 0; UINT64_MAX if none is open. */
 
     /* Used in turn, because decoding a chunk needs the last histogram of the previous one. */
     struct tide_arena *chunks[2];
@@ -182,8 +235,8 @@ struct tide_tsdb_writer {
 TIDE_CHECK_RESULT enum tide_err tide__tsdb_index_write(struct tide_tsdb_writer *writer,
                                                        struct tide_diag *diag);
 
-/* Returns dir/name, or dir if name is NULL. The caller frees it. Returns NULL if there is no
- * memory. */
+/* Returns dir/name, or one of them if the other is empty. name may be NULL. The caller frees it.
+ * Returns NULL if there is no memory. */
 char *tide__tsdb_path(const char *dir, const char *name);
 
 #endif

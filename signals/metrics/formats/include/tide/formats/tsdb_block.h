@@ -5,6 +5,8 @@
 
 #include "tide/model/source.h"
 
+struct tide_objects;
+
 #define TIDE_TSDB_ULID_LEN 26
 
 /* The properties in a block's meta.json. Missing counts are 0. */
@@ -20,18 +22,19 @@ struct tide_tsdb_meta {
 
 struct tide_tsdb_folder {
     char *path;
+    const char *tenant; /* NULL unless the location has tenants. */
     /* Why its meta.json cannot be read; then only the path is valid. Otherwise empty. */
     struct tide_diag damage;
     struct tide_tsdb_meta meta;
     /* Additional properties from Thanos, Mimir and Cortex. `labels` are those of the Prometheus
      * that made the block, and belong to each of its series; names that begin with "__" are
      * internal and omitted. resolution_ms is 0 for blocks with samples; otherwise the block is
-     * downsampled to this resolution and cannot be read here. is_deleted means that the block is
+     * downsampled to this resolution. is_deleted means that the block or its tenant is
      * marked for deletion. */
     struct tide_labels labels;
     int64_t resolution_ms;
     bool is_deleted;
-    struct tide_arena *arena; /* Memory of the labels; NULL if there are none. */
+    struct tide_arena *arena; /* Memory of the labels and the tenant. */
 };
 /* Sorted by start_ms. */
 struct tide_tsdb_folders {
@@ -45,23 +48,47 @@ struct tide_tsdb_folders {
  * meta.json cannot be read; TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_find(const char *path, struct tide_tsdb_folders *out,
                                                struct tide_diag *diag);
+
+struct tide_tsdb_location {
+    struct tide_objects *bucket; /* NULL: a local directory. */
+    const char *path;            /* "" for a bucket. */
+    bool has_tenants; /* Blocks are in a folder for each tenant, as in Mimir and Cortex. */
+};
+/* Does the same at any location. Errors: also those of the bucket. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_find_at(const struct tide_tsdb_location *location,
+                                                  struct tide_tsdb_folders *out,
+                                                  struct tide_diag *diag);
 /* Zeroed folders are allowed. */
 void tide_tsdb_folders_deinit(struct tide_tsdb_folders *folders);
 
 /* ---- Reading ---- */
 
-/* Reads a block once, from the first series to the last. Files are memory-mapped. The reader needs
- * memory for the positions of the symbols (4 bytes each), for tombstones, and for one chunk at a
- * time.
- * Threads: one at a time.
- * Errors of these functions: TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, TIDE_ERR_NOT_FOUND,
- * TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. diag names the file and the byte. After an error the reader can
- * only be closed. */
+/* Reads a block once, from the first series to the last. Besides its buffers, the reader needs
+ * memory for tombstones, for one chunk at a time, and a byte for every 16 symbols. From a bucket,
+ * it copies the symbol table to TMPDIR. A downsampled block of Thanos gives one sample for each
+ * window: see docs/importing.md. Threads: one at a time. Errors of these functions:
+ * TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, TIDE_ERR_NOT_FOUND, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY, and
+ * those of the bucket. diag names the file and the byte. After an error, reading can continue with
+ * the next series. */
 struct tide_tsdb_reader;
 
 /* Opens the block in the folder dir. */
 TIDE_CHECK_RESULT enum tide_err tide_tsdb_open(const char *dir, struct tide_tsdb_reader **out,
                                                struct tide_diag *diag);
+
+struct tide_tsdb_read_options {
+    struct tide_objects *bucket; /* Borrowed. NULL: the block is in a local directory. */
+    int64_t start_ms, end_ms;    /* Chunks without a sample in [start_ms, end_ms) may be skipped. */
+    size_t buffer_bytes;         /* For reading ahead and for cached symbols. */
+    uint32_t part, part_count; /* Reads only this one of so many equal ranges of series, from 0. */
+};
+/* Does the same with options. */
+TIDE_CHECK_RESULT enum tide_err tide_tsdb_open_with(const char *dir,
+                                                    const struct tide_tsdb_read_options *options,
+                                                    struct tide_tsdb_reader **out,
+                                                    struct tide_diag *diag);
+/* Returns the number of series that have not been read. */
+uint64_t tide_tsdb_series_left(const struct tide_tsdb_reader *reader);
 void tide_tsdb_close(struct tide_tsdb_reader *reader); /* NULL is allowed. */
 /* Goes to the next series and gets its labels, which are valid until the next call. Returns
  * TIDE_END after the last series. Prometheus writes series sorted by labels. */

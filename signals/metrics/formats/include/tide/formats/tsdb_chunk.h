@@ -7,9 +7,13 @@
 
 /* Numbers as in block files and in Chunk.Type of remote read. */
 enum tide_tsdb_encoding {
-    TIDE_TSDB_XOR = 1,            /* Floats. */
-    TIDE_TSDB_HISTOGRAM = 2,      /* Native histograms with integer counts. */
-    TIDE_TSDB_FLOAT_HISTOGRAM = 3 /* Native histograms with float counts. */
+    TIDE_TSDB_XOR = 1,             /* Floats. */
+    TIDE_TSDB_HISTOGRAM = 2,       /* Native histograms with integer counts. */
+    TIDE_TSDB_FLOAT_HISTOGRAM = 3, /* Native histograms with float counts. */
+    /* The same three with optional start timestamps. They are only decoded, and without these. */
+    TIDE_TSDB_XOR2 = 4,
+    TIDE_TSDB_HISTOGRAM_ST = 5,
+    TIDE_TSDB_FLOAT_HISTOGRAM_ST = 6
 };
 
 /* Maximum number of samples in an encoded chunk, the same as in Prometheus. */

@@ -14,6 +14,12 @@ void tide_write_encode_run(struct tide_buf *body, struct tide_slice label_record
 /* Does the same, faster, for one sample. */
 void tide_write_encode_sample(struct tide_buf *body, struct tide_slice label_records,
                               struct tide_sample sample);
+/* Appends only the records of float samples, to a TimeSeries that the caller has begun. */
+void tide_write_encode_floats(struct tide_buf *out, const int64_t *times_ms, const double *values,
+                              size_t count);
+/* Does the same for one native histogram with float counts. */
+void tide_write_encode_histogram(struct tide_buf *out, int64_t ts_ms,
+                                 const struct tide_histogram *histogram);
 /* Appends one TimeSeries. */
 void tide_write_encode_series(struct tide_buf *body, struct tide_labels labels,
                               const struct tide_sample *samples, size_t sample_count,
