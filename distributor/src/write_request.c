@@ -433,7 +433,7 @@ static void push_done(void *context, const struct tide_push_result *result)
 
     tide__push_span_end(&push->span, push->shard, result->err);
     for (uint32_t i = 0; i < result->new_ref_count; i++) {
-        if (result->new_refs[i] != TIDE_PUSH_NEW)
+        if (result->new_refs[i] != TIDE_PUSH_NEW && !request->body.is_exempt)
             tide__ref_cache_put(request->base.distributor->cache, push->keys[i], push->shard,
                                 result->new_refs[i]);
     }
@@ -514,6 +514,11 @@ static void finish(struct write_request *request)
     }
     if (request->err != TIDE_OK)
         request->outcome.diag.text[0] = '\0'; /* A bad series is not why a push has failed. */
+    /* A shard has the same error for an exempt push that has to wait for a flush. */
+    if (request->err == TIDE_ERR_LIMIT && request->body.is_exempt)
+        request->err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
+                                     "the import waits until blocks are written, unless its tenant "
+                                     "is new and exceeds limits.max_tenants");
     /* The limit of series rejects single samples; only the limit of tenants rejects a push. */
     if (request->err == TIDE_ERR_LIMIT) {
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;

@@ -1,9 +1,11 @@
 /* remote_write: reads the bodies, and responds as Prometheus expects. */
 #include "content_negotiation_private.h"
+#include "distributor_private.h"
 #include "series/push_builder_private.h"
 #include "write_request_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/hash_local.h"
 #include "tide/base/units.h"
 
@@ -471,6 +473,27 @@ static const char *write_response(void *caller, int status, const char *text,
 const struct tide__protocol tide__remote_write = {
     .stage = stage_body, .print = print_series, .respond = write_response, .status_ok = 204};
 
+/* Years of history have many more series than are active, and would take the places of live ones.
+ * Errors: TIDE_ERR_FORBIDDEN. */
+static enum tide_err exempt_import(const struct tide_distributor *distributor,
+                                   const struct tide_http_exchange *x,
+                                   struct tide__write_body *body, struct tide_diag *diag)
+{
+    const struct tide_tenant_limits limits =
+        tide_limits_get(distributor->options.tenant_limits, body->tenant);
+
+    if (limits.series_max == 0 && limits.series_per_metric_max == 0)
+        return TIDE_OK;
+    if (!tide_http_has_right(x, TIDE_RIGHT_ADMIN) || tide_format() < TIDE_FORMAT_0_2)
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "the tenant has a series limit, and exempting an import from it needs "
+                             "%s; or use --within-limits",
+                             tide_format() < TIDE_FORMAT_0_2 ? "format level 7"
+                                                             : "the right \"admin\"");
+    body->is_exempt = body->with_labels = true;
+    return TIDE_OK;
+}
+
 void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
 {
     const struct tide__write_caller caller = tide__http_caller(x);
@@ -485,6 +508,9 @@ void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = tide__negotiate_remote_write_encoding(tide_http_header(x, "Content-Encoding"),
                                                     &body.encoding, &diag);
+    if (err == TIDE_OK &&
+        tide_slice_eq(tide_http_header(x, "X-Tidemark-Import"), TIDE_SLICE("true")))
+        err = exempt_import(context, x, &body, &diag);
     tide__write(context, &caller, &body, err, &diag);
 }
 

@@ -424,6 +424,8 @@ static enum tide_err make_push(const struct tide__stager *s, uint32_t index,
 
     stage->builder.deltas = index % 2 == 1;
     stage->builder.replaces = !stage->builder.deltas && s->body->replaces;
+    /* No kind of push has both. */
+    stage->builder.generated = s->body->is_exempt && stage->builder.ha_replica_count == 0;
     *push = (struct tide__staged_push){.shard = index / 2,
                                        .sample_count = stage->builder.sample_count,
                                        .histogram_count = stage->builder.histogram_count,

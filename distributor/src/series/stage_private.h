@@ -50,6 +50,9 @@ struct tide__write_body {
     struct tide_routing routing;            /* It decides the shards of new series. */
     bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
     bool replaces;    /* Its samples replace stored ones with the same time. */
+    /* Imported history, which counts towards no series limit. Its references are not cached,
+     * because a shard ends the exemption when another write brings the labels. */
+    bool is_exempt;
 };
 
 /* Counts what became of a request's samples. Staging counts what it rejects itself; the sender of

@@ -208,6 +208,8 @@ bool tide_http_has_right(const struct tide_http_exchange *x, enum tide_right rig
 {
     struct tide_slice tenant;
 
+    if (right == TIDE_RIGHT_ADMIN && x->server->options.admin == TIDE_HTTP_ADMIN_OFF)
+        return false;
     return (x->identity == NULL || tide_identity_has_right(x->identity, right)) &&
            (tide__http_is_own_page(x) || tide__http_cors_allows(x)) &&
            tide_auth_tenant(x->identity, tide_http_header(x, "X-Scope-OrgID"),

@@ -151,7 +151,8 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((parts & PART_TABLE(i)) != 0)
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r), refs);
-    tide__exempt_recount(tenant);
+    if (err == TIDE_OK)
+        err = tide__exempt_count_restored(tenant);
     if (err == TIDE_OK && (parts & PART_EVICTED) != 0)
         err = tide__evicted_restore(tenant, tide_get_bytes(r));
     return err;

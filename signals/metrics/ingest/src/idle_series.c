@@ -101,7 +101,6 @@ static void prune(struct tenant *tenant)
 {
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_prune(&tenant->tables[i], tenant->head);
-    tide__exempt_recount(tenant);
 }
 
 static enum tide_err truncate_head(struct tenant *tenant, int64_t before_ms)
@@ -127,8 +126,6 @@ enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
 enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (tide__series_table_find(&tenant->tables[TABLE_EXEMPT], refs[i]) != NULL)
-            atomic_fetch_sub_explicit(&tenant->exempt_count, 1, memory_order_relaxed);
         for (size_t k = 0; k < TENANT_TABLES; k++)
             tide__series_table_remove(&tenant->tables[k], refs[i]);
     }
@@ -152,13 +149,14 @@ struct flush {
     int64_t now_ms;          /* INT64_MIN: not known. */
     int64_t active_since_ms; /* INT64_MAX: no series stays just because it is active. */
     bool evicts;
-    bool is_limited;  /* All series of the tenant count towards a limit. */
+    bool is_limited;  /* The tenant has a limit on its series. */
     bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
 };
 
 static bool writes_depend_on(const struct flush *flush, uint32_t ref)
 {
-    return flush->is_limited || tide__series_state_exists(flush->tenant, ref);
+    return (flush->is_limited && !tide__is_exempt(flush->tenant, ref)) ||
+           tide__series_state_exists(flush->tenant, ref);
 }
 
 static uint32_t count_spared(const struct tenant *tenant)

@@ -57,8 +57,15 @@ enum tenant_table {
     TABLE_HA,     /* HA deduplication: ha_tracker.c. */
     TABLE_DELTAS, /* Sums of deltas: delta_to_cumulative.c. */
     TABLE_IDLE,   /* Series that stay without samples: idle_series.c. */
-    TABLE_EXEMPT, /* Series that count towards no limit: new_series.c. */
+    TABLE_EXEMPT, /* Series that count towards no limit: exempt_series.c. */
     TENANT_TABLES
+};
+
+/* The number of items in TABLE_EXEMPT. Only the applier writes it. */
+struct exempt_counts {
+    pthread_mutex_t lock; /* See docs/LOCKS.md. */
+    struct tide_map metrics;
+    uint32_t series;
 };
 
 /* The data of one tenant in one shard, which the ingester knows as a head. */
@@ -75,8 +82,7 @@ struct tenant {
     struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
     struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
-    /* The items of TABLE_EXEMPT. Relaxed: it orders nothing, and only the applier writes it. */
-    _Atomic uint32_t exempt_count;
+    struct exempt_counts exempt;
 };
 
 /* ---- tenant_head.c, head_hash.c, head_metrics.c ---- */
@@ -106,13 +112,19 @@ struct tide_key_range tide__push_keys(const struct ingest *ingest, const struct 
 enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
 
-/* ---- new_series.c ---- */
+/* ---- exempt_series.c ---- */
 
 extern const struct series_table_type tide__exempt_type;
-/* Sets exempt_count from the table. */
-void tide__exempt_recount(struct tenant *tenant);
-/* Returns the number of series that count towards the tenant's limit. Threads: any. */
-uint32_t tide__limited_series(const struct tenant *tenant);
+/* Makes a series exempt, unless it is. Removing its item from the table ends that. */
+enum tide_err tide__exempt_add(struct tenant *tenant, uint32_t ref, struct tide_labels labels);
+/* Counts the items of a table that was read from a checkpoint. */
+enum tide_err tide__exempt_count_restored(struct tenant *tenant);
+bool tide__is_exempt(const struct tenant *tenant, uint32_t ref);
+/* Returns the number of series that count towards a limit: that of a metric name, or the tenant's
+ * if the label is empty. Threads: any. */
+uint32_t tide__limited_series(struct tenant *tenant, struct tide_label label);
+
+/* ---- new_series.c ---- */
 
 /* The two columns of a push with references of the head. */
 struct tide__resolved {

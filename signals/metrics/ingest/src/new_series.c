@@ -8,62 +8,47 @@ TIDE_COUNTER(labelled_series, "tide_ingester_series_with_labels_total", "",
 
 #define ALL_SERIES ((struct tide_label){{NULL, 0}, {NULL, 0}})
 
-/* ---- Series that are exempt from limits: those of pushes with `generated` ---- */
-
-static void write_exempt(const void *item, struct tide_buf *out)
-{
-    (void)item, (void)out;
-}
-
-static enum tide_err read_exempt(struct tide_reader *r, void *item)
-{
-    *(uint32_t *)item = 1;
-    return tide_get_ok(r);
-}
-
-const struct series_table_type tide__exempt_type = {sizeof(uint32_t), NULL, write_exempt,
-                                                    read_exempt};
-
-void tide__exempt_recount(struct tenant *tenant)
-{
-    uint32_t count = 0;
-
-    for (uint32_t ref = 0; tide__series_table_next(&tenant->tables[TABLE_EXEMPT], &ref) != NULL;
-         ref++)
-        count++;
-    atomic_store_explicit(&tenant->exempt_count, count, memory_order_relaxed);
-}
-
-uint32_t tide__limited_series(const struct tenant *tenant)
-{
-    const uint32_t all = tide_head_series_count(tenant->head);
-    const uint32_t exempt = atomic_load_explicit(&tenant->exempt_count, memory_order_relaxed);
-
-    return all > exempt ? all - exempt : 0; /* The applier may have been between the two. */
-}
-
-static enum tide_err exempt_add(struct tenant *tenant, uint32_t ref)
-{
-    void *item;
-    const enum tide_err err = tide__series_table_add(&tenant->tables[TABLE_EXEMPT], ref, &item);
-
-    if (err == TIDE_OK && *(uint32_t *)item == 0) {
-        *(uint32_t *)item = 1;
-        atomic_fetch_add_explicit(&tenant->exempt_count, 1, memory_order_relaxed);
-    }
-    return err;
-}
+/* ---- Limits ---- */
 
 static void set_limits(struct applier *applier, struct tenant *tenant, bool is_exempt)
 {
     const uint64_t series_max =
         (uint64_t)tide_shard_quota(applier->shard, tenant->name, ALL_SERIES) +
-        atomic_load_explicit(&tenant->exempt_count, memory_order_relaxed);
+        tenant->exempt.series;
 
     tide_head_series_max_set(
         tenant->head, is_exempt || series_max > UINT32_MAX ? UINT32_MAX : (uint32_t)series_max);
     applier->limits_metrics =
         !is_exempt && tide_shard_limits(applier->shard, tenant->name)->series_per_metric_max != 0;
+}
+
+/* Makes an exempt series count, because an ordinary push writes to it. Errors: those of a limit. */
+static enum tide_err end_exemption(struct applier *applier, struct tenant *tenant, uint32_t ref)
+{
+    if (tide__limited_series(tenant, ALL_SERIES) >=
+        tide_shard_quota(applier->shard, tenant->name, ALL_SERIES))
+        return tide_shard_quota_exceeded(applier->shard, tenant->name, ALL_SERIES);
+    tide__series_table_remove(&tenant->tables[TABLE_EXEMPT], ref);
+    set_limits(applier, tenant, false);
+    return TIDE_OK;
+}
+
+/* Exempts the series with labels that a column begins or continues. A live series that only gets
+ * its history still counts. */
+static enum tide_err exempt_column(struct tenant *tenant, const struct tide_push *push,
+                                   const uint32_t *refs, const int64_t *times_ms, uint32_t count,
+                                   const uint32_t *new_refs)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t i = 0; err == TIDE_OK && i < count; i++) {
+        const uint32_t at = refs[i] & ~TIDE_PUSH_NEW;
+
+        if (at != refs[i] && (i == 0 || refs[i] != refs[i - 1]) && new_refs[at] != TIDE_PUSH_NEW &&
+            times_ms[i] > tide__series_newest_ms(tenant, new_refs[at]))
+            err = tide__exempt_add(tenant, new_refs[at], push->series[at].labels);
+    }
+    return err;
 }
 
 /* ---- References ---- */
@@ -99,9 +84,10 @@ static enum tide_err add_series(struct applier *applier, struct tenant *tenant,
         const struct tide_slice name = TIDE_SLICE(TIDE_LABEL_METRIC);
         const struct tide_label metric = {name, tide_labels_get(series->labels, name)};
 
-        if (tide_head_pair_count(tenant->head, name, metric.value) >=
+        if (tide__limited_series(tenant, metric) >=
             tide_shard_quota(applier->shard, tenant->name, metric))
-            return tide_head_find(tenant->head, series->identity, series->labels, ref) == TIDE_OK
+            return tide_head_find(tenant->head, series->identity, series->labels, ref) == TIDE_OK &&
+                           !tide__is_exempt(tenant, *ref)
                        ? TIDE_OK
                        : tide_shard_quota_exceeded(applier->shard, tenant->name, metric);
     }
@@ -131,8 +117,8 @@ static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
                     : tide_head_find(tenant->head, series->identity, series->labels, &new_refs[i]);
         if (whys[i] == TIDE_OK && tenant->evicted.count > 0)
             whys[i] = tide__evicted_resume(tenant, series->identity, new_refs[i]);
-        if (whys[i] == TIDE_OK && push->generated)
-            whys[i] = exempt_add(tenant, new_refs[i]);
+        if (whys[i] == TIDE_OK && !push->generated && tide__is_exempt(tenant, new_refs[i]))
+            whys[i] = end_exemption(applier, tenant, new_refs[i]);
         if (whys[i] == TIDE_ERR_NO_MEMORY)
             return whys[i];
         if (whys[i] == TIDE_OK && new_refs[i] >= TIDE_PUSH_NEW - tenant->ref_base)
@@ -171,6 +157,11 @@ enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
     if (push->series_count > 0)
         set_limits(applier, tenant, push->generated);
     err = resolve_new(applier, tenant, push, range, no_new_series, new_refs, whys);
+    if (err == TIDE_OK && push->generated)
+        err = exempt_column(tenant, push, push->refs, push->times_ms, push->sample_count, new_refs);
+    if (err == TIDE_OK && push->generated)
+        err = exempt_column(tenant, push, push->histogram_refs, push->histogram_times_ms,
+                            push->histogram_count, new_refs);
     if (err != TIDE_OK)
         return err;
     applier->new_refs.len = push->series_count * sizeof(uint32_t);

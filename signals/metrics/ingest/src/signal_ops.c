@@ -100,10 +100,7 @@ static bool count_before(void *head, int64_t before_ms, bool exact, uint64_t *it
 
 static uint32_t count_series(void *head, struct tide_label label)
 {
-    const struct tenant *tenant = head;
-
-    return label.name.len == 0 ? tide__limited_series(tenant)
-                               : tide_head_pair_count(tenant->head, label.name, label.value);
+    return tide__limited_series(head, label);
 }
 
 struct label_visitor {

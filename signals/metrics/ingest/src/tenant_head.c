@@ -29,6 +29,7 @@ struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
     tenant->tables[TABLE_EXEMPT].type = &tide__exempt_type;
+    pthread_mutex_init(&tenant->exempt.lock, NULL);
     return tenant;
 }
 
@@ -57,6 +58,8 @@ void tide__tenant_free(void *head)
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_deinit(&tenant->tables[i]);
     tide_map_clear(&tenant->evicted, tide_mem_free);
+    tide_map_clear(&tenant->exempt.metrics, tide_mem_free);
+    pthread_mutex_destroy(&tenant->exempt.lock);
     tide_mem_free(tenant);
 }
 
