@@ -22,6 +22,7 @@
 #   kubernetes  the Helm chart on a real Kubernetes
 #   seaweedfs   the tests of S3 with SeaweedFS
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
+#   migration   imports from a real Prometheus and a real VictoriaMetrics, with kill -9
 #   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #
 # --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
@@ -231,6 +232,12 @@ step_clouds() {
     PYTHONPATH=tests/support:tests/object python3 tests/deploy/clouds.py
 }
 
+step_migration() {
+    say "imports from Prometheus and VictoriaMetrics"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/migration.py
+}
+
 step_arm64() {
     say "arm64 under qemu-user"
     scripts/get-arm64-sysroot.sh
@@ -283,7 +290,7 @@ for step in $steps; do
     kubernetes) packages="$packages kubernetes quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
-    clients | clouds) packages="$packages unit quickstart clients" ;;
+    clients | clouds | migration) packages="$packages unit quickstart clients" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *)
         echo "test: unknown step \"$step\"; see --help" >&2

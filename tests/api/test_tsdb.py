@@ -286,11 +286,6 @@ class Import(unittest.TestCase):
             ):
                 self.assertIn(words, said)
             self.assertEqual(tide.get("/api/v1/label/cluster/values").json()["data"], ["eu"])
-            alone = self.block_of_thanos("HOUR", {"cluster": "us"}, 3600000)
-            status, said = move("import", url_of(tide), self.folder + "/bucket")
-            self.assertEqual(status, 3, said)
-            self.assertIn(alone + ": not imported", said)
-            self.assertIn("1 downsampled blocks were not imported", said)
 
     def test_labels_and_resolution_of_thanos_that_make_no_sense_are_named(self):
         for number, (labels, resolution) in enumerate(

@@ -353,6 +353,8 @@ class Proxy:
             connection = http.client.HTTPConnection("127.0.0.1", self.server_port, timeout=60)
             connection.putrequest(line[0], line[1], skip_host=True, skip_accept_encoding=True)
             for name, value in headers:
+                if name.lower() == "content-length" and other_body is not None:
+                    value = len(other_body)
                 if name.lower() not in ("expect", "connection"):
                     connection.putheader(name, value)
             connection.endheaders(body if other_body is None else other_body)

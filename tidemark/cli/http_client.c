@@ -146,9 +146,14 @@ static void describe(int status, struct tide_slice why, struct http_answer *out)
     json_decref(root);
 }
 
+const char *http_client_header(const struct http_client *client, const char *name)
+{
+    return tide_http_client_header(client->http, name);
+}
+
 static uint64_t header_number(const struct http_client *client, const char *name)
 {
-    return strtoull(tide_http_client_header(client->http, name), NULL, 10);
+    return strtoull(http_client_header(client, name), NULL, 10);
 }
 
 /* ---- Requests ---- */

@@ -85,5 +85,7 @@ TIDE_CHECK_RESULT enum tide_err http_client_post(struct http_client *client, con
 TIDE_CHECK_RESULT enum tide_err http_client_get(struct http_client *client, const char *path,
                                                 const struct http_sink *sink,
                                                 struct http_answer *out, struct tide_diag *diag);
+/* Returns a header of the current or last response, or "". It is valid until the next call. */
+const char *http_client_header(const struct http_client *client, const char *name);
 
 #endif
