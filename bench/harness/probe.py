@@ -3,9 +3,12 @@ import concurrent.futures
 import contextlib
 import os
 import resource
+import subprocess
 import threading
 import time
 import types
+
+from harness import Failed
 
 # A store that is still busy after this time is measured as it is.
 QUIET_MAX_S = 300
@@ -99,6 +102,16 @@ def sampled(read, pause_s=0.02):
         finally:
             done.set()
         sampling.result()
+
+
+def run_measured(words):
+    """Runs a command, and returns its cpu_s and peak_rss_bytes. The peak is at least this process's resident size."""
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        output = process.stdout.read()
+        _, status, usage = os.wait4(process.pid, 0)
+    if status != 0:
+        raise Failed(f"{words[0]} failed: {output[-500:]}")
+    return types.SimpleNamespace(cpu_s=usage.ru_utime + usage.ru_stime, peak_rss_bytes=usage.ru_maxrss * 1024)
 
 
 def foreign_cpu_s():

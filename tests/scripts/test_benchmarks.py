@@ -22,6 +22,7 @@ ARGUMENTS = {
     "idle": f"--store {CLUSTER}",
     "ingester_replacement": f"--store {CLUSTER}",
     "ingester_restart": f"--store {CLUSTER}",
+    "migration": "--store tidemark --sources blocks",
     "noisy_neighbour": "--loads all --bound-ms inf",
     "recording_rules": "--store tidemark --rules small large",
     "shard_split": "--store cluster",
