@@ -349,7 +349,7 @@ class Backups(unittest.TestCase):
     def test_s3(self):
         server = object_store.Server()
         self.addCleanup(server.close)
-        tide, other = self.start("shards: 1\n"), self.start("shards: 2\n")
+        tide, other = self.start("shards: 1\nself_scrape: {interval: 0s}\n"), self.start("shards: 2\n")
         write(tide, "a", START, START + 5 * HOUR, 1)
         env = {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % server.port}
         run("backup", tide, "s3://blocks/x", env=env)
