@@ -29,6 +29,7 @@ NOT_RUN = {
     r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
     r"helm |kubectl |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; tests/kubernetes tests the chart",
     r"receivers:|exporters:": "is the Collector's, which tests/clients runs with it",
+    r'provider = "oidc"': "is oauth2-proxy's, which tests/deploy/fleet.py runs with it",
     r"mimirtool |lokitool |apiVersion: 1|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
     r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
     r"module\(load=": "is rsyslog's, which tests/api/test_bulk_senders.py runs with it",

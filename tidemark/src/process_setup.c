@@ -3,9 +3,11 @@
 #include "build_info.h"
 #include "memory_management.h"
 #include "supported_signals.h"
+#include "tide/auth/oidc.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/blockfile/disk_reserve.h"
+#include "tide/http/client.h"
 #include "tide/ingest/ingest.h"
 #include "tide/logingest/logingest.h"
 #include "tide/traceingest/traceingest.h"
@@ -483,9 +485,33 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
     return err;
 }
 
+/* Implements tide_auth_downloader. */
+static enum tide_err download(const struct tide_auth_download *d, struct tide_buf *out,
+                              struct tide_diag *diag)
+{
+    const struct tide_http_client_config config = {.ca.text = d->ca};
+    const struct tide_http_client_request request = {.url = d->url,
+                                                     .config = &config,
+                                                     .timeout_ms = d->timeout_ms,
+                                                     .into = out,
+                                                     .into_bytes_max = d->bytes_max,
+                                                     .check = d->check,
+                                                     .context = d->context};
+    struct tide_http_client_response response = {0};
+    struct tide_http_client *client = NULL;
+    enum tide_err err = tide_http_client_new(&client);
+
+    if (err == TIDE_OK)
+        err = tide_http_client_do(client, &request, &response, diag);
+    if (err == TIDE_OK && response.status != 200)
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: status %d", d->url, response.status);
+    tide_http_client_free(client);
+    return err;
+}
+
 enum tide_err process_open_access(struct process *process, struct tide_diag *diag)
 {
     const char *path = process->config->web_config_file;
 
-    return path == NULL ? TIDE_OK : tide_auth_open(path, &process->auth, diag);
+    return path == NULL ? TIDE_OK : tide_auth_open_with_oidc(path, download, &process->auth, diag);
 }

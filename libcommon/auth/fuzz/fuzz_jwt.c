@@ -40,7 +40,7 @@ static bool is_accepted(struct tide_slice token)
     const struct tide__jwt_settings settings = {.tenants_claim = TIDE_SLICE("tenants"),
                                                 .rights_claim = TIDE_SLICE("rights")};
     struct tide__key key = {.secret = {secret, sizeof(secret)}};
-    const struct tide__issuer issuer = {&settings, {&key, 1}};
+    const struct tide__issuer issuer = {&settings, {&key, 1}, NULL};
     struct tide__jwt_result verdict;
     struct tide_diag diag = {{0}};
     enum tide_err err;

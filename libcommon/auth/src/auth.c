@@ -36,6 +36,7 @@ struct state {
 
 struct tide_auth {
     char *path;
+    tide_auth_downloader download; /* May be NULL. */
     struct tide__login_throttle *throttle;
     struct tide_worker *worker;
     atomic_int_fast64_t rate_ns; /* When the requests so far will have used up their share. */
@@ -56,8 +57,10 @@ static void state_unref(struct state *state)
     tide__tls_deinit(&state->tls);
     tide__login_cache_free(state->logins);
     tide__users_deinit(&state->users);
-    for (size_t i = 0; i < state->settings.jwt_count && state->issuers != NULL; i++)
+    for (size_t i = 0; i < state->settings.jwt_count && state->issuers != NULL; i++) {
         tide__keys_deinit(&state->issuers[i].keys);
+        tide__provider_unref(state->issuers[i].provider);
+    }
     tide_arena_free(state->arena);
     tide_mem_free(state);
 }
@@ -107,8 +110,34 @@ static enum tide_err read_keys(struct state *state, struct tide__files *files, s
                                           TIDE_SLICE_ARGS(path), cause.text);
 }
 
-static enum tide_err fill(struct state *state, const char *path, struct tide__files *files,
-                          struct tide_diag *diag)
+/* Keeps the provider of the previous version of the file, whose keys are known even if it is down.
+ * auth is NULL if the file is only checked. */
+static enum tide_err follow_provider(const struct tide_auth *auth, struct state *state,
+                                     struct tide__files *files, size_t i, struct tide_diag *diag)
+{
+    const struct tide__jwt_settings *jwt = &state->settings.jwts[i];
+    const struct state *before = auth == NULL ? NULL : auth->state;
+    struct tide__provider *provider = NULL;
+    struct tide_buf ca = {0};
+    const enum tide_err err =
+        jwt->ca_file.len == 0 ? TIDE_OK : tide__files_read(files, jwt->ca_file, &ca, diag);
+
+    if (err == TIDE_OK) {
+        provider = tide__provider_find(state->issuers, i, jwt->issuer, tide_buf_view(&ca));
+        if (provider == NULL && before != NULL)
+            provider = tide__provider_find(before->issuers, before->settings.jwt_count, jwt->issuer,
+                                           tide_buf_view(&ca));
+        if (provider == NULL)
+            provider = tide__provider_new(jwt->issuer, tide_buf_view(&ca),
+                                          auth == NULL ? NULL : auth->download);
+    }
+    state->issuers[i] = (struct tide__issuer){.settings = jwt, .provider = provider};
+    tide_buf_deinit(&ca);
+    return err == TIDE_OK && provider == NULL ? TIDE_ERR_NO_MEMORY : err;
+}
+
+static enum tide_err fill(const struct tide_auth *auth, struct state *state, const char *path,
+                          struct tide__files *files, struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     enum tide_err err = tide__files_read(files, tide_slice_str(path), &text, diag);
@@ -128,11 +157,13 @@ static enum tide_err fill(struct state *state, const char *path, struct tide__fi
     if (state->issuers == NULL || state->logins == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < state->settings.jwt_count && err == TIDE_OK; i++)
-        err = read_keys(state, files, i, diag);
+        err = state->settings.jwts[i].oidc_discovery ? follow_provider(auth, state, files, i, diag)
+                                                     : read_keys(state, files, i, diag);
     return err;
 }
 
-static enum tide_err state_new(const char *path, struct tide__files *files, struct state **out,
+static enum tide_err state_new(const struct tide_auth *auth, const char *path,
+                               struct tide__files *files, struct state **out,
                                struct tide_diag *diag)
 {
     struct state *state = tide_mem_new(sizeof(*state));
@@ -144,7 +175,7 @@ static enum tide_err state_new(const char *path, struct tide__files *files, stru
     atomic_init(&state->refs, 1);
     state->arena = tide_arena_new(0);
     if (state->arena != NULL)
-        err = fill(state, path, files, &cause);
+        err = fill(auth, state, path, files, &cause);
     if (err == TIDE_OK) {
         *out = state;
         return TIDE_OK;
@@ -208,7 +239,7 @@ static enum tide_err load_locked(struct tide_auth *auth, struct tide_diag *diag)
 
     if (files == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = state_new(auth->path, files, &state, diag);
+    err = state_new(auth, auth->path, files, &state, diag);
     TIDE_ASSERT(err != TIDE_OK || state != NULL);
     if (err == TIDE_OK && auth->state != NULL && requires_auth(auth->state) &&
         !requires_auth(state)) {
@@ -267,7 +298,8 @@ enum tide_err tide_auth_check(const char *path, struct tide_diag *diag)
 {
     struct tide__files *files = files_new(path);
     struct state *state = NULL;
-    enum tide_err err = files == NULL ? TIDE_ERR_NO_MEMORY : state_new(path, files, &state, diag);
+    enum tide_err err =
+        files == NULL ? TIDE_ERR_NO_MEMORY : state_new(NULL, path, files, &state, diag);
 
     state_unref(state);
     files_free(files);
@@ -275,6 +307,12 @@ enum tide_err tide_auth_check(const char *path, struct tide_diag *diag)
 }
 
 enum tide_err tide_auth_open(const char *path, struct tide_auth **out, struct tide_diag *diag)
+{
+    return tide_auth_open_with_oidc(path, NULL, out, diag);
+}
+
+enum tide_err tide_auth_open_with_oidc(const char *path, tide_auth_downloader download,
+                                       struct tide_auth **out, struct tide_diag *diag)
 {
     struct tide_auth *auth = tide_mem_new(sizeof(*auth));
     enum tide_err err;
@@ -284,6 +322,7 @@ enum tide_err tide_auth_open(const char *path, struct tide_auth **out, struct ti
     pthread_mutex_init(&auth->reload_lock, NULL);
     pthread_mutex_init(&auth->lock, NULL);
     auth->throttle = tide__login_throttle_new();
+    auth->download = download;
     auth->path = tide_strdup(path);
     err = auth->path == NULL || auth->throttle == NULL ? TIDE_ERR_NO_MEMORY
                                                        : tide_auth_reload(auth, diag);

@@ -10,7 +10,7 @@
 #ifndef TIDE_AUTH_AUTH_PRIVATE_H
 #define TIDE_AUTH_AUTH_PRIVATE_H
 
-#include "tide/auth/auth.h"
+#include "tide/auth/oidc.h"
 #include "tide/codec/yaml.h"
 
 #include <openssl/evp.h>
@@ -59,8 +59,10 @@ struct tide__user_settings {
 
 struct tide__jwt_settings {
     struct tide_slice keys_file, secret_file, issuer, audience, tenants_claim, rights_claim;
+    struct tide_slice ca_file, username_claim, groups_claim, group;
     struct tide_yaml_strings tenants; /* For tokens without the claim, like the next. */
     uint32_t rights;
+    bool oidc_discovery;
 };
 
 struct tide__settings {
@@ -145,6 +147,7 @@ bool tide__base64url(struct tide_slice text, struct tide_arena *arena, struct ti
 struct tide__issuer {
     const struct tide__jwt_settings *settings;
     struct tide__keys keys;
+    struct tide__provider *provider; /* Has the keys instead. NULL: they are from a file. */
 };
 struct tide__jwt_result {
     struct tide_identity *identity; /* Owned by the caller. */
@@ -152,12 +155,29 @@ struct tide__jwt_result {
     bool is_signed; /* By a configured key. Set after errors, too: such a token does not count as a
                        guess. */
 };
-/* Checks a signed token at the time now_s. Errors with diag: TIDE_ERR_DENIED, TIDE_ERR_NO_MEMORY.
- */
+/* Checks a signed token at the time now_s. Errors with diag: TIDE_ERR_DENIED, TIDE_ERR_NO_MEMORY;
+ * TIDE_ERR_UNAVAILABLE, no key of its OpenID provider is known. */
 TIDE_CHECK_RESULT enum tide_err tide__jwt_check(const struct tide__issuer *issuers, size_t count,
                                                 struct tide_slice token, int64_t now_s,
                                                 struct tide__jwt_result *out,
                                                 struct tide_diag *diag);
+
+/* ---- oidc.c: an OpenID provider, which versions of the file share. Threads: any. ---- */
+
+/* Returns whether a URL uses HTTPS or stays on this machine. */
+bool tide__is_secure_url(struct tide_slice url);
+/* Starts to follow a provider, unless download is NULL. Returns NULL if there is no memory. */
+struct tide__provider *tide__provider_new(struct tide_slice issuer, struct tide_slice ca,
+                                          tide_auth_downloader download);
+/* Returns a new reference to the provider with these settings, or NULL. */
+struct tide__provider *tide__provider_find(const struct tide__issuer *issuers, size_t count,
+                                           struct tide_slice issuer, struct tide_slice ca);
+void tide__provider_unref(struct tide__provider *provider); /* NULL is allowed. */
+/* Downloads the keys again, unless that was just done. Blocks for up to two seconds. */
+void tide__provider_refresh(struct tide__provider *provider);
+/* Returns the keys, which are valid until tide__provider_unlock(). */
+const struct tide__keys *tide__provider_lock(struct tide__provider *provider);
+void tide__provider_unlock(struct tide__provider *provider);
 
 /* ---- users.c ---- */
 

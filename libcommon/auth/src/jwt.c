@@ -18,6 +18,8 @@
 /* Clocks may differ by this much. */
 #define CLOCK_SKEW_S 10
 #define RECHECK_S 3600
+/* A provider can withdraw a key without a change of the file, which would empty the login cache. */
+#define PROVIDER_RECHECK_S 60
 
 struct token {
     struct tide_slice signed_text; /* Header and claims as they came. */
@@ -148,8 +150,8 @@ static bool verify_secret(struct tide_slice secret, const struct token *token)
            token->signature.len == len && CRYPTO_memcmp(sum, token->signature.ptr, len) == 0;
 }
 
-/* Returns whether one of the issuer's keys has signed the token. */
-static bool is_signed(const struct tide__issuer *issuer, const struct token *token)
+/* Returns whether one of the keys has signed the token. */
+static bool is_signed(const struct tide__keys *keys, const struct token *token)
 {
     const char *algorithm = json_string_value(json_object_get(token->header, "alg"));
     const char *id = json_string_value(json_object_get(token->header, "kid"));
@@ -157,8 +159,8 @@ static bool is_signed(const struct tide__issuer *issuer, const struct token *tok
     /* "crit" names extensions that must be understood (RFC 7515, section 4.1.11). */
     if (algorithm == NULL || json_object_get(token->header, "crit") != NULL)
         return false;
-    for (size_t i = 0; i < issuer->keys.count; i++) {
-        const struct tide__key *key = &issuer->keys.list[i];
+    for (size_t i = 0; i < keys->count; i++) {
+        const struct tide__key *key = &keys->list[i];
 
         if (strcmp(algorithm_of(key), algorithm) != 0 ||
             (id != NULL && key->id.len > 0 && !tide_slice_eq(key->id, tide_slice_str(id))))
@@ -177,6 +179,11 @@ static struct tide_slice text_of(const json_t *value)
     return json_is_string(value) ? (struct tide_slice){(const uint8_t *)json_string_value(value),
                                                        json_string_length(value)}
                                  : (struct tide_slice){NULL, 0};
+}
+
+static const json_t *claim_named(const json_t *claims, struct tide_slice name)
+{
+    return name.len == 0 ? NULL : json_object_getn(claims, (const char *)name.ptr, name.len);
 }
 
 /* Returns whether a claim is this text, or a list that has it. */
@@ -208,6 +215,9 @@ static const char *check_claims(const struct tide__jwt_settings *settings, const
         return "it is from another issuer (iss)";
     if ((settings->audience.len > 0 || audience != NULL) && !has_text(audience, settings->audience))
         return "it is for another audience (aud)";
+    if (settings->group.len > 0 &&
+        !has_text(claim_named(claims, settings->groups_claim), settings->group))
+        return "its user is in none of the configured groups";
     return NULL;
 }
 
@@ -239,24 +249,20 @@ static enum tide_err identify(const struct tide__jwt_settings *settings, const j
                               struct tide_arena *arena, struct tide_identity **out,
                               struct tide_diag *diag)
 {
-    const struct tide_slice subject = text_of(json_object_get(claims, "sub"));
-    char *tenants_claim =
-        tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(settings->tenants_claim));
-    char *rights_claim = tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(settings->rights_claim));
+    const struct tide_slice name = text_of(claim_named(claims, settings->username_claim));
+    const struct tide_slice subject = name.len > 0 ? name : text_of(json_object_get(claims, "sub"));
     struct tide_yaml_strings tenants = settings->tenants, words;
     uint32_t rights = settings->rights;
     const json_t *claim;
 
-    if (tenants_claim == NULL || rights_claim == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    claim = json_object_get(claims, tenants_claim);
+    claim = claim_named(claims, settings->tenants_claim);
     if (claim != NULL && !words_of(claim, arena, &tenants))
         return denied(diag, "it has too many tenants");
     for (size_t i = 0; i < tenants.count; i++)
         if (!tide_slice_eq(tenants.list[i], TIDE_SLICE("*")) &&
             tide_tenant_check("", tenants.list[i], NULL) != TIDE_OK)
             return denied(diag, "it has an invalid tenant");
-    claim = json_object_get(claims, rights_claim);
+    claim = claim_named(claims, settings->rights_claim);
     if (claim != NULL) {
         rights = 0;
         if (!words_of(claim, arena, &words))
@@ -280,22 +286,55 @@ static int64_t valid_for(const json_t *expires, int64_t now_s)
     return left_s < RECHECK_S ? (int64_t)left_s : RECHECK_S;
 }
 
+static enum tide_err check_provider_keys(struct tide__provider *provider, const struct token *token)
+{
+    const struct tide__keys *keys = tide__provider_lock(provider);
+    const enum tide_err err = keys->count == 0         ? TIDE_ERR_UNAVAILABLE
+                              : is_signed(keys, token) ? TIDE_OK
+                                                       : TIDE_ERR_DENIED;
+
+    tide__provider_unlock(provider);
+    return err;
+}
+
+static enum tide_err check_signature(const struct tide__issuer *issuer, const struct token *token)
+{
+    if (issuer->provider == NULL)
+        return is_signed(&issuer->keys, token) ? TIDE_OK : TIDE_ERR_DENIED;
+    if (!has_text(json_object_get(token->claims, "iss"), issuer->settings->issuer))
+        return TIDE_ERR_DENIED;
+    if (check_provider_keys(issuer->provider, token) == TIDE_OK)
+        return TIDE_OK;
+    tide__provider_refresh(issuer->provider); /* It may have rotated its keys. */
+    return check_provider_keys(issuer->provider, token);
+}
+
 static enum tide_err check(const struct tide__issuer *issuers, size_t count,
                            const struct token *token, struct tide_arena *arena, int64_t now_s,
                            struct tide__jwt_result *out, struct tide_diag *diag)
 {
     const char *why = "none of the configured keys has signed it";
+    bool lacks_keys = false;
 
     for (size_t i = 0; i < count; i++) {
-        if (!is_signed(&issuers[i], token))
+        const enum tide_err err = check_signature(&issuers[i], token);
+
+        lacks_keys = lacks_keys || err == TIDE_ERR_UNAVAILABLE;
+        if (err != TIDE_OK)
             continue;
         out->is_signed = true;
         why = check_claims(issuers[i].settings, token->claims, now_s);
         if (why != NULL)
             continue;
         out->valid_s = valid_for(json_object_get(token->claims, "exp"), now_s);
+        if (issuers[i].provider != NULL && out->valid_s > PROVIDER_RECHECK_S)
+            out->valid_s = PROVIDER_RECHECK_S;
         return identify(issuers[i].settings, token->claims, arena, &out->identity, diag);
     }
+    if (lacks_keys)
+        return tide_diag_err(
+            diag, TIDE_ERR_UNAVAILABLE,
+            "the keys of the OpenID provider are not known yet; the log has the reason");
     return denied(diag, why);
 }
 

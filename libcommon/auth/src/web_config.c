@@ -183,6 +183,25 @@ static enum tide_err read_all_users(struct tide_yaml *yaml, const struct section
 
 /* ---- Signed tokens ---- */
 
+static enum tide_err check_jwt(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                               const struct tide__jwt_settings *jwt)
+{
+    if ((jwt->keys_file.len > 0) + (jwt->secret_file.len > 0) + jwt->oidc_discovery != 1)
+        return tide_yaml_fail(yaml, node,
+                              "expected either keys_file or secret_file or oidc_discovery");
+    if (!jwt->oidc_discovery)
+        return jwt->ca_file.len == 0 ? TIDE_OK
+                                     : tide_yaml_fail(yaml, node, "ca_file needs oidc_discovery");
+    if (!tide__is_secure_url(jwt->issuer))
+        return tide_yaml_fail(yaml, node,
+                              "oidc_discovery needs an issuer that begins with https://");
+    if (jwt->audience.len == 0)
+        return tide_yaml_fail(yaml, node,
+                              "oidc_discovery needs an audience, because a provider signs the "
+                              "tokens of other applications, too");
+    return TIDE_OK;
+}
+
 static enum tide_err read_jwts(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                struct tide__settings *out)
 {
@@ -190,11 +209,19 @@ static enum tide_err read_jwts(struct tide_yaml *yaml, const struct yaml_node_s 
     {                                                                                              \
 #name, reader, offsetof(struct tide__jwt_settings, name)                                   \
     }
-    static const struct tide_yaml_key keys[] = {
-        KEY(keys_file, tide_yaml_string),     KEY(secret_file, tide_yaml_string),
-        KEY(issuer, tide_yaml_string),        KEY(audience, tide_yaml_string),
-        KEY(tenants_claim, tide_yaml_string), KEY(rights_claim, tide_yaml_string),
-        KEY(tenants, read_tenants),           KEY(rights, read_rights)};
+    static const struct tide_yaml_key keys[] = {KEY(keys_file, tide_yaml_string),
+                                                KEY(secret_file, tide_yaml_string),
+                                                KEY(issuer, tide_yaml_string),
+                                                KEY(audience, tide_yaml_string),
+                                                KEY(tenants_claim, tide_yaml_string),
+                                                KEY(rights_claim, tide_yaml_string),
+                                                KEY(oidc_discovery, tide_yaml_bool),
+                                                KEY(ca_file, tide_yaml_string),
+                                                KEY(username_claim, tide_yaml_string),
+                                                KEY(groups_claim, tide_yaml_string),
+                                                KEY(group, tide_yaml_string),
+                                                KEY(tenants, read_tenants),
+                                                KEY(rights, read_rights)};
 #undef KEY
     size_t count;
     enum tide_err err = tide_yaml_items(yaml, node, &count);
@@ -212,9 +239,10 @@ static enum tide_err read_jwts(struct tide_yaml *yaml, const struct yaml_node_s 
 
         jwt->tenants_claim = TIDE_SLICE("tenants");
         jwt->rights_claim = TIDE_SLICE("rights");
+        jwt->groups_claim = TIDE_SLICE("groups");
         err = tide_yaml_keys(yaml, item, keys, sizeof(keys) / sizeof(keys[0]), jwt);
-        if (err == TIDE_OK && (jwt->keys_file.len == 0) == (jwt->secret_file.len == 0))
-            return tide_yaml_fail(yaml, item, "expected either keys_file or secret_file");
+        if (err == TIDE_OK)
+            err = check_jwt(yaml, item, jwt);
     }
     return err;
 }
