@@ -172,7 +172,8 @@ class Objectives(unittest.TestCase):
                 (
                     "slow",
                     {},
-                    "50% of events fail, and the objective allows 1%. There were 600 events in 1h. "
+                    "50% of events were too slow in the last 5m or 30m, and the objective allows 1%. "
+                    "There were 600 events in 1h. "
                     "No bucket ends at 0.2, so events above 0.1 count as too slow.",
                 )
             ],
@@ -197,7 +198,8 @@ class Objectives(unittest.TestCase):
                 (
                     "all",
                     dict(labels, team="web"),
-                    "100%% of events fail, and the objective allows 1%%. There were %d events in 1h." % count,
+                    "100%% of events failed in the last 5m or 30m, and the objective allows 1%%. "
+                    "There were %d events in 1h." % count,
                 )
                 for labels, count in (({}, 50), ({"service": "a"}, 30), ({"service": 'b"'}, 500))
             ],

@@ -226,7 +226,8 @@ static void add_lower_bucket(const struct writer *w, struct tide_buf *out)
 
 /* Makes the annotations of an alert: those that the file does not give have defaults. */
 static enum tide_err annotate(const struct writer *w, const char *severity,
-                              const char *events_window, struct tide__named_texts *annotations)
+                              const struct burn burns[2], const char *events_window,
+                              struct tide__named_texts *annotations)
 {
     const struct tide__slo *slo = w->slo;
     struct tide_buf title = {0}, summary = {0};
@@ -235,9 +236,10 @@ static enum tide_err annotate(const struct writer *w, const char *severity,
     enum tide_err err = TIDE_OK;
 
     tide_buf_printf(&summary,
-                    "{{ $value | humanizePercentage }} of events fail, and the objective allows "
-                    "%.10g%%.",
-                    100 - slo->objective * 100);
+                    "{{ $value | humanizePercentage }} of events %s in the last %s or %s, and the "
+                    "objective allows %.10g%%.",
+                    slo->sli.bucket.len > 0 ? "were too slow" : "failed", burns[0].short_window,
+                    burns[1].short_window, 100 - slo->objective * 100);
     if (slo->sli.is_total_additive)
         add_event_count(events_window, &summary);
     if (slo->sli.bucket.len > 0)
@@ -289,7 +291,7 @@ static enum tide_err write_alert(struct writer *w, const char *severity,
     tide_buf_byte(w->out, '\n');
     write_texts("    ", "labels", &labels, w->out);
     if (err == TIDE_OK)
-        err = annotate(w, severity, events_window, &annotations);
+        err = annotate(w, severity, burns, events_window, &annotations);
     if (expr.failed)
         err = TIDE_ERR_NO_MEMORY;
     tide_buf_deinit(&expr);
