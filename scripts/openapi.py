@@ -445,6 +445,16 @@ OPERATIONS = {
             "Discovered Alertmanagers",
             data(record(activeAlertmanagers=OBJECTS, droppedAlertmanagers=OBJECTS)),
         ),
+        Operation(
+            "/api/v1/status/notifications",
+            "Whether alerts reach the Alertmanagers",
+            data(record(rulers=INTEGER, alertmanagers=INTEGER, failing=INTEGER, dropping=INTEGER)),
+        ),
+        Operation(
+            "GET /api/v1/silences", "List silences", data(record(silences=OBJECTS, alerts=OBJECTS, truncated=BOOLEAN))
+        ),
+        Operation("POST /api/v1/silences", "Create a silence", data(record(id=STRING)), "", as_json(OBJECT)),
+        Operation("DELETE /api/v1/silences/{id}", "End a silence", data(OBJECT)),
         *rule_groups("PromQL", "/config/v1/rules", "/rules", "/api/v1/rules"),
         *rule_groups("LogQL", "/loki/api/v1/rules", "/api/prom/rules"),
         Operation(

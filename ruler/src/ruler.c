@@ -1,4 +1,5 @@
 #include "ruler_private.h"
+#include "silences/silences_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -739,6 +740,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
         err = tide__notifier_new(&ruler->notifier);
     if (err == TIDE_OK)
         err = tide__discovery_new(ruler->notifier, &ruler->discovery);
+    if (err == TIDE_OK && options->cluster != NULL && options->evaluates)
+        err = tide__silence_relay_new(ruler, &ruler->relay);
     if (err == TIDE_OK && options->is_shared)
         err = tide__sharding_new(ruler, &ruler->sharding);
     if (err == TIDE_OK)
@@ -790,6 +793,7 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide_worker_free(ruler->worker);
     tide_worker_free(ruler->spares);
     tide_worker_free(ruler->watchdog);
+    tide__silence_relay_free(ruler->relay);
     tide__sharding_free(ruler->sharding);
     tide__managed_free(ruler->managed);
     tide__discovery_free(ruler->discovery);

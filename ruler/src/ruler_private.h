@@ -119,6 +119,7 @@ struct tide_ruler {
     struct tide_ruler_options options;
     struct tide__notifier *notifier;
     struct tide__discovery *discovery;
+    struct tide__silence_relay *relay; /* NULL: no other process calls this one. */
     struct tide_worker *worker;
     struct tide_worker *spares;
     struct tide_worker *watchdog; /* NULL: there is no crash file. */
@@ -384,6 +385,15 @@ const Ruler__ManagedCache *tide__rule_cache_load(const struct tide__rule_cache *
                                                  struct tide_arena *arena);
 
 /* ---- notifier/alert_json.c ---- */
+
+/* The label by which alert_relabel_configs can distinguish tenants. It is not sent. */
+#define TIDE__RELABEL_TENANT "__tenant_id__"
+/* The label that keeps the alerts and silences of tenants apart in an Alertmanager. */
+#define TIDE__TENANT_LABEL "tidemark_tenant"
+/* Returns its value. It is empty for the tenant of the rule files, whose alerts so have the same
+ * labels as those of Prometheus. */
+struct tide_slice tide__tenant_label_value(const struct tide_ruler_settings *settings,
+                                           struct tide_slice tenant);
 
 /* Writes a field with a time in RFC 3339. 0 becomes Go's zero time. */
 void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns);

@@ -5,6 +5,7 @@ import runpy
 import unittest
 import urllib.parse
 
+from alertmanager import RealAlertmanager
 from tidemark import Tidemark
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -89,7 +90,8 @@ def conforms(value, schema):
 class OpenApi(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.tide = Tidemark(config=SCRIPT["CONFIG"])
+        manager = cls.enterClassContext(RealAlertmanager())
+        cls.tide = Tidemark(config=SCRIPT["CONFIG"], args=["--set", "ruler.alertmanagers=['%s']" % manager.url])
         cls.addClassCleanup(cls.tide.close)
         cls.tide.start()
         for path, body in STORED.items():

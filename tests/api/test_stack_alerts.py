@@ -1,6 +1,4 @@
 """The alerts in docs/examples fire and end, in unit tests and at a real Alertmanager. There, minutes are seconds."""
-import http.client
-import json
 import pathlib
 import re
 import subprocess
@@ -9,7 +7,8 @@ import threading
 import time
 import unittest
 
-from tidemark import PROGRAM, Tidemark, free_port, v1_series
+from alertmanager import RealAlertmanager
+from tidemark import PROGRAM, Tidemark, v1_series
 from waiting import wait_until
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "docs/examples"
@@ -19,40 +18,6 @@ CONFIG = 'ruler: {rule_files: ["%s/*.yml"], alertmanagers: ["http://127.0.0.1:%d
 
 def in_seconds(text):
     return re.sub(r"\b(\d+)m\b", r"\1s", text)
-
-
-class Manager:
-    """Debian's Alertmanager."""
-
-    def __init__(self, folder):
-        self.port, config = free_port(), pathlib.Path(folder, "alertmanager.yaml")
-        config.write_text("route: {receiver: nobody}\nreceivers: [{name: nobody}]\n", encoding="utf-8")
-        self.process = subprocess.Popen(
-            [
-                "prometheus-alertmanager",
-                "--config.file=%s" % config,
-                "--storage.path=%s/alertmanager" % folder,
-                "--web.listen-address=127.0.0.1:%d" % self.port,
-                "--cluster.listen-address=",
-            ],
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-        )
-
-    def alerts(self):
-        """Returns the alerts that have not ended, by name."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
-        try:
-            connection.request("GET", "/api/v2/alerts")
-            return {alert["labels"]["alertname"]: alert for alert in json.load(connection.getresponse())}
-        except OSError:
-            return {}
-        finally:
-            connection.close()
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
 
 
 class Application(threading.Thread):
@@ -113,7 +78,7 @@ class StackAlerts(unittest.TestCase):
             ("objectives.yml", made),
         ):
             pathlib.Path(folder.name, name).write_text(in_seconds(text), encoding="utf-8")
-        manager = Manager(folder.name)
+        manager = RealAlertmanager()
         self.addCleanup(manager.close)
         tide = Tidemark(config=CONFIG % (folder.name, manager.port)).start()
         self.addCleanup(tide.close)

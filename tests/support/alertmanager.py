@@ -1,8 +1,14 @@
-"""An Alertmanager that remembers what it is told."""
+"""An Alertmanager that remembers what it is told, and the real one."""
 import http.server
 import json
+import pathlib
+import subprocess
+import tempfile
 import threading
 import time
+
+from tidemark import Client, free_port
+from waiting import wait_until
 
 
 class Alertmanager:
@@ -47,3 +53,43 @@ class Alertmanager:
     def close(self):
         self.server.shutdown()
         self.server.server_close()
+
+
+class RealAlertmanager(Client):
+    """Debian's Alertmanager."""
+
+    def __init__(self):
+        super().__init__("127.0.0.1", free_port())
+        self.url, self.folder = "http://127.0.0.1:%d" % self.port, tempfile.TemporaryDirectory()
+        pathlib.Path(self.folder.name, "config.yaml").write_text(
+            "route: {receiver: nobody}\nreceivers: [{name: nobody}]\n"
+        )
+        options = ["--config.file=config.yaml", "--storage.path=data", "--cluster.listen-address="]
+        self.process = subprocess.Popen(
+            ["prometheus-alertmanager", *options, "--web.listen-address=127.0.0.1:%d" % self.port],
+            cwd=self.folder.name,
+            stderr=subprocess.DEVNULL,
+        )
+
+    def __enter__(self):
+        wait_until(lambda: self.listed("alerts") is not None)
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def listed(self, name):
+        """Returns its "alerts" or "silences", or None if it does not respond."""
+        try:
+            return self.get("/api/v2/" + name).json()
+        except OSError:
+            return None
+
+    def alerts(self):
+        """Returns the alerts that have not ended, by name."""
+        return {alert["labels"]["alertname"]: alert for alert in self.listed("alerts") or []}
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+        self.folder.cleanup()

@@ -113,6 +113,7 @@ static enum role role_for(const char *method)
     } rules[] = {
         {"/tide.Cluster/Watch", ROLE_DISTRIBUTOR},
         {"/tide.Cluster/Status", ROLE_DISTRIBUTOR},
+        {"/tide.Cluster/Gather/SILENCES", ROLE_RULER},
         {"/tide.Cluster/Gather", ROLE_DISTRIBUTOR},
         {"/tide.Cluster/Answer", ROLE_DISTRIBUTOR},
         {"/tide.Cluster/Admin", ROLE_OPERATOR},

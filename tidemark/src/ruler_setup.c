@@ -35,6 +35,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .rules_kv = &process->kv,
         .stale_rules_kv = is_shared ? &process->stale_kv : NULL,
         .cache_path = is_shared && (c->roles & CONFIG_ROLE_RULER) != 0 ? cache_path : NULL,
+        .cluster = is_shared ? member_view(process->member) : NULL,
         .is_shared = is_shared,
         .evaluates = (c->roles & CONFIG_ROLE_RULER) != 0,
         /* In a cluster, evaluations mostly wait for others. One more is kept for other tenants. */

@@ -119,6 +119,8 @@ static void tell(void *context, const struct tide_cluster_request *asked, struct
 
     if (process->scraper != NULL && tide_scraper_respond(process->scraper, asked, out))
         return;
+    if (process->ruler != NULL && tide_ruler_respond(process->ruler, asked, out))
+        return;
     if (strcmp(asked->about, SENDERS) == 0)
         write_senders(process, asked->tenant, out);
     else if (process->querier != NULL)

@@ -7,11 +7,13 @@
 
 #include "tide/promql/parse.h"
 
-/* ---- prometheus.c: /api/v1/rules, /api/v1/alerts and /api/v1/alertmanagers ---- */
+/* ---- prometheus.c: rules, alerts, Alertmanagers and silences ---- */
 
 void tide__handle_rules(void *context, struct tide_http_exchange *x);
 void tide__handle_alerts(void *context, struct tide_http_exchange *x);
 void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x);
+void tide__handle_notifications(void *context, struct tide_http_exchange *x);
+void tide__handle_silences(void *context, struct tide_http_exchange *x);
 
 /* ---- rules_json.c: the data of those responses ---- */
 

@@ -1,5 +1,8 @@
-/* The endpoints of the Prometheus HTTP API for rules, alerts and Alertmanagers. */
+/* The endpoints of the Prometheus HTTP API for rules, alerts and Alertmanagers, and those for
+ * silences, which have the same envelope. */
 #include "api_private.h"
+
+#include "silences/silences_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/http/api.h"
@@ -228,4 +231,47 @@ void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x)
     tide__discovery_write_json(r.ruler->discovery, &r.json);
     tide_json_object_end(&r.json);
     respond(&r, TIDE_OK);
+}
+
+void tide__handle_notifications(void *context, struct tide_http_exchange *x)
+{
+    struct tide__rulers_status status;
+    struct request r;
+    enum tide_err err;
+
+    begin(&r, context, x);
+    err = tide__rulers_status(r.ruler, &status, &r.diag);
+    tide_json_object_begin(&r.json);
+    tide_json_field_u64(&r.json, "rulers", status.ruler_count);
+    tide_json_field_u64(&r.json, "alertmanagers", status.highest.count);
+    tide_json_field_u64(&r.json, "failing", status.highest.failing);
+    tide_json_field_u64(&r.json, "dropping", status.highest.dropping);
+    tide_json_object_end(&r.json);
+    respond(&r, err);
+}
+
+void tide__handle_silences(void *context, struct tide_http_exchange *x)
+{
+    struct tide__silence_call call = {.action = TIDE__SILENCES_LIST, .user = tide_http_user(x)};
+    struct tide_buf data = {0};
+    struct request r;
+    enum tide_err err;
+
+    if (tide_slice_eq(tide_http_method(x), TIDE_SLICE("POST"))) {
+        call.action = TIDE__SILENCE_CREATE;
+        call.argument = tide_http_body(x);
+    } else if (tide_slice_eq(tide_http_method(x), TIDE_SLICE("DELETE"))) {
+        call.action = TIDE__SILENCE_EXPIRE;
+        call.argument = tide_slice_cut_utf8(tide_http_path_arg(x), TIDE__SILENCE_BYTES_MAX);
+    }
+    begin(&r, context, x);
+    err = r.ruler->options.tenant(x, &r.tenant, &r.diag);
+    call.tenant = r.tenant;
+    (void)!tide_http_slot_release(tide_http_slot()); /* An Alertmanager may hang. */
+    if (err == TIDE_OK)
+        err = tide__silence_relay_call(r.ruler, &call, &data, &r.diag);
+    if (err == TIDE_OK)
+        tide_json_raw(&r.json, tide_buf_view(&data));
+    tide_buf_deinit(&data);
+    respond(&r, err);
 }

@@ -1,6 +1,8 @@
 /* The table of the ruler's HTTP routes. */
 #include "api_private.h"
 
+#include "silences/silences_private.h"
+
 /* Room for a group, and for the request around it. */
 #define BODY_BYTES_MAX ((size_t)2 << 20)
 /* Grafana's proxy adds the kind of its data source to each request. */
@@ -47,6 +49,14 @@ size_t tide_ruler_routes(struct tide_ruler *ruler,
          NULL},
         {"GET", "/api/v1/alertmanagers", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN, 0,
          tide__handle_alertmanagers, NULL},
+        {"GET", "/api/v1/status/notifications", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0,
+         tide__handle_notifications, NULL},
+        {"GET", "/api/v1/silences", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tide__handle_silences,
+         NULL},
+        {"POST", "/api/v1/silences", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_ADMIN,
+         TIDE__SILENCE_BYTES_MAX, tide__handle_silences, NULL},
+        {"DELETE", "/api/v1/silences/*", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_ADMIN, 0,
+         tide__handle_silences, NULL},
         {"GET", "/api/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0,
          tide__handle_groups_get, NULL},
         {"POST", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,

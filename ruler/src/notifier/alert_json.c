@@ -3,6 +3,7 @@
 #include "ruler_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/format.h"
 #include "tide/base/rfc3339.h"
 
 #include <stdio.h>
@@ -25,8 +26,11 @@ static void field_labels(struct tide_json *json, const char *key, struct tide_la
     tide_json_object_end(json);
 }
 
-/* The label by which alert_relabel_configs can distinguish tenants. It is not sent. */
-#define TENANT_LABEL "__tenant_id__"
+struct tide_slice tide__tenant_label_value(const struct tide_ruler_settings *settings,
+                                           struct tide_slice tenant)
+{
+    return tide_slice_eq(tenant, settings->tenant) ? TIDE_SLICE("") : tenant;
+}
 
 /* Appends the address of the page that shows an expression. */
 static void write_link(const struct tide_ruler_settings *settings, struct tide_slice expr,
@@ -64,7 +68,7 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     for (size_t i = 0; i < more.count; i++)
         if (tide_labels_get(labels, more.pairs[i].name).len == 0)
             tide_label_builder_set(&edit, more.pairs[i].name, more.pairs[i].value);
-    tide_label_builder_set(&edit, TIDE_SLICE(TENANT_LABEL), tenant);
+    tide_label_builder_set(&edit, TIDE_SLICE(TIDE__RELABEL_TENANT), tenant);
     *out = (struct tide_labels){edit.pairs, edit.count};
     for (size_t i = 0; i < 2; i++) {
         enum tide_err err =
@@ -75,7 +79,11 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     }
     if (!tide_label_builder_init(*out, 1, arena, &edit))
         return TIDE_ERR_NO_MEMORY;
-    tide_label_builder_set(&edit, TIDE_SLICE(TENANT_LABEL), (struct tide_slice){0});
+    tide_label_builder_set(&edit, TIDE_SLICE(TIDE__RELABEL_TENANT), (struct tide_slice){0});
+    /* Last, so that no rule can forge it. Rulers of 0.1.0 would send the same alert without it. */
+    if (edit.count > 0 && tide_format() >= TIDE_FORMAT_0_2)
+        tide_label_builder_set(&edit, TIDE_SLICE(TIDE__TENANT_LABEL),
+                               tide__tenant_label_value(settings, tenant));
     *out = (struct tide_labels){edit.pairs, edit.count};
     return TIDE_OK;
 }

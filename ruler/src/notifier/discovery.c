@@ -8,8 +8,6 @@
 
 #include <pthread.h>
 
-/* Each Alertmanager has a thread. */
-#define ALERTMANAGERS_MAX 100u
 /* Kubernetes reports changes one by one. */
 #define DEBOUNCE_MS 200
 #define ALERTS_PATH "/api/v2/alerts"
@@ -109,7 +107,7 @@ static enum tide_err add_target(void *context, struct tide_labels target, struct
     url = url_of(c->arena, err == TIDE_OK ? after : before);
     if (url == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (err != TIDE_OK || c->count == ALERTMANAGERS_MAX) {
+    if (err != TIDE_OK || c->count == TIDE__ALERTMANAGERS_MAX) {
         show_url(&c->dropped, url);
     } else if (!has_url(c, url)) {
         show_url(&c->active, url);
@@ -130,7 +128,7 @@ static enum tide_err publish_locked(struct tide__discovery *d)
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     if (c.arena != NULL)
-        c.targets = tide_arena_new_array(c.arena, ALERTMANAGERS_MAX, sizeof(*c.targets));
+        c.targets = tide_arena_new_array(c.arena, TIDE__ALERTMANAGERS_MAX, sizeof(*c.targets));
     if (c.targets != NULL)
         err = TIDE_OK;
     tide_json_array_begin(&c.active);

@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
@@ -21,6 +22,7 @@
 #define ALERT_BYTES_MIN 1024u
 #define RETRY_MS_MIN 500
 #define RETRY_MS_MAX 15000
+#define DROPPING_MS 300000
 
 TIDE_COUNTER(sent_alerts, "tide_ruler_alerts_sent_total", "", "Alerts accepted by Alertmanagers.");
 TIDE_COUNTER(refused_alerts, "tide_ruler_alerts_refused_total", "",
@@ -51,11 +53,13 @@ struct alertmanager {
     struct tide_map queue;    /* struct pending by its key, in the order in which they are sent. */
     size_t tenant_bytes[256]; /* For each bucket. */
 
+    _Atomic int64_t dropping_until_ms; /* Monotonic clock. */
+    _Atomic uint32_t failures;         /* Consecutive failed requests. */
+
     /* For the worker alone. */
     struct tide_http_client *client;
-    uint32_t failures; /* Consecutive failed requests. */
-    size_t batch_max;  /* Maximum number of alerts in the next request. */
-    bool refuses;      /* It has rejected an alert since the last full batch. */
+    size_t batch_max; /* Maximum number of alerts in the next request. */
+    bool refuses;     /* It has rejected an alert since the last full batch. */
 };
 
 struct tide__notifier {
@@ -69,6 +73,12 @@ struct tide__notifier {
 static size_t bytes_of(struct tide__alert_origin origin, size_t len)
 {
     return !origin.is_managed ? 0 : len > ALERT_BYTES_MIN ? len : ALERT_BYTES_MIN;
+}
+
+static void count_dropped(struct alertmanager *m)
+{
+    tide_metric_add(&refused_alerts, 1);
+    m->dropping_until_ms = tide_clock_mono_ms() + DROPPING_MS;
 }
 
 static void remove_locked(struct alertmanager *m, struct pending *p)
@@ -119,7 +129,8 @@ void tide__notifier_add(struct tide__notifier *notifier,
         if (config == NULL ? m->config->alert_relabel == NULL : m->config == config)
             put = put_locked(m, origin, key, json);
         pthread_mutex_unlock(&m->lock);
-        tide_metric_add(&refused_alerts, !put);
+        if (!put)
+            count_dropped(m);
         tide_worker_wake(m->worker);
     }
     pthread_mutex_unlock(&notifier->lock);
@@ -234,7 +245,7 @@ static void take_refusal(struct alertmanager *m, const struct batch *batch, int 
         return;
     }
     end_batch(m, batch, true);
-    tide_metric_add(&refused_alerts, 1);
+    count_dropped(m);
     if (!m->refuses)
         tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager rejected an alert; dropping it",
                  "url=%s status=%d", m->url, status);
@@ -362,6 +373,45 @@ enum tide_err tide__notifier_set(struct tide__notifier *notifier,
         alertmanager_free(unwanted); /* Waits for its thread. */
     }
     return err;
+}
+
+size_t tide__notifier_targets(struct tide__notifier *notifier, struct tide_arena *arena,
+                              struct tide__alertmanager_target out[TIDE__ALERTMANAGERS_MAX])
+{
+    size_t count = 0, healthy = 0;
+
+    pthread_mutex_lock(&notifier->lock);
+    TIDE_MAP_EACH (struct alertmanager, m, &notifier->alertmanagers) {
+        const char *url = tide_arena_printf(arena, "%s", m->url);
+        size_t at;
+
+        if (url == NULL || count == TIDE__ALERTMANAGERS_MAX)
+            break;
+        at = m->failures == 0 ? healthy++ : count;
+        memmove(&out[at + 1], &out[at], (count++ - at) * sizeof(*out));
+        pthread_mutex_lock(&m->lock);
+        out[at] =
+            (struct tide__alertmanager_target){url, tide__settings_ref(m->settings), m->config};
+        pthread_mutex_unlock(&m->lock);
+    }
+    pthread_mutex_unlock(&notifier->lock);
+    return count;
+}
+
+struct tide__notifier_status tide__notifier_status(struct tide__notifier *notifier)
+{
+    struct tide__notifier_status status = {0};
+
+    pthread_mutex_lock(&notifier->lock);
+    TIDE_MAP_EACH (struct alertmanager, m, &notifier->alertmanagers) {
+        pthread_mutex_lock(&m->lock);
+        status.count++;
+        status.failing += m->failures > 0 && m->queue.count > 0;
+        status.dropping += m->dropping_until_ms > tide_clock_mono_ms();
+        pthread_mutex_unlock(&m->lock);
+    }
+    pthread_mutex_unlock(&notifier->lock);
+    return status;
 }
 
 void tide__notifier_free(struct tide__notifier *notifier)

@@ -9,6 +9,9 @@
 #include "tide/base/hash.h"
 #include "tide/codec/json.h"
 
+/* Each Alertmanager has a thread. */
+#define TIDE__ALERTMANAGERS_MAX 100u
+
 struct tide__notifier;
 
 /* An Alertmanager, and the settings that say how it is reached. */
@@ -27,6 +30,19 @@ void tide__notifier_free(struct tide__notifier *notifier);
 TIDE_CHECK_RESULT enum tide_err tide__notifier_set(struct tide__notifier *notifier,
                                                    const struct tide__alertmanager_target *targets,
                                                    size_t count);
+/* Gets the Alertmanagers, those that accept alerts first, and returns their number. The URLs are in
+ * arena. The caller frees the settings of each. Threads: any. */
+size_t tide__notifier_targets(struct tide__notifier *notifier, struct tide_arena *arena,
+                              struct tide__alertmanager_target out[TIDE__ALERTMANAGERS_MAX]);
+
+/* Numbers of Alertmanagers. */
+struct tide__notifier_status {
+    uint64_t count;
+    uint64_t failing;  /* Alerts wait for them, and the last request has failed. */
+    uint64_t dropping; /* An alert for them was given up in the last five minutes. */
+};
+struct tide__notifier_status tide__notifier_status(struct tide__notifier *notifier);
+
 /* The group that an alert is from. */
 struct tide__alert_origin {
     uint64_t group;  /* Identifies it. */

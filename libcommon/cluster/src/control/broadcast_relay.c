@@ -6,6 +6,7 @@
 #include "tide/base/random.h"
 #include "tide/base/worker.h"
 #include "tide/proto/proto.h"
+#include "tide/rpc/authorize.h"
 
 #define COLLECT_MS 1000
 /* Limit for all responses to a request together. */
@@ -227,6 +228,12 @@ static void handle_broadcast(void *context, struct tide_rpc_call *call, struct t
         tide_arena_free(arena);
         tide_rpc_reply(call, err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_INVALID,
                        "malformed broadcast request", NULL);
+        return;
+    }
+    if (strcmp(request->question->about, TIDE_CLUSTER_ABOUT_SILENCES) == 0 &&
+        !tide_rpc_call_admits(call, TIDE__CLUSTER_GATHER "/SILENCES")) {
+        tide_arena_free(arena);
+        tide_rpc_reply(call, TIDE_ERR_FORBIDDEN, "this certificate may not manage silences", NULL);
         return;
     }
     relay = relay_new(control, call, request, arena);

@@ -68,6 +68,8 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_lint(const struct tide_ruler_settings
                                                 struct tide_buf *report, uint64_t *faults,
                                                 struct tide_diag *diag);
 
+struct tide_cluster_request;
+struct tide_cluster_view;
 struct tide_logs_engine;
 struct tide_ruler;
 
@@ -86,6 +88,7 @@ struct tide_ruler_options {
     const struct tide_kv *stale_rules_kv;
     const char *cache_path;
     struct tide_limits *tenant_limits; /* For the interval of span metrics. May be NULL. */
+    struct tide_cluster_view *cluster; /* For requests to other rulers. May be NULL. */
     bool is_shared; /* Other processes have rulers, too: they share the groups. */
     bool evaluates; /* If not, the ruler only serves the API. */
     uint32_t
@@ -125,15 +128,21 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_reload(struct tide_ruler *ruler,
 void tide_ruler_stop(struct tide_ruler *ruler); /* NULL is allowed. */
 void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 
+/* Handles a broadcast about silences or notifications, without blocking. Returns false if it is
+ * about something else. Threads: any. */
+bool tide_ruler_respond(struct tide_ruler *ruler, const struct tide_cluster_request *request,
+                        struct tide_buf *out);
+
 /* Keys of the KV entries with groups that clients manage begin with this and the tenant. Each value
  * is a message Managed of proto/ruler.proto. */
 #define TIDE_RULER_MANAGED_KEYS "ruler/managed/"
 /* The same for the states of all groups. Each value is a ruler.Group. */
 #define TIDE_RULER_STATE_KEYS "ruler/state/"
 
-#define TIDE_RULER_ROUTES_MAX 24
-/* Writes the routes that list rules and alerts, manage rule groups and backfill rules, and returns
- * their number. Sources: Prometheus' HTTP API; Mimir's and Loki's HTTP APIs, "Ruler". */
+#define TIDE_RULER_ROUTES_MAX 28
+/* Writes the routes that list rules and alerts, manage rule groups and silences, and backfill
+ * rules, and returns their number. Sources: Prometheus' HTTP API; Mimir's and Loki's HTTP APIs,
+ * "Ruler". */
 size_t tide_ruler_routes(struct tide_ruler *ruler,
                          struct tide_http_route routes[TIDE_RULER_ROUTES_MAX]);
 

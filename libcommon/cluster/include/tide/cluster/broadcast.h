@@ -16,6 +16,9 @@ struct tide_cluster_request {
     struct tide_slice item; /* The id of one item; empty: all items. */
 };
 
+/* This request changes what rulers send, so the certificate of a distributor does not allow it. */
+#define TIDE_CLUSTER_ABOUT_SILENCES "silences"
+
 /* Handles a request: appends at most TIDE_CLUSTER_RESPONSE_BYTES_MAX, since longer responses are
  * dropped. Runs on a thread of the RPC library, so it must not block. */
 typedef void (*tide_cluster_request_handler)(void *context,
