@@ -122,6 +122,41 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "No ingester has an intact copy of some blocks", runbook: "docs/alerts.md#tidemarkblockslost"}
+      - alert: TidemarkRuleEvaluationsFailing
+        expr: rate(tide_ruler_rule_evaluation_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Rules cannot be evaluated on {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarkruleevaluationsfailing"}
+      - alert: TidemarkRuleEvaluationsMissed
+        expr: rate(tide_ruler_group_evaluations_missed_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Rule groups skip evaluations on {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarkruleevaluationsmissed"}
+      - alert: TidemarkNotificationsFailing
+        expr: rate(tide_ruler_notification_failures_total[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "An Alertmanager does not receive the alerts of {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarknotificationsfailing"}
+      - alert: TidemarkNotificationsDropped
+        expr: increase(tide_ruler_alerts_refused_total[10m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Alerts were given up by {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarknotificationsdropped"}
+      - alert: TidemarkSpanMetricsFailing
+        expr: rate(tide_span_metrics_failures_total[5m]) > 0 or rate(tide_span_metrics_rejected_samples_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Span metrics cannot be written by {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarkspanmetricsfailing"}
+      - alert: TidemarkTraceIndexFailing
+        expr: rate(tide_traces_index_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The index of trace ids fails on {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarktraceindexfailing"}
+      - alert: TidemarkLogsOrTracesLimited
+        expr: rate(tide_ingester_log_pushes_limited_total[5m]) > 0 or rate(tide_ingester_trace_pushes_limited_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Logs or spans exceed their share of {{ $labels.resource }} on {{ $labels.instance }}", runbook: "docs/alerts.md#tidemarklogsortraceslimited"}
       - alert: TidemarkSpanMetricsOverflow
         expr: increase(tide_span_metrics_overflows_total[15m]) > 0
         labels: {severity: warning}

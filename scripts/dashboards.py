@@ -17,6 +17,19 @@ def p99(metric, by="instance"):
     return "histogram_quantile(0.99, sum by (le, %s) (rate(%s_bucket{F}[$__rate_interval])))" % (by, metric)
 
 
+def ingestion(signal, items, size):
+    """The panels that logs and traces have alike. `signal` is "log" or "trace"."""
+    return [
+        ("Write requests", "reqps", {rate("tide_distributor_%s_requests_total" % signal, "outcome"): "{{outcome}}"}),
+        ("Received items", "cps", {rate(items, "outcome"): "{{outcome}}"}),
+        ("Stored bytes, uncompressed", "Bps", {rate(size, "instance"): ALL}),
+        ("Write latency (p99)", "s", {p99("tide_distributor_%s_write_duration_seconds" % signal): ALL}),
+        ("Throttled requests", "reqps", {rate("tide_distributor_%s_throttled_total" % signal, "reason"): "{{reason}}"}),
+        ("Limited pushes", "cps", {rate("tide_ingester_%s_pushes_limited_total" % signal, "resource"): "{{resource}}"}),
+        ("Memory of heads", "bytes", {"tide_%ss_head_bytes{F}" % signal: ALL}),
+    ]
+
+
 # For each dashboard its title and panels: title, unit, and queries with their legends. F stands for the filter of
 # processes. Processes are the instances in the legend. A text in place of a panel begins a row.
 ALL = "{{instance}}"
@@ -100,6 +113,51 @@ DASHBOARDS = {
                     rate("tide_ingester_checkpoint_failures_total"): "checkpoints",
                 },
             ),
+        ],
+    ),
+    "logs": (
+        "Tidemark: logs",
+        [
+            *ingestion("log", "tide_distributor_log_entries_total", "tide_distributor_log_bytes_total"),
+            ("Flushed lines", "cps", {rate("tide_logs_flushed_lines_total", "instance"): ALL}),
+            ("Bytes read by queries", "Bps", {rate("tide_logs_query_bytes_total", "instance"): ALL}),
+        ],
+    ),
+    "traces": (
+        "Tidemark: traces",
+        [
+            *ingestion("trace", "tide_distributor_spans_total", "tide_distributor_span_bytes_total"),
+            ("Flushed spans", "cps", {rate("tide_traces_flushed_spans_total", "instance"): ALL}),
+            ("Spans read by queries", "cps", {rate("tide_querier_spans_read_total", "instance"): ALL}),
+            ("Index of trace ids", "bytes", {"tide_traces_index_disk_bytes{F}": ALL}),
+            ("Memory of span metrics", "bytes", {"tide_span_metrics_memory_bytes{F}": ALL}),
+            (
+                "Failures",
+                "cps",
+                {
+                    rate("tide_traces_index_failures_total"): "index",
+                    rate("tide_span_metrics_failures_total"): "span metrics",
+                },
+            ),
+        ],
+    ),
+    "ruler": (
+        "Tidemark: ruler",
+        [
+            ("Rule evaluations", "cps", {rate("tide_ruler_rule_evaluations_total", "instance"): ALL}),
+            ("Failed evaluations", "cps", {rate("tide_ruler_rule_evaluation_failures_total", "instance"): ALL}),
+            (
+                "Irregular group evaluations",
+                "cps",
+                {rate("tide_ruler_group_evaluations_%s_total" % kind): kind for kind in ("late", "missed", "partial")},
+            ),
+            ("Alerts", "cps", {rate("tide_ruler_alerts_%s_total" % kind): kind for kind in ("sent", "refused")}),
+            (
+                "Failed requests to Alertmanagers",
+                "reqps",
+                {rate("tide_ruler_notification_failures_total", "instance"): ALL},
+            ),
+            ("Rejected results", "cps", {rate("tide_ruler_refused_samples_total", "instance"): ALL}),
         ],
     ),
     "reads": (
