@@ -497,7 +497,8 @@ static const struct config_key keys[] = {
     {"span_metrics.dimensions", CONFIG_STRINGS, AT(defaults.span_metrics_dimensions), NULL, SHARED,
      .help = "Attributes of spans or resources that become labels of span metrics, such as "
              "`http.route`. A tenant's list replaces the global one.",
-     .tenant = "span_metrics_dimensions", .max = TIDE_SPAN_DIMENSIONS_MAX},
+     .default_help = "`[deployment.environment.name, deployment.environment]`",
+.tenant = "span_metrics_dimensions", .max = TIDE_SPAN_DIMENSIONS_MAX},
     {"span_metrics.extrapolate", CONFIG_BOOL, LIMIT(span_metrics_extrapolates), "true", SHARED,
      .help = "Counts a sampled span for all spans that it represents, by the sampling threshold "
              "in its trace state.",

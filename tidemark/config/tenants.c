@@ -322,6 +322,9 @@ static int by_tenant(const void *a, const void *b)
 
 enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
 {
+    /* Without them, errors in staging and in production would be one number. */
+    static const char *environment_keys[] = {"deployment.environment.name",
+                                             "deployment.environment"};
     const struct tide_slice self = TIDE_SLICE(TIDE_TENANT_INTERNAL);
     size_t count = override_count(c);
     struct tide_limits_override *limits =
@@ -341,6 +344,9 @@ enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
         err = resolve_sampling(c, c->values, &c->defaults, &c->selectors, diag);
     if (err == TIDE_OK)
         err = resolve_blocked(c, c->defaults.blocked_queries, &c->limits.blocked, diag);
+    if (config_given(c->values, "span_metrics.dimensions") == NULL)
+        c->defaults.span_metrics_dimensions =
+            (struct config_strings){.items = environment_keys, .count = 2};
     if (err == TIDE_OK)
         err = resolve_dimensions(c, c->values, "span_metrics.dimensions",
                                  c->defaults.span_metrics_dimensions, &c->limits.dimensions, diag);
