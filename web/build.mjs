@@ -11,7 +11,7 @@ const TARGET = ["chrome111", "firefox121", "safari16.4"];
 const stylesInModules = {
   name: "styles in modules",
   setup(bundler) {
-    bundler.onLoad({ filter: /\/src\/.*\.css$/ }, async ({ path }) => {
+    bundler.onLoad({ filter: /\/(src|gridstack)\/.*\.css$/ }, async ({ path }) => {
       if (path === resolve("src/style.css")) return undefined;
       const { code } = await transform(readFileSync(path, "utf8"), {
         loader: "css",
@@ -72,7 +72,7 @@ function needed(...sources) {
 }
 
 /* The browser fetches the modules of the first page while it paints the frame. */
-const modules = needed("src/main.tsx", "src/query.tsx");
+const modules = needed("src/main.tsx", "src/overview.tsx");
 const links = Object.entries(JSON.parse(readFileSync("src/pages.json", "utf8"))).flatMap(([group, pages]) =>
   Object.entries(pages).map(([name, title]) => `<a class="nav-${group}" href="#${name}">${title}</a>`),
 );
@@ -100,7 +100,7 @@ writeFileSync(out + "/../licences.txt", packages.map(licence).join("\n"));
 const compressed = (some) => some.reduce((sum, file) => sum + gzipSync(readFileSync(file)).length, 0);
 const first = compressed([
   out + "/index.html",
-  ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.ts"),
+  ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/overview.tsx", "src/query.tsx", "src/editor.ts"),
 ]);
 console.log(
   `web: ${files.length} files, ${Math.round(compressed(files) / 1000)} KB compressed, ${Math.round(first / 1000)} KB for the first page`,

@@ -2,6 +2,7 @@
 import tempfile
 import unittest
 
+from alertmanager import RealAlertmanager
 from cluster import Cluster, own_loopback
 from targets import Scraper
 from tidemark import Tidemark
@@ -42,9 +43,11 @@ class Pages(unittest.TestCase):
             rules.write(RULES)
             rules.flush()
             with (
+                RealAlertmanager() as manager,
                 Tidemark(config="limits: {max_global_series_per_user: 5000}") as alone,
                 Tidemark(
-                    config="ruler: {rule_files: [%s]}" % rules.name, args=["--self-scrape.interval", "1s"]
+                    config="ruler: {rule_files: [%s], alertmanagers: ['%s']}" % (rules.name, manager.url),
+                    args=["--self-scrape.interval", "1s"],
                 ) as ruler,
                 Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster,
                 Scraper(JOB) as scraper,
@@ -57,6 +60,7 @@ class Pages(unittest.TestCase):
                     "dashboards.test.mjs",
                     ALONE=alone,
                     RULER=ruler,
+                    ALERTMANAGER=manager,
                     SCRAPER=scraper,
                     CLUSTER=cluster.nodes["a1"],
                     DISTRIBUTOR=cluster.nodes["d1"],

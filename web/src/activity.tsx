@@ -46,7 +46,7 @@ interface Past {
   memoryPeakBytes: number;
   last: number;
 }
-interface Sender {
+export interface Sender {
   address: string;
   userAgent: string;
   requests: number;

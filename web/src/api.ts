@@ -71,6 +71,8 @@ async function reach(request: Promise<Response>): Promise<Response> {
 async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
   const response = await reach(request);
   const body = await response.json().catch(() => null);
+  if (response.status === 401 && !body?.error)
+    throw new ApiError("Your session has ended. Reload the page to sign in again.", "http", 401);
   if (body?.status !== "success")
     throw new ApiError(
       body?.error || `The server responded with status ${response.status}.`,

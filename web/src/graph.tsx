@@ -15,6 +15,14 @@ export interface Mark {
   href: string | null;
 }
 
+/** An event, such as a release, or with `end` a period. */
+export interface Annotation {
+  time: number;
+  end?: number;
+  text: string;
+  colour?: string;
+}
+
 export interface GraphProps {
   times: number[];
   lines: Line[];
@@ -23,6 +31,7 @@ export interface GraphProps {
   /** The line that stands out, or -1. */
   focus: number;
   marks: Mark[];
+  annotations?: Annotation[];
   label: string;
   /** Pixels. By default it depends on the height of the window. */
   height?: number;
@@ -115,6 +124,33 @@ export function drawMarks(u: uPlot, marks: Mark[]): void {
   ctx.restore();
 }
 
+/** Draws a dashed line for each annotation, with its text if there is room. */
+export function drawAnnotations(u: uPlot, annotations: Annotation[] = []): void {
+  const { ctx, bbox } = u;
+  const gap = 4 * devicePixelRatio;
+  let free = 0;
+  ctx.save();
+  ctx.beginPath();
+  ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height);
+  ctx.clip();
+  ctx.setLineDash([gap, gap]);
+  Object.assign(ctx, { lineWidth: devicePixelRatio, textAlign: "left", textBaseline: "top" });
+  for (const { time, end = time, text, colour } of annotations) {
+    const [from, to] = [time, end].map((one) => u.valToPos(one, "x", true));
+    const { width } = ctx.measureText(text);
+    const left = from - gap - width >= bbox.left ? from - gap - width : from + gap;
+    ctx.fillStyle = ctx.strokeStyle = colour ?? (isDark() ? "#e6edf0" : "#16242a");
+    ctx.globalAlpha = 0.1;
+    ctx.fillRect(from, bbox.top, to - from, bbox.height);
+    ctx.globalAlpha = 1;
+    ctx.stroke(new Path2D(`M${from},${bbox.top}v${bbox.height}`));
+    if (left < free) continue;
+    ctx.fillText(text, left, bbox.top + gap);
+    free = left + width + gap;
+  }
+  ctx.restore();
+}
+
 const REACH = 8; /* Pixels between the pointer and the middle of a mark. */
 
 /** Returns the exemplar under the pointer. `row` returns where its value is on the axis. */
@@ -196,7 +232,7 @@ export function Graph(props: GraphProps) {
         },
         hooks: {
           ...base.hooks,
-          draw: [(u) => drawMarks(u, marks)],
+          draw: [(u) => drawAnnotations(u, props.annotations), (u) => drawMarks(u, marks)],
           setCursor: [
             (u) => {
               const { left, top, idx, event } = u.cursor;
@@ -222,7 +258,7 @@ export function Graph(props: GraphProps) {
       watch.disconnect();
       made.destroy();
     };
-  }, [times, lines, stack, unit, marks, isDark(), settings().utc]);
+  }, [times, lines, stack, unit, marks, props.annotations, isDark(), settings().utc]);
 
   const strong = hover ? hover.line : focus;
   useEffect(() => {

@@ -1,19 +1,23 @@
 /* The links between metrics, logs, traces and services. Without a range they have the one that the user is looking at. */
 import type { Labels } from "./api";
 import { pageHref, type TimeRange } from "./range";
+import { identityOf, type Identity } from "./services/identity";
 
 export const logsHref = (query: string, range?: TimeRange): string => pageHref("logs", { query }, range);
 export const tracesHref = (query: string): string => pageHref("traces", { query });
 export const traceHref = (id: string, span?: string): string => pageHref("traces", { id, span });
-export const serviceHref = (service: string, range?: TimeRange): string => pageHref("services", { service }, range);
+/** With only a name, it leads to the namespace and environment in which the service does worst. */
+export function serviceHref(service: string | Identity, range?: TimeRange): string {
+  const { name, namespace, environment }: Partial<Identity> = typeof service === "string" ? { name: service } : service;
+  return pageHref("services", { service: name, namespace, environment }, range);
+}
 
 /** Returns the address of the lines of some traces, or of one span. The Logs page finds out which query has them. */
 export const traceLogsHref = (trace: string[], range?: TimeRange, span?: string): string =>
   pageHref("logs", { trace, span }, range);
 
 /** Returns the service that an alert, an SLO or a series is about. */
-export const serviceOf = (labels: Labels): string | undefined =>
-  labels.service ?? labels.service_name ?? labels.sloth_service ?? labels.app ?? labels.job;
+export const serviceOf = (labels: Labels): string | undefined => identityOf(labels).name || undefined;
 
 /** Returns a trace id as 32 lower-case digits, or null if the text is none. */
 export const parseTraceId = (text: string): string | null =>

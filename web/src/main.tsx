@@ -22,12 +22,13 @@ const titles = { ...groups.main, ...groups.more };
 const lazy = (load: () => Promise<Component>) => later(async () => ({ default: await load() }));
 
 const PAGES: Record<keyof typeof titles, Page> = {
+  overview: { page: lazy(async () => (await import("./overview")).OverviewPage) },
   services: { page: lazy(async () => (await import("./services/page")).ServicesPage) },
   dashboards: { page: lazy(async () => (await import("./dashboards/page")).DashboardsPage) },
   query: { page: lazy(async () => (await import("./query")).QueryPage) },
   logs: { page: lazy(async () => (await import("./logs/page")).LogsPage) },
   traces: { page: lazy(async () => (await import("./traces/page")).TracesPage) },
-  alerts: { page: lazy(async () => (await import("./alerts")).AlertsPage) },
+  alerts: { page: lazy(async () => (await import("./alerts/page")).AlertsPage) },
   slos: { page: lazy(async () => (await import("./slos")).SlosPage) },
   explore: { page: lazy(async () => (await import("./explore")).ExplorePage) },
   targets: { page: lazy(async () => (await import("./targets")).TargetsPage) },
@@ -67,7 +68,7 @@ function App() {
   const place = usePlace();
   const settings = useSettings();
   const [open, setOpen] = useState(false);
-  const name = Object.hasOwn(PAGES, place.page) ? (place.page as keyof typeof titles) : "query";
+  const name = Object.hasOwn(PAGES, place.page) ? (place.page as keyof typeof titles) : "overview";
   const title = titles[name];
   const { page: Page, anywhere } = PAGES[name];
   const { data: build, error } = useLoaded((signal) => get<{ version: string }>("status/buildinfo", {}, signal), []);
@@ -90,7 +91,7 @@ function App() {
   return (
     <>
       <header class="top">
-        <a class="brand" href="#query">
+        <a class="brand" href="#overview">
           <img src="icon.svg" alt="" width="24" height="24" />
           Tidemark
         </a>
@@ -163,14 +164,6 @@ function SettingsDialog({ settings, version, onClose }: { settings: Settings; ve
             value={settings.scrape}
             placeholder="15s"
             onChange={(event) => changeSettings({ scrape: event.currentTarget.value.trim() })}
-          />
-        </label>
-        <label>
-          Alertmanager, for silences{" "}
-          <input
-            value={settings.alertmanager}
-            placeholder="the one that receives the alerts"
-            onChange={(event) => changeSettings({ alertmanager: event.currentTarget.value.trim() })}
           />
         </label>
       </div>

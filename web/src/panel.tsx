@@ -1,5 +1,6 @@
 /* One query with its result. */
 import { useMemo, useRef, useState } from "preact/hooks";
+import { NewRuleButton } from "./alerts/button";
 import { ApiError, post, type Result, type Series } from "./api";
 import { csvOf, download } from "./export";
 import { laterEditor, placeOf, type EditorProps } from "./field";
@@ -220,6 +221,7 @@ export function Panel(props: PanelProps) {
                 Add to dashboard
               </button>
             )}
+            {data && <NewRuleButton query={panel.expr} />}
             {adding && <AddToDashboard panel={panel} range={moment.range} onClose={() => setAdding(false)} />}
           </div>
           <Problem

@@ -125,6 +125,38 @@ export function Dialog({ title, onClose, children }: { title: string; onClose():
   );
 }
 
+/** A form with one button, which waits for `onSubmit` and shows its error. */
+export function Form({
+  action,
+  onSubmit,
+  children,
+}: {
+  action: string;
+  onSubmit(form: FormData): Promise<unknown>;
+  children: ComponentChildren;
+}) {
+  const [state, set] = useState<{ busy?: boolean; error?: unknown }>({});
+  const submit = (event: Event) => {
+    event.preventDefault();
+    set({ busy: true });
+    onSubmit(new FormData(event.currentTarget as HTMLFormElement)).then(
+      () => set({}),
+      (error) => set({ error }),
+    );
+  };
+  return (
+    <form class="fields" onSubmit={submit}>
+      {children}
+      <Problem error={state.error} />
+      <div>
+        <button class="run" disabled={state.busy}>
+          {action}
+        </button>
+      </div>
+    </form>
+  );
+}
+
 export interface Loaded<T> {
   data?: T;
   error?: unknown;

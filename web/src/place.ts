@@ -40,13 +40,14 @@ export const present = (): number => Math.ceil(Date.now() / 1000);
 
 /** Reads the address. If it has a query without a time, the query shows the present, and the time is added. */
 function read(): Place {
-  const [page, text] = location.hash.slice(1).split(/\?(.*)/s);
+  const [named, text] = location.hash.slice(1).split(/\?(.*)/s);
   const params = new URLSearchParams(text ?? "");
+  const page = named || (params.has("g0.expr") ? "query" : "overview");
   if (params.get("g0.expr") && !params.has("g0.end_input") && !params.has("g0.moment_input")) {
     params.set("g0.end_input", timeText(present(), true));
     history.replaceState({ ...history.state, live: true }, "", `#${page}?${params}`);
   }
-  return { page: page || "query", params, live: history.state?.live ?? false };
+  return { page, params, live: history.state?.live ?? false };
 }
 
 /** Prepares the address with which the application was opened. A page that followed the present before it was reloaded does so again.

@@ -60,6 +60,25 @@ export function linesOf(series: Series[], times: number[], dark: boolean): Line[
   });
 }
 
+/** A run of consecutive samples of a series. */
+export interface Run {
+  metric: Labels;
+  start: number;
+  end: number;
+}
+
+/** Returns the runs in the result of a range query, the latest first. With `hold`, a run begins so many seconds after its first sample,
+ * as an alert fires after its `for`. */
+export function runsOf(series: Series[], step: number, hold = 0): Run[] {
+  const runs: Run[] = [];
+  for (const { metric, values = [] } of series)
+    values.forEach(([time], n) => {
+      if (n > 0 && time - values[n - 1][0] < 1.5 * step) runs.at(-1)!.end = time;
+      else runs.push({ metric, start: time + Math.ceil(hold / step) * step, end: time });
+    });
+  return runs.filter(({ start, end }) => start <= end).sort((a, b) => b.end - a.end || b.start - a.start);
+}
+
 /** Divides labels into those that all series share and those that tell them apart. */
 export function splitLabels(metrics: Labels[]): { shared: Labels; names: string[] } {
   const shared: Labels = { ...metrics[0] };

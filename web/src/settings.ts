@@ -9,8 +9,6 @@ export interface Settings {
   traces: string;
   /** The time between two samples of a series, such as "1m". Empty: 15 s. */
   scrape: string;
-  /** The address at which the browser reaches Alertmanager. Empty: that to which Tidemark sends alerts. */
-  alertmanager: string;
 }
 
 export interface Remembered {
@@ -20,7 +18,7 @@ export interface Remembered {
 }
 
 const RECENT_MAX = 100;
-const DEFAULTS: Settings = { theme: "auto", utc: false, tenant: "", traces: "", scrape: "", alertmanager: "" };
+const DEFAULTS: Settings = { theme: "auto", utc: false, tenant: "", traces: "", scrape: "" };
 
 function load<T>(key: string, otherwise: T): T {
   try {

@@ -91,7 +91,7 @@ function Ideas({ statistics, metadata }: { statistics: Statistics; metadata: Met
 }
 
 /** Tells how to send the first samples. The page looks for them by itself. */
-function Welcome({ onLook }: { onLook(): void }) {
+export function Welcome({ onLook }: { onLook(): void }) {
   const { tenant } = useSettings();
   const header = tenant && `\n    headers: {X-Scope-OrgID: ${JSON.stringify(tenant)}}`;
   const routes = useLoaded((signal) => get<{ path: string }[]>("status/routes", {}, signal), []).data?.data;
@@ -129,10 +129,10 @@ function Welcome({ onLook }: { onLook(): void }) {
       </section>
       <section>
         <h3>From OpenTelemetry</h3>
-        <p>Add this exporter to the collector's metrics pipeline.</p>
+        <p>Add this exporter to the collector's pipelines of metrics, logs and traces.</p>
         <Copyable
           label="Configuration for an OpenTelemetry collector"
-          text={`exporters:\n  otlp_http:\n    metrics_endpoint: ${base}/api/v1/otlp/v1/metrics${header}`}
+          text={`exporters:\n  otlp_http:\n    endpoint: ${base}${header}`}
         />
       </section>
       <p role="status">

@@ -1,9 +1,11 @@
 /* The order of alerts and SLOs, and their links. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { groupAlerts, isLogQL, silenceHref, type Alert } from "../src/alert-groups";
+import { groupAlerts, isLogQL, type Alert } from "../src/alerts/groups";
 import { numberText, tickTexts } from "../src/format";
-import { notificationWarning } from "../src/notifications";
+import { notificationVerdict } from "../src/alerts/notifications";
+import { equalTo, matcherText, matchesAll, parseMatchers } from "../src/matchers";
+import { runsOf } from "../src/series";
 import { resultsOf, type Objective } from "../src/slo-results";
 
 const alert = (alertname: string, service: string, state: Alert["state"], severity: string, minute: number): Alert => ({
@@ -38,13 +40,20 @@ test("firing alerts come first, then the more severe and the older ones", () => 
   ]);
 });
 
-test("a silence has the labels of its alert", () => {
-  const [form, filter] = silenceHref("http://manager:9093/am/api/v2/alerts", { alertname: "A", path: 'x"&y' })!.split(
-    "?filter=",
+test("matchers are read as they are written, and match whole values", () => {
+  const matchers = equalTo({ alertname: "A", "a.b": 'x",\\n\n}' });
+  assert.deepEqual(parseMatchers(matchers.map(matcherText).join(",\n")), matchers);
+  assert.equal(parseMatchers('a="b" and c'), null);
+  assert.deepEqual(
+    ["db1", "db1x"].map((host) => matchesAll(parseMatchers('{host=~"db\\d", zone!=a, }')!, { host })),
+    [true, false],
   );
-  assert.equal(form, "http://manager:9093/am/#/silences/new");
-  assert.equal(decodeURIComponent(filter!), '{alertname="A",path="x\\"&y"}');
-  assert.equal(silenceHref("javascript:alert(1)", {}), null);
+});
+
+test("an alert fires after its condition has held without a gap", () => {
+  const values = [0, 60, 180, 240, 300, 360].map((time): [number, string] => [time, "1"]);
+  const runs = (hold: number) => runsOf([{ metric: {}, values }], 60, hold).map(({ start, end }) => `${start}-${end}`);
+  assert.deepEqual([0, 90, 181].map(runs), [["180-360", "0-60"], ["300-360"], []]);
 });
 
 test("rules on logs are told from those on metrics", () => {
@@ -111,18 +120,12 @@ test("the ticks of an axis differ", () => {
   );
 });
 
-test("failed notifications give a warning, if the user may read their metrics", async (t) => {
-  let [increasing, status] = ["none", 200];
-  t.mock.method(globalThis, "fetch", async (_: string, { body }: { body: URLSearchParams }) => {
-    const result = body.get("query")!.includes(increasing) ? [{ metric: {}, value: [0, "3"] }] : [];
-    const answer = status === 200 ? { status: "success", data: { result } } : { status: "error", error: "forbidden" };
-    return new Response(JSON.stringify(answer), { status });
-  });
-  assert.equal(await notificationWarning(), null);
-  increasing = "tide_ruler_notification_failures_total";
-  assert.match((await notificationWarning())!, /have failed/);
-  increasing = "tide_ruler_alerts_refused_total";
-  assert.match((await notificationWarning())!, /rejected/);
-  status = 403;
-  assert.equal(await notificationWarning(), null);
+test("notifications are good only if all reach an Alertmanager", () => {
+  const changes = [{}, { failing: 1 }, { failing: 2 }, { dropping: 1 }, { alertmanagers: 0 }, { rulers: 0 }];
+  assert.deepEqual(
+    changes.map(
+      (change) => notificationVerdict({ rulers: 1, alertmanagers: 2, failing: 0, dropping: 0, ...change })[0],
+    ),
+    ["good", "warn", "bad", "bad", "warn", "bad"],
+  );
 });

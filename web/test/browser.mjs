@@ -114,10 +114,18 @@ export async function eventually(check) {
 /** Fails unless the address comes to match a pattern. */
 export const checkAddress = (page, pattern) => eventually(() => assert.match(page.url(), pattern));
 
+/** Saves a picture of the page, if SCREENSHOTS names a folder. */
+export async function screenshot(page, name) {
+  if (!process.env.SCREENSHOTS) return;
+  await loaded(page);
+  await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name.replaceAll(" ", "-")}.png` });
+}
+
 /** Fails if axe-core finds a violation. */
 export const checkAccess = (page, where) =>
   eventually(async () => {
     await loaded(page);
+    await screenshot(page, where);
     if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(AXE);
     /* Links that begin with # lead to other pages here, and not to a place of this one. */
     const violations = await page.evaluate(async () => {

@@ -10,10 +10,12 @@ import {
   checkHarmless,
   checkWidth,
   complete,
+  eventually,
   HOSTILE,
   open,
   PHONE,
   row,
+  screenshot,
   write,
 } from "./browser.mjs";
 
@@ -34,6 +36,8 @@ async function firstMinutes(t, base) {
   execFileSync("sh", ["-c", await page.getByLabel("Command for a terminal", { exact: true }).innerText()], {
     stdio: "ignore",
   });
+  await page.getByText("In the last 5 minutes: samples.").waitFor();
+  await page.getByRole("link", { name: "Draw a first graph" }).click();
   await page.getByRole("link", { name: "my_first_metric" }).click();
   await row(page, "42");
   await checkAddress(page, /g0\.end_input=\d{4}-\d\d-\d\d\+/);
@@ -94,7 +98,7 @@ test("a slow browser marks no mistake in a good query, and completes it", async 
 
 test("a tenant sees only its own samples", async (t) => {
   await write(ALONE, "of_nobody 1\n");
-  const page = await open(t, ALONE + "/");
+  const page = await open(t, ALONE + "/#query");
   await page.getByRole("link", { name: "of_nobody" }).waitFor();
   await page.getByRole("button", { name: "Settings" }).click();
   await page.getByLabel("Tenant").fill("team-a");
@@ -139,7 +143,7 @@ test("a process that answers no queries says so", async (t) => {
 });
 
 test("whatever is typed quickly stays as it is", async (t) => {
-  const page = await open(t, ALONE + "/");
+  const page = await open(t, ALONE + "/#query");
   const editor = page.getByLabel("Query 1 in PromQL");
   const text = "sum by (job, instance) (rate(some_requests_total[5m] offset 1d))";
   await editor.press("Control+a");
@@ -155,7 +159,7 @@ test("the editor takes over what was typed before it was loaded, and where", asy
   let deliver;
   const asked = new Promise((resolve) => (deliver = resolve));
   await page.route("**/editor-*.js", (route) => deliver(() => route.continue()));
-  await page.goto(ALONE + "/");
+  await page.goto(ALONE + "/#query");
   const load = await asked;
   await page.keyboard.type("sum(up)");
   await page.keyboard.press("ArrowLeft");
@@ -238,9 +242,9 @@ test("cardinality shows a part of the series, and metrics that nobody asks for",
   await page.getByText("Cannot count the series.").waitFor();
 });
 
-test("an unknown page leads to the queries", async (t) => {
+test("an unknown page leads to the first one", async (t) => {
   const page = await open(t, ALONE + "/#constructor");
-  await page.getByLabel("Query 1 in PromQL").waitFor();
+  await page.getByRole("link", { name: "Incoming data" }).waitFor();
 });
 
 test("alerts lead to the graph of their rule", async (t) => {
@@ -254,6 +258,51 @@ test("alerts lead to the graph of their rule", async (t) => {
   await page.getByRole("link", { name: "Graph" }).click();
   await page.getByRole("img", { name: /^Graph of 1 series/ }).waitFor();
   await checkAddress(page, /vector%283%29/);
+});
+
+test("an alert leads from the first page to its history, and is silenced at Alertmanager", async (t) => {
+  const states = async () =>
+    (await (await fetch(process.env.ALERTMANAGER + "/api/v2/alerts")).json()).map(({ status }) => status.state);
+  await eventually(async () => assert.deepEqual(await states(), ["active"]));
+  const page = await open(t, RULER + "/");
+  const click = (name) => page.getByRole("button", { name, exact: true }).click();
+  await page.getByText("Alerts go to 1 Alertmanager").waitFor();
+  await page.getByRole("link", { name: "Always" }).click();
+  await click("History");
+  await page.getByText("Fired 1 time in the last 1d").waitFor();
+  await click("Close");
+  await click("Silence");
+  await page.getByText("Matches 1 alert ").waitFor();
+  await page.getByLabel("Reason").fill(HOSTILE);
+  await click("Create silence");
+  await page.getByText("1 silenced").waitFor();
+  await row(page, HOSTILE);
+  await screenshot(page, "silenced");
+  assert.deepEqual(await states(), ["suppressed"]);
+  await click("End");
+  await page.getByText("1 silenced").waitFor({ state: "detached" });
+  assert.deepEqual(await states(), ["active"]);
+});
+
+test("a rule is made from a query, after a preview of when it would have fired", async (t) => {
+  const minutes = [..."0999999999900099900"];
+  const start = Date.now() - 1800000;
+  await write(RULER, minutes.map((value, n) => `queue ${value} ${start + 60000 * n}\n`).join(""));
+  const page = await open(t, RULER + "/#query?g0.expr=queue");
+  await page.getByRole("button", { name: "Create alert" }).click();
+  await page.getByText("Would have fired 1 time").waitFor();
+  await page.getByLabel("For at least").fill("2m");
+  await page.getByLabel("Threshold").fill("8");
+  await page.getByText("Would have fired 2 times").waitFor();
+  await page.getByLabel("Name").fill("LongQueue");
+  await screenshot(page, "new rule");
+  await page.getByRole("button", { name: "Create rule" }).click();
+  await page.locator(".rule", { hasText: "LongQueue (queue) > 8" }).waitFor();
+  const stored = () => fetch(RULER + "/config/v1/rules/web/LongQueue");
+  assert.match(await (await stored()).text(), /2m/);
+  page.on("dialog", (dialog) => dialog.accept());
+  await page.getByRole("button", { name: "Delete" }).click();
+  await eventually(async () => assert.equal((await stored()).status, 404));
 });
 
 test("objectives show how much of their budget is left", async (t) => {

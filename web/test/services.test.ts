@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Series } from "../src/api";
 import { windowOf } from "../src/services/api";
-import { fleetOf, historyOf, originsBehind, type Sources } from "../src/services/fleet";
+import { fleetOf, historyOf, originsBehind, serviceKey, type Sources } from "../src/services/fleet";
 import { layOut, type Edge } from "../src/services/layout";
+import { releasesOf } from "../src/services/signals";
 
 const ERROR = "STATUS_CODE_ERROR";
 const rate = (service: string, good: number, bad: number): Series[] => [
@@ -23,6 +24,9 @@ const NOTHING: Sources = {
   requestRates: [],
   requestLatencies: [],
   usualRates: [],
+  usualRequestRates: [],
+  slowdowns: [],
+  databaseLatencies: [],
   calls: [],
   failedCalls: [],
   alerts: [],
@@ -109,6 +113,36 @@ test("request metrics count for the services without spans", () => {
   );
 });
 
+test("environments are kept apart, and neither a new label nor a scrape job makes a service", () => {
+  const within = (deployment_environment: string, rates: Series[]) =>
+    rates.map((one) => ({ ...one, metric: { ...one.metric, deployment_environment } }));
+  const rates = [...within("prod", rate("a", 99, 0)), ...within("test", rate("a", 1, 0))];
+  const { services } = fleetOf({
+    ...NOTHING,
+    rates,
+    usualRates: [...rate("a", 9, 0), ...within("dev", rate("a", 9, 0))],
+    alerts: [
+      { labels: { job: "pods" }, annotations: {}, state: "firing" },
+      { labels: { app: "a", env: "test" }, annotations: {}, state: "firing" },
+    ],
+  });
+  assert.deepEqual(
+    services.map((one) => `${one.environment} ${one.health}`),
+    ["test failing", "dev silent", "prod healthy"],
+  );
+});
+
+test("a release and its rollback are marked, but not the pauses of a canary", () => {
+  const version = (version: string, counts: string): Series => ({
+    metric: { version },
+    values: [...counts].map((count, time) => [time, count]),
+  });
+  assert.deepEqual(releasesOf([version("1", "1111011"), version("2", "0101100")]), [
+    { time: 1, text: "2" },
+    { time: 5, text: "1" },
+  ]);
+});
+
 test("the history of a service adds up its statuses, and keeps its gaps", () => {
   const rates: Series[] = [
     { metric: { service: "a", status_code: ERROR }, values: [[1, "2"]] },
@@ -120,7 +154,11 @@ test("the history of a service adds up its statuses, and keeps its gaps", () => 
       ],
     },
   ];
-  assert.deepEqual(historyOf(rates, [0, 1, 2]).get("a"), [{ rate: 3, errors: 0 }, { rate: 6, errors: 2 }, null]);
+  assert.deepEqual(historyOf(rates, [0, 1, 2]).get(serviceKey({ service: "a" })), [
+    { rate: 3, errors: 0 },
+    { rate: 6, errors: 2 },
+    null,
+  ]);
 });
 
 test("the map has callers on the left, and columns of limited height", () => {

@@ -13,6 +13,7 @@ import {
   open,
   PHONE,
   row,
+  screenshot,
   write,
 } from "./browser.mjs";
 
@@ -88,8 +89,8 @@ async function fill() {
     ['traces_service_graph_request_total{client="shop",server="bank"}', 4],
     ['traces_service_graph_request_failed_total{client="shop",server="bank"}', 1],
     /* `mail` has no spans. Its two metrics count the same requests, and its two jobs add up. */
-    ['http_requests_total{job="post/mail",code="200"}', 60],
-    ['http_request_duration_seconds_count{job="post/mail",code="200"}', 60],
+    ['http_requests_total{job="mail",code="200"}', 60],
+    ['http_request_duration_seconds_count{job="mail",code="200"}', 60],
     ['http_server_requests_seconds_count{job="pods",app="mail",status="503"}', 2],
     ['http_server_requests_seconds_bucket{job="pods",app="mail",le="2"}', 2],
     ['http_server_requests_seconds_bucket{job="pods",app="mail",le="+Inf"}', 2],
@@ -147,6 +148,11 @@ test("from the services to the line that names the cause, on a phone and in the 
   await page.getByRole("treeitem", { selected: true, name: /bank pay/ }).waitFor();
 });
 
+test("the first page says which signals have stopped", async (t) => {
+  const page = await visit(t, "overview?");
+  await page.getByText(/Stopped within the last day: .*log lines, spans/).waitFor();
+});
+
 test("a service without spans has the numbers of its request metrics", async (t) => {
   const page = await visit(t, "services?view=list");
   await page.locator("tbody tr", { hasText: /mail.*degraded.*62\/s.*3\.2\d* %.*1\.9 ?s/ }).waitFor();
@@ -186,11 +192,28 @@ test("lines are completed, counted, scrolled, filtered, saved, and shown in thei
   await page.getByText("just now").waitFor();
 });
 
+test("patterns count their lines, and lead to them", async (t) => {
+  await push(
+    "door",
+    Array.from({ length: 40 }, (_, n) => [
+      nanoseconds(1000 * n),
+      n % 4 ? `user ${n} came in` : `"badge" ${n} was refused at gate ${n}`,
+    ]),
+  );
+  const page = await visit(t, 'logs?query={service_name="door"}');
+  await button(page, "Patterns").click();
+  await row(page, /^3075 %user <_> came in/);
+  await screenshot(page, "patterns");
+  await page.getByRole("link", { name: "was refused" }).click();
+  await lines(page, 10);
+});
+
 test("a search leads to the lines of its traces, and a trace of 10,000 spans has few elements", async (t) => {
   const page = await visit(t, "traces?limit=20");
   await row(page, "shop buy");
   await page.getByRole("combobox", { name: "Service" }).selectOption("batch");
   await page.getByText("1 trace", { exact: true }).waitFor();
+  await page.getByText("10,000 matching spans").waitFor();
   await checkParameter(page, "query", '{ resource.service.name = "batch" }');
   await link(page, "Logs of these traces").click();
   await page.getByText(`${LINES} lines`, { exact: true }).waitFor(); /* These have the id only in their text. */

@@ -1,5 +1,6 @@
-/* The Logs page. Its address has `query`, `direction`, `live`, `wrap`, `column`, and `context` with `stream`. */
+/* The Logs page. Its address has `query`, `direction`, `live`, `view`, `wrap`, `column`, and `context` with `stream`. */
 import { useEffect } from "preact/hooks";
+import { NewRuleButton } from "../alerts/button";
 import type { Series } from "../api";
 import { laterEditor, QueryField } from "../field";
 import { bytesText, seriesText } from "../format";
@@ -52,7 +53,7 @@ function Start({ period }: { period: Period }) {
   }
   return (
     <section class="card">
-      <h2>Services with logs</h2>
+      <h2>Services with logs {data.length >= SERVICES_MAX && <span class="quiet">the {SERVICES_MAX} largest</span>}</h2>
       <p class="links">
         <a href={logsHref(ALL_STREAMS)}>All lines</a>
         <a href={logsHref(`${ALL_STREAMS} | detected_level=~"error|critical|fatal"`)}>All errors</a>
@@ -149,6 +150,12 @@ export function LogsPage({ place }: { place: Place }) {
           >
             Live
           </button>
+          {query && !error && (
+            <NewRuleButton
+              isLogQL
+              query={hasLines ? `sum by (service_name) (count_over_time(${query} [5m]))` : query}
+            />
+          )}
         </QueryField>
         {hasLines && !error && (
           <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without })} />

@@ -12,6 +12,7 @@ import type { Feed } from "./feed";
 import { Fields } from "./fields";
 import { contextParams, Lines, type OnFilter } from "./lines";
 import { searchedBy, withFilter } from "./logql";
+import { Patterns } from "./patterns";
 import { Volume } from "./volume";
 
 const SHOWN_MAX = 5000; /* With more rows the page gets slow. A link leads to the rest of the range. */
@@ -117,6 +118,7 @@ export function Results(props: ResultsProps) {
     [place],
   );
   const contextHref = useCallback((entry: Entry) => changedHref(place, contextParams(entry)), [place]);
+  const showsPatterns = !live && place.params.get("view") === "patterns";
   const cut = place.params.get("wrap") === "0";
   /* Lines of several services begin with their service, until the user chooses. */
   const several = entries.some((entry) => entry.stream.service_name !== entries[0].stream.service_name);
@@ -152,6 +154,15 @@ export function Results(props: ResultsProps) {
               onChange={(order) => change(place, { direction: order })}
             />
           )}
+          {!live && (
+            <button
+              type="button"
+              aria-pressed={showsPatterns}
+              onClick={() => change(place, { view: showsPatterns ? null : "patterns" })}
+            >
+              Patterns
+            </button>
+          )}
           <label>
             <input type="checkbox" checked={!cut} onChange={() => change(place, { wrap: cut ? null : 0 }, true)} /> Wrap
             lines
@@ -169,15 +180,19 @@ export function Results(props: ResultsProps) {
             Searching …
           </p>
         )}
-        <Lines
-          entries={entries}
-          searched={searched}
-          columns={columns}
-          cut={cut}
-          onFilter={onFilter}
-          contextHref={contextHref}
-        />
-        {!live && entries.length > 0 && (
+        {showsPatterns ? (
+          <Patterns place={place} query={query} period={time.period} />
+        ) : (
+          <Lines
+            entries={entries}
+            searched={searched}
+            columns={columns}
+            cut={cut}
+            onFilter={onFilter}
+            contextHref={contextHref}
+          />
+        )}
+        {!live && !showsPatterns && entries.length > 0 && (
           <>
             <Problem error={feed.error} what="Cannot load more lines." />
             <End {...props} />

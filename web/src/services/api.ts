@@ -4,10 +4,10 @@ import { labelValues } from "../logs/api";
 import type { Period } from "../range";
 import { chooseStep, gridOf } from "../series";
 import { loadSlos } from "../slo-results";
-import { eitherRates, fleetOf, type Alert, type Fleet } from "./fleet";
-import { callsQuery, latencyQuery, rateQuery, requestLatencyQuery, requestRateQuery } from "./promql";
+import { fleetOf, type Alert, type Fleet, type Sources } from "./fleet";
+import { callsQuery, DATABASES, overflowQuery, REQUESTS, slowdownQuery, SPANS } from "./promql";
 
-const WINDOW_MIN = 60; /* Four samples of span metrics. */
+const WINDOW_MIN = SPANS.windowMin;
 /** A mean over a longer time would hide an outage that has just begun, and show one that is over. */
 const WINDOW_MAX = 300;
 
@@ -15,14 +15,17 @@ const WINDOW_MAX = 300;
 export const windowOf = ({ start, end }: Period): number => Math.min(WINDOW_MAX, Math.max(WINDOW_MIN, end - start));
 
 /** Returns about `points` times in a period, and the window of rates at these times. */
-export function stepsOf({ start, end }: Period, points: number) {
+export function stepsOf({ start, end }: Period, points: number, windowMin = WINDOW_MIN) {
   const step = chooseStep(end - start, points);
   const first = end - Math.floor((end - start) / step) * step;
-  return { params: { start: first, end, step }, times: gridOf(first, end, step), window: Math.max(WINDOW_MIN, step) };
+  return { params: { start: first, end, step }, times: gridOf(first, end, step), window: Math.max(windowMin, step) };
 }
 
+/** Span metrics are up to 27 s behind, which would make a rate at the present too low by a changing part. */
+const lastComplete = () => 15 * Math.floor(Date.now() / 15000) - 15;
+
 export const instant = async (query: string, { end }: Period, signal: AbortSignal): Promise<Series[]> =>
-  (await post<{ result: Series[] }>("query", { query, time: end }, signal)).data.result;
+  (await post<{ result: Series[] }>("query", { query, time: Math.min(end, lastComplete()) }, signal)).data.result;
 
 export const ranged = async (
   query: string,
@@ -43,53 +46,40 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
   const metrics = (query: string) => optional("span metrics", instant(query, period, signal));
   const requests = (query: string) => optional("request metrics", instant(query, period, signal));
   const whole = Math.max(window, period.end - period.start);
-  const [
-    rates,
-    latencies,
-    requestRates,
-    requestLatencies,
-    usualRates,
-    calls,
-    failedCalls,
-    alerts,
-    slos,
-    logged,
-    traced,
-  ] = await Promise.all([
-    metrics(rateQuery(window)),
-    metrics(latencyQuery(0.95, window)),
-    requests(requestRateQuery(window)),
-    requests(requestLatencyQuery(0.95, window)),
-    Promise.all([metrics(rateQuery(whole)), requests(requestRateQuery(whole))]).then((both) => eitherRates(...both)),
-    metrics(callsQuery(false, window)),
-    metrics(callsQuery(true, window)),
-    optional(
+  const traced = call("jaeger/api/services", {}, { signal }).then(
+    async (response): Promise<string[]> => (await response.json()).data ?? [],
+  );
+  const joined = async <T>(...lists: Promise<T[]>[]) => (await Promise.all(lists)).flat();
+  const pending: { [K in keyof Sources]: Sources[K] | Promise<Sources[K]> } = {
+    window,
+    rates: metrics(SPANS.rate(window)),
+    latencies: metrics(SPANS.latency(0.95, window)),
+    usualRates: metrics(SPANS.rate(whole)),
+    requestRates: requests(REQUESTS.rate(window)),
+    requestLatencies: requests(REQUESTS.latency(0.95, window)),
+    usualRequestRates: requests(REQUESTS.rate(whole)),
+    slowdowns: joined(
+      ...[REQUESTS, SPANS, DATABASES].map((kind) =>
+        optional("usual latencies", instant(slowdownQuery(kind, window, whole), period, signal)),
+      ),
+    ),
+    calls: metrics(callsQuery(false, window)),
+    failedCalls: metrics(callsQuery(true, window)),
+    databaseLatencies: metrics(DATABASES.latency(0.95, window)),
+    alerts: optional(
       "alerts",
       get<{ alerts: Alert[] }>("alerts", {}, signal).then(({ data }) => data.alerts),
     ),
-    optional("SLOs", loadSlos(signal)),
-    optional("services with logs", labelValues("service_name", { ...period }, signal)),
-    optional(
-      "services with spans",
-      call("jaeger/api/services", {}, { signal }).then(
-        async (response): Promise<string[]> => (await response.json()).data ?? [],
-      ),
+    slos: optional("SLOs", loadSlos(signal)),
+    names: joined(
+      optional("services with logs", labelValues("service_name", { ...period }, signal)),
+      optional("services with spans", traced),
     ),
-  ]);
-  return {
-    ...fleetOf({
-      window,
-      rates,
-      latencies,
-      requestRates,
-      requestLatencies,
-      usualRates,
-      calls,
-      failedCalls,
-      alerts,
-      slos,
-      names: [...logged, ...traced],
-    }),
-    problems: [...problems],
   };
+  const sources = await Promise.all(Object.entries(pending).map(async ([name, list]) => [name, await list]));
+  if ((await metrics(overflowQuery(window))).length > 0)
+    problems.add(
+      "Span metrics exceed span_metrics.max_label_sets or its limit for a service, so some requests lack their environment or service.",
+    );
+  return { ...fleetOf(Object.fromEntries(sources)), problems: [...problems] };
 }

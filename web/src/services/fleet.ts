@@ -1,8 +1,9 @@
 /* What metrics, alerts, SLOs and logs say about each service. Nothing here uses the document. */
 import type { Labels, Series } from "../api";
-import { serviceOf } from "../links";
+
 import { linesOf } from "../series";
 import type { Objective } from "../slo-results";
+import { identityOf, keyOf, meantBy, overlaps, type Identity } from "./identity";
 import { STATUS_LABELS } from "./promql";
 
 /* Shares of failed requests. */
@@ -10,8 +11,10 @@ const ERRORS_BAD = 0.05;
 const ERRORS_WARN = 0.01;
 /** A service is silent if at least so many requests are missing. Fewer can be chance. */
 const MISSING_REQUESTS_MIN = 10;
+/** With fewer requests, a single one can multiply the mean duration. */
+const SLOW_REQUESTS_MIN = 30;
 
-export const HEALTHS = ["failing", "silent", "degraded", "healthy", "unknown"] as const;
+export const HEALTHS = ["failing", "silent", "slow", "degraded", "healthy", "unknown"] as const;
 export type Health = (typeof HEALTHS)[number];
 
 export interface Alert {
@@ -31,9 +34,20 @@ export interface Call extends Traffic {
   server: string;
 }
 
-export interface Service {
-  name: string;
+/** The calls of one service to one database, in all environments. */
+export interface Database extends Pick<Service, "health" | "traffic" | "latency" | "slowdown"> {
+  client: string;
+  server: string;
+}
+
+export interface Service extends Identity {
   health: Health;
+  /** Its numbers are those of spans, and not of request metrics. */
+  isTraced: boolean;
+  /** Requests per second in the whole range. */
+  usualRate: number;
+  /** How many times longer than usual its requests take, if that is much. */
+  slowdown?: number;
   /** Missing without span metrics and request metrics. */
   traffic?: Traffic;
   /** The 95th percentile in seconds. */
@@ -50,10 +64,11 @@ export interface Fleet {
   /** The worst first. */
   services: Service[];
   calls: Call[];
+  databases: Database[];
 }
 
 export interface Sources {
-  /** Seconds at the end of the range. All rates and latencies but `usualRates` are those of this window. */
+  /** Seconds at the end of the range. All rates and latencies but the usual ones are those of this window. */
   window: number;
   /** From span metrics. */
   rates: Series[];
@@ -61,8 +76,12 @@ export interface Sources {
   /** From request metrics. */
   requestRates: Series[];
   requestLatencies: Series[];
-  /** In the whole range, from either. */
+  /** In the whole range. */
   usualRates: Series[];
+  usualRequestRates: Series[];
+  /** Of services from either, and of calls to databases. */
+  slowdowns: Series[];
+  databaseLatencies: Series[];
   calls: Series[];
   failedCalls: Series[];
   alerts: Alert[];
@@ -75,15 +94,32 @@ const numberOf = (series: Series) => Number(series.value?.[1]);
 const isError = ({ metric }: Series) =>
   STATUS_LABELS.some((label) => /^(5..|(STATUS_CODE_)?ERROR)$/i.test(metric[label]));
 
+export const serviceKey = (labels: Labels): string => keyOf(identityOf(labels));
+const callKey = ({ client, server }: Labels) => JSON.stringify([client, server]);
+
+export const isUnwell = ({ health }: { health: Health }): boolean => health !== "healthy" && health !== "unknown";
+const byHealth = (a: { health: Health }, b: { health: Health }) =>
+  HEALTHS.indexOf(a.health) - HEALTHS.indexOf(b.health);
+
+function indexBy<T>(items: T[], key: (item: T) => string): (key: string) => T[] {
+  const found = new Map<string, T[]>();
+  for (const item of items) (found.get(key(item)) ?? found.set(key(item), []).get(key(item))!).push(item);
+  return (name) => found.get(name) ?? [];
+}
+
 /** Returns the rates of span metrics, and those of request metrics for the services that have no spans. Request metrics without a status
  * are left out, because they would make a failing service look healthy. */
 export function eitherRates(spans: Series[], requests: Series[]): Series[] {
   const isActive = ({ value, values }: Series) =>
     (value ? [value] : (values ?? [])).some(([, text]) => Number(text) > 0);
-  const traced = new Set(spans.filter(isActive).map(({ metric }) => metric.service));
+  const traced = indexBy(
+    spans.filter(isActive).map(({ metric }) => identityOf(metric)),
+    (one) => one.name,
+  );
+  const isTraced = (one: Identity) => traced(one.name).some((other) => overlaps(one, other));
   return [
     ...spans,
-    ...requests.filter(({ metric }) => !traced.has(metric.service) && STATUS_LABELS.some((label) => metric[label])),
+    ...requests.filter(({ metric }) => !isTraced(identityOf(metric)) && STATUS_LABELS.some((label) => metric[label])),
   ];
 }
 
@@ -94,12 +130,12 @@ export function healthOf(traffic?: Traffic): Health {
   return share >= ERRORS_BAD ? "failing" : share >= ERRORS_WARN ? "degraded" : traffic?.rate ? "healthy" : "unknown";
 }
 
-/** Adds up the result of an instant query by status_code for each value of a label. */
-export function trafficBy(label: string, rates: Series[]): Map<string, Traffic> {
+/** Adds up the result of an instant query by status_code for each key. */
+export function trafficBy(key: (labels: Labels) => string, rates: Series[]): Map<string, Traffic> {
   const found = new Map<string, Traffic>();
-  for (const series of rates.filter(({ metric }) => metric[label])) {
-    const { rate, errors } = found.get(series.metric[label]) ?? { rate: 0, errors: 0 };
-    found.set(series.metric[label], {
+  for (const series of rates.filter(({ metric }) => metric.service)) {
+    const { rate, errors } = found.get(key(series.metric)) ?? { rate: 0, errors: 0 };
+    found.set(key(series.metric), {
       rate: rate + numberOf(series),
       errors: errors + (isError(series) ? numberOf(series) : 0),
     });
@@ -107,21 +143,21 @@ export function trafficBy(label: string, rates: Series[]): Map<string, Traffic> 
   return found;
 }
 
-/** Returns the numbers of an instant query for each value of a label. */
-export const valuesBy = (label: string, result: Series[]): Map<string, number> =>
+/** Returns the numbers of an instant query for each key. */
+export const valuesBy = (key: (labels: Labels) => string, result: Series[]): Map<string, number> =>
   new Map(
     result
       .filter((series) => Number.isFinite(numberOf(series)))
-      .map((series) => [series.metric[label], numberOf(series)]),
+      .map((series) => [key(series.metric), numberOf(series)]),
   );
 
 /** Returns for each service of a range query by status_code its traffic at each time, or null where it has none. */
 export function historyOf(rates: Series[], times: number[]): Map<string, (Traffic | null)[]> {
   const found = new Map<string, (Traffic | null)[]>();
   linesOf(rates, times, false).forEach(({ metric, values }, n) => {
-    const before = found.get(metric.service);
+    const before = found.get(serviceKey(metric));
     found.set(
-      metric.service,
+      serviceKey(metric),
       values.map((value, at) =>
         value === null
           ? (before?.[at] ?? null)
@@ -136,74 +172,123 @@ export function historyOf(rates: Series[], times: number[]): Map<string, (Traffi
 }
 
 function callsOf({ calls, failedCalls }: Sources): Call[] {
-  const keyOf = ({ metric }: Series) => JSON.stringify([metric.client, metric.server]);
-  const failed = new Map(failedCalls.map((series) => [keyOf(series), numberOf(series)]));
+  const [all, failed] = [calls, failedCalls].map((some) => indexBy(some, ({ metric }) => callKey(metric)));
+  const sum = (some: Series[]) => some.reduce((total, series) => total + numberOf(series), 0);
+  return [...new Map(calls.map(({ metric }) => [callKey(metric), metric]))]
+    .map(([key, { client, server }]) => ({ client, server, rate: sum(all(key)), errors: sum(failed(key)) }))
+    .filter(({ client, server, rate }) => client && server && rate > 0);
+}
+
+function measure(traffic: Traffic | undefined, factor: number | undefined, window: number) {
+  const slowdown = (traffic?.rate ?? 0) * window >= SLOW_REQUESTS_MIN ? factor : undefined;
+  const health: Health = slowdown && healthOf(traffic) !== "failing" ? "slow" : healthOf(traffic);
+  return { traffic, slowdown, health };
+}
+
+function databasesOf(sources: Sources, calls: Call[]): Database[] {
+  const [known, latencies, slowdowns] = [
+    sources.calls.filter(({ metric }) => metric.connection_type === "database"),
+    sources.databaseLatencies,
+    sources.slowdowns,
+  ].map((result) => valuesBy(callKey, result));
   return calls
-    .filter((series) => series.metric.client && series.metric.server && numberOf(series) > 0)
-    .map((series) => ({
-      client: series.metric.client,
-      server: series.metric.server,
-      rate: numberOf(series),
-      errors: failed.get(keyOf(series)) ?? 0,
-    }));
+    .flatMap(({ client, server, ...traffic }) => {
+      const key = callKey({ client, server });
+      return known.has(key)
+        ? [{ client, server, latency: latencies.get(key), ...measure(traffic, slowdowns.get(key), sources.window) }]
+        : [];
+    })
+    .sort(byHealth);
+}
+
+export const unmeasured = (identity: Identity): Service => ({
+  ...identity,
+  health: "unknown",
+  isTraced: false,
+  usualRate: 0,
+  alerts: [],
+  budgets: [],
+  isOrigin: false,
+});
+
+/** Returns the services that have had requests in the range. */
+function measuredServices(sources: Sources): Service[] {
+  const now = eitherRates(sources.rates, sources.requestRates);
+  const before = eitherRates(sources.usualRates, sources.usualRequestRates);
+  const [traffics, usual, traced, usuallyTraced] = [now, before, sources.rates, sources.usualRates].map((rates) =>
+    trafficBy(serviceKey, rates),
+  );
+  const latencies = valuesBy(serviceKey, [...sources.requestLatencies, ...sources.latencies]);
+  const slowdowns = valuesBy(serviceKey, sources.slowdowns);
+  const identities = new Map([...now, ...before].map(({ metric }) => [serviceKey(metric), identityOf(metric)]));
+  const all = [...identities].map(([key, identity]): Service => {
+    const traffic = traffics.get(key),
+      usualRate = usual.get(key)?.rate ?? 0;
+    return {
+      ...unmeasured(identity),
+      ...measure(traffic, slowdowns.get(key), sources.window),
+      ...(!traffic?.rate && usualRate * sources.window >= MISSING_REQUESTS_MIN && { health: "silent" }),
+      usualRate,
+      latency: latencies.get(key),
+      isTraced: Boolean((traffic?.rate ? traced : usuallyTraced).get(key)?.rate),
+    };
+  });
+  /* A service that has begun to name its environment or namespace has not gone silent. */
+  const active = indexBy(
+    all.filter((one) => one.traffic?.rate),
+    (one) => one.name,
+  );
+  const continues = (old: Service, next: Service) =>
+    [next.namespace, ""].includes(old.namespace) && [next.environment, ""].includes(old.environment);
+  return all.filter((one) => one.name && (one.traffic?.rate || !active(one.name).some((next) => continues(one, next))));
 }
 
 export function fleetOf(sources: Sources): Fleet {
-  const calls = callsOf(sources);
-  const traffics = trafficBy("service", eitherRates(sources.rates, sources.requestRates));
-  const traced = trafficBy("service", sources.rates);
-  const usual = trafficBy("service", sources.usualRates);
-  const latencies = valuesBy("service", [...sources.requestLatencies, ...sources.latencies]);
-  const firing = sources.alerts.filter((alert) => alert.state === "firing");
-  const budgets = sources.slos.map((slo) => ({
-    service: serviceOf(slo.labels) ?? slo.service,
-    name: slo.name,
-    remaining: slo.budgetRemaining,
-  }));
-  const names = new Set([
-    ...traffics.keys(),
-    ...usual.keys(),
-    ...sources.names,
-    ...budgets.map((one) => one.service),
-    ...firing.flatMap((one) => serviceOf(one.labels) ?? []),
-  ]);
+  const byName = new Map<string, Service[]>();
+  const add = (service: Service) => (byName.set(service.name, [...(byName.get(service.name) ?? []), service]), service);
+  const about = (labels: Labels) => {
+    const identity = identityOf(labels);
+    const found = meantBy(byName.get(identity.name) ?? [], identity);
+    return found.length > 0 || !identity.name ? found : [add(unmeasured(identity))];
+  };
+  measuredServices(sources).forEach(add);
+  for (const { service, name, labels, budgetRemaining: remaining } of sources.slos)
+    for (const one of about(identityOf(labels).name ? labels : { ...labels, service }))
+      if (remaining !== null) one.budgets.push({ name, remaining });
+  for (const service of sources.names) about({ service });
+  for (const alert of sources.alerts.filter(({ state }) => state === "firing")) {
+    /* A scrape job such as kubernetes-pods is no service. */
+    const isService = byName.has(identityOf(alert.labels).name) || identityOf({ ...alert.labels, job: "" }).name;
+    for (const one of isService ? about(alert.labels) : []) one.alerts.push(alert);
+  }
 
-  const services = [...names].map((name): Service => {
-    const traffic = traffics.get(name);
-    const alerts = firing.filter((alert) => serviceOf(alert.labels) === name);
-    const own = budgets
-      .flatMap(({ service, name: slo, remaining }) =>
-        service === name && remaining !== null ? [{ name: slo, remaining }] : [],
-      )
-      .sort((a, b) => a.remaining - b.remaining);
-    const isSilent = !traffic?.rate && (usual.get(name)?.rate ?? 0) * sources.window >= MISSING_REQUESTS_MIN;
-    const measured = isSilent ? "silent" : healthOf(traffic);
-    const health =
-      alerts.length > 0 || measured === "failing"
-        ? "failing"
-        : !isSilent && own[0]?.remaining < 0
-          ? "degraded"
-          : measured;
+  const calls = callsOf(sources);
+  const callsFrom = indexBy(calls, (call) => call.client);
+  /* Calls have no environment, so they are compared with the errors in all. */
+  const errorsOf = (name: string) => (byName.get(name) ?? []).reduce((sum, one) => sum + (one.traffic?.errors ?? 0), 0);
+  const services = [...byName.values()].flat();
+  for (const one of services) {
+    one.budgets.sort((a, b) => a.remaining - b.remaining);
+    if (one.alerts.length > 0 && one.health !== "silent") one.health = "failing";
+    if (!isUnwell(one) && one.budgets[0]?.remaining < 0) one.health = "degraded";
     /* A failed call to a service that has no errors of its own, such as a timeout, began here. */
-    const passedOn = calls
-      .filter((call) => call.client === name && call.server !== name && traffics.get(call.server)?.errors)
+    const passedOn = callsFrom(one.name)
+      .filter(({ server }) => server !== one.name && errorsOf(server))
       .reduce((sum, call) => sum + call.errors, 0);
     /* Without spans, the calls of a service are not known. */
-    const isOrigin = calls.length > 0 && errorShare(traced.get(name)) >= ERRORS_WARN && passedOn < traffic!.errors / 2;
-    return { name, health, traffic, latency: latencies.get(name), alerts, budgets: own, isOrigin };
-  });
-  const isWell = (one: Service) => one.health === "healthy" || one.health === "unknown";
-  return {
-    calls,
-    services: services.sort(
-      (a, b) =>
-        HEALTHS.indexOf(a.health) - HEALTHS.indexOf(b.health) ||
-        Number(b.isOrigin) - Number(a.isOrigin) ||
-        (isWell(a) ? 0 : Math.sign(b.alerts.length) - Math.sign(a.alerts.length)) ||
-        errorShare(b.traffic) - errorShare(a.traffic) ||
-        a.name.localeCompare(b.name),
-    ),
-  };
+    one.isOrigin =
+      calls.length > 0 && one.isTraced && errorShare(one.traffic) >= ERRORS_WARN && passedOn < errorsOf(one.name) / 2;
+  }
+  services.sort(
+    (a, b) =>
+      byHealth(a, b) ||
+      Number(b.isOrigin) - Number(a.isOrigin) ||
+      Math.sign(b.alerts.length) - Math.sign(a.alerts.length) ||
+      errorShare(b.traffic) - errorShare(a.traffic) ||
+      a.name.localeCompare(b.name) ||
+      a.environment.localeCompare(b.environment),
+  );
+  return { services, calls, databases: databasesOf(sources, calls) };
 }
 
 /** Returns the origins of failures that a service reaches through calls with errors. */

@@ -1,6 +1,7 @@
 /* Rate, errors and duration of one service over time. */
 import { useMemo } from "preact/hooks";
-import { post } from "../api";
+import { post, type Labels } from "../api";
+import { spanText, timeText } from "../format";
 import { Graph } from "../graph";
 import { Problem, useLoaded } from "../parts";
 import { NEW_PANEL, queryHref } from "../place";
@@ -10,8 +11,10 @@ import { linesOf, type Line } from "../series";
 import { useSettings } from "../settings";
 import type { PageTime } from "../time";
 import { ranged, stepsOf } from "./api";
-import { eitherRates, errorShare, historyOf } from "./fleet";
-import { exemplarQuery, latencyQuery, rateQuery, requestLatencyQuery, requestRateQuery } from "./promql";
+import { errorShare, historyOf, serviceKey, type Service } from "./fleet";
+import { keyOf } from "./identity";
+import { exemplarQuery, REQUESTS, SPANS } from "./promql";
+import { loadReleases } from "./signals";
 
 const POINTS = 120;
 const EXEMPLARS = 30;
@@ -43,29 +46,29 @@ const lineOf = (name: string, colour: string, values: Line["values"]): Line => (
   max: NaN,
 });
 
-async function load(service: string, period: Period, signal: AbortSignal) {
-  const steps = stepsOf(period, POINTS);
+async function load(service: Service, period: Period, signal: AbortSignal) {
+  const queries = service.isTraced ? SPANS : REQUESTS;
+  const steps = stepsOf(period, POINTS, queries.windowMin);
   const { times, window } = steps;
-  const [spans, requests] = await Promise.all(
-    [rateQuery, requestRateQuery].map((query) => ranged(query(window, service), steps, signal)),
-  );
-  const rates = eitherRates(spans, requests);
-  const queries: { rate: typeof rateQuery; latency: typeof latencyQuery } =
-    rates.length > spans.length
-      ? { rate: requestRateQuery, latency: requestLatencyQuery }
-      : { rate: rateQuery, latency: latencyQuery };
-  const [exemplars, ...latencies] = await Promise.all([
-    post<{ exemplars: Exemplar[] }[]>("query_exemplars", { query: exemplarQuery(service), ...period }, signal),
-    ...QUANTILES.map(([quantile]) => ranged(queries.latency(quantile, window, service), steps, signal)),
+  const isOwn = (labels: Labels) => serviceKey(labels) === keyOf(service);
+  const own = async (query: string) => (await ranged(query, steps, signal)).filter(({ metric }) => isOwn(metric));
+  const [exemplars, rates, ...latencies] = await Promise.all([
+    post<{ seriesLabels: Labels; exemplars: Exemplar[] }[]>(
+      "query_exemplars",
+      { query: exemplarQuery(service.name), ...period },
+      signal,
+    ),
+    own(queries.rate(window, service.name)),
+    ...QUANTILES.map(([quantile]) => own(queries.latency(quantile, window, service.name))),
   ]);
-  const history = historyOf(rates, times).get(service);
+  const history = historyOf(rates, times).get(keyOf(service));
   return (
     history && {
       times,
       window,
       queries,
       exemplars: slowest(
-        exemplars.data.flatMap((one) => one.exemplars),
+        exemplars.data.flatMap((one) => (isOwn(one.seriesLabels) ? one.exemplars : [])),
         period,
       ),
       rate: [
@@ -89,9 +92,10 @@ async function load(service: string, period: Period, signal: AbortSignal) {
   );
 }
 
-export function Graphs({ service, time: { period, zoom } }: { service: string; time: PageTime }) {
+export function Graphs({ service, time: { period, zoom } }: { service: Service; time: PageTime }) {
   const { traces } = useSettings();
   const { data, error } = useLoaded((signal) => load(service, period, signal), [period]);
+  const releases = useLoaded((signal) => loadReleases(service, period, signal), [period]);
   const marks = useMemo(() => data?.exemplars.map(markOf) ?? [], [data, traces]);
   if (!data) return <Problem error={error} what="Cannot get the metrics of the service." />;
   const href = (expr: string, exemplars = false) =>
@@ -101,41 +105,54 @@ export function Graphs({ service, time: { period, zoom } }: { service: string; t
       end: latestRange().end ?? undefined,
       step: null,
     });
-  const common = { times: data.times, focus: -1, height: HEIGHT, onZoom: zoom };
+  const common = { times: data.times, focus: -1, height: HEIGHT, onZoom: zoom, annotations: releases.data };
   return (
-    <div class="service-graphs">
-      <section class="card">
-        <h3>
-          <a href={href(data.queries.rate(data.window, service))}>Requests per second</a>
-        </h3>
-        <Graph {...common} stack lines={data.rate} unit="" marks={NO_MARKS} label="Graph of the rate" />
-      </section>
-      <section class="card">
-        <h3>
-          <a href={href(data.queries.rate(data.window, service, "span_name"))}>Errors in %</a>
-        </h3>
-        <Graph {...common} stack lines={data.errors} unit="" marks={NO_MARKS} label="Graph of the errors" />
-      </section>
-      <section class="card">
-        <h3>
-          <a href={href(data.queries.latency(0.95, data.window, service), true)}>Latency</a>
-          {data.latency.map(({ metric, colour }) => (
-            <span key={colour}>
-              <i class="swatch" style={{ background: colour }} />
-              {metric[""]}
-            </span>
-          ))}
-          {marks.length > 0 && <span>◆ trace</span>}
-        </h3>
-        <Graph
-          {...common}
-          stack={false}
-          lines={data.latency}
-          unit="seconds"
-          marks={marks}
-          label="Graph of the latency"
-        />
-      </section>
-    </div>
+    <>
+      <p class="links">
+        {releases.data?.slice(-5).map(({ time, text }) => (
+          <span>
+            Version <b>{text}</b> since {timeText(time).slice(0, 16)}
+          </span>
+        ))}
+        {Boolean(releases.error) && <span>Cannot get the versions: {(releases.error as Error).message}</span>}
+        <span class="state">
+          From {service.isTraced ? "spans" : "request metrics"}. Each point covers {spanText(data.window)}.
+        </span>
+      </p>
+      <div class="service-graphs">
+        <section class="card">
+          <h3>
+            <a href={href(data.queries.rate(data.window, service.name))}>Requests per second</a>
+          </h3>
+          <Graph {...common} stack lines={data.rate} unit="" marks={NO_MARKS} label="Graph of the rate" />
+        </section>
+        <section class="card">
+          <h3>
+            <a href={href(data.queries.rate(data.window, service.name, ["span_name"]))}>Errors in %</a>
+          </h3>
+          <Graph {...common} stack lines={data.errors} unit="" marks={NO_MARKS} label="Graph of the errors" />
+        </section>
+        <section class="card">
+          <h3>
+            <a href={href(data.queries.latency(0.95, data.window, service.name), true)}>Latency</a>
+            {data.latency.map(({ metric, colour }) => (
+              <span key={colour}>
+                <i class="swatch" style={{ background: colour }} />
+                {metric[""]}
+              </span>
+            ))}
+            {marks.length > 0 && <span>◆ trace</span>}
+          </h3>
+          <Graph
+            {...common}
+            stack={false}
+            lines={data.latency}
+            unit="seconds"
+            marks={marks}
+            label="Graph of the latency"
+          />
+        </section>
+      </div>
+    </>
   );
 }

@@ -2,7 +2,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { percentText } from "../format";
 import { serviceHref } from "../links";
-import { errorShare, healthOf, type Call, type Service } from "./fleet";
+import { errorShare, healthOf, isUnwell, type Call, type Database, type Service } from "./fleet";
 import { layOut } from "./layout";
 import { latencyText, rateText } from "./parts";
 
@@ -12,6 +12,7 @@ const ROW = 27;
 const GAP = 48;
 const LETTER = 6.9;
 const LETTERS_MAX = 26;
+const CALLS_MAX = 300; /* Nobody can follow more lines. */
 const SHRINK_MAX = 0.8; /* A wider map scrolls, because smaller names cannot be read. */
 
 interface Box {
@@ -51,27 +52,40 @@ const trafficText = (traffic: Call | Service["traffic"]) =>
   `${rateText(traffic)}, ${percentText(errorShare(traffic))} errors`;
 
 interface MapProps {
+  /** The worst first. A box has the state of the first with its name. */
   services: Service[];
+  databases: Database[];
   calls: Call[];
   /** The services that stand out while the pointer is on none. */
   marked?: (name: string) => boolean;
 }
 
-export function ServiceMap({ services, calls, marked }: MapProps) {
+export function ServiceMap({ services, databases, calls, marked }: MapProps) {
   const [focus, setFocus] = useState<string | null>(null);
-  const drawn = useMemo(
-    () => calls.filter(({ client, server }) => client !== server).sort((a, b) => errorShare(a) - errorShare(b)),
-    [calls],
-  );
+  const drawn = useMemo(() => {
+    const unwell = new Set(services.filter(isUnwell).map(({ name }) => name));
+    const weight = ({ client, server }: Call) => Number(unwell.has(client)) + Number(unwell.has(server));
+    return calls
+      .filter(({ client, server }) => client !== server)
+      .sort((a, b) => weight(b) - weight(a) || b.rate - a.rate)
+      .slice(0, calls.length > CALLS_MAX ? CALLS_MAX / 5 : CALLS_MAX)
+      .sort((a, b) => errorShare(a) - errorShare(b));
+  }, [calls]);
   const map = useMemo(() => (drawn.length > 0 ? boxesOf(drawn) : null), [drawn]);
   if (!map) return <p class="quiet">No calls between services were seen at the end of this range.</p>;
-  const byName = new Map(services.map((service) => [service.name, service]));
+  const byName = new Map(services.map((service) => [service.name, service] as const).reverse());
   const touches = (call: Call) => call.client === focus || call.server === focus;
   const near = new Set(drawn.filter(touches).flatMap(({ client, server }) => [client, server]));
   const busiest = Math.max(...drawn.map((call) => call.rate));
   const focused = byName.get(focus ?? "");
   return (
     <>
+      {calls.length > CALLS_MAX && (
+        <p class="note">
+          The map has {drawn.length} of {calls.length} connections: those of services with problems, then the busiest.
+          Search or filter to see others.
+        </p>
+      )}
       <div class="service-map" tabIndex={0} role="region" aria-label="Map of calls">
         <svg
           viewBox={`0 0 ${map.width} ${map.height}`}
@@ -90,12 +104,13 @@ export function ServiceMap({ services, calls, marked }: MapProps) {
           ))}
           {[...map.boxes.values()].map(({ name, x, y, width }) => {
             const service = byName.get(name);
-            const health = service?.health ?? "unknown";
+            const database = databases.find(({ server }) => server === name);
+            const health = (service ?? database)?.health ?? "unknown";
             const [enter, leave] = [() => setFocus(name), () => setFocus(null)];
             return (
               <a
                 key={name}
-                href={service && serviceHref(name)}
+                href={service && serviceHref(service)}
                 aria-label={service && `${name}, ${health}`}
                 class={`${health}${near.has(name) ? " near" : ""}${marked?.(name) ? " marked" : ""}`}
                 onMouseEnter={enter}
@@ -103,7 +118,7 @@ export function ServiceMap({ services, calls, marked }: MapProps) {
                 onFocus={enter}
                 onBlur={leave}
               >
-                <rect x={x} y={y - BOX_HEIGHT / 2} width={width} height={BOX_HEIGHT} rx={6} />
+                <rect x={x} y={y - BOX_HEIGHT / 2} width={width} height={BOX_HEIGHT} rx={database ? 0 : 6} />
                 {health === "failing" || health === "silent" ? (
                   <text class="sign" x={x + 8} y={y}>
                     !
@@ -125,7 +140,7 @@ export function ServiceMap({ services, calls, marked }: MapProps) {
             <b>{focused.name}</b>: {trafficText(focused.traffic)}, p95 {latencyText(focused.latency)}
           </>
         ) : (
-          "Callers are on the left. Calls with errors are red or yellow. Point at a service to see only its calls."
+          "Callers are on the left, and databases have corners. Calls are those of all environments. Calls with errors are red or yellow. Point at a service to see only its calls."
         )}
       </p>
     </>

@@ -1,18 +1,17 @@
-/* The Services page. Its address has `view`, `search` and `only`, or the `service` that it is about. */
+/* The Services page. Its address has `view`, `search` and `only`, or the `service` that it is about, and `namespace` and `environment`. */
 import { useMemo } from "preact/hooks";
 import { plural } from "../format";
-import { serviceHref } from "../links";
 import { Choice, Empty, Problem, Table, useLoaded, type Column } from "../parts";
 import { change, useParam, type Place } from "../place";
 import type { Period } from "../range";
 import { useTime } from "../time";
 import { loadFleet, ranged, stepsOf } from "./api";
-import { eitherRates, historyOf, type Fleet, type Service, type Traffic } from "./fleet";
+import { eitherRates, historyOf, isUnwell, unmeasured, type Fleet, type Service, type Traffic } from "./fleet";
+import { keyOf, meantBy } from "./identity";
 import { ServiceMap } from "./map";
-import { Budget, redColumns, State, Window } from "./parts";
-import { rateQuery, requestRateQuery } from "./promql";
+import { Budget, redColumns, ServiceLink, State, Window } from "./parts";
+import { REQUESTS, SPANS } from "./promql";
 import { ServicePage } from "./service";
-import "./page.css";
 
 const VIEWS = [
   ["list", "List"],
@@ -20,7 +19,7 @@ const VIEWS = [
 ] as const;
 const POINTS = 60;
 
-const isUnwell = ({ health }: Service) => health !== "healthy" && health !== "unknown";
+const SCOPES = ["namespace", "environment"] as const;
 
 /** All requests over time, and the failed ones in front of them. */
 function Sparkline({ history = [] }: { history?: (Traffic | null)[] }) {
@@ -41,7 +40,7 @@ function List({ services, period }: { services: Service[]; period: Period }) {
     async (signal) => {
       const steps = stepsOf(period, POINTS);
       const [spans, requests] = await Promise.all(
-        [rateQuery, requestRateQuery].map((query) => ranged(query(steps.window), steps, signal)),
+        [SPANS, REQUESTS].map(({ rate, windowMin }) => ranged(rate(Math.max(windowMin, steps.window)), steps, signal)),
       );
       return historyOf(eitherRates(spans, requests), steps.times);
     },
@@ -51,16 +50,12 @@ function List({ services, period }: { services: Service[]; period: Period }) {
     {
       title: "service",
       by: (one) => one.name,
-      cell: (one) => (
-        <a href={serviceHref(one.name)}>
-          <b>{one.name}</b>
-        </a>
-      ),
+      cell: (one) => <ServiceLink service={one} />,
     },
     { title: "state", by: (one) => services.indexOf(one), cell: (one) => <State service={one} /> },
     {
       title: "requests and errors",
-      cell: (one) => histories?.has(one.name) && <Sparkline history={histories.get(one.name)} />,
+      cell: (one) => histories?.has(keyOf(one)) && <Sparkline history={histories.get(keyOf(one))} />,
     },
     ...redColumns<Service>(),
     {
@@ -83,16 +78,20 @@ function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period
   const view = place.params.get("view") === "map" ? "map" : "list";
   const only = place.params.has("only");
   const matches = (name: string) => name.toLowerCase().includes(search.toLowerCase());
+  const scoped = useMemo(
+    () => fleet.services.filter((one) => SCOPES.every((part) => [null, one[part]].includes(place.params.get(part)))),
+    [fleet, ...SCOPES.map((part) => place.params.get(part))],
+  );
   const shown = useMemo(
-    () => fleet.services.filter((one) => matches(one.name) && (!only || isUnwell(one))),
-    [fleet, search, only],
+    () => scoped.filter((one) => matches(one.name) && (!only || isUnwell(one))),
+    [scoped, search, only],
   );
   /* The map keeps the neighbours of the chosen services. */
   const calls = useMemo(() => {
     const names = new Set(shown.map((one) => one.name));
     return fleet.calls.filter(({ client, server }) => names.has(client) || names.has(server));
   }, [shown]);
-  const count = (health: string) => fleet.services.filter((one) => one.health === health).length;
+  const count = (health: string) => scoped.filter((one) => one.health === health).length;
   if (fleet.services.length === 0) {
     return (
       <Empty title="There are no services yet.">
@@ -114,18 +113,36 @@ function Overview({ place, fleet, period }: { place: Place; fleet: Fleet; period
           value={search}
           onInput={(event) => setSearch(event.currentTarget.value)}
         />
+        {SCOPES.map((part) => {
+          const chosen = place.params.get(part) ?? "";
+          const values = [...new Set([chosen, ...fleet.services.map((one) => one[part])])].filter(Boolean).sort();
+          return (
+            values.length > 0 && (
+              <select
+                aria-label={part}
+                value={chosen}
+                onChange={(event) => change(place, { [part]: event.currentTarget.value })}
+              >
+                <option value="">All {part}s</option>
+                {values.map((value) => (
+                  <option key={value}>{value}</option>
+                ))}
+              </select>
+            )
+          );
+        })}
         <label>
           <input type="checkbox" checked={only} onChange={() => change(place, { only: only ? null : "problems" })} />{" "}
           Only with problems
         </label>
         <span class="state" role="status">
-          {plural(fleet.services.length, "service")}: {count("failing")} failing, {count("silent")} silent,{" "}
-          {count("degraded")} degraded
+          {plural(scoped.length, "service")}: {count("failing")} failing, {count("silent")} silent, {count("slow")}{" "}
+          slow, {count("degraded")} degraded
         </span>
         <Window period={period} />
       </div>
       {view === "map" ? (
-        <ServiceMap services={fleet.services} calls={calls} marked={search ? matches : undefined} />
+        <ServiceMap services={scoped} databases={fleet.databases} calls={calls} marked={search ? matches : undefined} />
       ) : (
         <List services={shown} period={period} />
       )}
@@ -137,6 +154,10 @@ export function ServicesPage({ place }: { place: Place }) {
   const time = useTime(place);
   const { data: fleet, error } = useLoaded((signal) => loadFleet(time.period, signal), [time.period]);
   const name = place.params.get("service");
+  const [namespace, environment] = SCOPES.map((part) => place.params.get(part) ?? "");
+  const wanted = { name: name ?? "", namespace, environment };
+  const meant = meantBy(fleet?.services ?? [], wanted);
+  const service = meant.find((one) => keyOf(one) === keyOf(wanted)) ?? meant[0] ?? unmeasured(wanted);
   return (
     <>
       {time.bar}
@@ -144,8 +165,8 @@ export function ServicesPage({ place }: { place: Place }) {
       {fleet?.problems.map((text) => (
         <Problem key={text} error={text} />
       ))}
-      {name ? (
-        <ServicePage key={name} place={place} name={name} fleet={fleet} time={time} />
+      {name && fleet ? (
+        <ServicePage key={keyOf(service)} place={place} service={service} fleet={fleet} time={time} />
       ) : fleet ? (
         <Overview place={place} fleet={fleet} period={time.period} />
       ) : (

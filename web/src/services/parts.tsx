@@ -1,14 +1,25 @@
 /* What the list of services, the map and the page of a service show alike. */
 import { numberText, percentText, spanText } from "../format";
-import type { Column } from "../parts";
+import { serviceHref, tracesHref } from "../links";
+import { Table, type Column } from "../parts";
 import type { Period } from "../range";
 import { windowOf } from "./api";
-import { errorShare, healthOf, type Service, type Traffic } from "./fleet";
+import { errorShare, healthOf, type Database, type Service, type Traffic } from "./fleet";
+import { scopeText, type Identity } from "./identity";
+import "./page.css";
 
-const STATES = { failing: "firing", silent: "firing", degraded: "pending", healthy: "inactive", unknown: "unknown" };
+const STATES = {
+  failing: "firing",
+  silent: "firing",
+  slow: "pending",
+  degraded: "pending",
+  healthy: "inactive",
+  unknown: "unknown",
+};
 const rounded = (value: number) => Number(value.toPrecision(3));
 
-export const rateText = (traffic?: Traffic): string => (traffic ? `${numberText(rounded(traffic.rate))}/s` : "–");
+export const rateText = (traffic?: Pick<Traffic, "rate">): string =>
+  traffic ? `${numberText(rounded(traffic.rate))}/s` : "–";
 export const latencyText = (seconds?: number): string =>
   seconds === undefined ? "–" : numberText(rounded(seconds), "seconds");
 
@@ -20,9 +31,22 @@ export const Budget = ({ remaining }: { remaining: number }) => (
   <span class={remaining < 0 ? "errors-failing" : ""}>{Math.round(100 * remaining).toLocaleString("en")} %</span>
 );
 
-export const State = ({ service: { health, isOrigin } }: { service: Service }) => (
+export const ServiceLink = ({ service }: { service: Identity }) => (
+  <a href={serviceHref(service)}>
+    <b>{service.name}</b>
+    {scopeText(service) && <span class="quiet"> {scopeText(service)}</span>}
+  </a>
+);
+
+export const State = ({
+  service: { health, isOrigin, slowdown, usualRate = 0 },
+}: {
+  service: Pick<Service, "health"> & Partial<Service>;
+}) => (
   <>
     <span class={`state-${STATES[health]}`}>{health === "unknown" ? "no requests" : health}</span>
+    {health === "silent" && <span class="quiet"> mean of the range: {rateText({ rate: usualRate })}</span>}
+    {slowdown && <span class="quiet"> {Math.round(slowdown)}× slower than usual</span>}
     {isOrigin && (
       <>
         {" "}
@@ -49,3 +73,37 @@ export const redColumns = <T extends Pick<Service, "traffic" | "latency">>(): Co
   },
   { title: "p95 latency", number: true, by: (one) => one.latency ?? NaN, cell: (one) => latencyText(one.latency) },
 ];
+
+/** The attributes that can name a database, as in docs/traces/span-metrics.md. */
+const PEER_KEYS = [
+  "peer.service",
+  "service.peer.name",
+  "server.address",
+  "db.namespace",
+  "db.name",
+  "net.peer.name",
+  "db.system.name",
+  "db.system",
+];
+
+function callsHref({ client, server }: Database): string {
+  const peer = PEER_KEYS.map((key) => `span.${key} = ${JSON.stringify(server)}`).join(" || ");
+  return tracesHref(`{ resource.service.name = ${JSON.stringify(client)} && kind = client && (${peer}) }`);
+}
+
+export function DatabaseTable({ databases }: { databases: Database[] }) {
+  const columns: Column<Database>[] = [
+    {
+      title: "database",
+      cell: (one) => (
+        <a href={callsHref(one)} title="Open these calls">
+          <b>{one.server}</b>
+        </a>
+      ),
+    },
+    { title: "called by", cell: (one) => <a href={serviceHref(one.client)}>{one.client}</a> },
+    { title: "state", cell: (one) => <State service={one} /> },
+    ...redColumns<Database>(),
+  ];
+  return <Table label="Databases" columns={columns} rows={databases} max={10} />;
+}

@@ -1,7 +1,6 @@
 /* One service: its alerts, graphs, logs, traces, operations and calls in one time range. The address has `logs` and `traces`. */
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo } from "preact/hooks";
-import { seriesText } from "../format";
 import { logsHref, serviceHref, tracesHref } from "../links";
 import { queryLines } from "../logs/api";
 import { Lines } from "../logs/lines";
@@ -11,13 +10,14 @@ import { pageHref, type Period } from "../range";
 import type { PageTime } from "../time";
 import { search } from "../traces/api";
 import { TraceTable } from "../traces/table";
-import { queryFrom, withField } from "../traces/traceql";
 import { instant, windowOf } from "./api";
-import { errorShare, originsBehind, trafficBy, valuesBy, type Fleet, type Service } from "./fleet";
+import { errorShare, originsBehind, serviceKey, trafficBy, valuesBy, type Fleet, type Service } from "./fleet";
 import { Graphs } from "./graphs";
+import { keyOf, overlaps, scopeText } from "./identity";
 import { ServiceMap } from "./map";
-import { Budget, Errors, latencyText, rateText, redColumns, State, Window } from "./parts";
-import { latencyQuery, rateQuery } from "./promql";
+import { Budget, DatabaseTable, Errors, latencyText, rateText, redColumns, ServiceLink, State, Window } from "./parts";
+import { SPANS } from "./promql";
+import { spansOf, streamsOf } from "./signals";
 
 const ROWS = 8;
 
@@ -67,23 +67,29 @@ function Recent<T>({ place, period, title, choices, load, href, children }: Rece
   );
 }
 
-function Operations({ service, period }: { service: string; period: Period }) {
+function Operations({ service, period }: { service: Service; period: Period }) {
   const { data, error } = useLoaded(
     async (signal) => {
       const queries = [
-        rateQuery(windowOf(period), service, "span_name"),
-        latencyQuery(0.95, windowOf(period), service, "span_name"),
+        SPANS.rate(windowOf(period), service.name, ["span_name"]),
+        SPANS.latency(0.95, windowOf(period), service.name, ["span_name"]),
       ];
-      const [rates, latencies] = await Promise.all(queries.map((query) => instant(query, period, signal)));
-      const latency = valuesBy("span_name", latencies);
-      return [...trafficBy("span_name", rates)]
+      const [rates, latencies] = await Promise.all(
+        queries.map(async (query) =>
+          (await instant(query, period, signal)).filter(
+            ({ metric }) => metric.span_name && serviceKey(metric) === keyOf(service),
+          ),
+        ),
+      );
+      const latency = valuesBy((labels) => labels.span_name, latencies);
+      return [...trafficBy((labels) => labels.span_name, rates)]
         .map(([name, traffic]) => ({ name, traffic, latency: latency.get(name) }))
         .sort((a, b) => errorShare(b.traffic) - errorShare(a.traffic) || b.traffic.rate - a.traffic.rate);
     },
     [period],
   );
   if (!data?.length) return <Problem error={error} what="Cannot get the operations." />;
-  const hrefOf = (name: string) => tracesHref(queryFrom(withField(withField([], "service", service), "name", name)));
+  const hrefOf = (name: string) => tracesHref(spansOf(service, `name = ${JSON.stringify(name)}`));
   const columns: Column<(typeof data)[0]>[] = [
     { title: "operation", by: (one) => one.name, cell: (one) => <a href={hrefOf(one.name)}>{one.name}</a> },
     ...redColumns(),
@@ -99,17 +105,19 @@ function Operations({ service, period }: { service: string; period: Period }) {
 }
 
 function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
-  const origins = originsBehind(fleet, service.name);
+  const origins = originsBehind(fleet, service.name).filter((one) =>
+    overlaps(one, { ...one, environment: service.environment }),
+  );
   return (
     <>
       {origins.length > 0 && (
         <p class="verdict warn">
           Calls of this service fail. The errors begin in{" "}
-          {origins.map(({ name }, n) => (
+          {origins.map((origin, n) => (
             <>
               {n > 0 && ", "}
-              <a href={serviceHref(name)}>
-                <b>{name}</b>
+              <a href={serviceHref(origin)}>
+                <b>{origin.name}</b>
               </a>
             </>
           ))}
@@ -134,37 +142,34 @@ function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
 
 export function ServicePage({
   place,
-  name,
+  service,
   fleet,
   time,
 }: {
   place: Place;
-  name: string;
-  fleet?: Fleet;
+  service: Service;
+  fleet: Fleet;
   time: PageTime;
 }) {
   const { period } = time;
-  const service = fleet?.services.find((one) => one.name === name);
-  const calls = useMemo(
-    () => fleet?.calls.filter(({ client, server }) => client === name || server === name) ?? [],
-    [fleet],
-  );
-  const stream = seriesText({ service_name: name });
-  const spans = (...more: string[]) => queryFrom([...withField([], "service", name), ...more]);
-  const slow = `duration >= ${Math.max(1, Math.round(1000 * (service?.latency ?? 1)))}ms`;
+  const { name } = service;
+  const others = fleet.services.filter((one) => one.name === name && one !== service);
+  const databases = fleet.databases.filter(({ client }) => client === name);
+  const calls = useMemo(() => fleet.calls.filter(({ client, server }) => client === name || server === name), [fleet]);
+  const stream = streamsOf(service);
+  const spans = (...more: string[]) => spansOf(service, ...more);
+  const slow = `duration >= ${Math.max(1, Math.round(1000 * (service.latency ?? 1)))}ms`;
   useLayoutEffect(() => scrollTo(0, 0), []);
   return (
     <div class="service">
       <div class="links service-head">
         <h2>
-          <a href={pageHref("services")}>Services</a> / {name}
+          <a href={pageHref("services")}>Services</a> / {name} <span class="quiet">{scopeText(service)}</span>
         </h2>
-        {service && (
-          <span>
-            <State service={service} />
-          </span>
-        )}
-        {service?.traffic && (
+        <span>
+          <State service={service} />
+        </span>
+        {service.traffic && (
           <>
             <span>
               rate <b>{rateText(service.traffic)}</b>
@@ -177,13 +182,13 @@ export function ServicePage({
             </span>
           </>
         )}
-        {service?.latency !== undefined && (
+        {service.latency !== undefined && (
           <span>
             p95 <b>{latencyText(service.latency)}</b>
           </span>
         )}
-        {service && <Window period={period} />}
-        {service?.budgets.map((one) => (
+        <Window period={period} />
+        {service.budgets.map((one) => (
           <span key={one.name}>
             <a href={pageHref("slos", { search: name })}>{one.name}</a> budget{" "}
             <b>
@@ -192,8 +197,26 @@ export function ServicePage({
           </span>
         ))}
       </div>
-      {service && <Summary service={service} fleet={fleet!} />}
-      <Graphs service={name} time={time} />
+      {others.length > 0 && (
+        <p class="links">
+          {others.slice(0, 20).map((one) => (
+            <span>
+              <ServiceLink service={one} /> <State service={{ health: one.health, usualRate: one.usualRate }} />
+            </span>
+          ))}
+        </p>
+      )}
+      <Summary service={service} fleet={fleet} />
+      <Graphs service={service} time={time} />
+      {databases.length > 0 && (
+        <section class="card">
+          <h3>
+            Databases <Window period={period} />
+            {others.length > 0 && <span class="quiet">, for all services of this name</span>}
+          </h3>
+          <DatabaseTable databases={databases} />
+        </section>
+      )}
       <Recent
         place={place}
         period={period}
@@ -223,11 +246,16 @@ export function ServicePage({
         {(traces) => <TraceTable traces={traces} toSpan />}
       </Recent>
       <div class="columns">
-        <Operations service={name} period={period} />
+        <Operations service={service} period={period} />
         {calls.length > 0 && (
           <section class="card">
             <h3>Calls</h3>
-            <ServiceMap services={fleet!.services} calls={calls} marked={(one) => one === name} />
+            <ServiceMap
+              services={fleet.services.filter((one) => overlaps(one, { ...one, environment: service.environment }))}
+              databases={databases}
+              calls={calls}
+              marked={(one) => one === name}
+            />
           </section>
         )}
       </div>

@@ -95,12 +95,27 @@ export async function attributeValues(
   );
 }
 
+const labelsOf = (labels: Attribute[]) => Object.fromEntries(labels.map(({ key, value }) => [key, valueText(value)]));
+
+/** Is like queryMetrics(), with one value for the whole period. */
+export async function queryTotals(q: string, period: Period, signal: AbortSignal): Promise<Series[]> {
+  const { series = [] } = await json<{ series?: { labels?: Attribute[]; value?: number }[] }>(
+    "tempo/api/metrics/query",
+    { q, ...period },
+    signal,
+  );
+  return series.map(({ labels = [], value = 0 }) => ({
+    metric: labelsOf(labels),
+    values: [[period.end, String(value)]],
+  }));
+}
+
 /** Returns the result of a metrics query in the form of Prometheus. */
 export async function queryMetrics(q: string, period: Period, step: number, signal: AbortSignal): Promise<Series[]> {
   type Body = { series?: { labels?: Attribute[]; samples?: { timestampMs: string; value?: number | string }[] }[] };
   const { series = [] } = await json<Body>("tempo/api/metrics/query_range", { q, ...period, step: `${step}s` }, signal);
   return series.map(({ labels = [], samples = [] }) => ({
-    metric: Object.fromEntries(labels.map(({ key, value }) => [key, valueText(value)])),
+    metric: labelsOf(labels),
     values: samples.map(({ timestampMs, value = 0 }) => [
       Number(timestampMs) / 1000,
       String(value).replace("Infinity", "Inf"),

@@ -9,6 +9,7 @@ import { GraphResult } from "../results";
 import { chooseStep, gridOf } from "../series";
 import { useTime } from "../time";
 import { queryMetrics, search, type Found } from "./api";
+import { Durations } from "./durations";
 import { Form } from "./form";
 import { Scatter } from "./scatter";
 import { TraceTable } from "./table";
@@ -128,6 +129,7 @@ function Search({ place }: { place: Place }) {
           Searching …
         </p>
       )}
+      {Boolean(data?.traces?.length) && <Durations key={query} query={query} period={data!.period} onZoom={zoom} />}
       {data?.traces && <Results place={place} traces={data.traces} limit={limit} period={data.period} onZoom={zoom} />}
     </>
   );

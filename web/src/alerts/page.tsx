@@ -1,28 +1,30 @@
 /* Alerts that are firing or pending, and the groups of rules. */
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import {
   groupAlerts,
   isLogQL,
   severityOf,
-  silenceHref,
+  groupsPath,
+  OWN_NAMESPACE,
   type Alert,
   type AlertGroup,
   type Grouping,
-} from "./alert-groups";
-import { get, type Labels } from "./api";
-import { durationText, numberText, plural, seriesText, spanText } from "./format";
-import { logsHref, serviceHref, serviceOf } from "./links";
-import { notificationWarning } from "./notifications";
-import { Choice, Empty, Problem, Table, useLoaded, type Column } from "./parts";
-import { change, exprHref, useParam, type Place } from "./place";
-import { QuickGraph } from "./quick";
-import { splitLabels } from "./series";
-import { useSettings } from "./settings";
-import "./alerts.css";
+} from "./groups";
+import { call, get, type Labels } from "../api";
+import { durationText, numberText, plural, seriesText, spanText } from "../format";
+import { logsHref, serviceHref, serviceOf } from "../links";
+import { AlertHistory } from "./history";
+import { loadNotifications } from "./notifications";
+import { Choice, Dialog, Empty, Problem, Table, useLoaded, type Column } from "../parts";
+import { change, exprHref, useParam, type Place } from "../place";
+import { QuickGraph } from "../quick";
+import { splitLabels } from "../series";
+import { identityOf } from "../services/identity";
+import { isSilenced, SilenceDialog, SilenceList, useSilences, type Silences } from "./silences";
+import "./page.css";
 
 const POLL_MS = 5000;
-const METRICS_POLL_MS = 30000;
 /** So many groups are open at first, and each shows so many alerts. */
 const OPEN_GROUPS = 3,
   ROWS = 5;
@@ -86,21 +88,16 @@ const State = ({ state, count }: { state: string; count?: number }) => (
   </span>
 );
 
-/** Returns the address of the first Alertmanager, unless the user may not see it. */
-async function findAlertmanager(signal: AbortSignal): Promise<string | undefined> {
-  return (await get<{ activeAlertmanagers: { url: string }[] }>("alertmanagers", {}, signal)).data
-    .activeAlertmanagers[0]?.url;
-}
-
 export function AlertsPage({ place }: { place: Place }) {
   const { data: groups, error } = useLoaded(
     async (signal) => (await get<{ groups: Group[] }>("rules", {}, signal)).data.groups,
     [],
     POLL_MS,
   );
-  const discovered = useLoaded(findAlertmanager, []).data;
-  const undelivered = useLoaded(notificationWarning, [], METRICS_POLL_MS).data;
-  const alertmanager = useSettings().alertmanager || discovered;
+  const delivery = useLoaded(loadNotifications, [], POLL_MS).data;
+  const silences = useSilences();
+  const [silencing, setSilencing] = useState<Labels>();
+  const [history, setHistory] = useState<Labels>();
   const [search, setSearch] = useParam(place, "search");
   const by = place.params.get("by") === "service" ? "service" : "alert";
   const filter = place.params.get("rules") ?? "all";
@@ -109,7 +106,8 @@ export function AlertsPage({ place }: { place: Place }) {
     return (
       <Empty title="There are no rules.">
         <p>
-          Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it.
+          Name rule files of Prometheus under <code>ruler.rule_files</code> in the configuration, and reload it. Or run{" "}
+          <a href="#query">a query</a>, and choose “Create alert”.
         </p>
       </Empty>
     );
@@ -142,10 +140,12 @@ export function AlertsPage({ place }: { place: Place }) {
           : `${plural(firing, "alert")} firing, ${active.length - firing} pending.`}
         {failing > 0 && ` ${plural(failing, "rule")} cannot be evaluated.`}
       </p>
-      {undelivered && (
-        <p class="verdict bad" role="alert">
-          {undelivered}
-        </p>
+      {delivery && delivery[0] !== "good" && <p class={`verdict ${delivery[0]}`}>{delivery[1]}</p>}
+      {silencing && <SilenceDialog labels={silencing} silences={silences} onClose={() => setSilencing(undefined)} />}
+      {history && (
+        <Dialog title={`History of ${history.alertname}`} onClose={() => setHistory(undefined)}>
+          <AlertHistory labels={history} />
+        </Dialog>
       )}
       <div class="tools">
         <input
@@ -173,12 +173,15 @@ export function AlertsPage({ place }: { place: Place }) {
               key={group.key}
               group={group}
               by={by}
-              alertmanager={alertmanager}
+              silences={silences.error ? undefined : silences.data}
+              onSilence={setSilencing}
+              onHistory={setHistory}
               open={n < OPEN_GROUPS && group.state === found[0]!.state}
             />
           ))}
         </section>
       )}
+      <SilenceList silences={silences} onNew={() => setSilencing({})} />
       <section class="card">
         <h2>Rules</h2>
         <div class="tools">
@@ -234,9 +237,11 @@ const Outside = ({ href, children }: { href: string | null; children: ComponentC
     </a>
   ) : null;
 
-const ServiceLink = ({ name }: { name: string }) => (
-  <a href={serviceHref(name, LAST_HOUR)} title="Open this service">
-    <b>{name}</b>
+const Action = (props: { onClick(): void; children: string }) => <button type="button" class="plain link" {...props} />;
+
+const ServiceLink = ({ labels }: { labels: Labels }) => (
+  <a href={serviceHref(identityOf(labels), LAST_HOUR)} title="Open this service">
+    <b>{serviceOf(labels)}</b>
   </a>
 );
 
@@ -251,7 +256,7 @@ function About({ alert: { labels, annotations }, shared, by }: { alert: Alert; s
     .sort(([a], [b]) => Number(b === "summary") - Number(a === "summary"));
   return (
     <>
-      {by === "service" ? <b>{labels.alertname}</b> : service && <ServiceLink name={service} />}
+      {by === "service" ? <b>{labels.alertname}</b> : service && <ServiceLink labels={labels} />}
       {own.map(([name, value]) => (
         <>
           {" "}
@@ -281,16 +286,24 @@ function graphHref({ rule, activeAt }: Active): string {
 function Alerts({
   group: { name, state, alerts },
   by,
-  alertmanager,
+  silences,
+  onSilence,
+  onHistory,
   open,
 }: {
   group: AlertGroup<Active>;
   by: Grouping;
-  alertmanager?: string;
+  silences?: Silences;
+  onSilence(labels: Labels): void;
+  onHistory(labels: Labels): void;
   open: boolean;
 }) {
   const { shared } = splitLabels(alerts.map((alert) => alert.labels));
   const first = alerts[0]!;
+  const silenced = useMemo(
+    () => alerts.filter(({ labels }) => isSilenced(labels, silences)).length,
+    [alerts.length, silences],
+  );
   const others = [
     ...new Set(alerts.flatMap(({ labels }) => (by === "alert" ? serviceOf(labels) : labels.alertname) ?? [])),
   ];
@@ -314,7 +327,12 @@ function Alerts({
       cell: (one) => (
         <span class="alert-links">
           <a href={graphHref(one)}>Graph</a>
-          <Outside href={silenceHref(alertmanager, one.labels)}>Silence</Outside>
+          <Action onClick={() => onHistory(one.labels)}>History</Action>
+          {isSilenced(one.labels, silences) ? (
+            <State state="silenced" />
+          ) : (
+            silences && <Action onClick={() => onSilence(one.labels)}>Silence</Action>
+          )}
         </span>
       ),
     },
@@ -322,6 +340,7 @@ function Alerts({
   const heading = (
     <>
       <State state={state} count={alerts.length} /> <b>{name}</b>{" "}
+      {silenced > 0 && <State state="silenced" count={silenced} />}
       {severityOf(first) && <span class="alert-label">{severityOf(first)}</span>}
       <span class="quiet">
         {others.slice(0, 4).join(", ")}
@@ -332,7 +351,7 @@ function Alerts({
   const aside =
     by === "service"
       ? serviceOf(first.labels) && <a href={serviceHref(name, LAST_HOUR)}>Open service</a>
-      : alerts.length > 1 && <Outside href={silenceHref(alertmanager, shared)}>Silence all</Outside>;
+      : alerts.length > 1 && silences && <Action onClick={() => onSilence(shared)}>Silence all</Action>;
   return (
     <Fold open={open} heading={heading} aside={aside}>
       <Table label={`${name}, ${state}`} columns={columns} rows={alerts} max={ROWS} />
@@ -341,6 +360,13 @@ function Alerts({
 }
 
 function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: boolean }) {
+  const [outcome, setOutcome] = useState("");
+  const remove = () =>
+    confirm(`Delete “${group.name}” for everybody?`) &&
+    call(`${groupsPath(isLogQL(rules[0].query))}/${encodeURIComponent(group.name)}`, {}, { method: "DELETE" }).then(
+      () => setOutcome("Deleted."),
+      (error) => setOutcome(error.message),
+    );
   const counts = ["firing", "pending", "failing"].map((state) => ({
     state,
     count: rules.filter((rule) => stateOf(rule) === state).length,
@@ -352,7 +378,18 @@ function Rules({ group, rules, open }: { group: Group; rules: Rule[]; open: bool
     </>
   );
   return (
-    <Fold open={open} heading={heading}>
+    <Fold
+      open={open}
+      heading={heading}
+      aside={
+        group.file === OWN_NAMESPACE && (
+          <>
+            <span role="status">{outcome}</span>
+            <Action onClick={remove}>Delete</Action>
+          </>
+        )
+      }
+    >
       <p class="quiet">
         {group.file}, every {durationText(group.interval)}, {evaluatedText(group)}
       </p>
@@ -384,6 +421,7 @@ function RuleRow({ rule }: { rule: Rule }) {
               .filter(Boolean)
               .join(", ")}
           </p>
+          {rule.type === "alerting" && <AlertHistory labels={{ alertname: rule.name }} />}
           {isLogQL(rule.query) ? <a href={logsHref(rule.query)}>Open this query</a> : <QuickGraph expr={rule.query} />}
         </div>
       )}

@@ -1,6 +1,6 @@
 /* Active alerts in groups, the most urgent first. Nothing here uses the document. */
-import type { Labels } from "./api";
-import { serviceOf } from "./links";
+import type { Labels } from "../api";
+import { serviceOf } from "../links";
 
 export interface Alert {
   labels: Labels;
@@ -55,17 +55,12 @@ export function groupAlerts<T extends Alert>(alerts: T[], by: Grouping): AlertGr
   return [...groups.values()];
 }
 
-/** Returns the address of Alertmanager's form for a silence of these labels, or null if `alertmanager` is no web address. It may be that of the API. */
-export function silenceHref(alertmanager: string | undefined, labels: Labels): string | null {
-  if (!alertmanager || !/^https?:\/\//.test(alertmanager)) return null;
-  const filter = `{${Object.entries(labels)
-    .map(([name, value]) => `${name}=${JSON.stringify(value)}`)
-    .join(",")}}`;
-  return `${alertmanager.replace(/\/api\/v\d\/alerts$|\/$/, "")}/#/silences/new?filter=${encodeURIComponent(filter)}`;
-}
-
 /** Tells the query of a rule on logs from one in PromQL, which the API does not: it has a pipeline, or a range of streams without a metric. */
 export function isLogQL(query: string): boolean {
   const bare = query.replace(/"(\\.|[^"\\])*"|`[^`]*`/g, '""');
   return /\||[}\]]\s*![=~]\s*""|\(\s*\{(?![^}]*(__name__|(?<![=~])""))[^}]*\}\s*\[/.test(bare);
 }
+
+/** The namespace of the rule groups that these pages make. */
+export const OWN_NAMESPACE = "web";
+export const groupsPath = (isLogs: boolean): string => `${isLogs ? "loki/api" : "config"}/v1/rules/${OWN_NAMESPACE}`;

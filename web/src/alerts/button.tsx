@@ -1,0 +1,17 @@
+/* The button beside a query that opens the dialog for a new rule. */
+import { useState } from "preact/hooks";
+import { later } from "../parts";
+
+const NewRule = later(() => import("./new-rule"));
+
+export function NewRuleButton(props: { query: string; isLogQL?: boolean }) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" class="wide" onClick={() => setOpen(true)}>
+        Create alert
+      </button>
+      {open && <NewRule {...props} onClose={() => setOpen(false)} />}
+    </>
+  );
+}

@@ -1,0 +1,26 @@
+/* Whether alerts reach the Alertmanagers. */
+import { get } from "../api";
+import { plural } from "../format";
+
+export type Notifications = Record<"rulers" | "alertmanagers" | "failing" | "dropping", number>;
+export type Verdict = [kind: "good" | "warn" | "bad", text: string];
+
+export function notificationVerdict({ rulers, alertmanagers, failing, dropping }: Notifications): Verdict {
+  const reason = "The ruler's log has the reason.";
+  if (rulers === 0) return ["bad", "No ruler responds, so alerts may be neither evaluated nor sent."];
+  if (alertmanagers === 0) return ["warn", "Alerts reach nobody: there is no Alertmanager. See ruler.alertmanagers."];
+  if (failing === alertmanagers) return ["bad", `Alerts reach nobody: requests to Alertmanager fail. ${reason}`];
+  if (dropping > 0)
+    return [
+      "bad",
+      `In the last 5 minutes, alerts were rejected by an Alertmanager or did not fit into its queue. ${reason}`,
+    ];
+  if (failing > 0) return ["warn", `Requests to ${failing} of ${alertmanagers} Alertmanagers fail. ${reason}`];
+  return ["good", `Alerts go to ${plural(alertmanagers, "Alertmanager")}, and no request is failing.`];
+}
+
+export const loadNotifications = (signal: AbortSignal): Promise<Verdict> =>
+  get<Notifications>("status/notifications", {}, signal).then(
+    ({ data }) => notificationVerdict(data),
+    (error) => ["warn", `It is not known whether alerts are sent: ${error.message}`],
+  );

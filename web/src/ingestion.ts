@@ -1,0 +1,67 @@
+/* Whether data arrives. Senders say so for samples, because rules and span metrics keep writing series when all clients have stopped. */
+import type { Sender } from "./activity";
+import type { Verdict } from "./alerts/notifications";
+import { ApiError, get, post, type Series } from "./api";
+import { loki } from "./logs/api";
+import { present } from "./place";
+import { search } from "./traces/api";
+
+const RECENT = 300;
+const DAY = 86400;
+
+export interface Ingestion {
+  verdict: Verdict;
+  isEmpty: boolean;
+  /** Why a recent write was rejected. */
+  rejection?: string;
+}
+
+export async function loadIngestion(signal: AbortSignal): Promise<Ingestion> {
+  const end = present();
+  const senders = (await get<Sender[]>("status/senders", {}, signal)).data;
+  const hasMetrics = async (start?: number) =>
+    (await get<string[]>("labels", { start, limit: 1 }, signal)).data.length > 0;
+  const isScraping = async () =>
+    (await post<{ result: Series[] }>("query", { query: "count(up == 1)" }, signal)).data.result.length > 0;
+  const hasSamples = async (start: number) => {
+    const isSent = senders.some((one) => one.samplesStored > 0 && one.last >= start);
+    /* Senders are forgotten at a restart. */
+    return start < end - RECENT
+      ? isSent || (senders.length === 0 && hasMetrics(start))
+      : (isSent && (await hasMetrics(start))) || isScraping();
+  };
+  const probes: Record<string, (start: number) => Promise<boolean>> = {
+    samples: hasSamples,
+    "log lines": async (start) => (await loki<string[]>("labels", { start, end }, signal)).length > 0,
+    spans: async (start) => (await search("{}", { start, end }, 1, signal)).length > 0,
+  };
+  /* A tenant's limits may forbid a range of a day. */
+  const unlessLimited = (error: unknown) => {
+    if (error instanceof ApiError && [400, 422].includes(error.status)) return false;
+    throw error;
+  };
+  const states = await Promise.all(
+    Object.values(probes).map(async (has) =>
+      (await has(end - RECENT)) ? "arriving" : (await has(end - DAY).catch(unlessLimited)) ? "stopped" : "unused",
+    ),
+  );
+  const [arriving, stopped] = ["arriving", "stopped"].map((state) =>
+    Object.keys(probes)
+      .filter((_, n) => states[n] === state)
+      .join(", "),
+  );
+  const rejected = senders.find((one) => (one.lastErrorTime ?? 0) >= end - RECENT);
+  const rejection = rejected && `A write from ${rejected.address} was rejected: ${rejected.lastError?.slice(0, 200)}`;
+  const text = [
+    `In the last 5 minutes: ${arriving || "nothing"}.`,
+    stopped && `Stopped within the last day: ${stopped}.`,
+    rejection,
+  ]
+    .filter(Boolean)
+    .join(" ");
+  return {
+    verdict: [stopped || !arriving ? "bad" : rejection ? "warn" : "good", text],
+    isEmpty: !arriving && !stopped && !(await hasMetrics()),
+    rejection,
+  };
+}
