@@ -1,7 +1,7 @@
 /* Dashboards in Chromium. tests/api/test_web.py starts the server, whose address is in SERVER. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkAccess, checkAddress, checkWidth, HOSTILE, open, PHONE, write } from "./browser.mjs";
+import { checkAccess, checkAddress, checkWidth, HOSTILE, open, PHONE, screenshot, write } from "./browser.mjs";
 
 const { SERVER } = process.env;
 const END = 1767225600;
@@ -46,7 +46,19 @@ const PANELS = [
       content: `# Notes\n[bad](javascript:alert(1)) [good](https://example.org) ${HOSTILE}<iframe></iframe><a onclick="1">a</a>`,
     },
   },
-  { type: "piechart", title: "Pie" },
+  { type: "geomap", title: "Map" },
+  {
+    type: "piechart",
+    title: "Pie",
+    targets: target(LOAD),
+    fieldConfig: { defaults: { links: [{ title: "Host", url: "https://example.org/${__field.labels.host}" }] } },
+  },
+  {
+    type: "barchart",
+    title: "Columns",
+    targets: target(LOAD, { format: "table", instant: true }),
+    options: { xField: "host" },
+  },
   { type: "timeseries", title: "Malformed", targets: 7 },
 ].map((panel, n) => ({ gridPos: { x: (n % 4) * 6, y: Math.floor(n / 4), w: 6, h: 4 }, ...panel }));
 const DASHBOARD = {
@@ -54,10 +66,12 @@ const DASHBOARD = {
   title: "All " + HOSTILE,
   links: LINKS,
   time: { from: "now-6h" },
+  annotations: { list: [{ name: "High", enable: true, expr: "load > 2000" }] },
   templating: {
     list: [
       { name: "site", type: "query", query: "label_values(load, site)" },
       { name: "host", type: "query", query: 'label_values(load{site="$site"}, host)', multi: true, includeAll: true },
+      { name: "Filters", type: "adhoc" },
     ],
   },
   panels: [
@@ -109,7 +123,9 @@ test("an uploaded dashboard shows all types of panels, follows its variables, an
     Table: "a.1",
     States: "Up",
     Lines: "the disk is full",
-    Pie: "Not supported: panels of the type piechart",
+    Map: "Not supported: panels of the type geomap",
+    Pie: "3072 (75 %)",
+    Columns: "1024",
     Malformed: "Cannot show this panel",
   };
   for (const [title, text] of Object.entries(texts)) await panel(page, title).getByText(text).first().waitFor();
@@ -117,7 +133,16 @@ test("an uploaded dashboard shows all types of panels, follows its variables, an
   await page.getByRole("link", { name: "good" }).waitFor();
   assert.equal(await page.locator("main").locator("iframe, script, [onclick], [href^=javascript]").count(), 0);
   assert.equal(await page.locator('img[src="x"]').count(), 0);
+  await page.getByRole("img", { name: "Graph: graph of 2 series with 1 annotation" }).waitFor();
+  assert.equal(await page.getByRole("link", { name: "Host: b" }).getAttribute("href"), "https://example.org/b");
   await checkAccess(page, "dashboard");
+
+  await page.getByRole("button", { name: "Filters" }).click();
+  await page.getByRole("combobox", { name: "Label" }).selectOption("host");
+  await page.getByRole("combobox", { name: "Value" }).fill("b");
+  await page.getByRole("button", { name: "Add filter" }).click();
+  await panel(page, "Gauge").getByText("3072").waitFor();
+  await page.getByRole("button", { name: 'host="b"' }).click();
 
   await page.getByRole("button", { name: "site east" }).press("Enter");
   await page.getByLabel("Search site").fill("we");
@@ -143,4 +168,73 @@ test("a query is added to a new dashboard, which is then deleted", async (t) => 
   await page.getByRole("button", { name: "Delete" }).click();
   await page.getByRole("heading", { name: "Your dashboards" }).waitFor();
   assert.equal(await page.getByRole("link", { name: "Mine" }).count(), 0);
+});
+
+test("a panel is edited in place, and a save neither loses nor overwrites anything", async (t) => {
+  const url = SERVER + "/api/v1/dashboards";
+  const upload = async (json) => assert.ok((await fetch(url, { method: "POST", body: JSON.stringify(json) })).ok);
+  const stored = async () => (await (await fetch(url + "/edit")).json()).data.dashboard;
+  const before = {
+    type: "timeseries",
+    title: "Old",
+    future: [1],
+    gridPos: { x: 0, y: 0, w: 8, h: 6 },
+    targets: target("vector(1)", { future: 2 }),
+  };
+  const dashboard = { uid: "edit", title: "Edited", future: 3, panels: [before] };
+  await upload(dashboard);
+  const page = await open(t, `${SERVER}/#dashboards?uid=edit&${TIME}`);
+  const click = (name) => page.getByRole("button", { name, exact: true }).click();
+  await click("Edit");
+  await click("Edit Old");
+  await click("Add threshold");
+  await page.getByRole("combobox", { name: "Type" }).selectOption("stat");
+  for (const [label, text] of Object.entries({
+    Title: "New",
+    Unit: "bytes",
+    "Query 1": "vector(2048)",
+    "Threshold 1": "7.5",
+    Height: "4",
+  }))
+    await page.getByLabel(new RegExp("^" + label)).fill(text);
+  await screenshot(page, "panel form");
+  await click("Apply");
+  await panel(page, "New").getByText("2 KiB").waitFor();
+  const { x, y } = await panel(page, "New").boundingBox();
+  await page.mouse.move(x + 100, y + 15);
+  await page.mouse.down();
+  await page.mouse.move(x + 105, y + 15); /* The drag begins here. */
+  await page.mouse.move(x + 100 + 625, y + 15, { steps: 4 });
+  await page.mouse.up();
+  await screenshot(page, "editing");
+  await click("Save");
+  await page.locator(".dash-grid").getByText("2 KiB").waitFor();
+  const thresholds = {
+    mode: "absolute",
+    steps: [
+      { color: "green", value: null },
+      { color: "red", value: 7.5 },
+    ],
+  };
+  assert.deepEqual(await stored(), {
+    ...dashboard,
+    panels: [
+      {
+        ...before,
+        type: "stat",
+        title: "New",
+        gridPos: { x: 12, y: 0, w: 8, h: 4 },
+        targets: target("vector(2048)", { future: 2 }),
+        fieldConfig: { defaults: { unit: "bytes", thresholds }, overrides: [] },
+      },
+    ],
+  });
+
+  await click("Edit");
+  await upload(dashboard);
+  await click("Save");
+  await page.getByText("Somebody else has changed this dashboard").waitFor();
+  assert.deepEqual(await stored(), dashboard);
+  await click("Discard");
+  await panel(page, "Old").waitFor();
 });

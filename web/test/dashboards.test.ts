@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Series } from "../src/api";
 import { cssColour } from "../src/dashboards/colours";
+import { parseFilter, withFilters } from "../src/dashboards/adhoc";
 import { contentOf, readingsOf, timeSeriesOf, unsupportedIn } from "../src/dashboards/content";
+import { editPanel, removePanel, storePositions } from "../src/dashboards/edits";
 import { colourOfValue, textOf } from "../src/dashboards/fields";
-import { PANELS_MAX, sectionsOf, withoutPanel, withPanel } from "../src/dashboards/layout";
+import { PANELS_MAX, sectionsOf, withPanel } from "../src/dashboards/layout";
 import { upgraded } from "../src/dashboards/legacy";
 import { linkHref } from "../src/dashboards/links";
 import type { Dashboard, Json, Panel, VariableModel } from "../src/dashboards/model";
@@ -59,7 +61,7 @@ test("a variable is resolved after those that it uses", async () => {
     { name: "mode", type: "custom", query: "Slow : s, a\\,b", current: { value: "a,b" } },
     { name: "cycle", type: "query", query: "label_values(x{a='$back$port'}, y)", includeAll: true, allValue: ".*" },
     { name: "back", type: "query", query: "label_values(x{a='$cycle'}, y)" },
-    { name: "filters", type: "adhoc" },
+    { name: "filters", type: "groupby" },
   ];
   const asked: string[] = [];
   const labelValues = async (label: string, selector: string) => (
@@ -70,7 +72,7 @@ test("a variable is resolved after those that it uses", async () => {
     const { scope, variables } = await resolveVariables(models, new URLSearchParams(address), NONE, {
       labelValues,
     } as unknown as Lookups);
-    assert.match(String(variables[5]!.error), /adhoc/);
+    assert.match(String(variables[5]!.error), /groupby/);
     return interpolate("$job $port $mode $cycle", scope, "query");
   };
   assert.equal(await values(""), "(a|b) 20 a,b .*");
@@ -217,7 +219,8 @@ test("an added panel is in sight, and can be removed", () => {
   const add = (dashboard: Dashboard) => withPanel(dashboard, { type: "timeseries" });
   const three = add(add(add({ title: "" })));
   assert.deepEqual(positions(three), [[null, "0 0 12 8", "12 0 12 8", "0 8 12 8"]]);
-  assert.deepEqual(positions(withoutPanel(three, three.panels![0]!)), [[null, "12 0 12 8", "0 0 12 8"]]);
+  removePanel(three, three.panels![0]);
+  assert.deepEqual(positions(three), [[null, "12 0 12 8", "0 0 12 8"]]);
   assert.deepEqual(
     positions(add({ title: "", panels: [at(0, 0, 24, 1, { type: "row", title: "R", collapsed: true })] })),
     [["R"], ["Added", "0 0 12 8"]],
@@ -423,10 +426,10 @@ test("what is not supported is named and skipped", () => {
     3,
   );
   assert.deepEqual(unsupported, ["transformation constructor", "transformation calculateField with index"]);
-  const overrides = [{ matcher: { id: "byValue" }, properties: [{ id: "unit" }, { id: "custom.fillBelowTo" }] }];
+  const overrides = [{ matcher: { id: "byTypes" }, properties: [{ id: "unit" }, { id: "custom.insertNulls" }] }];
   assert.deepEqual(
     unsupportedIn({ type: "stat", fieldConfig: { overrides }, options: { reduceOptions: { calcs: ["variance"] } } }),
-    ["override byValue", "override of custom.fillBelowTo", "calculation variance"],
+    ["override byTypes", "override of custom.insertNulls", "calculation variance"],
   );
 });
 
@@ -607,4 +610,69 @@ test("options that would change the numbers are named", () => {
     "time comparison",
     "data source -- Dashboard --",
   ]);
+});
+
+test("ad hoc filters reach each selector, and nothing else", () => {
+  const filtered = (expr: string, isLogQL = false) =>
+    withFilters(expr, [parseFilter("k|=~|a|b")], isLogQL, []).replaceAll('k=~"a|b"', "F");
+  assert.equal(
+    filtered('sum by (x) (rate(a[5m] offset 1h)) / on (x) b{c="}",} + {d="e"} * time()'),
+    'sum by (x) (rate(a{F}[5m] offset 1h)) / on (x) b{c="}",F} + {d="e", F} * time()',
+  );
+  assert.equal(filtered('{a="b"} | line_format `{{.c}}`', true), '{a="b", F} | line_format `{{.c}}`');
+});
+
+/* ---- Edits ---- */
+
+test("a panel that moves down stays in its row", () => {
+  const dashboard = {
+    title: "",
+    panels: [at(0, 0, 6, 2), at(6, 0, 6, 2), at(0, 2, 24, 1, { type: "row", title: "R" }), at(0, 3, 6, 2)],
+  };
+  const sections = sectionsOf(dashboard, NONE);
+  sections[0].panels[0].position.h = 9;
+  Object.assign(sections[0].panels[1].position, { x: 0, y: 9 });
+  storePositions(dashboard, sections);
+  assert.deepEqual(positions(dashboard), [
+    [null, "0 0 6 9", "0 9 6 2"],
+    ["R", "0 0 6 2"],
+  ]);
+});
+
+test("an edit of a V2 resource changes nothing else", () => {
+  const resource = (title: string, type: string, expr: string, unit: string, width: number) => ({
+    metadata: { name: "n" },
+    spec: {
+      title: "T",
+      elements: {
+        p: part("Panel", {
+          title,
+          future: 1,
+          data: part("QueryGroup", {
+            queries: [part("PanelQuery", { refId: "A", query: part("DataQuery", { expr, future: 2 }, "prometheus") })],
+          }),
+          vizConfig: part("VizConfig", { fieldConfig: { defaults: { unit, future: 3 } } }, type),
+        }),
+      },
+      layout: part("GridLayout", {
+        items: [part("GridLayoutItem", { element: { name: "p" }, x: 0, y: 0, width, height: 4 })],
+      }),
+    },
+  });
+  const json = resource("Old", "stat", "a", "s", 6);
+  const sections = sectionsOf(classicOf(json), NONE);
+  const [{ panel, position }] = sections[0].panels;
+  position.w = 9;
+  storePositions(classicOf(json), sections);
+  editPanel(panel, { title: "New", type: "gauge", unit: "ms", queries: [{ from: 0, expr: "b" }] });
+  assert.deepEqual(json, resource("New", "gauge", "b", "ms", 9));
+  removePanel(json, panel);
+  assert.deepEqual([json.spec.elements, json.spec.layout.spec.items], [{}, []]);
+});
+
+test("the unit of an old graph can be changed", () => {
+  const panel = { type: "graph", yaxes: [{ format: "s", max: 5 }] };
+  editPanel(panel, { unit: "ms" });
+  const { unit, max } = upgraded(panel).fieldConfig!.defaults!;
+  assert.deepEqual([unit, max], ["ms", 5]);
 });

@@ -1,7 +1,7 @@
 /* The dialog that adds a query of the Query page to a dashboard. */
 import { useState } from "preact/hooks";
 import { unitOf } from "../format";
-import { Dialog, Problem, useLoaded } from "../parts";
+import { Dialog, Form, Problem, useLoaded } from "../parts";
 import { go, type Panel as QueryPanel } from "../place";
 import { getDashboard, listDashboards, saveDashboard } from "./api";
 import { withPanel } from "./layout";
@@ -37,8 +37,6 @@ export default function AddToDashboard({
 }) {
   const { data, error } = useLoaded(listDashboards, []);
   const [uid, setUid] = useState("");
-  const [failure, setFailure] = useState<unknown>(null);
-  const [saving, setSaving] = useState(false);
 
   const add = async (form: FormData) => {
     const created = {
@@ -56,16 +54,10 @@ export default function AddToDashboard({
       ),
     );
   };
-  const submit = (event: Event) => {
-    event.preventDefault();
-    setSaving(true);
-    add(new FormData(event.currentTarget as HTMLFormElement))
-      .catch(setFailure)
-      .finally(() => setSaving(false));
-  };
+
   return (
     <Dialog title="Add to a dashboard" onClose={onClose}>
-      <form class="fields" onSubmit={submit}>
+      <Form action="Add" onSubmit={add}>
         <label>
           Title of the panel <input name="title" defaultValue={panel.expr.slice(0, 80)} required />
         </label>
@@ -87,13 +79,8 @@ export default function AddToDashboard({
             Title of the dashboard <input name="dashboard" required maxLength={80} />
           </label>
         )}
-        <Problem error={failure ?? error} />
-        <div>
-          <button class="run" disabled={saving}>
-            Add
-          </button>
-        </div>
-      </form>
+        <Problem error={error} />
+      </Form>
     </Dialog>
   );
 }

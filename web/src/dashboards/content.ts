@@ -1,4 +1,6 @@
 /* Turns the replies to a panel's queries into what it shows, and names the parts of a panel that the viewer does not have. */
+import { parseMatchers, type Matcher } from "../matchers";
+import { settings } from "../settings";
 import { isMatcher, styled, type StyledField } from "./fields";
 import {
   bucketFrames,
@@ -10,20 +12,36 @@ import {
   type Frame,
   type Value,
 } from "./frames";
+import { linkHref } from "./links";
 import type { Reply } from "./load";
-import { patternOf, type Panel } from "./model";
+import { patternOf, type Dashboard, type Link, type Panel } from "./model";
 import type { Query } from "./queries";
 import { merge, transform } from "./transformations";
-import type { Scope } from "./variables";
+import { interpolate, type Scope } from "./variables";
 
 /** More series than that are slow to draw, and nobody can tell them apart. */
 export const SERIES_MAX = 500;
+
+export const SERIES_PANELS = [
+  "timeseries",
+  "stat",
+  "gauge",
+  "bargauge",
+  "table",
+  "heatmap",
+  "state-timeline",
+  "status-history",
+  "piechart",
+  "barchart",
+] as const;
+export const OTHER_PANELS = ["text", "logs", "alertlist", "dashlist"] as const;
 
 const PROPERTIES = new Set([
   "unit",
   "decimals",
   "min",
   "max",
+  "fieldMinMax",
   "noValue",
   "displayName",
   "color",
@@ -40,7 +58,9 @@ const PROPERTIES = new Set([
     "cellOptions",
     "displayMode",
     "drawStyle",
+    "fillBelowTo",
     "fillOpacity",
+    "footer",
     "hidden",
     "hideFrom",
     "hideFrom.viz",
@@ -66,26 +86,63 @@ const PROPERTIES = new Set([
   ].map((name) => "custom." + name),
 ]);
 
-/** Names the overrides and options of a panel that are not supported. */
-export function unsupportedIn({
-  type,
-  fieldConfig,
-  options,
-  transformations,
-  timeCompare,
-  unsupported,
-}: Panel): string[] {
+/** Returns null if the filter of an alert list cannot be read. */
+export const alertFilterOf = ({ options }: Panel, scope: Scope): Matcher[] | null =>
+  parseMatchers(interpolate(options?.alertInstanceLabelFilter ?? "", scope, "query"));
+
+const namesOf = (conditions: Record<string, unknown>) => Object.keys(conditions).filter((name) => conditions[name]);
+
+/** Names the settings of a dashboard that would change its time ranges. */
+export function unsupportedTimes({ timezone, weekStart, timepicker, ...rest }: Dashboard): string[] {
+  const roundedTo = [...JSON.stringify(rest).matchAll(/"(?:from|to|timeFrom|timeShift)":"[\w+-]*\/([dwMy])/g)].map(
+    ([, unit]) => unit,
+  );
+  const zones = [
+    "",
+    "default",
+    "browser",
+    settings().utc ? "utc" : Intl.DateTimeFormat().resolvedOptions().timeZone.toLowerCase(),
+  ];
+  return namesOf({
+    [`days in the time zone ${timezone}`]: roundedTo.length > 0 && !zones.includes(timezone?.toLowerCase() ?? ""),
+    [`weeks that begin on ${weekStart}`]: roundedTo.includes("w") && /^s/.test(weekStart ?? ""),
+    "a delay of “now”": timepicker?.nowDelay,
+  });
+}
+
+/** Names the type, overrides and options of a panel that are not supported. */
+export function unsupportedIn(panel: Panel, scope: Scope = new Map()): string[] {
+  const { type, fieldConfig, options, transformations, timeCompare, unsupported } = panel;
+  if (![...SERIES_PANELS, ...OTHER_PANELS].some((one) => one === type))
+    return [panel.libraryPanel ? "library panels" : `panels of the type ${type}`];
   const overrides = fieldConfig?.overrides ?? [];
   const properties = overrides.flatMap((one) => one.properties ?? []).map(({ id }) => id);
-  const calculations: string[] = [...(options?.reduceOptions?.calcs ?? []), ...(options?.legend?.calcs ?? [])];
+  const calculations: string[] = [
+    ...(options?.reduceOptions?.calcs ?? []),
+    ...(options?.legend?.calcs ?? []),
+    ...(options?.footer?.show ? (options.footer.reducer ?? []) : []),
+    ...overrides.flatMap(({ matcher }) => matcher.options?.reducer ?? []),
+  ];
+  const links = [
+    fieldConfig?.defaults?.links,
+    ...overrides.flatMap((one) => one.properties ?? []).map(({ id, value }) => id === "links" && value),
+  ].flat() as (Link | undefined)[];
   return [
     ...overrides.filter(({ matcher }) => !isMatcher(matcher.id)).map(({ matcher }) => `override ${matcher.id}`),
     ...properties.filter((id) => !PROPERTIES.has(id)).map((id) => `override of ${id}`),
     ...calculations.filter((name) => !isCalculation(name)).map((name) => `calculation ${name}`),
-    ...(type !== "table" && (fieldConfig?.defaults?.links?.length || properties.includes("links"))
-      ? ["data links"]
-      : []),
-    ...(type === "table" && options?.footer?.show ? ["table footer"] : []),
+    ...namesOf({
+      "data links to other pages of Grafana": links.some(
+        (link) => link?.url && !link.url.startsWith("$") && !linkHref(link.url, scope),
+      ),
+      "percent change": type === "stat" && options?.showPercentChange,
+      "buckets that are calculated from the values": type === "heatmap" && options?.calculate,
+      "transformations of this type of panel":
+        /^(heatmap|logs)$/.test(type) && transformations?.some((one) => !one.disabled && one.id !== "renameByRegex"),
+      "this filter of alerts":
+        type === "alertlist" && (!alertFilterOf(panel, scope) || options?.dashboardAlerts || options?.folder),
+      "starred and recent dashboards": type === "dashlist" && (options?.showStarred || options?.showRecentlyViewed),
+    }),
     ...(transformations ?? [])
       .filter((one) => one.filter && !one.disabled)
       .map(({ id }) => `the filter of transformation ${id}`),
@@ -120,8 +177,11 @@ export function contentOf(
   dark: boolean,
   unsupported: string[],
 ): StyledField[][] {
-  const frames = transform(framesOf(replies, panel), panel.transformations ?? [], unsupported).filter(lengthOf);
-  return styled(panel.type === "table" ? merge(frames) : frames, panel, scope, dark);
+  const steps = JSON.parse(JSON.stringify(panel.transformations ?? []), (_, value) =>
+    typeof value === "string" ? interpolate(value, scope, "raw") : value,
+  );
+  const frames = transform(framesOf(replies, panel), steps, unsupported).filter(lengthOf);
+  return styled(/^(table|barchart)$/.test(panel.type) ? merge(frames) : frames, panel, scope, dark);
 }
 
 /** A value of a stat or a gauge. */
@@ -129,6 +189,9 @@ export interface Reading {
   field: StyledField;
   name: string;
   value: Value;
+  /** Where the value is, unless it was calculated. */
+  frame?: StyledField[];
+  row?: number;
 }
 
 /** Reduces each field to one value, or with the option `values` lists those of its rows. */
@@ -141,7 +204,9 @@ export function readingsOf(frames: StyledField[][], { options }: Panel): Reading
       if (!values) return [{ field, name: field.title, value: calculate(calcs?.[0] ?? "lastNotNull", field.values) }];
       const texts = frame.filter((other) => other.type === "string" && other !== field);
       return field.values.flatMap((value, row) =>
-        value === null ? [] : [{ field, value, name: texts.map((one) => one.values[row]).join(" ") || field.title }],
+        value === null
+          ? []
+          : [{ field, value, frame, row, name: texts.map((one) => one.values[row]).join(" ") || field.title }],
       );
     }),
   );

@@ -1,8 +1,10 @@
 /* The variables and links above the panels. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Problem, useLoaded } from "../parts";
+import { matcherText, OPERATORS } from "../matchers";
+import { Form, Problem, useFresh, useLoaded } from "../parts";
 import { pageHref } from "../range";
+import { parseFilter } from "./adhoc";
 import { listDashboards } from "./api";
 import { linkAttributes, linkHref, variableParams } from "./links";
 import type { Link } from "./model";
@@ -92,16 +94,79 @@ function Choices({ label, options, selected, multi, onChange }: ChoicesProps) {
   );
 }
 
-export function VariableControl({
-  variable: { model, options, selected, error },
-  onChange,
-}: {
+interface ControlProps {
   variable: Variable;
+  valuesOf(label: string, signal: AbortSignal): Promise<string[]>;
   onChange(values: string[]): void;
-}) {
+}
+
+function NewFilter({ variable: { options, selected }, valuesOf, onChange }: ControlProps) {
+  const [name, setName] = useState("");
+  const values = useFresh(async (signal) => (name ? valuesOf(name, signal) : []), [name]).data;
+  return (
+    <Form
+      action="Add filter"
+      onSubmit={async (form) => onChange([...selected, [name, form.get("operator"), form.get("value")].join("|")])}
+    >
+      <label>
+        Label{" "}
+        <select required value={name} onChange={(event) => setName(event.currentTarget.value)}>
+          <option value="" />
+          {options.map(({ value }) => (
+            <option>{value}</option>
+          ))}
+        </select>
+      </label>
+      <label>
+        Operator{" "}
+        <select name="operator">
+          {OPERATORS.map((one) => (
+            <option>{one}</option>
+          ))}
+        </select>
+      </label>
+      <label>
+        Value <input name="value" list="filter-values" />
+      </label>
+      <datalist id="filter-values">
+        {values?.slice(0, 1000).map((value) => (
+          <option value={value} />
+        ))}
+      </datalist>
+    </Form>
+  );
+}
+
+function Filters({ label, ...props }: ControlProps & { label: string }) {
+  const { selected } = props.variable;
+  /* The empty value keeps the saved filters from returning when the last one is removed. */
+  return (
+    <>
+      {selected.map((param) => (
+        <button
+          type="button"
+          title="Remove"
+          onClick={() => props.onChange(selected.map((one) => (one === param ? "" : one)))}
+        >
+          <code>{matcherText(parseFilter(param))}</code> ✕
+        </button>
+      ))}
+      <Menu label={label}>
+        {(close) => <NewFilter {...props} onChange={(values) => (props.onChange(values), close())} />}
+      </Menu>
+    </>
+  );
+}
+
+export function VariableControl(props: ControlProps) {
+  const {
+    variable: { model, options, selected, error },
+    onChange,
+  } = props;
   const label = String(model.label || model.name);
   if (error) return <Problem what={`${label}:`} error={error} />;
   if (model.hide === 2 || ["constant", "datasource"].includes(model.type)) return null;
+  if (model.type === "adhoc") return <Filters {...props} label={label} />;
   if (model.type === "textbox")
     return (
       <label class="quiet">

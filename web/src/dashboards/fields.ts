@@ -2,7 +2,7 @@
 import { timeText } from "../format";
 import { colourOf } from "../series";
 import { cssColour, schemeColour } from "./colours";
-import { isNumber, least, most, nameOf, type Field, type Frame, type Value } from "./frames";
+import { calculate, isNumber, least, most, nameOf, type Field, type Frame, type Value } from "./frames";
 import { lookUp, numberOf, patternOf, type FieldConfig, type Json, type Panel } from "./model";
 import { unitText } from "./units";
 import { extended, interpolate, type Scope } from "./variables";
@@ -22,6 +22,13 @@ const MATCHERS: Record<string, (field: Field, options: any) => boolean> = {
   byNames: (field, { names = [], mode }) => names.includes(nameOf(field)) !== (mode === "exclude"),
   byRegexp: (field, pattern) => patternOf(pattern).test(nameOf(field)),
   byType: (field, type) => field.type === type,
+  byValue: (field, { reducer, op, value }) => {
+    const found = field.type === "number" ? calculate(reducer, field.values) : null;
+    if (!isNumber(found) || /^allIs/.test(reducer)) return Boolean(found);
+    return (
+      found < value ? ["lt", "lte", "neq"] : found > value ? ["gt", "gte", "neq"] : ["eq", "lte", "gte"]
+    ).includes(op);
+  },
   byFrameRefID: (field, refId) => field.refId === refId,
 };
 
@@ -54,17 +61,21 @@ export function fieldScope(field: Field, scope: Scope): Scope {
   });
 }
 
-/** Gives each field its configuration. */
-export function styled(frames: Frame[], panel: Panel, scope: Scope, dark: boolean): StyledField[][] {
-  const numbers = frames
-    .flat()
+function extentOf(fields: Field[]): [number, number] {
+  const numbers = fields
     .filter((field) => field.type === "number")
     .flatMap((field) => field.values.filter(isNumber).filter(Number.isFinite));
-  const [low, high] = [Math.min(0, least(numbers)), Math.max(0, most(numbers))];
+  return [Math.min(0, least(numbers)), Math.max(0, most(numbers))];
+}
+
+/** Gives each field its configuration. */
+export function styled(frames: Frame[], panel: Panel, scope: Scope, dark: boolean): StyledField[][] {
+  const common = extentOf(frames.flat());
   let count = 0;
   return frames.map((frame) =>
     frame.map((field) => {
       const config = configOf(field, panel, scope);
+      const [low, high] = config.fieldMinMax ? extentOf([field]) : common;
       const full = config.unit === "percent" ? 100 : config.unit === "percentunit" ? 1 : 0;
       return {
         ...field,

@@ -137,6 +137,9 @@ const CALCULATIONS: Record<string, [title: string, calculate: (values: Value[]) 
   sum: ["Total", ofNumbers(sum)],
   count: ["Count", (values) => values.filter((value) => value !== null).length],
   distinctCount: ["Distinct count", (values) => new Set(values.filter(isPresent)).size],
+  allIsNull: ["All nulls", (values) => Number(values.every((value) => value === null))],
+  allIsZero: ["All zeros", ofNumbers((numbers) => Number(numbers.every((number) => number === 0)))],
+  diffperc: ["Difference percent", ofNumbers((numbers) => (100 * (numbers.at(-1)! - numbers[0])) / numbers[0])],
   range: ["Range", ofNumbers((numbers) => most(numbers) - least(numbers))],
   diff: ["Difference", ofNumbers((numbers) => numbers.at(-1)! - numbers[0]!)],
   /* The increase of a counter, which may have been reset. */

@@ -24,6 +24,8 @@ export interface Section {
   collapsed: boolean;
   scope: Scope;
   panels: Placed[];
+  /** The panel that begins it, if the dashboard has such rows. */
+  heading?: Panel;
 }
 
 interface Row {
@@ -32,10 +34,11 @@ interface Row {
   repeat?: string;
   /** The height of panels that have no gridPos. */
   height?: number;
+  heading?: Panel;
   panels: Panel[];
 }
 
-const byPosition = (a: Panel, b: Panel) =>
+export const byPosition = (a: Panel, b: Panel) =>
   a.gridPos && b.gridPos ? a.gridPos.y - b.gridPos.y || a.gridPos.x - b.gridPos.x : 0;
 
 function rowsOf(dashboard: Dashboard): Row[] {
@@ -53,6 +56,7 @@ function rowsOf(dashboard: Dashboard): Row[] {
       rows.push({
         title: panel.title ?? "",
         collapsed: panel.collapsed,
+        heading: panel,
         repeat: panel.repeat,
         panels: [...(panel.panels ?? [])].sort(byPosition),
       });
@@ -111,7 +115,14 @@ export function sectionsOf(dashboard: Dashboard, outer: Scope): Section[] {
       if (room <= 0) return sections;
       const panels = place(row, n + suffix, scope, room);
       room -= Math.max(1, panels.length);
-      sections.push({ key: n + suffix, title: row.title, collapsed: Boolean(row.collapsed), scope, panels });
+      sections.push({
+        key: n + suffix,
+        title: row.title,
+        collapsed: Boolean(row.collapsed),
+        scope,
+        panels,
+        heading: row.heading,
+      });
     }
   }
   return sections;
@@ -141,10 +152,4 @@ export function withPanel(dashboard: Dashboard, panel: Panel): Dashboard {
     ...dashboard,
     panels: [...panels, { ...panel, gridPos: { x: beside ? 12 : 0, y: beside?.y ?? y, w: 12, h: 8 } }],
   };
-}
-
-export function withoutPanel(dashboard: Dashboard, panel: Panel): Dashboard {
-  return JSON.parse(
-    JSON.stringify(dashboard, (_, value) => (Array.isArray(value) ? value.filter((one) => one !== panel) : value)),
-  );
 }

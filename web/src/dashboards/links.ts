@@ -27,9 +27,15 @@ export function safeHref(url: string): string | null {
 }
 
 export function linkHref(url: string | undefined, scope: Scope): string | null {
+  const variables = [...scope.keys()]
+    .filter((name) => !name.startsWith("__"))
+    .map((name) => `\${${name}:queryparam}`)
+    .join("&");
   /* The time range follows anyway. A variable that stands alone at the start is the address itself. */
   const [, start = "", rest = ""] = /^(\$\{[^}]*\}|\$\w+)?(.*)$/s.exec(
-    String(url).replace(/\$\{?__(url_time_range|all_variables)\}?/g, ""),
+    String(url).replace(/\$\{?__(url_time_range|all_variables)\}?/g, (_, name) =>
+      name === "all_variables" ? variables : "",
+    ),
   )!;
   return safeHref(interpolate(start, scope, "raw") + interpolate(rest, scope, "percentencode"));
 }

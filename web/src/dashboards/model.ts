@@ -17,6 +17,9 @@ export interface Target {
   interval?: string;
   /** The step of a query to Loki. Old queries to Prometheus have a number here that means nothing. */
   step?: string | number;
+  /** Both multiply the step: for Prometheus and for Loki. */
+  intervalFactor?: number;
+  resolution?: number;
   hide?: boolean;
   exemplar?: boolean;
   maxLines?: number;
@@ -42,6 +45,7 @@ export interface FieldConfig {
   decimals?: number | null;
   min?: number | null;
   max?: number | null;
+  fieldMinMax?: boolean;
   noValue?: string;
   displayName?: string;
   color?: { mode?: string; fixedColor?: string };
@@ -72,6 +76,7 @@ export interface GridPos {
 }
 
 export interface Panel {
+  id?: number;
   type: string;
   title?: string;
   description?: string;
@@ -93,6 +98,8 @@ export interface Panel {
   libraryPanel?: Json;
   /** What was lost in the conversion from V2. Grafana does not have this member. */
   unsupported?: string[];
+  /** The parts of a V2 resource that it was converted from. Edits change these. */
+  origin?: { layout: Json; item: Json; element: Json };
   /** Only rows have these two. */
   collapsed?: boolean;
   panels?: Panel[];
@@ -116,6 +123,9 @@ export interface VariableModel {
   current?: { value?: string | string[] };
   auto?: boolean;
   auto_count?: number;
+  /** Of ad hoc filters. */
+  filters?: Json[];
+  baseFilters?: Json[];
 }
 
 export interface Dashboard {
@@ -125,6 +135,10 @@ export interface Dashboard {
   time?: { from?: string; to?: string };
   refresh?: string | false;
   links?: Link[];
+  annotations?: { list?: Json[] };
+  timezone?: string;
+  weekStart?: string;
+  timepicker?: { nowDelay?: string };
   templating?: { list?: VariableModel[] };
   panels?: Panel[];
   /** Before schema version 16, panels were in rows. */

@@ -7,14 +7,25 @@ import { NEW_PANEL, queryHref } from "../place";
 import type { Period } from "../range";
 import { Exemplars } from "../results";
 import { isDark } from "../settings";
-import { contentOf, isTable, SERIES_MAX, unsupportedIn } from "./content";
+import {
+  contentOf,
+  isTable,
+  readingsOf,
+  SERIES_MAX,
+  unsupportedIn,
+  type OTHER_PANELS,
+  type SERIES_PANELS,
+} from "./content";
 import { styled, textOf } from "./fields";
 import type { Placed } from "./layout";
 import { upgraded } from "./legacy";
 import { linkAttributes, linkHref } from "./links";
 import { run, type Reply } from "./load";
 import { lookUp } from "./model";
+import { BarChartPanel, PieChartPanel } from "./panels/categories";
+import { DataLinks } from "./panels/data-links";
 import { HeatmapPanel } from "./panels/heatmap";
+import { AlertListPanel, DashboardListPanel } from "./panels/lists";
 import type { PanelProps } from "./panels/props";
 import { BarGaugePanel, GaugePanel, StatPanel } from "./panels/stats";
 import { TablePanel } from "./panels/table";
@@ -35,18 +46,22 @@ function TextPanel({ panel: { options }, scope }: PanelProps) {
 }
 
 /** The panels that show series. */
-const OF_SERIES: Record<string, ComponentType<PanelProps>> = {
+const OF_SERIES: Record<(typeof SERIES_PANELS)[number], ComponentType<PanelProps>> = {
   timeseries: TimeSeriesPanel,
   stat: StatPanel,
   gauge: GaugePanel,
   bargauge: BarGaugePanel,
   table: TablePanel,
+  piechart: PieChartPanel,
+  barchart: BarChartPanel,
   heatmap: HeatmapPanel,
   "state-timeline": TimelinePanel,
   "status-history": TimelinePanel,
 };
-const OTHERS: Record<string, ComponentType<PanelProps>> = {
+const OTHERS: Record<(typeof OTHER_PANELS)[number], ComponentType<PanelProps>> = {
   text: TextPanel,
+  alertlist: AlertListPanel,
+  dashlist: DashboardListPanel,
   logs: later(() => import("./panels/logs")),
 };
 
@@ -56,9 +71,10 @@ export interface FrameProps {
   /** The tenant that the queries read, if it is not that of the settings. */
   tenant?: string;
   /** The address that shows this panel alone, or if it is alone, all panels. */
-  href: string;
+  href?: string;
   onZoom(from: number, to: number): void;
-  onRemove?: () => void;
+  /** It is there while the dashboard is being edited. */
+  onEdit?: () => void;
 }
 
 function useInView(element: RefObject<HTMLElement>): boolean {
@@ -96,7 +112,7 @@ export function PanelFrame(props: FrameProps) {
       class={isSmall ? "dash-panel small" : "dash-panel"}
       style={{ "--x": x + 1, "--y": y + 1, "--w": w, "--h": h }}
     >
-      <header class={title ? "" : "untitled"}>
+      <header class={title || props.onEdit ? "" : "untitled"}>
         {title && (
           <h3>
             <a href={props.href} title={title}>
@@ -110,15 +126,21 @@ export function PanelFrame(props: FrameProps) {
             {panel.timeShift && `${panel.timeShift} ago`}
           </span>
         )}
-        <button
-          type="button"
-          class="plain"
-          aria-label={`About ${title || "this panel"}`}
-          title="Description and queries"
-          onClick={() => setOpen(true)}
-        >
-          ⋯
-        </button>
+        {props.onEdit ? (
+          <button type="button" aria-label={`Edit ${title || "this panel"}`} onClick={props.onEdit}>
+            Edit
+          </button>
+        ) : (
+          <button
+            type="button"
+            class="plain"
+            aria-label={`About ${title || "this panel"}`}
+            title="Description and queries"
+            onClick={() => setOpen(true)}
+          >
+            ⋯
+          </button>
+        )}
       </header>
       <Guarded what="Cannot show this panel.">
         {seen.current && (
@@ -140,14 +162,13 @@ function Body({
   tenant,
   title,
   onZoom,
-  onRemove,
   onClose,
 }: FrameProps & { title: string; onClose?: () => void }) {
   const { scope, position } = placed;
   const dark = isDark();
   const asked = useMemo(() => {
     const panel = upgraded(placed.panel);
-    const unsupported = unsupportedIn(panel);
+    const unsupported = unsupportedIn(panel, scope);
     const period = periodOf(panel, outer, scope, unsupported);
     return { panel, period, unsupported, queries: queriesOf(panel, position.w, period, scope, unsupported) };
   }, [placed, outer, scrapeInterval()]);
@@ -165,9 +186,7 @@ function Body({
   const shown = useMemo(() => {
     if (!data) return null;
     const { panel, replies } = data;
-    const unsupported = View
-      ? [...data.unsupported]
-      : [placed.panel.libraryPanel ? "library panels" : `panels of the type ${type}`];
+    const unsupported = [...data.unsupported];
     const frames = contentOf(replies, panel, scope, dark, unsupported);
     const errors = replies.filter((reply) => reply.error);
     const notes = [
@@ -233,14 +252,18 @@ function Body({
                 {warning}
               </p>
             ))}
+          {data &&
+            type !== "table" &&
+            readingsOf(contentOf(data.replies, data.panel, scope, dark, []), data.panel).map(
+              (reading) =>
+                Boolean(reading.field.config.links?.length) && (
+                  <div>
+                    {reading.name}
+                    <DataLinks {...reading} scope={scope} />
+                  </div>
+                ),
+            )}
           <Exemplars exemplars={data?.replies.flatMap((reply) => reply.exemplars) ?? []} unit="" />
-          {onRemove && (
-            <p>
-              <button type="button" onClick={() => (onClose(), onRemove())}>
-                Remove this panel
-              </button>
-            </p>
-          )}
         </Dialog>
       )}
     </>

@@ -3,9 +3,10 @@ import { parseDuration } from "../format";
 import type { Period } from "../range";
 import { chooseStep } from "../series";
 import { settings } from "../settings";
+import { filterParam, parseFilter, withFilters } from "./adhoc";
 import { relativeTime } from "./datemath";
 import { clamp, numberOf, type DataSource, type Panel, type Target } from "./model";
-import { extended, interpolate, timeValues, type Scope } from "./variables";
+import { extended, interpolate, timeValues, unknownFormats, type Scope } from "./variables";
 
 const POINTS_PER_COLUMN = 60;
 /** With fewer points, a step that is rounded to a usual one would make totals visibly wrong. */
@@ -44,13 +45,20 @@ export function periodOf({ timeFrom, timeShift }: Panel, outer: Period, scope: S
   return { start: Math.min(end - 1, apply("time shift", timeShift, from) ?? from), end };
 }
 
+const filtersIn = (scope: Scope, isLoki: boolean) =>
+  [...scope.values()].flatMap(({ adhoc, values }) =>
+    adhoc && (sourceType(adhoc.datasource, scope) === "loki") === isLoki
+      ? [...(adhoc.baseFilters ?? []).map(filterParam), ...values].map(parseFilter)
+      : [],
+  );
+
 /** `columns` is the width of the panel: the step does not depend on the screen, so a link shows everybody the same values. What cannot be
  * asked is named in `unsupported`. */
 export function queriesOf(panel: Panel, columns: number, period: Period, scope: Scope, unsupported: string[]): Query[] {
   const seconds = (text?: string) => parseDuration(interpolate(text ?? "", scope, "raw").replace(/^>/, ""));
   const range = period.end - period.start;
   const points = clamp(numberOf(panel.maxDataPoints) || Math.max(POINTS_FEW, columns * POINTS_PER_COLUMN), 1, 1000);
-  const targets = panel.targets ?? [];
+  const targets = /^(text|alertlist|dashlist)$/.test(panel.type) ? [] : (panel.targets ?? []);
   const isGraph = ["timeseries", "heatmap"].includes(panel.type);
   if (targets.length > QUERIES_MAX) unsupported.push(`more than ${QUERIES_MAX} queries`);
   return targets.slice(0, QUERIES_MAX).flatMap((target, n): Query[] => {
@@ -65,15 +73,19 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
     }
     if (!target.expr?.trim()) return [];
     const own = seconds(target.interval) ?? (type === "loki" ? seconds(String(target.step ?? "")) : null);
-    const step = Math.max(
-      points < POINTS_FEW ? Math.ceil(range / points) : chooseStep(range, points),
-      Math.ceil(own ?? seconds(panel.interval) ?? scrapeInterval()),
-    );
+    const factor = clamp(Math.round(numberOf(type === "loki" ? target.resolution : target.intervalFactor) ?? 1), 1, 10);
+    const step =
+      factor *
+      Math.max(
+        points < POINTS_FEW ? Math.ceil(range / points) : chooseStep(range, points),
+        Math.ceil(own ?? seconds(panel.interval) ?? scrapeInterval()),
+      );
     const instant = target.queryType === "instant" || Boolean(target.instant && !target.range);
     /* Graphs keep to multiples of the step: they do not flicker, and the server uses earlier results. Single values are as recent as possible. */
     const end = isGraph && !instant ? Math.floor(period.end / step) * step : period.end;
     const times = timeValues(period.start, period.end, step, own ?? scrapeInterval());
     const names = extended(scope, instant ? { ...times, __auto: times.__range } : times);
+    unsupported.push(...unknownFormats(target.expr, names).map((format) => `variable format ${format}`));
     /* A window at the start of the range counts what came before the range, which would double a total of one point. */
     const isTotal = points < POINTS_FEW && !isGraph && /\[\$\{?__(interval|auto)\}?\]/.test(target.expr);
     const steps = isTotal ? Math.ceil(range / step) - 1 : Math.max(1, Math.floor((end - period.start) / step));
@@ -82,7 +94,12 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
         target: {
           ...target,
           refId: target.refId ?? String.fromCharCode(65 + n),
-          expr: interpolate(target.expr, names, "query"),
+          expr: withFilters(
+            interpolate(target.expr, names, "query"),
+            filtersIn(scope, type === "loki"),
+            type === "loki",
+            unsupported,
+          ),
           legendFormat: interpolate(target.legendFormat ?? "", names, "text"),
         },
         language: type === "loki" ? "logql" : "promql",

@@ -18,7 +18,7 @@ const pluginOf = ({ group, kind }: Json): string => group ?? kind;
 
 const sourceOf = (query: Json) => ({ type: pluginOf(query), uid: query.datasource?.name });
 
-function variableOf({ kind, spec }: Json): VariableModel {
+function variableOf({ kind, group, spec }: Json): VariableModel {
   const type = kind === "TextVariable" ? "textbox" : kind.replace(/Variable$/, "").toLowerCase();
   const query = type === "query" ? spec.query?.spec : undefined;
   return {
@@ -27,7 +27,7 @@ function variableOf({ kind, spec }: Json): VariableModel {
     hide: HIDES.indexOf(spec.hide),
     sort: Math.max(0, SORTS.indexOf(spec.sort)),
     query: query?.__legacyStringValue ?? query ?? spec.pluginId ?? spec.query,
-    datasource: query && sourceOf(spec.query),
+    datasource: query ? sourceOf(spec.query) : (spec.datasource ?? { type: group }),
   };
 }
 
@@ -49,7 +49,8 @@ function panelOf({ data, vizConfig, ...rest }: Json): Panel {
 }
 
 /** Returns the panels of a grid, from top to bottom. The items of an automatic grid have no positions. */
-function gridPanels({ kind, spec: grid }: Json, elements: Json, unsupported: string[]): Panel[] {
+function gridPanels(layout: Json, elements: Json, unsupported: string[]): Panel[] {
+  const { kind, spec: grid } = layout;
   const across = clamp(numberOf(grid.maxColumnCount) ?? 3, 1, COLUMNS);
   const [w, h] = [Math.floor(COLUMNS / across), lookUp(AUTO_HEIGHTS, grid.rowHeightMode) ?? 9];
   const items: Json[] = grid.items ?? [];
@@ -60,6 +61,7 @@ function gridPanels({ kind, spec: grid }: Json, elements: Json, unsupported: str
         kind === "AutoGridLayout"
           ? { x: (n % across) * w, y: Math.floor(n / across) * h, w, h }
           : { x, y, w: width, h: height },
+      origin: { layout, item: items[n], element: lookUp(elements, element?.name)?.spec ?? {} },
       repeat: repeat?.value,
       repeatDirection: repeat?.direction,
       maxPerRow: repeat?.maxPerRow ?? grid.maxColumnCount,
@@ -98,6 +100,17 @@ export function classicOf(json: Json): Dashboard {
     tags,
     links,
     time: timeSettings,
+    timezone: timeSettings?.timezone,
+    weekStart: timeSettings?.weekStart,
+    timepicker: timeSettings,
+    annotations: {
+      list: spec.annotations?.map(({ spec: one }: Json) => ({
+        ...one,
+        ...one.legacyOptions,
+        ...one.query?.spec,
+        datasource: one.query ? sourceOf(one.query) : one.datasource,
+      })),
+    },
     refresh: timeSettings?.autoRefresh,
     templating: { list: variables?.map(variableOf) },
     rows: rowsOf(layout, elements, {}, []),

@@ -49,6 +49,8 @@ function joinByField(frames: Frame[], { byField, mode }: Json): Frame[] {
   const joined = frames.filter(keyField);
   if (joined.length === 0) return frames;
   const rows = joined.map((frame) => new Map(keyField(frame)!.values.map((key, row) => [key, row])));
+  if (mode === "outerTabular" && rows.some((one, n) => one.size < lengthOf(joined[n])))
+    throw new Unsupported("repeated keys");
   const keys = [...new Set(rows.flatMap((one) => [...one.keys()]))]
     .filter((key) => mode !== "inner" || rows.every((one) => one.has(key)))
     .sort(compare);
@@ -133,6 +135,7 @@ const OPERATORS: Record<string, (a: number, b: number) => number> = {
 function binaryField(frame: Frame, { left, right, operator = "+" }: Json): Field {
   const apply = lookUp(OPERATORS, operator);
   if (!apply) throw new Unsupported(operator);
+  if (left?.matcher?.id === "byType") throw new Unsupported("all number fields");
   /* An operand is the name of a field or a number. Newer versions wrap it in an object. */
   const [a, b] = [left, right].map((operand): string =>
     typeof operand === "string" ? operand : (operand?.matcher?.options ?? operand?.fixed),
@@ -237,6 +240,7 @@ function filterByValue(frame: Frame, { filters = [], type, match }: Json): Frame
 
 function reduce(frames: Frame[], { reducers = [], mode, labelsToFields: withLabels }: Json): Frame[] {
   if (mode === "reduceFields") {
+    if (reducers.length > 1) throw new Unsupported("several calculations");
     const reduced = (field: Field) => ({ ...field, values: [calculation(reducers[0])(field.values)] });
     return frames.map((frame) => frame.filter((field) => field.type !== "time").map(reduced));
   }

@@ -2,6 +2,7 @@
  * and "Prometheus template variables". Nothing here uses the document. */
 import { durationText } from "../format";
 import { chooseStep } from "../series";
+import { filterParam } from "./adhoc";
 import { lookUp, patternOf, type VariableModel } from "./model";
 
 export const ALL = "$__all";
@@ -29,6 +30,8 @@ export interface Binding {
   isAll?: boolean;
   /** Replaces the values in queries, and is not escaped. */
   verbatim?: string;
+  /** The values are ad hoc filters of this variable. */
+  adhoc?: VariableModel;
 }
 export type Scope = ReadonlyMap<string, Binding>;
 
@@ -67,6 +70,12 @@ export function interpolate(
   });
 }
 
+/** Returns the formats of variables in a text that are not supported. */
+export const unknownFormats = (text: string, scope: Scope): string[] =>
+  [...text.matchAll(REFERENCE)].flatMap(([, , name, format]) =>
+    scope.has(name) && format && format !== "value" && !lookUp(FORMATS, format) ? format : [],
+  );
+
 /** Returns a scope with further names that have one value each. */
 export function extended(scope: Scope, values: Record<string, string | number>): Scope {
   return new Map([
@@ -102,6 +111,7 @@ export function timeValues(
 
 function bindingOf({ model, options, selected }: Variable, range: number): Binding {
   const isMulti = Boolean(model.multi || model.includeAll);
+  if (model.type === "adhoc") return { values: selected, text: selected.join(", "), adhoc: model };
   if (selected[0] === ALL)
     return {
       values: options.map((option) => option.value),
@@ -193,6 +203,8 @@ async function optionsOf(model: VariableModel, scope: Scope, lookups: Lookups): 
       const texts = await runQuery(interpolate(query, scope, "query").trim(), model, lookups);
       return sorted(extracted(texts, interpolate(model.regex ?? "", scope, "regex")), model.sort);
     }
+    case "adhoc":
+      return extracted(await lookups.labelNames("", model), "");
     case "custom":
       return listed(interpolate(query, scope, "raw"));
     case "interval":
@@ -208,6 +220,7 @@ async function optionsOf(model: VariableModel, scope: Scope, lookups: Lookups): 
 
 /** A value in the address counts even if it is no option, so that a link never shows something else than it names. */
 function selectedOf(model: VariableModel, options: Option[], named: string[]): string[] {
+  if (model.type === "adhoc") return named.length > 0 ? named.filter(Boolean) : (model.filters ?? []).map(filterParam);
   const isAll = (value: string) => Boolean(model.includeAll) && (value === ALL || value === "All");
   const saved = [model.current?.value ?? []]
     .flat()

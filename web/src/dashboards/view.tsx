@@ -1,26 +1,31 @@
 /* One dashboard. Its address has `uid`, the time range, `var-NAME` for each variable that the user has set, `row` for each row that the user
- * has opened or closed, and `panel` for one that is enlarged. */
+ * has opened or closed, `annotation` likewise, and `panel` for one that is enlarged. */
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { download } from "../export";
 import { parseDuration, plural } from "../format";
-import { Empty, Problem, useLoaded } from "../parts";
+import { Empty, later, Problem, useLoaded } from "../parts";
 import { change, go, type Place } from "../place";
 import { changedHref, rangeIn, rangeParams, type Period } from "../range";
 import { useSettings } from "../settings";
 import { useTime } from "../time";
-import { deleteDashboard, getDashboard, saveDashboard, type Stored } from "./api";
+import { annotationsOf, Events, loadEvents, type Event } from "./annotations";
+import { deleteDashboard, getDashboard, type Stored } from "./api";
+import { unsupportedTimes } from "./content";
 import { DashboardLink, VariableControl } from "./controls";
 import { relativeTime } from "./datemath";
-import { COLUMNS, PANELS_MAX, sectionsOf, withoutPanel, type Placed } from "./layout";
+import { COLUMNS, PANELS_MAX, sectionsOf, type Placed } from "./layout";
 import { variableParams } from "./links";
 import { lookupsIn } from "./load";
-import type { Dashboard } from "./model";
+import type { Dashboard, Json } from "./model";
 import { Guarded, PanelFrame } from "./panel";
 import { scrapeInterval } from "./queries";
 import { dependents, extended, interpolate, resolveVariables, timeValues } from "./variables";
 
 const VARIABLES_MAX = 100;
 const REFRESH_CHOICES = [5, 15, 60, 300];
+const NO_EVENTS: Event[] = [];
+
+const Editing = later(() => import("./editing"));
 
 /** Returns the parameters of the range and the refresh that a dashboard is saved with. */
 function defaultTime({ time, refresh }: Dashboard) {
@@ -87,10 +92,23 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
 
   const { uid, dashboard, original, source } = stored;
   const toggled = params.getAll("row");
-  const remove = (placed: Placed) => {
-    if (confirm("Remove this panel for everybody?"))
-      saveDashboard(JSON.stringify(withoutPanel(dashboard, placed.panel)), stored.version).then(onChanged, setFailure);
-  };
+  const [editing, setEditing] = useState(false);
+  const ignored = useMemo(() => unsupportedTimes(dashboard), [dashboard]);
+  const flipped = params.getAll("annotation");
+  const isEnabled = ({ name, enable }: Json) => Boolean(enable) !== flipped.includes(name);
+  const marked = useLoaded(
+    async (signal) => {
+      const notes: string[] = [];
+      const models = data ? annotationsOf(dashboard).filter(isEnabled) : [];
+      const events = (
+        await Promise.all(
+          models.map((model) => loadEvents(model, data!.period, data!.scope, notes, signal, stored.tenant)),
+        )
+      ).flat();
+      return { notes, events: events.length > 0 ? events.sort((a, b) => a.time - b.time) : NO_EVENTS };
+    },
+    [data, flipped.join()],
+  ).data;
   const grid = (panels: Placed[]) => (
     <div class="dash-grid">
       {panels.map((placed) => (
@@ -101,7 +119,6 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
           tenant={stored.tenant}
           onZoom={onZoom}
           href={changedHref(place, { panel: enlarged ? null : placed.key })}
-          onRemove={source === "api" && !original ? () => remove(placed) : undefined}
         />
       ))}
     </div>
@@ -115,7 +132,7 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
   const count = data?.sections.reduce((sum, section) => sum + section.panels.length, 0);
 
   return (
-    <>
+    <Events.Provider value={marked?.events ?? NO_EVENTS}>
       <div class="dash-head">
         <h2>
           <a href="#dashboards">Dashboards</a> <span aria-hidden="true">/</span> {dashboard.title}
@@ -127,6 +144,11 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
         >
           Download
         </button>
+        {source === "api" && !editing && (
+          <button type="button" onClick={() => setEditing(true)}>
+            Edit
+          </button>
+        )}
         {source === "api" && (
           <button
             type="button"
@@ -145,9 +167,35 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
             <VariableControl
               key={variable.model.name}
               variable={variable}
+              valuesOf={(label, signal) =>
+                lookupsIn(period, data.scope, signal, stored.tenant).labelValues(label, "", variable.model)
+              }
               onChange={(values) => setVariable(variable.model.name, values)}
             />
           ))}
+          {annotationsOf(dashboard).map(
+            (model) =>
+              !model.hide && (
+                <label>
+                  <input
+                    type="checkbox"
+                    checked={isEnabled(model)}
+                    onChange={() =>
+                      change(
+                        place,
+                        {
+                          annotation: flipped.includes(model.name)
+                            ? flipped.filter((name) => name !== model.name)
+                            : [...flipped, model.name],
+                        },
+                        true,
+                      )
+                    }
+                  />{" "}
+                  {model.name}
+                </label>
+              ),
+          )}
         </div>
         {bar}
       </div>
@@ -161,7 +209,19 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
         </Empty>
       )}
       {count === PANELS_MAX && <p class="note">Only the first {PANELS_MAX} panels are shown.</p>}
-      {enlarged ? (
+      {ignored.length > 0 && <p class="note">Not supported: {ignored.join(", ")}.</p>}
+      {marked?.notes.map((note) => (
+        <p class="note">{note}</p>
+      ))}
+      {editing && data ? (
+        <Editing
+          stored={stored}
+          scope={data.scope}
+          period={data.period}
+          onZoom={onZoom}
+          onDone={() => (setEditing(false), onChanged())}
+        />
+      ) : enlarged ? (
         <>
           <p class="dash-back">
             <a href={changedHref(place, { panel: null })}>Show all panels</a>
@@ -193,6 +253,6 @@ function Loaded({ place, stored, onChanged }: { place: Place; stored: Stored; on
           );
         })
       )}
-    </>
+    </Events.Provider>
   );
 }

@@ -2,7 +2,19 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { timeText } from "../../format";
-import { axes, baseOptions, drawMarks, markAt, MarkText, nearest, openTraces, Tooltip, type Mark } from "../../graph";
+import {
+  axes,
+  baseOptions,
+  drawAnnotations,
+  drawMarks,
+  markAt,
+  MarkText,
+  nearest,
+  openTraces,
+  Tooltip,
+  type Annotation,
+  type Mark,
+} from "../../graph";
 import type { Period } from "../../range";
 import { settings } from "../../settings";
 import { translucent } from "../colours";
@@ -18,6 +30,7 @@ interface ChartProps {
   series: TimeSeries[];
   period: Period;
   marks: Mark[];
+  annotations: Annotation[];
   /** The title of the series that stands out. */
   focus: string | null;
   tooltip?: "single" | "multi" | "none";
@@ -177,13 +190,15 @@ function drawingOptions(
     scales: { x: { time: true, range: [start, end] }, ...Object.fromEntries(scales) },
     axes: [timeAxis(), ...keys.map((key, n) => axisOptions(members(key)[0]!, nameOf(key), n))],
     series: [{}, ...traces.map((trace) => seriesOptions(trace, nameOf(trace.scale), overlapping))],
-    bands: traces.flatMap((trace, n): uPlot.Band[] =>
-      trace.below < 0 ? [] : [{ series: [n + 1, trace.below + 1], dir: trace.sign > 0 ? -1 : 1 }],
-    ),
+    bands: traces.flatMap((trace, n): uPlot.Band[] => {
+      const lower = traces.findIndex(({ field }) => field.title === trace.field.config.custom.fillBelowTo);
+      if (lower >= 0) return [{ series: [n + 1, lower + 1], fill: translucent(trace.field.colour, 0.25) }];
+      return trace.below < 0 ? [] : [{ series: [n + 1, trace.below + 1], dir: trace.sign > 0 ? -1 : 1 }];
+    }),
   };
 }
 
-export function Chart({ series, period, marks, focus, tooltip, label, onZoom }: ChartProps) {
+export function Chart({ series, period, marks, annotations, focus, tooltip, label, onZoom }: ChartProps) {
   const host = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot>();
   const [hover, setHover] = useState<Hover | null>(null);
@@ -207,7 +222,11 @@ export function Chart({ series, period, marks, focus, tooltip, label, onZoom }: 
         },
         hooks: {
           ...base.hooks,
-          draw: [(u) => drawThresholds(u, traces[0]), (u) => drawMarks(u, marks)],
+          draw: [
+            (u) => drawAnnotations(u, annotations),
+            (u) => drawThresholds(u, traces[0]),
+            (u) => drawMarks(u, marks),
+          ],
           setCursor: [
             (u) => {
               const { left, top, idx, event } = u.cursor;
@@ -236,17 +255,28 @@ export function Chart({ series, period, marks, focus, tooltip, label, onZoom }: 
       watch.disconnect();
       made.destroy();
     };
-  }, [traces, marks, settings().utc]);
+  }, [traces, marks, annotations, settings().utc]);
 
   const strong = traces.findIndex((trace) => trace.field.title === focus);
   useEffect(() => chart.current?.setSeries(strong < 0 ? null : strong + 1, { focus: strong >= 0 }, false), [strong]);
 
+  const reach = (period.end - period.start) / 100;
+  const isNear = ({ time, end = time }: Annotation) =>
+    times[hover!.at] >= time - reach && times[hover!.at] <= end + reach;
   const pointed = hover && tooltip !== "none" ? traces[hover.trace] : undefined;
   return (
     <div class="graph">
       <div ref={host} role="img" aria-label={label} />
       {hover && (hover.mark || pointed) && (
         <Tooltip {...hover} width={host.current!.clientWidth}>
+          {annotations
+            .filter(isNear)
+            .slice(0, TOOLTIP_ROWS)
+            .map(({ text }) => (
+              <div>
+                <b>{text}</b>
+              </div>
+            ))}
           {hover.mark ? (
             <MarkText mark={hover.mark} unit={traces[0] ? formatOf(traces[0]) : ""} />
           ) : (

@@ -4,6 +4,7 @@ import { readable, translucent } from "../colours";
 import { readingsOf, type Reading } from "../content";
 import { colourOfValue, shareOf, stepsOf, textOf, type StyledField } from "../fields";
 import { isNumber, least, most } from "../frames";
+import { DataLinks } from "./data-links";
 import type { PanelProps } from "./props";
 
 const TILES_MAX = 200;
@@ -29,7 +30,14 @@ function Tiles({
       style={{ "--columns": columns }}
       tabIndex={count > 1 ? 0 : undefined}
     >
-      {readings.slice(0, count).map((reading) => tile(reading, count > 1 || Boolean(reading.field.config.displayName)))}
+      {readings.slice(0, count).map((reading) => (
+        <div class="dash-tile">
+          {tile(reading, count > 1 || Boolean(reading.field.config.displayName))}
+          <span>
+            <DataLinks {...reading} scope={props.scope} />
+          </span>
+        </div>
+      ))}
       {readings.length > count && <p class="dash-nothing">and {readings.length - count} more</p>}
     </div>
   );
@@ -129,15 +137,18 @@ export function Bar({ field, value }: Omit<Reading, "name">) {
   );
 }
 
-export function BarGaugePanel({ frames, panel }: PanelProps) {
+export function BarGaugePanel({ frames, panel, scope }: PanelProps) {
   const readings = readingsOf(frames, panel);
   return (
     <div class="dash-bars" tabIndex={0}>
-      {readings.map(({ field, name, value }) => (
+      {readings.map(({ field, name, value }, n) => (
         <>
           <span title={name}>{(readings.length > 1 || field.config.displayName) && name}</span>
           <Bar field={field} value={value} />
-          <b title={String(value)}>{textOf(field, value)}</b>
+          <b title={String(value)}>
+            {textOf(field, value)}
+            <DataLinks {...readings[n]} scope={scope} />
+          </b>
         </>
       ))}
     </div>

@@ -1,25 +1,14 @@
 /* The table panel. */
 import { Table, type Column } from "../../parts";
 import { readable } from "../colours";
-import { colourOfValue, fieldScope, textOf, type StyledField } from "../fields";
-import { linkAttributes, linkHref } from "../links";
-import { extended, interpolate } from "../variables";
+import { colourOfValue, textOf, type StyledField } from "../fields";
+import { calculate, calculationTitle } from "../frames";
+import { linkAttributes } from "../links";
+import { DataLinks, dataLinksOf } from "./data-links";
 import type { PanelProps } from "./props";
 import { Bar } from "./stats";
 
 const ROWS = 100; /* A button shows more. */
-
-/** Returns the names by which a link refers to the cells of its row. */
-function rowValues(frame: StyledField[], field: StyledField, row: number): Record<string, string> {
-  const own = String(field.values[row] ?? "");
-  const cells = frame.flatMap((other, n) =>
-    [other.title, other.name]
-      .flatMap((name) => [`__data.fields.${name}`, `__data.fields["${name}"]`, `__data.fields[${name}]`])
-      .concat(`__data.fields[${n}]`, `__cell_${n}`)
-      .map((name) => [name, String(other.values[row] ?? "")]),
-  );
-  return { ...Object.fromEntries(cells), "__value.raw": own, "__value.text": own, "__value.numeric": own, __cell: own };
-}
 
 function Cell({
   frame,
@@ -33,17 +22,20 @@ function Cell({
   props: PanelProps;
 }) {
   const value = field.values[row] ?? null;
-  const { custom, links } = field.config;
+  const { custom } = field.config;
   const text = textOf(field, value);
   const display = String(custom.cellOptions?.type ?? custom.displayMode);
   const colour = display.startsWith("color") ? colourOfValue(field, value) : undefined;
-  const scope = links?.length ? extended(fieldScope(field, props.scope), rowValues(frame, field, row)) : null;
-  const href = scope && linkHref(links![0]!.url, scope);
-  if (href)
+  const reading = { field, value, frame, row, name: text };
+  const [link] = dataLinksOf(reading, props.scope);
+  if (link)
     return (
-      <a {...linkAttributes(href)} title={interpolate(links![0]!.title ?? "", scope, "text")}>
-        {text || "–"}
-      </a>
+      <>
+        <a {...linkAttributes(link.href)} title={link.title}>
+          {text || "–"}
+        </a>
+        <DataLinks {...reading} scope={props.scope} skip={1} />
+      </>
     );
   if (/gauge|basic/.test(display))
     return (
@@ -65,6 +57,17 @@ function Cell({
   );
 }
 
+function footerOf({ config, ...field }: StyledField, { options }: PanelProps["panel"]): string[] {
+  const { show, reducer = [], fields } = options?.footer ?? {};
+  const isChosen =
+    show && field.type === "number" && (!fields?.length || fields.includes(field.name) || fields.includes(field.title));
+  const names: string[] = config.custom.footer?.reducers ?? (isChosen ? reducer : []);
+  return names.map(
+    (name) =>
+      `${calculationTitle(name)} of ${field.title}: ${textOf({ ...field, config: /count/i.test(name) ? { custom: {} } : config }, calculate(name, field.values))}`,
+  );
+}
+
 export function TablePanel(props: PanelProps) {
   const frame = props.frames[0]!;
   const shown = frame.filter(
@@ -76,6 +79,7 @@ export function TablePanel(props: PanelProps) {
     by: (row) => field.values[row] ?? (field.type === "string" ? "" : NaN),
     cell: (row) => <Cell frame={frame} field={field} row={row} props={props} />,
   }));
+  const footer = shown.flatMap((field) => footerOf(field, props.panel)).join(" · ");
   const order = props.panel.options?.sortBy?.[0];
   const sort = shown.findIndex((field) => field.title === order?.displayName);
   return (
@@ -88,6 +92,7 @@ export function TablePanel(props: PanelProps) {
         sort={sort < 0 ? undefined : sort}
         ascending={!order?.desc}
       />
+      {footer && <p class="more">{footer}</p>}
     </div>
   );
 }

@@ -1,20 +1,23 @@
 /* The time series panel: a graph and its legend. */
-import { useMemo, useState } from "preact/hooks";
+import { useContext, useMemo, useState } from "preact/hooks";
 import { plural } from "../../format";
 import { markOf } from "../../results";
 import { hiddenAfterClick } from "../../series";
+import { Events } from "../annotations";
 import { readable } from "../colours";
 import { timeSeriesOf, type TimeSeries } from "../content";
 import { colourOfValue, textOf } from "../fields";
 import { calculate, calculationTitle, isCalculation, isNumber } from "../frames";
 import type { Json } from "../model";
+import type { Scope } from "../variables";
 import { Chart } from "./chart";
+import { DataLinks } from "./data-links";
 import type { PanelProps } from "./props";
 
 /** A longer legend has to be scrolled, so it begins with the series whose last values are the highest. */
 const RANKED_ABOVE = 15;
 
-export function TimeSeriesPanel({ panel, title, frames, replies, period, dark, onZoom }: PanelProps) {
+export function TimeSeriesPanel({ panel, title, frames, replies, period, dark, scope, onZoom }: PanelProps) {
   const [hidden, setHidden] = useState<ReadonlySet<string>>(new Set());
   const [focus, setFocus] = useState<string | null>(null);
   const all = useMemo(
@@ -30,6 +33,11 @@ export function TimeSeriesPanel({ panel, title, frames, replies, period, dark, o
     [all, hidden],
   );
   const marks = useMemo(() => replies.flatMap((reply) => reply.exemplars).map(markOf), [replies]);
+  const events = useContext(Events);
+  const annotations = useMemo(
+    () => events.filter(({ filter }) => !filter?.ids || filter.ids.includes(panel.id) !== Boolean(filter.exclude)),
+    [events],
+  );
   const { legend = {}, tooltip = {} } = panel.options ?? {};
   return (
     <div class={legend.placement === "right" ? "dash-graph beside" : "dash-graph"}>
@@ -37,13 +45,14 @@ export function TimeSeriesPanel({ panel, title, frames, replies, period, dark, o
         series={shown}
         period={period}
         marks={marks}
+        annotations={annotations}
         focus={focus}
         tooltip={tooltip.mode}
         onZoom={onZoom}
-        label={`${title}: graph of ${plural(shown.length, "series", "series")}`}
+        label={`${title}: graph of ${plural(shown.length, "series", "series")}${annotations.length > 0 ? ` with ${plural(annotations.length, "annotation")}` : ""}`}
       />
       {legend.showLegend !== false && legend.displayMode !== "hidden" && (
-        <Legend series={all} options={legend} hidden={hidden} onHide={setHidden} onFocus={setFocus} />
+        <Legend series={all} options={legend} scope={scope} hidden={hidden} onHide={setHidden} onFocus={setFocus} />
       )}
     </div>
   );
@@ -52,6 +61,7 @@ export function TimeSeriesPanel({ panel, title, frames, replies, period, dark, o
 interface LegendProps {
   series: TimeSeries[];
   options: Json;
+  scope: Scope;
   /** The titles of the series that are not drawn. */
   hidden: ReadonlySet<string>;
   onHide(hidden: ReadonlySet<string>): void;
@@ -59,7 +69,7 @@ interface LegendProps {
 }
 
 /** A click shows one series alone, and with Ctrl or Shift hides or shows it. */
-function Legend({ series, options, hidden, onHide, onFocus }: LegendProps) {
+function Legend({ series, options, scope, hidden, onHide, onFocus }: LegendProps) {
   const calculations = ((options.calcs ?? []) as string[]).filter(isCalculation);
   const [order, setOrder] = useState({
     by: calculations.map(calculationTitle).indexOf(options.sortBy),
@@ -81,30 +91,33 @@ function Legend({ series, options, hidden, onHide, onFocus }: LegendProps) {
     return isNumber(value) ? value * (order.down ? -1 : 1) : Infinity;
   };
   const sorted = order.by < 0 && rows.length <= RANKED_ABOVE ? rows : [...rows].sort((a, b) => rank(a) - rank(b) || 0);
-  const button = ({ field: { title, colour } }: (typeof rows)[0]) => (
-    <button
-      type="button"
-      class="plain series"
-      aria-pressed={!hidden.has(title)}
-      title={title}
-      onClick={(event) =>
-        onHide(
-          hiddenAfterClick(
-            series.map((one) => one.field.title),
-            hidden,
-            title,
-            event,
-          ),
-        )
-      }
-      onMouseEnter={() => onFocus(title)}
-      onMouseLeave={() => onFocus(null)}
-      onFocus={() => onFocus(title)}
-      onBlur={() => onFocus(null)}
-    >
-      <i class="swatch" style={{ background: colour }} />
-      {title}
-    </button>
+  const button = ({ last, field, field: { title, colour } }: (typeof rows)[0]) => (
+    <span class="dash-series">
+      <button
+        type="button"
+        class="plain series"
+        aria-pressed={!hidden.has(title)}
+        title={title}
+        onClick={(event) =>
+          onHide(
+            hiddenAfterClick(
+              series.map((one) => one.field.title),
+              hidden,
+              title,
+              event,
+            ),
+          )
+        }
+        onMouseEnter={() => onFocus(title)}
+        onMouseLeave={() => onFocus(null)}
+        onFocus={() => onFocus(title)}
+        onBlur={() => onFocus(null)}
+      >
+        <i class="swatch" style={{ background: colour }} />
+        {title}
+      </button>
+      <DataLinks field={field} name={title} value={last} scope={scope} />
+    </span>
   );
 
   if (calculations.length === 0) return <div class="dash-legend list">{sorted.map(button)}</div>;
