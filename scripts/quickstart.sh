@@ -93,7 +93,7 @@ $once && exit 0
 start node prometheus-node-exporter --web.listen-address="$node"
 
 echo
-echo "Tidemark:    http://$tide/#alerts     click on a service to find out why the shop fails"
+echo "Tidemark:    http://$tide/            click on a service to find out why the shop fails"
 echo "Prometheus:  http://$prom/"
 echo "Alerts:      amtool --alertmanager.url=http://$manager alert    (the exporter runs again, so its alert ends)"
 echo "Grafana:     add a Prometheus data source with the URL http://$tide"

@@ -36,9 +36,13 @@ class Shop(unittest.TestCase):
             # In the history, the counters of the services and the span metrics have the same requests.
             at = started - 1200
             self.assertEqual(
-                demo.query("sum(http_requests_total)", at),
+                demo.query("sum(http_requests_total and on (service) traces_spanmetrics_calls_total)", at),
                 demo.query('sum(traces_spanmetrics_calls_total{span_kind="SPAN_KIND_SERVER"})', at),
             )
+
+            self.assertTrue(demo.query("http_requests_total unless on (service) traces_spanmetrics_calls_total", at))
+            self.assertTrue(demo.query('http_requests_total{status="500"} > 0', at))
+            self.assertEqual(set(demo.values("http_requests_total", "environment")), {"production", "staging"})
 
             found = demo.get(
                 "/api/v1/query_exemplars",
@@ -54,6 +58,9 @@ class Shop(unittest.TestCase):
             self.assertEqual(
                 set(demo.values('ALERTS{severity="critical"}')) - {"frontend", "checkout", "payment"}, set()
             )
+
+            budget = 'slo:period_error_budget_remaining:ratio{sloth_slo="availability"}'
+            wait_until(lambda: 0.2 < demo.values(budget).get("payment", 0) < 0.8)
 
             # Data keeps coming, and Tidemark counts the new spans, but not those of the history, which has 1,000 of
             # this operation.

@@ -7,13 +7,14 @@ const { DEMO } = process.env;
 const CAUSE = "release 2.14.0 lowered DB_POOL_SIZE";
 
 test("three clicks lead from the alert of the front end to the log line that names the cause", async (t) => {
-  const page = await open(t, `${DEMO}/#alerts`);
+  const page = await open(t, `${DEMO}/`);
   await page
-    .getByLabel(/, firing$/)
-    .getByRole("link", { name: "frontend", exact: true })
+    .getByLabel("Firing alerts")
+    .getByRole("link", { name: "frontend production", exact: true })
     .first()
     .click();
   await page.locator(".verdict", { hasText: "The errors begin in" }).getByRole("link", { name: "payment" }).click();
+  await page.getByText("Version 2.14.0 since").waitFor();
   await page.getByRole("region", { name: "Logs of the service" }).getByText(CAUSE).first().waitFor();
 
   await page.getByRole("region", { name: "Traces of the service" }).locator("tbody a").first().click();

@@ -248,6 +248,7 @@ enum tide_err tide_service_graph_make(uint64_t seed, uint32_t service_count,
             ok = operation->name != NULL;
         }
     }
-    *out = (struct tide_service_graph){seed, services, operations, tier_start(&m, 1) * SERVED};
+    *out = (struct tide_service_graph){
+        seed, services, operations, tier_start(&m, 1) * SERVED, "production", NULL};
     return ok ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }

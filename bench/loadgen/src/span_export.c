@@ -165,14 +165,18 @@ static void add_logs(const struct tide_service_graph *graph, const struct tide_s
     add_log_record(span, end_ns, line, out);
 }
 
-static void add_resource(const char *service, uint32_t instance, struct tide_buf *out)
+static void add_resource(const struct tide_service_graph *graph, uint32_t index, uint32_t instance,
+                         struct tide_buf *out)
 {
+    const char *service = graph->services[index];
     const size_t message = tide_protobuf_begin(out, 1);
     const uint64_t bits = tide_hash64(tide_slice_str(service), instance);
     char text[TEXT_BYTES_MAX];
 
     add_text(out, OF_RESOURCE, "service.name", service);
-    add_text(out, OF_RESOURCE, "deployment.environment.name", "production");
+    add_text(out, OF_RESOURCE, "deployment.environment.name", graph->environment);
+    if (graph->versions != NULL)
+        add_text(out, OF_RESOURCE, "service.version", graph->versions[index]);
     (void)snprintf(text, sizeof(text), "%s-%010llx", service, (unsigned long long)(bits >> 24));
     add_text(out, OF_RESOURCE, "k8s.pod.name", text);
     (void)snprintf(text, sizeof(text), "node-%u", (unsigned)(bits % 40));
@@ -204,7 +208,7 @@ static void export_by_service(const struct tide_service_graph *graph,
         const size_t resource_spans = tide_protobuf_begin(out, 1);
         size_t scope_spans, scope;
 
-        add_resource(graph->services[service], instance, out);
+        add_resource(graph, service, instance, out);
         scope_spans = tide_protobuf_begin(out, 2);
         scope = tide_protobuf_begin(out, 1);
         tide_protobuf_bytes(out, 1, TIDE_SLICE("tidemark/loadgen"));

@@ -1,16 +1,16 @@
-# The alerts of docs/examples/alerts.yml, for each service. They wait 30 seconds instead of 5 minutes, so that the demo soon shows them.
+# Alerts like those of docs/examples/alerts.yml, for each service. They wait 30 seconds instead of 5 minutes, so that the demo soon shows them.
 groups:
   - name: shop
     rules:
       - alert: HighErrorRate
-        expr: sum by (service) (rate(http_requests_total{status=~"5.."}[5m])) / sum by (service) (rate(http_requests_total[5m])) > 0.01
+        expr: sum by (service, environment) (rate(http_requests_total{status=~"5.."}[5m])) / sum by (service, environment) (rate(http_requests_total[5m])) > 0.03
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.service }} fail."
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.service }} failed in the last 5 minutes."
 
       - alert: HighLatency
-        expr: histogram_quantile(0.99, sum by (service, le) (rate(http_request_duration_seconds_bucket[5m]))) > 1
+        expr: histogram_quantile(0.99, sum by (service, environment, le) (rate(http_request_duration_seconds_bucket[5m]))) > 1
         for: 30s
         labels: {severity: warning}
         annotations:

@@ -162,8 +162,12 @@ static enum tide_err send_until(struct demo *d, int64_t end_ms)
 
 static enum tide_err send_history(struct demo *d)
 {
-    enum tide_err err = send_until(d, d->history_end_ms);
+    struct tide_buf slos = {0};
+    enum tide_err err = traffic_slo_history(d->sent_ms, &slos);
 
+    err = send_body(d, err, "/api/v1/write", &slos);
+    if (err == TIDE_OK)
+        err = send_until(d, d->history_end_ms);
     if (err == TIDE_OK)
         err = save_config(d, true);
     if (err == TIDE_OK)
@@ -171,7 +175,7 @@ static enum tide_err send_history(struct demo *d)
     if (err == TIDE_OK)
         printf(
             "The shop is running, and one of its services has begun to fail. Find out why:\n\n"
-            "    %s/#alerts\n\n"
+            "    %s/\n\n"
             "The first alerts fire within a minute. Ctrl-C stops the demo and removes its data.\n",
             d->url);
     (void)fflush(stdout);

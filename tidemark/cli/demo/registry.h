@@ -6,7 +6,7 @@
 #include "tide/base/map.h"
 #include "tide/loadgen/service_graph.h"
 
-#define FAMILY_LABELS_MAX 4
+#define FAMILY_LABELS_MAX 5
 #define FAMILY_BOUNDS_MAX 13
 
 struct family {

@@ -4,6 +4,8 @@
 
 /* How often an optional call is made. */
 #define OPTIONAL_PROBABILITY 0.5
+/* Of the busiest services, on a good day. */
+#define BACKGROUND_ERROR_RATIO 0.0006
 
 struct row {
     const char *service;
@@ -16,11 +18,11 @@ struct row {
 /* Traces begin at the first rows. */
 #define ENTRY_COUNT 10u
 static const struct row rows[] = {
+    {"frontend", "POST /checkout", "session checkout"},
     {"frontend", "GET /", "session content recommendations promotions? feature-flags"},
     {"frontend", "GET /products/{id}", "session catalog reviews pricing inventory?"},
     {"frontend", "GET /search", "session search ads?"},
     {"frontend", "GET /cart", "session cart delivery-options recommendations?"},
-    {"frontend", "POST /checkout", "session checkout"},
     {"frontend", "GET /account", "session accounts order-history loyalty? support?"},
     {"mobile-api", "GET /feed", "auth catalog recommendations wishlist? app-config"},
     {"mobile-api", "GET /orders/{id}", "auth order-history tracking returns?"},
@@ -101,6 +103,7 @@ static uint32_t add_operation(struct maker *m, struct tide_slice service, const 
     TIDE_ASSERT(index < SHOP_OPERATIONS_MAX);
     if (sibling == index && !m->failed) {
         TIDE_ASSERT(shop->service_count < SHOP_SERVICES_MAX);
+        shop->versions[shop->service_count] = "2.13.2";
         shop->services[shop->service_count++] = join(m, "", service);
     }
     shop->operations[index] = (struct tide_service_operation){
@@ -131,15 +134,34 @@ static uint32_t callee_of(struct maker *m, struct tide_slice service)
         (void)add_operation(m, service, join(m, "GET /", service), TIDE_CALL_HTTP);
         add_call(m->shop, index,
                  add_operation(m, service, join(m, "SELECT ", service), TIDE_CALL_DATABASE), 0.3);
+        m->shop->is_untraced[m->shop->operations[index].service] = tide_hash64(service, 0) % 6 == 0;
     }
     return index;
 }
 
-enum tide_err shop_init(struct shop *shop, struct tide_arena *arena)
+static void add_background_errors(struct shop *shop)
+{
+    static const char *const services[] = {"session", "auth", "catalog", "pricing"};
+
+    for (size_t i = 0; i < sizeof(services) / sizeof(services[0]); i++) {
+        struct tide_service_operation *operation =
+            &shop->operations[find_operation(shop, tide_slice_str(services[i]))];
+
+        operation->error_ratio = BACKGROUND_ERROR_RATIO;
+        operation->error = "connection reset by peer";
+        operation->error_log = "msg=\"cache lookup failed: connection reset by peer\"";
+    }
+}
+
+enum tide_err shop_init(struct shop *shop, bool is_staging, struct tide_arena *arena)
 {
     struct maker m = {shop, arena, false};
 
-    *shop = (struct shop){.graph = {1, shop->services, shop->operations, ENTRY_COUNT}};
+    *shop = (struct shop){
+        .graph = {1, shop->services, shop->operations, ENTRY_COUNT, "production", shop->versions}};
+    if (is_staging)
+        shop->graph = (struct tide_service_graph){2, shop->services, shop->operations,
+                                                  1, "staging",      shop->versions};
     for (size_t i = 0; i < ROW_COUNT; i++)
         (void)add_operation(&m, tide_slice_str(rows[i].service), rows[i].operation,
                             strchr(rows[i].operation, '/') ? TIDE_CALL_HTTP : TIDE_CALL_QUEUE);
@@ -154,6 +176,7 @@ enum tide_err shop_init(struct shop *shop, struct tide_arena *arena)
     }
     if (m.failed)
         return TIDE_ERR_NO_MEMORY;
+    add_background_errors(shop);
     /* The last operation is the one that fails in the incident. */
     add_call(shop, find_operation(shop, TIDE_SLICE("payment")),
              add_operation(&m, TIDE_SLICE("payment"), "INSERT charges", TIDE_CALL_DATABASE), 1);
@@ -163,6 +186,7 @@ enum tide_err shop_init(struct shop *shop, struct tide_arena *arena)
 void shop_begin_incident(struct shop *shop)
 {
     shop->failing = &shop->operations[shop->operation_count - 1];
+    shop->versions[shop->failing->service] = "2.14.0";
     shop->failing->latency_ms = 600;
     shop->failing->error_ratio = 0.4;
     shop->failing->error = "no database connection is available";

@@ -12,14 +12,18 @@
 struct shop {
     struct tide_service_graph graph;
     uint32_t service_count, operation_count;
-    const char *services[SHOP_SERVICES_MAX];
+    const char *services[SHOP_SERVICES_MAX], *versions[SHOP_SERVICES_MAX];
+    bool is_untraced[SHOP_SERVICES_MAX]; /* It has only metrics and logs. */
     struct tide_service_operation operations[SHOP_OPERATIONS_MAX];
     struct tide_service_operation *failing; /* NULL before the incident. */
 };
 
-/* Makes a healthy shop, with its names in the arena. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err shop_init(struct shop *shop, struct tide_arena *arena);
-/* From now on, the database calls of the payment service are slow, and many of them fail. */
+/* Makes a healthy shop, with its names in the arena. Staging only gets checkouts. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err shop_init(struct shop *shop, bool is_staging,
+                                          struct tide_arena *arena);
+/* Releases a version of the payment service whose database calls are slow, and many of them fail.
+ */
 void shop_begin_incident(struct shop *shop);
 
 #endif

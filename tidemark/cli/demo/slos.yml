@@ -1,15 +1,16 @@
-# Each service has its own error budgets. Tickets are off: with an hour of history they would only repeat the pages.
+# Five services have error budgets. traffic_slo_history() writes their past week.
 service: shop
+window: 7d
 slos:
   - name: availability
-    objective: 99.9
-    by: [service]
-    total: http_requests_total
-    errors: http_requests_total{status=~"5.."}
+    objective: 99.5
+    by: [service, environment]
+    total: http_requests_total{environment="production", service=~"frontend|mobile-api|checkout|payment|search"}
+    errors: http_requests_total{environment="production", service=~"frontend|mobile-api|checkout|payment|search", status=~"5.."}
     alerting: {name: AvailabilityBudgetBurn, labels: {severity: critical}, ticket_alert: {disable: true}}
   - name: latency
     objective: 99
-    by: [service]
-    latency: http_request_duration_seconds
+    by: [service, environment]
+    latency: http_request_duration_seconds{environment="production", service=~"frontend|mobile-api|checkout|payment|search"}
     below: 200ms
     alerting: {name: LatencyBudgetBurn, labels: {severity: warning}, ticket_alert: {disable: true}}

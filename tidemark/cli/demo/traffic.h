@@ -13,8 +13,8 @@
 struct traffic;
 
 /* Times are multiples of TRAFFIC_SCRAPE_MS. Tidemark would count old spans at their arrival, so up
- * to history_end_ms the metrics include the span metrics that the page Services reads.
- * Errors: TIDE_ERR_NO_MEMORY. */
+ * to history_end_ms the metrics include the span metrics that the page Services reads. Staging has
+ * no incident. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err traffic_new(int64_t start_ms, int64_t incident_ms,
                                             int64_t history_end_ms, struct traffic **out);
 void traffic_free(struct traffic *traffic); /* NULL is allowed. */
@@ -28,5 +28,10 @@ struct traffic_bodies {
  * data. It takes about 1 MB for each minute. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err traffic_advance(struct traffic *traffic, int64_t end_ms,
                                                 struct traffic_bodies *out);
+
+/* Appends what the rules of slos.yml would have recorded in production in the week before end_ms,
+ * as a body of remote write 1.0. Evaluating them for a week would take minutes. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err traffic_slo_history(int64_t end_ms, struct tide_buf *out);
 
 #endif

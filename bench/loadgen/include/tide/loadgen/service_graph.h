@@ -44,6 +44,8 @@ struct tide_service_graph {
     const char **services;
     struct tide_service_operation *operations;
     uint32_t entry_count; /* Traces begin at so many first operations, equally often. Above 0. */
+    const char *environment;
+    const char **versions; /* Of each service. May be NULL. */
 };
 
 /* Makes a graph of "service-0" and so on, in five tiers, in the arena. From five services on, its
