@@ -17,6 +17,7 @@
 #   tidy     clang-tidy on all sources of the program
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
 #   coverage    the line coverage of each library by the tests of `unit` and `system`
+#   fleet       the web pages with incidents from a real Collector, 1,000 services, oauth2-proxy and the monitoring mixins
 #   systemd     the Debian package under a real systemd
 #   containers  the image in Docker and Podman
 #   kubernetes  the Helm chart on a real Kubernetes
@@ -203,6 +204,12 @@ step_coverage() {
     return "$code"
 }
 
+step_fleet() {
+    say "The web pages with a fleet"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/fleet.py
+}
+
 step_systemd() {
     say "The Debian package under a real systemd"
     run_or_skip tests/deploy/packages.py Systemd
@@ -288,6 +295,7 @@ for step in $steps; do
     system) packages="$packages unit system quickstart package" ;;
     systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes) packages="$packages kubernetes quickstart clients" ;;
+    fleet) packages="$packages unit system quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
     clients | clouds | migration) packages="$packages unit quickstart clients" ;;

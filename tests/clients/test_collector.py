@@ -1,49 +1,14 @@
 """The OpenTelemetry Collector, configured as in the documents, writes through a kill -9, and everything is there once."""
-import pathlib
 import random
-import socket
-import tempfile
 import unittest
 
-import programs
-from real_clients import ClientTest, documented
+from real_clients import CollectorTest, documented
 from tidemark import free_port
-from waiting import wait_until
 
 PAGE = "sending-data.md"
-# Its own metrics would need a fixed port.
-QUIET = "service: {telemetry: {metrics: {level: none}, logs: {level: warn}}}"
 
 
-class Collector(ClientTest):
-    def setUp(self):
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-
-    def collector(self, *configs, flags=()):
-        """Starts a Collector, which merges `configs` into the basic configuration. Returns its URL for OTLP."""
-        port, flags = free_port(), list(flags)
-        places = {
-            "tidemark:9009": self.proxy.address,
-            "tidemark:4317": self.proxy.address,
-            "0.0.0.0:4317": "127.0.0.1:%d" % free_port(),
-            "0.0.0.0:4318": "127.0.0.1:%d" % port,
-            "/var/log/shop": str(self.folder),
-        }
-        for number, config in enumerate([documented(PAGE, "otlp_http:"), QUIET, *configs]):
-            for place, here in places.items():
-                config = config.replace(place, here)
-            (path := self.folder / ("%d.yaml" % number)).write_text(config)
-            flags += ["--config", path]
-        process = self.launch(programs.go_program("otelcol"), *flags)
-
-        def listens():
-            self.assertIsNone(process.poll())
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", port)) == 0
-
-        wait_until(listens)
-        return "http://127.0.0.1:%d" % port
-
+class Collector(CollectorTest):
     def send(self, *configs, **options):
         endpoint = self.collector(*configs, **options)
         send = self.application("sdks", "opentelemetry_sdk", "http", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)

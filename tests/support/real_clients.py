@@ -1,11 +1,13 @@
 """What the tests in tests/clients share: the configurations in the documents, applications, crashes and counts."""
 import contextlib
 import os
+import pathlib
 import re
 import select
 import socket
 import socketserver
 import subprocess
+import tempfile
 import threading
 import time
 import unittest
@@ -19,9 +21,9 @@ ROUNDS = 3
 
 
 def documented(page, text):
-    """Returns the first YAML example on a page of docs/ that contains the text."""
+    """Returns the first YAML or TOML example on a page of docs/ that contains the text."""
     page = (programs.ROOT / "docs" / page).read_text(encoding="utf-8")
-    return next(example for example in re.findall(r"(?s)```yaml\n(.*?)```", page) if text in example)
+    return next(example for example in re.findall(r"(?s)```(?:yaml|toml)\n(.*?)```", page) if text in example)
 
 
 class CrashingProxy(socketserver.ThreadingTCPServer):
@@ -121,3 +123,36 @@ class ClientTest(unittest.TestCase):
         self.expect_metrics_of_sdk(count)
         self.expect(self.lines, '{service_name="shop"} | detected_level="error"', ROUNDS * count)
         self.expect(self.spans, '{resource.service.name="shop"}', 2 * ROUNDS * count)
+
+
+class CollectorTest(ClientTest):
+    # Its own metrics would need a fixed port.
+    QUIET = "service: {telemetry: {metrics: {level: none}, logs: {level: warn}}}"
+
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def collector(self, *configs, flags=()):
+        """Starts a Collector, which merges `configs` into the basic configuration. Returns its URL for OTLP."""
+        port, flags = free_port(), list(flags)
+        places = {
+            "tidemark:9009": self.proxy.address,
+            "tidemark:4317": self.proxy.address,
+            "0.0.0.0:4317": "127.0.0.1:%d" % free_port(),
+            "0.0.0.0:4318": "127.0.0.1:%d" % port,
+            "/var/log/shop": str(self.folder),
+        }
+        for number, config in enumerate([documented("sending-data.md", "otlp_http:"), self.QUIET, *configs]):
+            for place, here in places.items():
+                config = config.replace(place, here)
+            (path := self.folder / ("%d.yaml" % number)).write_text(config)
+            flags += ["--config", path]
+        process = self.launch(programs.go_program("otelcol"), *flags)
+
+        def listens():
+            self.assertIsNone(process.poll())
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", port)) == 0
+
+        wait_until(listens)
+        return "http://127.0.0.1:%d" % port

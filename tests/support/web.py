@@ -8,11 +8,12 @@ WEB = pathlib.Path(__file__).resolve().parents[2] / "web"
 
 
 def run_node(*command, **environment):
-    """Runs Node.js in web/, and fails with its output if it fails."""
+    """Runs Node.js in web/, and returns its output. Fails with the output if it fails."""
     done = subprocess.run(
         ["node", *command], cwd=WEB, env={**os.environ, **environment}, capture_output=True, text=True, timeout=800
     )
     assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
 def run_in_browser(*files, **servers):
