@@ -152,6 +152,8 @@ class Tls(unittest.TestCase):
                         "certificate" not in connection.result(connection.call("/tide." + method, request, headers))[1]
                     )
 
+            silences = message({1: "ruler", 3: message({2: "silences"})})
+            self.assertEqual([may(name, "Cluster/Gather", silences) for name in roles], [False, True, True])
             for method, request, first in (
                 ("Shard/Ask", {1: 14}, 0),
                 ("Shard/Ask", {1: 11}, 1),
