@@ -2,6 +2,7 @@
 import math
 
 PANEL_WIDTH = 240
+LABELS_MAX = 5  # In a panel.
 
 
 def short(value):
@@ -11,20 +12,21 @@ def short(value):
     return f"{value:.3g}"
 
 
-def panel(title, x_title, values):
-    """Yields the elements for {x: value}. x is logarithmic."""
-    low, high, points = math.log(min(values)), math.log(max(values)), []
+def panel(title, x_title, values, x_scale):
+    """Yields the elements for {x: value}."""
+    low, high, points = x_scale(min(values)), x_scale(max(values)), []
     yield f'<text x="120" y="18" font-weight="bold">{title}</text><text x="120" y="192">{x_title}</text>'
     yield '<path d="M25 30V160h190" fill="none" stroke="gray"/>'
     for at, value in sorted(values.items()):
-        x = round(45 + 150 * (math.log(at) - low) / (high - low or 1))
+        x = round(45 + 150 * (x_scale(at) - low) / (high - low or 1))
         y = round(160 - 110 * value / (max(values.values()) or 1))
         points.append(f"{x},{y}")
-        yield f'<text x="{x}" y="{y - 6}">{short(value)}</text><text x="{x}" y="175">{short(at)}</text>'
+        if (len(values) - len(points)) % math.ceil(len(values) / LABELS_MAX) == 0:
+            yield f'<text x="{x}" y="{y - 6}">{short(value)}</text><text x="{x}" y="175">{short(at)}</text>'
     yield f'<polyline points="{" ".join(points)}" fill="none" stroke="steelblue" stroke-width="2"/>'
 
 
-def draw(path, runs, x_figure, y_figures):
+def draw(path, runs, x_figure, y_figures, x_scale=math.log):
     """Draws a panel for each of y_figures, with a point for each store of each run."""
     columns = [figures for run in runs for figures in run["figures"].values()]
     out = [
@@ -34,6 +36,6 @@ def draw(path, runs, x_figure, y_figures):
     ]
     for n, name in enumerate(y_figures):
         if values := {figures[x_figure]: figures[name] for figures in columns if name in figures}:
-            out += [f'<g transform="translate({PANEL_WIDTH * n})">', *panel(name, x_figure, values), "</g>"]
+            out += [f'<g transform="translate({PANEL_WIDTH * n})">', *panel(name, x_figure, values, x_scale), "</g>"]
     with open(path, "w") as file:
         file.write("\n".join(out + ["</svg>\n"]))
