@@ -19,7 +19,7 @@
 #   coverage    the line coverage of each library by the tests of `unit` and `system`
 #   fleet       the web pages with incidents from a real Collector, 1,000 services, oauth2-proxy and the monitoring mixins
 #   systemd     the Debian package under a real systemd
-#   containers  the image in Docker and Podman
+#   containers  the image in Docker and Podman, and the files of Docker Compose
 #   kubernetes  the Helm chart on a real Kubernetes
 #   seaweedfs   the tests of S3 with SeaweedFS
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
@@ -216,8 +216,8 @@ step_systemd() {
 }
 
 step_containers() {
-    say "The image in Docker and Podman"
-    run_or_skip tests/deploy/packages.py Docker Podman
+    say "The image in Docker and Podman, and the files of Docker Compose"
+    run_or_skip tests/deploy/packages.py Docker Podman Compose
 }
 
 step_kubernetes() {

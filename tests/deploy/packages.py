@@ -1,6 +1,6 @@
 """Installs the Debian package under a real systemd, and runs the image in Docker and Podman, with the commands of
-README.md. Each class has its own bare Debian 12, which boots in a sandbox. `scripts/test.sh systemd containers` runs
-this. Exits with 77 if it is skipped.
+the documents. Each class has its own bare Debian 12, which boots in a sandbox. `scripts/test.sh systemd containers`
+runs this. Exits with 77 if it is skipped.
 
 PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built."""
 import json
@@ -11,10 +11,14 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 
+import conda
 import debian
+import programs
 import sandbox
+import traces
 from debian import ROOT
 from waiting import eventually
 
@@ -41,9 +45,9 @@ def setUpModule():
         shutil.copy(file, base / "root")
 
 
-def readme(pattern):
-    """Returns the first command of README.md that begins with the pattern."""
-    return next(example.text for example in examples_of(ROOT / "README.md") if re.match(pattern, example.text))
+def documented(pattern, page="docs/getting-started.md"):
+    """Returns the first command of a page that begins with the pattern."""
+    return next(example.text for example in examples_of(ROOT / page) if re.match(pattern, example.text))
 
 
 class OnMachine(unittest.TestCase):
@@ -77,7 +81,7 @@ class OnMachine(unittest.TestCase):
 class Systemd(OnMachine):
     @classmethod
     def setUpClass(cls):
-        cls.install(readme("apt install "))
+        cls.install(documented("apt install "))
 
     def setUp(self):
         self.sh("cp -p %s packaged.yaml" % CONFIG)
@@ -143,7 +147,7 @@ class Systemd(OnMachine):
         self.assert_stored("kept")
         self.machine.run("apt-get purge tidemark", timeout=SLOW_S)
         self.assertEqual((self.show("MainPID"), self.show("LoadState")), ("0", "not-found"))
-        self.machine.run(readme("apt install "), timeout=SLOW_S)
+        self.machine.run(documented("apt install "), timeout=SLOW_S)
         self.assert_stored("kept")
 
 
@@ -151,8 +155,8 @@ class Container:
     """What holds for each runtime."""
 
     def setUp(self):
-        self.machine.run(readme("docker load "), timeout=SLOW_S)
-        self.container = self.sh(readme("docker run "))
+        self.machine.run(documented("docker load "), timeout=SLOW_S)
+        self.container = self.sh(documented("docker run "))
         self.addCleanup(lambda: self.sh("docker rm --force " + self.container))
 
     def test_it_stops_in_order_and_the_volume_keeps_the_data(self):
@@ -160,7 +164,7 @@ class Container:
         self.sh("docker stop --time 100 " + self.container)
         self.assertEqual(self.sh("docker inspect --format {{.State.ExitCode}} " + self.container), "0")
         self.sh("docker rm " + self.container)
-        self.container = self.sh(readme("docker run "))
+        self.container = self.sh(documented("docker run "))
         self.assert_stored("kept")
 
     def test_backup_and_restore_with_a_read_only_root(self):
@@ -187,6 +191,75 @@ class Podman(Container, OnMachine):
         (cls.machine.root / "etc/containers/containers.conf").write_text(
             '[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n', encoding="ascii"
         )
+
+
+class Compose(OnMachine):
+    """Grafana cannot be installed, so it is the target that is down."""
+
+    @classmethod
+    def setUpClass(cls):
+        plugin = conda.install("compose", "docker-compose=2.40") / "docker-compose"
+        cls.install("apt install --no-install-recommends docker.io prometheus-alertmanager")
+        home = cls.machine.root / "root"
+        (home / ".docker/cli-plugins").mkdir(parents=True)
+        shutil.copy(plugin, home / ".docker/cli-plugins")
+        shutil.copy(programs.go_program("otelcol"), cls.machine.root / "usr/bin")
+        shutil.copy(ROOT / "compose.yaml", home)
+        shutil.copytree(ROOT / "compose", home / "compose")
+        services = json.loads(cls.machine.run("docker compose config --format json"))["services"]
+        loaded = cls.machine.run(documented("docker load "), timeout=SLOW_S).split()[-1]
+        cls.machine.run(f"systemctl stop prometheus-alertmanager; docker tag {loaded} {services['tidemark']['image']}")
+        for service, program in ("alertmanager", "/usr/bin/prometheus-alertmanager"), ("collector", "/usr/bin/otelcol"):
+            cls.machine.run(
+                f"tar ch /usr/share/prometheus {program} $(ldd {program} | grep -o '/[^ ]*') | "
+                f"""docker import --change 'ENTRYPOINT ["{program}"]' - {services[service]["image"]}""",
+                timeout=SLOW_S,
+            )
+
+    def up(self, pattern):
+        """Returns the words of the command before `up`."""
+        command = documented(pattern, "compose/README.md")
+        compose = command.partition(" up")[0]
+        self.addCleanup(self.sh, compose + " down --volumes")
+        self.sh(f"{command} $({compose} config --services | grep -vx grafana)")
+        return compose
+
+    def assert_has(self, url, text):
+        eventually(lambda: self.assertIn(text, self.sh(f"{CURL} --globoff '{url}'")))
+
+    def assert_signals_arrive(self, url, number):
+        now, name = time.time_ns(), f"sent_{number}"
+        gauge = {"name": name, "gauge": {"dataPoints": [{"timeUnixNano": now, "asInt": 1}]}}
+        record = {"timeUnixNano": now, "body": {"stringValue": name}}
+        for signal, request in (
+            ("metrics", {"resourceMetrics": [{"scopeMetrics": [{"metrics": [gauge]}]}]}),
+            ("logs", {"resourceLogs": [{"scopeLogs": [{"logRecords": [record]}]}]}),
+            ("traces", traces.export_request([traces.Span(number, 1, now, name=name)])),
+        ):
+            eventually(lambda: self.sh(f"{CURL} --json '{json.dumps(request)}' localhost:4318/v1/{signal}"))
+        self.assert_has(f"{url}/api/v1/query?query={name}", name)
+        self.assert_has(url + '/loki/api/v1/query_range?query={service_name=~"..*"}', name)
+        self.assert_has(f"{url}/tempo/api/traces/{number:032x}", name)
+
+    def assert_scrapes_and_alerts(self, url):
+        self.assert_has(url + "/api/v1/query?query=sum(up)", '"2"')
+        self.assert_has("localhost:9093/api/v2/alerts", "grafana:3000 cannot be scraped")
+
+    def test_one_process(self):
+        self.up("docker compose up")
+        self.assert_signals_arrive(URL, 1)
+        self.assert_scrapes_and_alerts(URL)
+
+    def test_a_cluster_that_loses_a_node_and_is_created_again(self):
+        compose = self.up("docker compose --file")
+        self.assert_signals_arrive(URL, 1)
+        self.write("kept")
+        self.sh(compose + " kill tidemark")
+        self.assert_signals_arrive("localhost:9010", 2)
+        self.assert_scrapes_and_alerts("localhost:9011")
+        self.sh(compose + " down")
+        self.up("docker compose --file")
+        eventually(lambda: self.assert_stored("kept"))
 
 
 if __name__ == "__main__":
