@@ -5,7 +5,7 @@ import importlib
 import inspect
 import sys
 
-from harness import ROOT, Failed, plot, readme
+from harness import ROOT, Failed, comparison, plot
 from harness.bench import Bench, Choice, Size
 from harness.results import Results, read_runs
 from harness.stores import KINDS, parse_store
@@ -70,11 +70,11 @@ def main():
         command = commands.add_parser(name, help=scenario.__doc__.splitlines()[0], description=scenario.__doc__)
         command.formatter_class = argparse.RawDescriptionHelpFormatter
         add_options(command, scenario)
-    readme.add_options(commands.add_parser("readme", help=readme.__doc__, description=readme.__doc__))
+    comparison.add_options(commands.add_parser("comparison", help=comparison.__doc__, description=comparison.__doc__))
     options = parser.parse_args()
     try:
-        if options.scenario == "readme":
-            readme.run(options)
+        if options.scenario == "comparison":
+            comparison.run(options)
         else:
             run_scenario(scenarios[options.scenario], options)
     except Failed as failure:

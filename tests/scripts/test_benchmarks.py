@@ -104,14 +104,18 @@ class Benchmarks(unittest.TestCase):
         columns = self.figures("capacity_model --profile", path)
         self.assertAlmostEqual(columns["predicted"]["cores"] / columns["measured"]["cores"], 1, delta=0.1)
 
-    def test_readme_has_the_fixed_rows_and_all_lost_ones(self):
+    def test_the_chart_has_the_figures_of_the_page(self):
+        drawn = subprocess.check_output([sys.executable, ROOT / "bench/chart.py"])
+        self.assertEqual(drawn, (ROOT / "docs/images/comparison.svg").read_bytes())
+
+    def test_comparison_has_the_fixed_rows_and_all_lost_ones(self):
         self.figures("small_queries --store tidemark")
         run = json.loads(self.results.read_text())
         own = run["figures"]["tidemark"]
         run["figures"]["prometheus"] = {**own, "series, ms": own["series, ms"] / 2}
         run["versions"]["prometheus"] = "3"
         (self.folder / f"small-{SCALE}.json").write_text(json.dumps(run))
-        rows = self.call("readme --only small --results", self.folder).strip().splitlines()[4:]
+        rows = self.call("comparison --only small --results", self.folder).strip().splitlines()[4:]
         self.assertEqual(
             {row.split("|")[1].strip(): "**" in row for row in rows},
             {"series, ms": True, "all metric names, ms": False, "rate of 20 series, ms": False},

@@ -1,4 +1,4 @@
-"""Runs the scenarios behind the comparison in README.md, and prints its tables."""
+"""Runs the scenarios behind docs/benchmarks.md, and prints its tables."""
 import collections
 import pathlib
 import re
@@ -47,7 +47,7 @@ def add_options(parser):
     parser.add_argument(
         "--results",
         type=pathlib.Path,
-        default=ROOT / "build/readme-results",
+        default=ROOT / "build/comparison-results",
         metavar="DIR",
         help="tables with a result there are not measured again",
     )
