@@ -163,23 +163,43 @@ enum tide_err tide__head_seal_histograms(struct tide_head *head, uint32_t ref,
     return err;
 }
 
+/* Inserts a sealed copy of an open chunk at index k. */
+static enum tide_err insert_copy(struct tide_head *head, struct tide__histograms *series, size_t k,
+                                 const struct tide_histogram_chunk *open)
+{
+    struct tide__histogram_chunk *chunk = tide__histogram_chunk_new(open);
+    const enum tide_err err = chunk == NULL
+                                  ? TIDE_ERR_NO_MEMORY
+                                  : tide__histograms_insert(&head->histograms, series, k, chunk);
+
+    if (err != TIDE_OK)
+        tide_mem_free(chunk);
+    return err;
+}
+
+static enum tide_err remove_sealed(struct tide_head *head, struct tide__histograms *series,
+                                   size_t k)
+{
+    struct tide__histogram_chunk *old = series->chunks[k];
+    const enum tide_err err = tide__head_reserve_deferred(head, 1);
+
+    if (err != TIDE_OK)
+        return err;
+    tide__histograms_take(&head->histograms, series, k, 1);
+    defer_free(head, old);
+    return TIDE_OK;
+}
+
 /* Inserts a sealed chunk with the samples low … high-1 of the run at index k. */
 static enum tide_err insert_sealed(struct tide_head *head, struct tide__histograms *series,
                                    size_t k, const struct run *run, size_t low, size_t high)
 {
     struct tide_histogram_chunk open = {0};
-    struct tide__histogram_chunk *chunk;
     enum tide_err err = encode_run(run, low, high, &open);
 
-    if (err != TIDE_OK)
-        return err;
-    chunk = tide__histogram_chunk_new(&open);
+    if (err == TIDE_OK)
+        err = insert_copy(head, series, k, &open);
     tide_histogram_chunk_deinit(&open);
-    if (chunk == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide__histograms_insert(&head->histograms, series, k, chunk);
-    if (err != TIDE_OK)
-        tide_mem_free(chunk);
     return err;
 }
 
@@ -188,7 +208,6 @@ static enum tide_err replace(struct tide_head *head, struct tide__histograms *se
                              const struct run *run)
 {
     size_t half = run->count > TIDE__HISTOGRAM_SAMPLES ? run->count / 2 : 0;
-    struct tide__histogram_chunk *old;
     struct tide_histogram_chunk open = {0};
     enum tide_err err;
 
@@ -200,15 +219,43 @@ static enum tide_err replace(struct tide_head *head, struct tide__histograms *se
             tide__histograms_set_open(&head->histograms, series, &open);
         return err;
     }
-    err = tide__head_reserve_deferred(head, 1);
-    if (err != TIDE_OK)
-        return err;
-    old = series->chunks[k];
-    tide__histograms_take(&head->histograms, series, k, 1);
-    defer_free(head, old);
-    err = insert_sealed(head, series, k, run, half, run->count);
+    err = remove_sealed(head, series, k);
+    if (err == TIDE_OK)
+        err = insert_sealed(head, series, k, run, half, run->count);
     if (err == TIDE_OK && half > 0)
         err = insert_sealed(head, series, k, run, 0, half);
+    return err;
+}
+
+/* Appends a histogram to the sealed chunk k, which has room for it. */
+static enum tide_err extend(struct tide_head *head, uint32_t ref, struct tide__histograms *series,
+                            size_t k, int64_t ts_ms, const struct tide_histogram *h,
+                            struct tide_arena *arena)
+{
+    struct tide_histogram_chunk *encoder = &head->histograms.extended;
+    const struct tide_slice stream = tide__histogram_stream(series->chunks[k]);
+    enum tide_err err = TIDE_OK;
+
+    /* The bytes determine the state of an encoder, whichever chunk it was made for. */
+    if (!tide_slice_eq(stream, tide_buf_view(&encoder->stream))) {
+        struct run run;
+
+        tide_histogram_chunk_deinit(encoder);
+        err = decode_run(stream, series->chunks[k]->count, arena, &run);
+        if (err == TIDE_OK)
+            err = encode_run(&run, 0, run.count, encoder);
+    }
+    if (err == TIDE_OK)
+        err = tide_histogram_chunk_append(encoder, ts_ms, h);
+    if (err == TIDE_OK)
+        err = remove_sealed(head, series, k);
+    if (err == TIDE_OK)
+        err = insert_copy(head, series, k, encoder);
+    if (err == TIDE_OK && !is_full(encoder->count, encoder->stream.len))
+        return TIDE_OK;
+    if (err == TIDE_OK)
+        map_later(head, ref, series->chunks[k]);
+    tide_histogram_chunk_deinit(encoder);
     return err;
 }
 
@@ -224,8 +271,8 @@ static enum tide_err insert(struct tide_head *head, uint32_t ref, struct tide__h
     enum tide_err err;
 
     if (ts_ms < first_ms(series, k) && k > 0 && has_room(head, series, k - 1, ts_ms))
-        k--;
-    else if (ts_ms < first_ms(series, k) && !has_room(head, series, k, ts_ms)) {
+        return extend(head, ref, series, k - 1, ts_ms, h, arena);
+    if (ts_ms < first_ms(series, k) && !has_room(head, series, k, ts_ms)) {
         struct tide_histogram copy = *h;
 
         run = (struct run){&ts_ms, &copy, 1};

@@ -48,6 +48,9 @@ struct tide__histogram_table {
     uint64_t mapped; /* The part of bytes that is in the chunk file. */
     /* Scratch memory of the writer, for one histogram or chunk at a time. */
     struct tide_arena *arena;
+    /* Also the writer's: the encoder of the sealed chunk that was extended last, so that a run of
+     * old histograms does not decode that chunk for each of them. */
+    struct tide_histogram_chunk extended;
 };
 
 static inline struct tide__histograms *

@@ -197,5 +197,6 @@ void tide__histograms_deinit(struct tide__histogram_table *table,
     }
     tide_mem_free(table->pages);
     tide_arena_free(table->arena);
+    tide_histogram_chunk_deinit(&table->extended);
     *table = (struct tide__histogram_table){0};
 }
