@@ -96,16 +96,25 @@ static uint64_t samples_between(struct tide_head *head, const struct census *cen
            census->open_samples * probes / census->probes;
 }
 
+static bool has_histograms(struct tide_head *head)
+{
+    struct tide_head_stats stats;
+
+    tide_head_stats(head, &stats);
+    return stats.bytes_histograms > 0;
+}
+
 /* Writes a block with the samples of a set from min_ms to max_ms into the writer's file. Returns
  * TIDE_END if there are none. */
 static enum tide_err write_block(struct writer *w, const struct tenant *tenant,
                                  struct tide_series_set *set, int64_t slice_ms, int64_t min_ms,
                                  int64_t max_ms, struct tide_block_info *info)
 {
-
     const struct tide_block_set_options set_options = {
         .tenant = tenant->name,
         .in_memory = true,
+        /* Two weeks of one histogram take 100 MB, and those of a float not 2. */
+        .part_ms = has_histograms(tenant->head) ? slice_ms : 0,
         .identity_seed = tenant->ingest->identity_seed,
         .min_ms = min_ms,
         .max_ms = max_ms,

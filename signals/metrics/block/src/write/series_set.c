@@ -2,6 +2,7 @@
  * their metrics and targets, and compares labels only among series that share both. */
 #include "builder_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
 #include "tide/block/exemplars.h"
@@ -15,6 +16,8 @@
  * most BYTES_MAX. */
 #define TOGETHER_SERIES_MIN 4u
 #define TOGETHER_BYTES_MAX (1u << 20)
+/* See tide_block_set_options.part_ms. */
+#define PART_BYTES_MAX (4u << 20)
 
 struct series {
     size_t number; /* Index in the set. */
@@ -121,13 +124,39 @@ static bool reads_together(const struct adding *a, const uint64_t *group, size_t
            size.bytes <= TOGETHER_BYTES_MAX;
 }
 
-static enum tide_err read_series(struct adding *a, size_t first, size_t count)
+static enum tide_err read_series(struct adding *a, size_t first, size_t count, int64_t min_ms,
+                                 int64_t max_ms)
 {
     const struct tide_block_set_options *options = a->options;
 
     if (options->stop != NULL && atomic_load_explicit(options->stop, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
-    return a->set->ops->read(a->set, first, count, options->min_ms, options->max_ms, &a->batch);
+    return a->set->ops->read(a->set, first, count, min_ms, max_ms, &a->batch);
+}
+
+/* Adds the samples of a series in a time range. Halves the range while they are too large, which is
+ * at most 64 times. */
+static enum tide_err add_samples(struct adding *a, size_t number, int64_t min_ms, int64_t max_ms,
+                                 struct tide_diag *diag)
+{
+    const int64_t part_ms = a->options->part_ms;
+    const int64_t first = part_ms > 0 ? tide_floor_div(min_ms, part_ms) : 0;
+    const int64_t last = part_ms > 0 ? tide_floor_div(max_ms, part_ms) : 0;
+    struct tide_read_size size = {0};
+    enum tide_err err = TIDE_OK;
+
+    if (first < last)
+        err = a->set->ops->count(a->set, number, 1, min_ms, max_ms, &size, diag);
+    if (err == TIDE_OK && size.bytes > PART_BYTES_MAX) {
+        const int64_t half_ms =
+            (last - (int64_t)(((uint64_t)last - (uint64_t)first) / 2)) * part_ms;
+
+        err = add_samples(a, number, min_ms, half_ms - 1, diag);
+        return err == TIDE_OK ? add_samples(a, number, half_ms, max_ms, diag) : err;
+    }
+    if (err == TIDE_OK)
+        err = read_series(a, number, 1, min_ms, max_ms);
+    return err == TIDE_OK ? tide_block_builder_add(a->builder, &a->batch.series[0], diag) : err;
 }
 
 static enum tide_err add_exemplars(const struct adding *a, struct tide_labels series,
@@ -159,17 +188,17 @@ static enum tide_err add_group(struct adding *a, const uint64_t *group, size_t c
     if (err == TIDE_OK && count > 1)
         qsort(series, count, sizeof(*series), compare_series);
     if (err == TIDE_OK && together)
-        err = read_series(a, first, count);
+        err = read_series(a, first, count, a->options->min_ms, a->options->max_ms);
     for (size_t n = 0; err == TIDE_OK && n < count; n++) {
         tide__builder_series_borrowed(
             a->builder,
             tide_labels_identity(a->options->tenant, series[n].labels, a->options->identity_seed),
             series[n].labels);
-        if (!together)
-            err = read_series(a, series[n].number, 1);
-        if (err == TIDE_OK)
-            err = tide_block_builder_add(
-                a->builder, &a->batch.series[together ? series[n].number - first : 0], diag);
+        if (together)
+            err = tide_block_builder_add(a->builder, &a->batch.series[series[n].number - first],
+                                         diag);
+        else
+            err = add_samples(a, series[n].number, a->options->min_ms, a->options->max_ms, diag);
         if (err == TIDE_OK && a->options->exemplars != NULL)
             err = add_exemplars(a, series[n].labels, diag);
     }

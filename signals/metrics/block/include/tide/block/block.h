@@ -78,6 +78,10 @@ struct tide_block_set_options {
     /* The samples of the set are in memory, so counting them is cheap in any order. Short series
      * are then read together. */
     bool in_memory;
+    /* If above 0, each series is counted first, and one that would take much memory is read in
+     * parts that end at multiples of this. The slice length of the block leaves its chunks as they
+     * are. */
+    int64_t part_ms;
     /* Gets the exemplars of a series for tide_block_builder_add_exemplars(), and returns their
      * number. May be NULL. */
     size_t (*exemplars)(const void *context, struct tide_labels series,
