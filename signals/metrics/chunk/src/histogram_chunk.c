@@ -223,14 +223,38 @@ static inline enum tide_err read_difference(struct tide_reader *r, int64_t *out)
     return tide_get_ok(r);
 }
 
+/* Reads differences to integers while they are between 0 and 63, as most of a counter's are.
+ * Returns how many it has read, at most count. */
+static size_t read_small_increases(struct tide_reader *r, const double *before, size_t count,
+                                   double *out)
+{
+    const uint8_t *bytes = r->rest.ptr;
+    const size_t most = count < r->rest.len ? count : r->rest.len;
+    size_t i = 0;
+
+    for (; i < most && (bytes[i] & 0x81) == 0 &&
+           before[i] < (double)(TIDE_HISTOGRAM_INTEGER_MAX - 64);
+         i++)
+        out[i] = before[i] + (bytes[i] >> 1);
+    r->rest.ptr += i;
+    r->rest.len -= i;
+    return i;
+}
+
 /* Reads integer counts. before_integers: all previous counts are integers. */
 static enum tide_err read_integers(struct tide_reader *r, const double *before,
                                    bool before_integers, size_t count, double *out)
 {
     for (size_t i = 0; i < count; i++) {
-        int64_t base = before == NULL ? 0 : base_of(before[i], before_integers), difference;
-        enum tide_err err = read_difference(r, &difference);
+        int64_t base, difference;
+        enum tide_err err;
 
+        if (before != NULL && before_integers)
+            i += read_small_increases(r, before + i, count - i, out + i);
+        if (i == count)
+            break;
+        base = before == NULL ? 0 : base_of(before[i], before_integers);
+        err = read_difference(r, &difference);
         if (err != TIDE_OK)
             return err;
         /* Compares before adding, which cannot overflow with values of this size. */
