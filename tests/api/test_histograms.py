@@ -1,8 +1,9 @@
 """Writes and queries native histograms."""
 import itertools
+import random
 import unittest
 
-from tidemark import STALE_BITS, V2, Tidemark, histogram, v1_series, v2_request
+from tidemark import STALE_BITS, V2, Tidemark, field_varint, histogram, v1_series, v2_request
 
 TENANTS = itertools.count()
 H = {"__name__": "h", "job": "a"}
@@ -185,6 +186,60 @@ class Rules(Histograms):
         self.assertEqual(self.query("kept[1h]", 300), before)
         self.write(v1_series(labels, [], histograms=[histogram(200000, 1, 1, positive=[(0, [1])])]), written=1)
         self.assertEqual(len(self.query("kept[1h]", 300)[0]["histograms"]), 200)
+
+
+class Blocks(Histograms):
+    def compact(self):
+        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status // 100, 2)
+
+    def graphs(self, **more):
+        params = {"start": 600, "end": 45000, "nocache": 1, "tenant": self.tenant, **more}
+        replies = [
+            self.tide.get("/api/v1/query_range", query=query, step=step, **params).json()
+            for query in (
+                "h",
+                "rate(h[10m])",
+                "increase(h[47m])",
+                "histogram_count(rate(h[1m]))",
+                "sum_over_time(h[5m])",
+            )
+            for step in (600, 437)
+        ]
+        return [(reply["data"]["result"], reply.get("warnings")) for reply in replies]
+
+    def test_long_steps_get_the_histograms_that_they_need(self):
+        """A query with statistics reads all samples."""
+        rng, counts, schema, records = random.Random(1), [0, 0], 2, []
+        for i in range(3000):
+            counts = [count + rng.randrange(2, 90) for count in counts]
+            event = rng.randrange(150)
+            counts = {0: [1, 1], 1: [0, sum(counts)], 2: counts + [1]}.get(event, counts)
+            schema = rng.randrange(3) if event == 3 else schema
+            total, reset = STALE_BITS if event == 4 else float(i), 3 if event == 5 else 0
+            records.append(histogram(15000 * i, sum(counts), total, schema, positive=[(0, counts)], reset=reset))
+        self.write(v1_series(H, [], histograms=records))
+        in_memory = self.graphs()
+        self.compact()
+        self.assertTrue(self.graphs() == in_memory)
+        # Each of these is a reset, for which the sample before it in the block is needed.
+        self.write(v1_series(H, [], histograms=[histogram(ms, 0, 0.0) for ms in range(7, 45_000_000, 1_000_000)]))
+        self.assertTrue(self.graphs() == self.graphs(stats=1) != in_memory)
+
+    def test_old_ones_are_stored_and_queried_in_little_memory(self):
+        """They take 24 MB when decoded."""
+        self.write(v1_series(H, [], histograms=[histogram(90_000_000, 0, 0.0)]))
+        same = histogram(0, 1000, 1.0, 8, positive=[(0, [1] * 1000)]).removesuffix(field_varint(15, 0))
+        self.write(v1_series(H, [], histograms=[same + field_varint(15, 15000 * i) for i in range(1, 3001)]))
+        self.compact()
+        self.assertEqual(self.query("count_over_time(h[2d])", 90000)[0]["value"][1], "3001")
+        self.addCleanup(self.restart_with, self.tide.args)
+        self.restart_with(self.tide.args + ["--set", "query.max_memory_per_query=8MiB"])
+        self.assertEqual(self.query("histogram_count(increase(h[1d]))", 45000)[0]["value"][1], "0")
+
+    def restart_with(self, args):
+        self.tide.stop()
+        self.tide.args = args
+        self.tide.start()
 
 
 if __name__ == "__main__":

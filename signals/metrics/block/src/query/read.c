@@ -3,6 +3,8 @@
  */
 #include "read_private.h"
 
+#include "histogram_edges_private.h"
+
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -64,7 +66,8 @@ struct reader {
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
     const struct tide_window_edges *window_edges; /* Says which samples are needed. NULL: all. */
     struct tide__decoded *decoded;
-    int64_t *times_room; /* The caller's room for the next series. */
+    struct tide_arena *scratch; /* For a chunk of histograms of which few are kept. May be NULL. */
+    int64_t *times_room;        /* The caller's room for the next series. */
     size_t room_count;
 
     struct tide__chunk_ranges ranges; /* The samples to read of the current series, */
@@ -368,8 +371,14 @@ static enum tide_err range_decode(struct reader *rd, size_t i, struct columns *c
     uint64_t *to = (uint64_t *)(void *)(c->values + c->count); /* Values are copied as bits. */
     uint64_t bits[TIDE_VALUES_MAX];
     size_t low = range->low, count = tide__chunk_range_samples(range);
-    enum tide_err err = tide__chunk_decode(taken->chunk, rd->arena, whole ? to : bits, d);
+    const bool keeps_few = (taken->chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0 &&
+                           tide__histogram_edges_are_few(rd->window_edges);
+    enum tide_err err;
 
+    if (keeps_few && rd->scratch == NULL && (rd->scratch = tide_arena_new(0)) == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err =
+        tide__chunk_decode(taken->chunk, keeps_few ? rd->scratch : rd->arena, whole ? to : bits, d);
     if (err == TIDE_OK && (d->histograms != NULL || d->has_starts))
         err = optional_columns(rd, c);
     if (err != TIDE_OK)
@@ -377,6 +386,11 @@ static enum tide_err range_decode(struct reader *rd, size_t i, struct columns *c
     c->no_nan = c->no_nan && d->no_nan;
     if (d->histograms != NULL) {
         low = histograms_add(rd, c, &count);
+        if (keeps_few) {
+            err = tide__histogram_edges_copy(rd->window_edges, d, low, count, rd->arena,
+                                             c->histograms + c->count);
+            tide_arena_reuse(rd->scratch);
+        }
     } else {
         if (!whole)
             memcpy(to, bits + low, count * sizeof(*to));
@@ -386,7 +400,7 @@ static enum tide_err range_decode(struct reader *rd, size_t i, struct columns *c
     if (d->has_starts)
         memcpy(c->starts_ms + c->count, d->starts_ms + low, count * sizeof(*c->starts_ms));
     c->count += count;
-    return TIDE_OK;
+    return err;
 }
 
 /* Returns whether samples of the series may be omitted. */
@@ -660,6 +674,8 @@ enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t
     rd->window_edges = batch->edges;
     before = tide_waiter_set(tide_query_waiter(set->limits));
     err = read_all(rd, first, count, batch);
+    tide_arena_free(rd->scratch);
+    rd->scratch = NULL;
     tide_waiter_set(before);
     tide_metric_add(&needed_bytes, (int64_t)(rd->chunk_bytes + rd->times.column_bytes));
     rd->uncharged = rd->chunk_bytes = rd->times.column_bytes = 0;

@@ -70,7 +70,7 @@ static enum tide_counter_reset hint(const struct tide_histogram *h,
         return h->reset;
     if (before == NULL || tide__hist_is_stale(before))
         return TIDE_RESET_UNKNOWN;
-    if (!tide_histograms_is_reset(before, h, arena))
+    if (h == before || !tide_histograms_is_reset(before, h, arena))
         return TIDE_RESET_NO;
     return options->finds_resets ? TIDE_RESET_YES : TIDE_RESET_UNKNOWN;
 }
@@ -94,7 +94,9 @@ bool tide__mixed_samples(struct tide_series_samples *samples,
         if (h == NULL)
             continue;
         reset = hint(h, i == 0 ? NULL : samples->histograms[i - 1], options, arena);
-        if (reset != h->reset)
+        if (i > 0 && h == samples->histograms[i - 1] && reset == hinted[i - 1]->reset)
+            hinted[i] = hinted[i - 1]; /* See tide_batch.edges. */
+        else if (reset != h->reset)
             hinted[i] = tide__hist_with_reset(h, reset, arena);
         if (hinted[i] == NULL)
             return false;

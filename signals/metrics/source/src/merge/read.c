@@ -336,8 +336,10 @@ static enum tide_err fragments_join(struct reader *rd, const struct tide__summar
 /* Returns whether the fragments lack samples that the series needs. The needed samples of two
  * fragments are those of the series only if one follows the other, and the reader expects all
  * samples if there are histograms or start timestamps. */
-static bool lacks_samples(const struct tide__summary *sum)
+static bool lacks_samples(const struct reader *rd, const struct tide__summary *sum)
 {
+    if (sum->histograms && sum->overlap && rd->edges != NULL && !rd->reads_all)
+        return true; /* Some may stand in for those that were not needed. */
     return sum->partly && (sum->overlap || sum->histograms || sum->starts);
 }
 
@@ -354,7 +356,7 @@ static enum tide_err series_read(struct reader *rd, size_t series, struct tide_a
     } else {
         const struct tide__summary sum = tide__fragments_sort(&rd->fragments);
 
-        if (lacks_samples(&sum))
+        if (lacks_samples(rd, &sum))
             rd->overlaps = true;
         else
             err = fragments_join(rd, &sum, arena, out);

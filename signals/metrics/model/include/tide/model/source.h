@@ -60,8 +60,8 @@ struct tide_batch {
     size_t ahead; /* Set by the caller: the number of following series that it will read next. */
     bool keeps;   /* Set by the caller: it will call tide_batch_end() after the last read. */
     /* Set by the caller, and then the same for all reads until tide_batch_end(): the set may omit
-     * samples that are not needed. NULL: all are needed. A set that changes the samples of another
-     * one must not pass this on. */
+     * floats that are not needed, and repeat the histogram before in place of such a histogram.
+     * NULL: all are needed. A set that changes the samples of another must not pass this on. */
     const struct tide_window_edges *edges;
     /* The caller clears this before each read. The series set sets it if the timestamp arrays of
      * this read, and of all earlier reads that set it, stay valid. Equal addresses then mean equal
