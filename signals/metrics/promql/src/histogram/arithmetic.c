@@ -105,9 +105,15 @@ static bool side_fell(const struct tide_histogram *h, const struct tide_histogra
     struct tide__hist_side now;
     struct tide__hist_side then;
     bool more = tide__hist_side_first(h, positive, &now);
+    bool more_then = tide__hist_side_first(before, positive, &then);
 
-    for (bool more_then = tide__hist_side_first(before, positive, &then); more_then;
-         more_then = tide__hist_side_next(&then)) {
+    if (tide_bucket_spans_eq(now.spans, now.span_count, then.spans, then.span_count)) {
+        for (uint32_t i = 0; i < now.count; i++) /* The usual case needs no indexes. */
+            if (now.counts[i] < then.counts[i])
+                return true;
+        return false;
+    }
+    for (; more_then; more_then = tide__hist_side_next(&then)) {
         double count = then.counts[then.at];
 
         while (more && now.index < then.index)

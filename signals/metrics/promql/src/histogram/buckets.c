@@ -28,19 +28,6 @@ bool tide__hist_side_first(const struct tide_histogram *h, bool positive,
     return true;
 }
 
-bool tide__hist_side_next(struct tide__hist_side *side)
-{
-    if (++side->at >= side->count)
-        return false;
-    side->index++;
-    side->within++;
-    while (side->within >= side->spans[side->span].length) {
-        side->within = 0;
-        side->index += side->spans[++side->span].offset;
-    }
-    return true;
-}
-
 static bool hist_side_last(const struct tide_histogram *h, bool positive,
                            struct tide__hist_side *side)
 {

@@ -39,7 +39,18 @@ struct tide__hist_side {
 /* Moves to the first, last, next or previous bucket. Returns false if there is none. */
 bool tide__hist_side_first(const struct tide_histogram *h, bool positive,
                            struct tide__hist_side *side);
-bool tide__hist_side_next(struct tide__hist_side *side);
+static inline bool tide__hist_side_next(struct tide__hist_side *side)
+{
+    if (++side->at >= side->count)
+        return false;
+    side->index++;
+    side->within++;
+    while (side->within >= side->spans[side->span].length) {
+        side->within = 0;
+        side->index += side->spans[++side->span].offset;
+    }
+    return true;
+}
 /* Returns the bounds of a bucket. They may overlap with the zero bucket. */
 struct tide__hist_bucket tide__hist_bucket_at(const struct tide_histogram *h, bool positive,
                                               int64_t index, double count);
