@@ -160,7 +160,10 @@ def is_as_written(optimized, written):
     """Returns whether the optimizer has left an answer as it is. It may only omit annotations about native histograms,
     of series that it has not read."""
     for kind in ("warnings", "infos"):
-        kept, every = (set(answer.get(kind, ())) for answer in (optimized, written))
+        # Positions depend on which of several equal subexpressions is evaluated.
+        kept, every = (
+            {text.rpartition(" (")[0] or text for text in answer.get(kind, ())} for answer in (optimized, written)
+        )
         if kept - every or not all("histogram" in text for text in every - kept):
             return False
     return all(optimized.get(key) == written.get(key) for key in ("status", "data", "errorType", "error"))

@@ -183,6 +183,7 @@ static void test_optimizer__applies_and_explains_its_rules(void **state)
         {"count(a_total unless on (pod) moved)", BROADCAST, 0},
         {"sum by (x) (label_replace(a_total, 'x', '$1', 'code', '(.).*'))", LABELS, 0},
         {"sum(label_replace(info, 'node', '$1', 'ns', '(.*)'))", 0, 0}, /* A guard fails. */
+        {"sum(label_join(-b, 'x', '', 'ns')) or -b", COMMON, 0},
         {"sum(b) / (sum(b) + 1)", COMMON, 0},
     };
     struct world *w = *state;
@@ -263,6 +264,45 @@ static void test_optimizer__waits_for_the_format_level_in_a_cluster(void **state
     assert_false(pushes_root_down(w, params));
     assert_int_equal(rules_of(w, w->querier, params), 0);
     assert_int_equal(rules_of(w, w->single, params), FILTER);
+}
+
+static enum tide_err respond_with_series(void *context, const struct tide_source_request *request,
+                                         struct tide_query_limits *limits,
+                                         struct tide_response_sink sink, struct tide_diag *diag)
+{
+    (void)context;
+    (void)limits;
+    (void)diag;
+    assert_int_equal(request->kind, TIDE_REQUEST_STATS);
+    (void)sink.take(sink.context, &(union tide_source_response){.stats.series = 1});
+    return TIDE_OK;
+}
+
+static void count_selector(void *count, struct tide_slice tenant,
+                           const struct tide_selector *selector)
+{
+    (void)tenant;
+    (void)selector;
+    ++*(int *)count;
+}
+
+static void test_optimizer__reports_omitted_metrics_as_used(void **state)
+{
+    const struct tide_engine_params params = graph(TIDE_SLICE("missing > 0 and b"));
+    struct tide_source source = ((struct world *)*state)->samples->source;
+    int count = 0;
+    const struct tide_engine_options options = {
+        .uses_optimizer = true, .selects = count_selector, .selects_context = &count};
+    struct tide_engine *engine;
+    struct support_result answer;
+
+    source.request = respond_with_series;
+    assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
+    answer = support_ask(engine, &params, &source, NULL);
+    assert_int_equal(answer.result->stats.series, 0);
+    assert_int_equal(count, 2);
+    support_result_free(&answer);
+    tide_engine_free(engine);
 }
 
 /* ---- Random joins ---- */
@@ -389,9 +429,10 @@ static void test_optimizer__survives_each_failed_allocation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(applies_and_explains_its_rules), TEST(hides_no_error),
-        TEST(broadcasts_only_small_sides),    TEST(waits_for_the_format_level_in_a_cluster),
-        TEST(does_not_change_random_joins),   TEST(survives_each_failed_allocation),
+        TEST(applies_and_explains_its_rules),  TEST(hides_no_error),
+        TEST(broadcasts_only_small_sides),     TEST(waits_for_the_format_level_in_a_cluster),
+        TEST(reports_omitted_metrics_as_used), TEST(does_not_change_random_joins),
+        TEST(survives_each_failed_allocation),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -256,6 +256,7 @@ static bool prove_unique(struct tide__proof *proof, const struct tide_expr *expr
                          const struct key *key, size_t depth)
 {
     const struct tide_expr *input = tide__input_of(expr);
+    const size_t guard_count = proof->guard_count;
     struct key kept = kept_key(expr);
 
     if (expr->kind == TIDE_EXPR_SELECTOR)
@@ -268,7 +269,9 @@ static bool prove_unique(struct tide__proof *proof, const struct tide_expr *expr
     if (expr->kind == TIDE_EXPR_AGGREGATE)
         return takes_k_rows(&expr->u.aggregation) && prove_unique(proof, input, key, depth + 1);
     kept.within = key;
-    return prove_unique(proof, input, &kept, depth + 1);
+    /* With a guard below it, a common subexpression would be evaluated twice. */
+    return prove_unique(proof, input, &kept, depth + 1) &&
+           (proof->guard_count == guard_count || !proof->eval->is_shared[expr->id]);
 }
 
 bool tide__prove_lookup_unique(struct tide__proof *proof, const struct tide_expr *join)
