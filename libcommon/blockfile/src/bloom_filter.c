@@ -94,11 +94,23 @@ struct tide_extent tide_bloom_page(const struct tide_bloom_filter *filter, uint6
                                 filter->first.bytes};
 }
 
+bool tide_bloom_page_has(const struct tide_cached_page *page, uint64_t item)
+{
+    const struct tide_slice bits = ((const struct tide_bytes_page *)page)->bytes;
+
+    for (uint32_t probe = 0; probe < PROBES; probe++) {
+        const size_t bit = bit_of(item, probe, bits.len);
+
+        if ((bits.ptr[bit / 8] >> bit % 8 & 1) == 0)
+            return false;
+    }
+    return true;
+}
+
 enum tide_err tide_bloom_test(const struct tide_block_index_reader *reader,
                               const struct tide_bloom_filter *filter, uint64_t item, bool *out)
 {
     struct tide_cached_page *page;
-    struct tide_slice bits;
     enum tide_err err;
 
     *out = false;
@@ -108,13 +120,7 @@ enum tide_err tide_bloom_test(const struct tide_block_index_reader *reader,
                          reader->diag);
     if (err != TIDE_OK)
         return err;
-    bits = ((const struct tide_bytes_page *)page)->bytes;
-    *out = true;
-    for (uint32_t probe = 0; *out && probe < PROBES; probe++) {
-        const size_t bit = bit_of(item, probe, bits.len);
-
-        *out = (bits.ptr[bit / 8] >> bit % 8 & 1) != 0;
-    }
+    *out = tide_bloom_page_has(page, item);
     tide_page_unref(page);
     return TIDE_OK;
 }

@@ -56,9 +56,12 @@ static void queries_run(struct tide_blockfile *block)
     const struct tide_label pair = {TIDE_SLICE("k001"), TIDE_SLICE("000003")};
     const struct tide_matcher matcher = {
         .name = TIDE_SLICE("pod"), .value = pod, .literals = &pod, .literal_count = 1};
+    const struct tide_slice needles[] = {TIDE_SLICE("an absent text"), TIDE_SLICE("ine")};
+    const struct tide_logs_condition condition = {needles, 2, {pod, TIDE_SLICE("")}, false};
     const struct tide_logs_block_query queries[] = {
         {.max_ns = INT64_MAX},
-        {&matcher, 1, 1, INT64_MAX, &pair, 1, &(struct tide_key_range){0, INT32_MAX}}};
+        {&matcher, 1, 1, INT64_MAX, &pair, 1, &(struct tide_key_range){0, INT32_MAX}, NULL, 0},
+        {.max_ns = INT64_MAX, .conditions = &condition, .condition_count = 1}};
     /* The hash of the whole content is left out, because no mutation would pass it. */
     const bool is_sound = tide__logs_content_verify(block, NULL) == TIDE_OK;
 

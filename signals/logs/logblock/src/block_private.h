@@ -19,6 +19,14 @@ static inline const struct tide__logs_block *tide__logs_block(const struct tide_
     return (const struct tide__logs_block *)file;
 }
 
+static inline bool tide__logs_ranges_intersect(const struct tide_ranges *ranges,
+                                               struct tide_range range)
+{
+    const size_t i = tide_ranges_find(ranges, 0, range.first);
+
+    return i < ranges->count && tide_ranges_at(ranges, i).first < range.end;
+}
+
 /* Orders streams by service_name, so that those of a service share chunks, and then by all labels.
  */
 int tide__logs_stream_cmp(struct tide_labels a, struct tide_labels b);
@@ -52,8 +60,7 @@ void tide__logs_run_get(struct tide_reader *r, struct tide_logs_block_run *last)
 
 /* ---- Bloom filters of metadata (metadata_filter.c) ---- */
 
-/* Returns the item that says that a chunk has a pair. */
-uint64_t tide__logs_filter_item(const struct tide_label *pair, uint32_t chunk);
+uint64_t tide__logs_pair_hash(struct tide_label pair);
 /* Adds the pairs of packed metadata. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add(struct tide_bloom_items *pairs, uint32_t chunk,
                                                      struct tide_slice metadata);
@@ -61,5 +68,13 @@ TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add(struct tide_bloom_items *pa
 TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add_batch(struct tide_bloom_items *pairs,
                                                            uint32_t chunk,
                                                            const struct tide_logs_batch *batch);
+
+/* ---- prune.c ---- */
+
+/* Removes the chunks that cannot have the pairs of a query, or satisfy its conditions. */
+TIDE_CHECK_RESULT enum tide_err
+tide__logs_chunks_prune(const struct tide_block_index_reader *reader,
+                        const struct tide_logs_block_query *query,
+                        struct tide_logs_selection *selection);
 
 #endif

@@ -20,6 +20,7 @@ enum {
     COLUMN_FILTER_OFFSET,
     COLUMN_FILTER_BYTES,
     COLUMN_FILTER_PAGES,
+    COLUMN_TEXT_INDEX, /* Only in blocks that have such an index. */
     COLUMNS
 };
 
@@ -68,7 +69,7 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
     block->chunk_count = tide_entry_header_read(&r, block->tenant, entry);
     chunks = tide_get_bytes(&r);
     index = tide_get_bytes(&r);
-    block->chunks.columns_min = COLUMNS;
+    block->chunks.columns_min = COLUMN_TEXT_INDEX;
     err = tide_get_end(&r);
     if (err == TIDE_OK)
         err = tide_btree_parse(chunks, &block->chunks.root);
@@ -100,9 +101,12 @@ enum tide_err tide__logs_chunks_write(struct tide_page_writer *file,
                                       const struct tide_logs_chunk_info *chunks, size_t count,
                                       struct tide_buf *root, struct tide_diag *diag)
 {
-    struct tide_btree_writer tree = {.file = file, .columns = COLUMNS};
+    struct tide_btree_writer tree = {.file = file, .columns = COLUMN_TEXT_INDEX};
     enum tide_err err = TIDE_OK;
 
+    for (size_t i = 0; i < count; i++)
+        if (chunks[i].text_index != TIDE_LOGS_INDEX_NONE)
+            tree.columns = COLUMNS;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const struct tide_logs_chunk_info *c = &chunks[i];
         const uint64_t values[COLUMNS] = {[TIDE_BTREE_COLUMN_KEY] = i,
@@ -117,7 +121,8 @@ enum tide_err tide__logs_chunks_write(struct tide_page_writer *file,
                                           [COLUMN_RUNS_BYTES] = c->runs.bytes,
                                           [COLUMN_FILTER_OFFSET] = c->filter.first.offset,
                                           [COLUMN_FILTER_BYTES] = c->filter.first.bytes,
-                                          [COLUMN_FILTER_PAGES] = c->filter.pages};
+                                          [COLUMN_FILTER_PAGES] = c->filter.pages,
+                                          [COLUMN_TEXT_INDEX] = c->text_index};
 
         err = tide_btree_add(&tree, values, (struct tide_slice){NULL, 0}, diag);
     }
@@ -138,7 +143,7 @@ static enum tide_err chunk_read(struct tide_btree_cursor *cursor, uint32_t numbe
     if (err != TIDE_OK)
         return err;
     for (unsigned i = 0; i < COLUMNS; i++)
-        v[i] = tide_btree_get(cursor->leaf, i, row);
+        v[i] = i < cursor->leaf->column_count ? tide_btree_get(cursor->leaf, i, row) : 0;
     *out = (struct tide_logs_chunk_info){
         .number = number,
         .bytes = (uint32_t)v[COLUMN_BYTES],
@@ -149,6 +154,8 @@ static enum tide_err chunk_read(struct tide_btree_cursor *cursor, uint32_t numbe
         .runs = {v[COLUMN_RUNS_OFFSET], (uint32_t)v[COLUMN_RUNS_BYTES]},
         .filter = {{v[COLUMN_FILTER_OFFSET], (uint32_t)v[COLUMN_FILTER_BYTES]},
                    (uint32_t)v[COLUMN_FILTER_PAGES]}};
+    if (v[COLUMN_TEXT_INDEX] <= TIDE_LOGS_INDEX_WORDS) /* A later kind of index is not used. */
+        out->text_index = (enum tide_logs_text_index)v[COLUMN_TEXT_INDEX];
     if (out->bytes > TIDE_LOGS_CHUNK_BYTES_MAX || out->min_ns < 0 || out->max_ns < out->min_ns ||
         tide_logs_ms(out->min_ns) < entry->min_ms || tide_logs_ms(out->max_ns) > entry->max_ms ||
         out->streams.first >= out->streams.end || out->streams.end > entry->series)

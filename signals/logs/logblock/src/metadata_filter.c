@@ -1,9 +1,9 @@
 /* The items of the Bloom filters: the pairs of metadata that have a value, without event ids. */
 #include "block_private.h"
 
-uint64_t tide__logs_filter_item(const struct tide_label *pair, uint32_t chunk)
+uint64_t tide__logs_pair_hash(struct tide_label pair)
 {
-    return tide_bloom_item(tide_label_fingerprint(pair->name, pair->value, 0), chunk);
+    return tide_label_fingerprint(pair.name, pair.value, 0);
 }
 
 enum tide_err tide__logs_pairs_add(struct tide_bloom_items *pairs, uint32_t chunk,
@@ -15,7 +15,7 @@ enum tide_err tide__logs_pairs_add(struct tide_bloom_items *pairs, uint32_t chun
 
     while (err == TIDE_OK && tide_logs_metadata_next(&r, &pair))
         if (pair.value.len > 0 && !tide_logs_is_event_id(pair.name))
-            err = tide_bloom_add(pairs, tide__logs_filter_item(&pair, chunk));
+            err = tide_bloom_add(pairs, tide_bloom_item(tide__logs_pair_hash(pair), chunk));
     return err;
 }
 

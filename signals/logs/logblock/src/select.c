@@ -1,12 +1,10 @@
-/* Selects the streams of a block by their labels, and its chunks by streams, time and metadata. */
+/* Selects the streams of a block by their labels, and its chunks by streams and time. */
 #include "block_private.h"
 
 #include "tide/base/mem.h"
 
 /* Up to this many streams, their own time ranges narrow that of the query. */
 #define NARROWING_STREAMS_MAX 1024u
-/* Pages of filters that are read at once. */
-#define PREFETCH_PAGES_MAX 64u
 
 struct selecting {
     struct tide_logs_selection *selection;
@@ -65,13 +63,6 @@ enum tide_err tide_logs_select_streams(const struct tide_block_index_reader *rea
                                                  : err;
 }
 
-static bool intersects(const struct tide_ranges *ranges, struct tide_range range)
-{
-    const size_t i = tide_ranges_find(ranges, 0, range.first);
-
-    return i < ranges->count && tide_ranges_at(ranges, i).first < range.end;
-}
-
 /* ---- By time and streams ---- */
 
 static enum tide_err times_gather(void *context, const struct tide_btree_node *leaf, uint32_t row,
@@ -96,84 +87,13 @@ static enum tide_err chunk_select(void *context, const struct tide_logs_chunk_in
 
     if (chunk->max_ns < s->min_ns || chunk->min_ns > s->max_ns ||
         tide_logs_ms(chunk->max_ns) < s->first_ms || tide_logs_ms(chunk->min_ns) > s->last_ms ||
-        !intersects(&selection->streams, chunk->streams))
+        !tide__logs_ranges_intersect(&selection->streams, chunk->streams))
         return TIDE_OK;
     err = tide_query_memory_grow(&selection->memory, (void **)&selection->chunks,
                                  &selection->chunk_capacity, selection->chunk_count + 1,
                                  sizeof(*chunk));
     if (err == TIDE_OK)
         selection->chunks[selection->chunk_count++] = *chunk;
-    return err;
-}
-
-/* ---- By metadata ---- */
-
-/* Gets the selected streams that have a pair as a label. */
-static enum tide_err streams_with(const struct tide_block_index_reader *reader,
-                                  const struct tide_ranges *selected, struct tide_label pair,
-                                  struct tide_ranges *out)
-{
-    const struct tide_matcher matcher = {.op = TIDE_MATCH_EQ,
-                                         .name = pair.name,
-                                         .value = pair.value,
-                                         .kind = TIDE_MATCH_LITERALS,
-                                         .literals = &pair.value,
-                                         .literal_count = 1};
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < selected->count; i++)
-        err = tide_ranges_add(out, tide_ranges_at(selected, i).first,
-                              tide_ranges_at(selected, i).end);
-    return err == TIDE_OK ? tide_block_index_match(reader, &matcher, 1, out) : err;
-}
-
-/* Prefetches the pages with a pair for the chunks from *end on, and moves *end past them. */
-static enum tide_err filters_prefetch(const struct tide_block_index_reader *reader,
-                                      const struct tide_logs_selection *selection,
-                                      const struct tide_label *pair, size_t *end)
-{
-    const uint64_t item = tide__logs_filter_item(pair, 0);
-    struct tide_extent pages[PREFETCH_PAGES_MAX];
-    size_t count = 0;
-
-    for (; *end < selection->chunk_count && count < PREFETCH_PAGES_MAX; ++*end) {
-        const struct tide_bloom_filter *filter = &selection->chunks[*end].filter;
-
-        if (filter->pages == 0)
-            continue;
-        pages[count] = tide_bloom_page(filter, item);
-        count += count == 0 || pages[count].offset != pages[count - 1].offset;
-    }
-    return tide_page_prefetch(reader->block, &tide_bloom_page_type, pages, count, reader->diag);
-}
-
-/* Keeps the chunks that may have a pair, as metadata or as a label of a selected stream. */
-static enum tide_err pair_apply(const struct tide_block_index_reader *reader,
-                                const struct tide_label *pair,
-                                struct tide_logs_selection *selection)
-{
-    struct tide_ranges labeled = {.memory.limits = reader->limits};
-    size_t kept = 0;
-    enum tide_err err = streams_with(reader, &selection->streams, *pair, &labeled);
-
-    if (err == TIDE_OK && labeled.numbers == selection->streams.numbers) {
-        tide_ranges_deinit(&labeled);
-        return TIDE_OK;
-    }
-    for (size_t i = 0, end = 0; err == TIDE_OK && i < selection->chunk_count; i++) {
-        const struct tide_logs_chunk_info chunk = selection->chunks[i];
-        bool may_have = intersects(&labeled, chunk.streams);
-
-        if (i == end)
-            err = filters_prefetch(reader, selection, pair, &end);
-        if (err == TIDE_OK && !may_have)
-            err = tide_bloom_test(reader, &chunk.filter, tide__logs_filter_item(pair, chunk.number),
-                                  &may_have);
-        if (may_have)
-            selection->chunks[kept++] = chunk;
-    }
-    selection->chunk_count = kept;
-    tide_ranges_deinit(&labeled);
     return err;
 }
 
@@ -194,10 +114,5 @@ enum tide_err tide_logs_select_chunks(const struct tide_block_index_reader *read
     }
     if (err == TIDE_OK)
         err = tide__logs_chunks_each(reader, chunk_select, &s);
-    for (size_t i = 0; err == TIDE_OK && i < query->pair_count && selection->chunk_count > 0; i++) {
-        err = tide_query_check(reader->limits);
-        if (err == TIDE_OK)
-            err = pair_apply(reader, &query->pairs[i], selection);
-    }
-    return err;
+    return err == TIDE_OK ? tide__logs_chunks_prune(reader, query, selection) : err;
 }

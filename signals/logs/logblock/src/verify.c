@@ -1,12 +1,13 @@
 /* Checks a whole block: its checksums, its index, and each chunk against all that describes it. */
 #include "block_private.h"
+#include "terms_private.h"
 
 #include "tide/base/mem.h"
 
 struct check {
     struct tide_block_labels streams;
     struct tide_logs_decoder *decoder;
-    struct tide_bloom_items pairs;
+    struct tide_bloom_items terms;
     uint64_t entries;
     uint64_t end; /* Of the last chunk in the file. */
     int64_t min_ns, max_ns;
@@ -49,7 +50,7 @@ static enum tide_err run_verify(struct check *c, const struct tide_logs_chunk_in
     c->entries += run->count;
     c->min_ns = run->min_ns < c->min_ns ? run->min_ns : c->min_ns;
     c->max_ns = run->max_ns > c->max_ns ? run->max_ns : c->max_ns;
-    return tide__logs_pairs_add_batch(&c->pairs, chunk->number, &batch);
+    return tide__logs_pairs_add_batch(&c->terms, chunk->number, &batch);
 }
 
 static enum tide_err filter_verify(struct check *c, const struct tide_logs_chunk_info *chunk)
@@ -57,9 +58,9 @@ static enum tide_err filter_verify(struct check *c, const struct tide_logs_chunk
     bool found = true;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && found && i < c->pairs.count; i++)
-        err = tide_bloom_test(&c->streams.reader, &chunk->filter, c->pairs.items[i], &found);
-    c->pairs.count = 0;
+    for (size_t i = 0; err == TIDE_OK && found && i < c->terms.count; i++)
+        err = tide_bloom_test(&c->streams.reader, &chunk->filter, c->terms.items[i], &found);
+    c->terms.count = 0;
     return err != TIDE_OK || found ? err : mismatch(c, chunk, "its Bloom filter");
 }
 
@@ -70,6 +71,7 @@ static enum tide_err chunk_verify(void *context, const struct tide_logs_chunk_in
     struct tide_logs_runs_page *runs = NULL;
     struct tide_bytes_page *page = NULL;
     size_t count = 0;
+    enum tide_logs_text_index level = chunk->text_index;
     enum tide_err err = chunk->chunk.offset < c->end ? mismatch(c, chunk, "its place in the file")
                                                      : tide_logs_runs_load(reader, chunk, &runs);
 
@@ -85,6 +87,9 @@ static enum tide_err chunk_verify(void *context, const struct tide_logs_chunk_in
     }
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = run_verify(c, chunk, i, &runs->runs[i].stats);
+    if (err == TIDE_OK && level != TIDE_LOGS_INDEX_NONE)
+        err = tide__logs_terms_add(&c->terms, chunk->number, c->decoder, TIDE__LOGS_TERMS_MAX,
+                                   &level, reader->diag);
     tide_page_unref((struct tide_cached_page *)runs);
     tide_page_unref((struct tide_cached_page *)page);
     return err == TIDE_OK ? filter_verify(c, chunk) : err;
@@ -112,7 +117,7 @@ static enum tide_err chunks_verify(struct tide_blockfile *block, struct tide_dia
                           (unsigned long long)c->entries, (unsigned long long)block->entry.samples);
     tide_block_labels_deinit(&c->streams);
     tide_logs_decoder_free(c->decoder);
-    tide_mem_free(c->pairs.items);
+    tide_mem_free(c->terms.items);
     tide_mem_free(c);
     return err;
 }

@@ -3,8 +3,10 @@
 #include "tide/logblock/writer.h"
 
 #include "stream_table_private.h"
+#include "terms_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 /* Parts of the memory limit. The index is written when the segment has been freed. */
@@ -14,6 +16,12 @@
 #define FILTER_PART 8u
 /* A pair that all chunks have takes this many items of a single page of their filter. */
 #define FILTER_CHUNKS_MAX 256u
+/* A smaller chunk is read about as fast as the pages of a filter. */
+#define INDEXED_CHUNK_BYTES_MIN ((size_t)32 << 10)
+/* A chunk gets a term for so many of its stored bytes, or of its size if that gives more. A term
+ * takes two bytes. */
+#define STORED_BYTES_PER_TERM 4u
+#define BYTES_PER_TERM 128u
 /* The most bytes that the file takes for a run, with its share of a stream in the index. */
 #define RUN_BYTES_MAX 96u
 
@@ -67,7 +75,7 @@ struct tide_logs_writer {
      */
     struct tide_spill_stream runs;
     uint64_t run_count;
-    struct tide_bloom_items pairs; /* Of the chunks from filtered_count on. */
+    struct tide_bloom_items terms; /* Of the chunks from filtered_count on. */
     size_t filtered_count;
 };
 
@@ -87,7 +95,7 @@ void tide_logs_writer_abort(struct tide_logs_writer *w)
     tide_mem_free(w->used);
     tide_mem_free(w->slots);
     tide_mem_free(w->chunks);
-    tide_mem_free(w->pairs.items);
+    tide_mem_free(w->terms.items);
     tide_mem_free(w);
 }
 
@@ -126,7 +134,7 @@ enum tide_err tide_logs_writer_new(const struct tide_logs_writer_options *option
 
 uint64_t tide_logs_writer_bytes(const struct tide_logs_writer *w)
 {
-    return tide_page_writer_bytes(w->file) + w->entries.len + w->pairs.count * sizeof(uint16_t) +
+    return tide_page_writer_bytes(w->file) + w->entries.len + w->terms.count * sizeof(uint16_t) +
            2 * w->streams.label_bytes + (w->run_count + w->piece_count) * RUN_BYTES_MAX;
 }
 
@@ -135,7 +143,7 @@ uint64_t tide_logs_writer_bytes(const struct tide_logs_writer *w)
 static enum tide_err filter_write(struct tide_logs_writer *w, struct tide_diag *diag)
 {
     struct tide_bloom_filter filter;
-    const enum tide_err err = tide_bloom_write(&w->pairs, w->file, &filter, diag);
+    const enum tide_err err = tide_bloom_write(&w->terms, w->file, &filter, diag);
 
     while (w->filtered_count < w->chunk_count)
         w->chunks[w->filtered_count++].filter = filter;
@@ -178,6 +186,33 @@ static enum tide_err run_add(struct tide_logs_writer *w, struct tide__logs_strea
     return tide_spill_put(w->streams.spill, &w->runs, diag);
 }
 
+/* Adds the terms of the current chunk, after its runs. */
+static enum tide_err text_index(struct tide_logs_writer *w, struct tide_slice encoded,
+                                struct tide_diag *diag)
+{
+    struct tide_logs_chunk_info *chunk = &w->chunks[w->chunk_count];
+    size_t terms_max = encoded.len / STORED_BYTES_PER_TERM;
+    struct tide_logs_decoder *decoder;
+    enum tide_err err;
+
+    if (tide_format() < TIDE_FORMAT_0_2 || chunk->bytes < INDEXED_CHUNK_BYTES_MIN)
+        return TIDE_OK;
+    if (terms_max < chunk->bytes / BYTES_PER_TERM)
+        terms_max = chunk->bytes / BYTES_PER_TERM;
+    if (terms_max > TIDE__LOGS_TERMS_MAX)
+        terms_max = TIDE__LOGS_TERMS_MAX;
+    decoder = tide_logs_decoder_new(); /* It is not kept, because a flush has many writers. */
+    if (decoder == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    chunk->text_index = TIDE_LOGS_INDEX_WORDS;
+    err = tide_logs_decoder_open(decoder, encoded, NULL, diag);
+    if (err == TIDE_OK)
+        err = tide__logs_terms_add(&w->terms, chunk->number, decoder, terms_max, &chunk->text_index,
+                                   diag);
+    tide_logs_decoder_free(decoder);
+    return err;
+}
+
 static enum tide_err chunk_end(struct tide_logs_writer *w, struct tide_diag *diag)
 {
     const struct tide_logs_chunk_info *chunk = &w->chunks[w->chunk_count++];
@@ -186,7 +221,7 @@ static enum tide_err chunk_end(struct tide_logs_writer *w, struct tide_diag *dia
     w->entry.min_ms = min_ms < w->entry.min_ms ? min_ms : w->entry.min_ms;
     w->entry.max_ms = max_ms > w->entry.max_ms ? max_ms : w->entry.max_ms;
     if (w->chunk_count - w->filtered_count < FILTER_CHUNKS_MAX &&
-        w->pairs.count * sizeof(*w->pairs.items) < w->options.memory_bytes_max / FILTER_PART)
+        w->terms.count * sizeof(*w->terms.items) < w->options.memory_bytes_max / FILTER_PART)
         return TIDE_OK;
     return filter_write(w, diag);
 }
@@ -210,6 +245,8 @@ static enum tide_err builder_write(struct tide_logs_writer *w, struct tide_diag 
         err = run_add(w, w->slots[i].stream,
                       (struct tide_logs_block_run){runs[i], w->slots[i].sequence}, diag);
     w->slot_count = 0;
+    if (err == TIDE_OK)
+        err = text_index(w, tide_buf_view(&w->encoded), diag);
     return err == TIDE_OK ? chunk_end(w, diag) : err;
 }
 
@@ -241,7 +278,7 @@ static enum tide_err piece_build(struct tide_logs_writer *w, struct tide__logs_s
         at += head.line_bytes + head.metadata_bytes;
         err = tide_logs_builder_add(w->builder, (uint32_t)w->slot_count - 1, &entry);
         if (err == TIDE_OK && !tide_slice_eq(entry.metadata, last))
-            err = tide__logs_pairs_add(&w->pairs, (uint32_t)w->chunk_count, entry.metadata);
+            err = tide__logs_pairs_add(&w->terms, (uint32_t)w->chunk_count, entry.metadata);
         last = entry.metadata;
     }
     TIDE_ASSERT(err != TIDE_OK || at == end); /* A piece consists of whole entries. */
@@ -379,7 +416,7 @@ static enum tide_err runs_copy(struct tide_logs_writer *w,
         if (err == TIDE_OK)
             err = tide_logs_decoder_batch(w->decoder, i, labels, 0, INT64_MAX, &batch, from->diag);
         if (err == TIDE_OK)
-            err = tide__logs_pairs_add_batch(&w->pairs, (uint32_t)w->chunk_count, &batch);
+            err = tide__logs_pairs_add_batch(&w->terms, (uint32_t)w->chunk_count, &batch);
         if (err == TIDE_OK)
             err = tide__logs_stream_table_get(&w->streams, labels, key, &stream);
         if (err == TIDE_OK)
@@ -414,6 +451,8 @@ enum tide_err tide_logs_writer_copy(struct tide_logs_writer *w,
     }
     if (err == TIDE_OK)
         err = runs_copy(w, from, runs);
+    if (err == TIDE_OK)
+        err = text_index(w, page->bytes, from->diag);
     tide_page_unref((struct tide_cached_page *)runs);
     tide_page_unref((struct tide_cached_page *)page);
     if (err == TIDE_OK)

@@ -41,6 +41,9 @@ enum tide_err tide__scan_compile(struct tide__job *job, const struct tide_logql_
     for (size_t i = 0; job->request->is_federated && i < hints->pair_count; i++)
         if (tide_slice_ends(hints->pairs[i].name, TIDE_SLICE(TIDE_LABEL_TENANT)))
             hints->pair_count = 0;
+    for (size_t i = 0; job->request->is_federated && i < hints->condition_count; i++)
+        if (tide_slice_ends(hints->conditions[i].label.name, TIDE_SLICE(TIDE_LABEL_TENANT)))
+            hints->condition_count = 0;
     return TIDE_OK;
 }
 

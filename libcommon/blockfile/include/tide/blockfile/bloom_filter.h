@@ -38,6 +38,8 @@ TIDE_CHECK_RESULT enum tide_err tide_bloom_write(struct tide_bloom_items *items,
 
 /* Returns the only page that may have an item. The filter has pages. */
 struct tide_extent tide_bloom_page(const struct tide_bloom_filter *filter, uint64_t item);
+/* Returns whether that page, loaded with tide_bloom_page_type, may have the item. */
+bool tide_bloom_page_has(const struct tide_cached_page *page, uint64_t item);
 /* Gets whether the filter may have an item. Errors: those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide_bloom_test(const struct tide_block_index_reader *reader,
                                                 const struct tide_bloom_filter *filter,

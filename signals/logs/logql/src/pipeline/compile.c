@@ -240,7 +240,7 @@ static bool derive_hints(struct tide_logql_pipeline *p, struct tide_arena *arena
     hints->substrings =
         finish_list(&substrings, sizeof(*hints->substrings), arena, &hints->substring_count);
     hints->pairs = finish_list(&pairs, sizeof(*hints->pairs), arena, &hints->pair_count);
-    return hints->substrings != NULL && hints->pairs != NULL;
+    return hints->substrings != NULL && hints->pairs != NULL && tide__find_conditions(p, arena);
 }
 
 enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,

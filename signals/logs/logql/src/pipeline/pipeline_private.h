@@ -117,6 +117,11 @@ bool tide__find_implied_filters(struct tide_logql_pipeline *p, struct tide_arena
 /* Applies them to the window, unless its entries may have their labels without a parser. */
 void tide__apply_implied_filters(struct tide_logql_runner *r);
 
+/* ---- conditions.c ---- */
+
+/* Sets the conditions of the hints. Returns false if there is no memory. */
+bool tide__find_conditions(struct tide_logql_pipeline *p, struct tide_arena *arena);
+
 /* ---- runner.c ---- */
 
 /* Keeps an error, unless there is one already or it is TIDE_OK. */

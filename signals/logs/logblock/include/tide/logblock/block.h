@@ -1,6 +1,6 @@
 /* Immutable blocks of logs: one file with the entries of one tenant in one shard over a time range.
- * It has chunks (tide/logchunk/chunk.h), a list of runs for each, Bloom filters of metadata, and an
- * index of the streams' labels, all read in place. Layout: docs/format/log-block.md.
+ * It has chunks (tide/logchunk/chunk.h), a list of runs for each, Bloom filters of metadata and
+ * text, and an index of the streams' labels, all read in place. Layout: docs/format/log-block.md.
  *
  * A block has no duplicates. A stream may have any number of runs, also in one chunk, and they may
  * overlap in time. Entries of a stream with equal times arrived in the order of their runs'
@@ -20,13 +20,17 @@
  * `series` counts streams and `samples` entries. */
 extern const struct tide_block_format tide_logs_block_format;
 
+/* What the Bloom filter has of a chunk's lines. Each level includes the one before it. */
+enum tide_logs_text_index { TIDE_LOGS_INDEX_NONE, TIDE_LOGS_INDEX_TRIGRAMS, TIDE_LOGS_INDEX_WORDS };
+
 struct tide_logs_chunk_info {
     uint32_t number;
     uint32_t bytes;            /* Its size, as tide/logchunk/chunk.h defines it. */
     int64_t min_ns, max_ns;    /* Both inclusive. */
     struct tide_range streams; /* Its runs belong to some of these. */
     struct tide_extent chunk, runs;
-    struct tide_bloom_filter filter; /* Of the metadata of some neighbouring chunks. */
+    struct tide_bloom_filter filter; /* Shared with some neighbouring chunks. */
+    enum tide_logs_text_index text_index;
 };
 
 /* ---- Selecting ---- */
@@ -37,7 +41,9 @@ struct tide_logs_block_query {
     int64_t min_ns, max_ns;         /* Both inclusive. */
     const struct tide_label *pairs; /* As in tide_logs_hints. */
     size_t pair_count;
-    const struct tide_key_range *keys; /* Only streams with these keys. NULL: all. */
+    const struct tide_key_range *keys;            /* Only streams with these keys. NULL: all. */
+    const struct tide_logs_condition *conditions; /* As in tide_logs_hints. */
+    size_t condition_count;
 };
 
 /* Its memory is charged to the reader's limits. */

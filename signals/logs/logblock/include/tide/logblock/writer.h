@@ -36,7 +36,7 @@ void tide_logs_writer_abort(struct tide_logs_writer *writer);
 TIDE_CHECK_RESULT enum tide_err tide_logs_writer_add(struct tide_logs_writer *writer, uint32_t key,
                                                      const struct tide_logs_batch *batch,
                                                      struct tide_diag *diag);
-/* Adds a chunk of another block as it is, and decodes only its metadata. Errors: also those of
+/* Adds a chunk of another block as it is, and indexes it again. Errors: also those of
  * reading that block. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_writer_copy(struct tide_logs_writer *writer,
                                                       const struct tide_block_index_reader *from,

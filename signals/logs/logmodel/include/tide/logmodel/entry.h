@@ -83,6 +83,17 @@ uint64_t tide_logs_entry_hash(const struct tide_logs_entry *entry, uint64_t stre
 /* Receives a batch, which is borrowed during the call. An error ends the read. */
 typedef enum tide_err (*tide_logs_batch_sink)(void *context, const struct tide_logs_batch *batch);
 
+/* A line satisfies it if it contains one of the needles, whatever the case of its ASCII letters. */
+struct tide_logs_condition {
+    const struct tide_slice *needles; /* None is empty. */
+    size_t needle_count;
+    /* If this has a name, the needle is in what a parser extracts, so the line may have it with
+     * escapes. An entry then also satisfies the condition if its stream or its metadata has this
+     * label, with any value if that is empty. */
+    struct tide_label label;
+    bool is_field; /* The needle is the whole value of a field of JSON or logfmt. */
+};
+
 /* What a query needs of the entries. A reader may use it to skip work, and may also ignore it: the
  * query applies its filters to all entries that it gets. Everything is borrowed. */
 struct tide_logs_hints {
@@ -98,6 +109,9 @@ struct tide_logs_hints {
      * value is empty. */
     const struct tide_label *pairs;
     size_t pair_count;
+    /* Each entry of the result satisfies all of them. */
+    const struct tide_logs_condition *conditions;
+    size_t condition_count;
 };
 
 #define TIDE_LOGS_HINTS_NONE                                                                       \

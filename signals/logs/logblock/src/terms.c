@@ -1,0 +1,270 @@
+#include "terms_private.h"
+
+#include "tide/base/ascii.h"
+#include "tide/base/hex.h"
+#include "tide/base/mem.h"
+#include "tide/base/text.h"
+
+#define WORD_SEED 1u
+#define NAME_SEED 2u
+#define EXACT_LENGTH_MAX 60u
+#define RECENT_WORDS 4096u
+#define SET_SLOTS_MIN 1024u
+/* The hashes are fixed, so a sender can make them collide. The set then counts as full. */
+#define SET_PROBES_MAX 128u
+
+/* ---- Terms ---- */
+
+static inline uint8_t fold(uint8_t c)
+{
+    return (uint8_t)(c - 'A') < 26 ? c | 0x20 : c;
+}
+
+void tide__logs_fold(struct tide_slice text, struct tide_buf *out)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+    uint8_t *to = tide_buf_reserve(out, text.len);
+    size_t at = 0;
+
+    if (to == NULL)
+        return;
+    for (; text.len - at >= sizeof(ones); at += sizeof(ones)) {
+        uint64_t bytes, low;
+
+        memcpy(&bytes, text.ptr + at, sizeof(bytes));
+        low = bytes & 0x7f * ones;
+        /* A sum carries into the highest bit of each byte that is at least 'A', or above 'Z'. */
+        bytes |=
+            ((low + (0x80 - 'A') * ones) & ~(low + (0x7f - 'Z') * ones) & ~bytes & 0x80 * ones) >>
+            2;
+        memcpy(to + at, &bytes, sizeof(bytes));
+    }
+    for (; at < text.len; at++)
+        to[at] = fold(text.ptr[at]);
+    out->len += text.len;
+}
+
+/* 'w' marks the bytes of ASCII words. */
+static const char ascii_words[256] = "................................"
+                                     ".............ww.wwwwwwwwww......"
+                                     "...............................w"
+                                     ".wwwwwwwwwwwwwwwwwwwwwwwwww.....";
+
+struct tide_slice tide__logs_word_next(struct tide_slice *rest)
+{
+    const struct tide_slice text = *rest;
+    size_t start = 0, end;
+
+    while (start < text.len && ascii_words[text.ptr[start]] == '.')
+        start++;
+    for (end = start; end < text.len && ascii_words[text.ptr[end]] == ascii_words[text.ptr[start]];)
+        end++;
+    *rest = tide_slice_from(text, end);
+    return tide_slice_from((struct tide_slice){text.ptr, end}, start);
+}
+
+uint64_t tide__logs_word_hash(struct tide_slice word)
+{
+    return tide_hash64(word, WORD_SEED);
+}
+
+uint64_t tide__logs_name_hash(struct tide_slice name)
+{
+    return tide_hash64(name, NAME_SEED);
+}
+
+/* All digits count as one, or else numbers would make most of the trigrams. */
+static inline uint64_t symbol_of(uint8_t c)
+{
+    return tide_is_digit(c) ? '0' : c;
+}
+
+uint64_t tide__logs_trigram_hash(struct tide_slice word, size_t at)
+{
+    /* A character of two bytes counts as a trigram: each search with (?i)s looks for the long s. */
+    const bool is_short = word.ptr[at] >> 5 == 6;
+    uint64_t x;
+
+    if (word.len - at < 3u - is_short)
+        return 0;
+    x = symbol_of(word.ptr[at]) | symbol_of(word.ptr[at + 1]) << 8 |
+        (is_short ? 0 : symbol_of(word.ptr[at + 2]) << 16);
+    x *= UINT64_C(0xbf58476d1ce4e5b9);
+    return x ^ x >> 32;
+}
+
+unsigned tide__logs_length_class(size_t len)
+{
+    /* The last classes end at the lengths of SHA-256 and SHA-512 in hexadecimal. */
+    return len <= EXACT_LENGTH_MAX ? (unsigned)len
+                                   : EXACT_LENGTH_MAX + 1 + (len > 64) + (len > 128);
+}
+
+/* ---- Sets of terms ---- */
+
+struct set {
+    uint64_t *slots; /* 0 in an empty one. */
+    size_t slot_count, count, count_max;
+    bool is_full, failed; /* In both cases, terms are missing. */
+};
+
+static inline void set_insert(struct set *set, uint64_t term)
+{
+    for (size_t probe = 0; probe < SET_PROBES_MAX && term != 0; probe++) {
+        uint64_t *slot = &set->slots[(term * 67 + probe) & (set->slot_count - 1)];
+
+        if (*slot == term)
+            return;
+        if (*slot == 0) {
+            *slot = term;
+            set->is_full |= ++set->count > set->count_max;
+            return;
+        }
+    }
+    set->is_full = true;
+}
+
+static void set_grow(struct set *set)
+{
+    struct set larger = {.slot_count = set->slots == NULL ? SET_SLOTS_MIN : 2 * set->slot_count,
+                         .count_max = set->count_max};
+
+    larger.slots = tide_mem_array(larger.slot_count, sizeof(*larger.slots));
+    larger.is_full = larger.failed = larger.slots == NULL;
+    for (size_t i = 0; set->slots != NULL && !larger.is_full && i < set->slot_count; i++)
+        if (set->slots[i] != 0)
+            set_insert(&larger, set->slots[i]);
+    tide_mem_free(set->slots);
+    *set = larger;
+}
+
+static inline void set_add(struct set *set, uint64_t term)
+{
+    if (!set->is_full && 2 * set->count >= set->slot_count)
+        set_grow(set);
+    if (!set->is_full)
+        set_insert(set, term);
+}
+
+static enum tide_err set_write(const struct set *set, uint32_t chunk,
+                               struct tide_bloom_items *items)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < set->slot_count; i++)
+        if (set->slots[i] != 0)
+            err = tide_bloom_add(items, tide_bloom_item(set->slots[i], chunk));
+    return err;
+}
+
+/* ---- The terms of a chunk ---- */
+
+struct collector {
+    struct tide_buf text; /* The folded lines. */
+    struct set trigrams;  /* With the names of metadata. */
+    struct set words;
+    struct tide_slice recent[RECENT_WORDS]; /* Their terms have been added. */
+};
+
+/* Appends a line without its escapes, so that it has the ASCII words of what json and logfmt
+ * extract. Only \u can stand for a byte of such a word. */
+static void append_unescaped(struct tide_slice line, struct tide_buf *out)
+{
+    while (line.len > 0) {
+        const uint8_t *escape = memchr(line.ptr, '\\', line.len);
+        const size_t plain = escape == NULL ? line.len : (size_t)(escape - line.ptr);
+        uint64_t code = 0;
+        bool has_code;
+
+        tide__logs_fold((struct tide_slice){line.ptr, plain}, out);
+        line = tide_slice_from(line, plain);
+        if (line.len < 2)
+            break;
+        has_code = line.len >= 6 && line.ptr[1] == 'u' &&
+                   tide_hex_parse_u64((struct tide_slice){line.ptr + 2, 4}, &code);
+        tide_buf_byte(out, has_code && code < 0x80 ? fold((uint8_t)code) : ' ');
+        line = tide_slice_from(line, has_code ? 6 : 2);
+    }
+    tide_buf_byte(out, '\n');
+}
+
+static void collect_batch(struct collector *c, const struct tide_logs_batch *batch)
+{
+    for (size_t i = 0; i < batch->count; i++) {
+        const struct tide_logs_entry entry = tide_logs_batch_entry(batch, i);
+        struct tide_reader metadata = tide_reader(entry.metadata);
+
+        tide__logs_fold((struct tide_slice){entry.line.ptr, entry.line.len + 1}, &c->text);
+        if (memchr(entry.line.ptr, '\\', entry.line.len) != NULL)
+            append_unescaped(entry.line, &c->text);
+        for (struct tide_label pair; tide_logs_metadata_next(&metadata, &pair);)
+            set_add(&c->trigrams, tide__logs_name_hash(pair.name));
+    }
+}
+
+__attribute__((flatten)) static void collect_words(struct collector *c)
+{
+    struct tide_slice rest = tide_buf_view(&c->text), word;
+
+    while (!c->trigrams.is_full && (word = tide__logs_word_next(&rest)).len > 0) {
+        const uint64_t hash = tide__logs_word_hash(word);
+        const unsigned length = tide__logs_length_class(word.len);
+
+        if (tide_slice_eq(c->recent[hash % RECENT_WORDS], word))
+            continue;
+        c->recent[hash % RECENT_WORDS] = word;
+        set_add(&c->words, hash);
+        for (size_t at = 0; at + 1 < word.len; at++) {
+            const uint64_t trigram = tide__logs_trigram_hash(word, at);
+
+            if (trigram != 0)
+                set_add(&c->trigrams, trigram ^ length);
+        }
+    }
+}
+
+static enum tide_err collect(struct collector *c, struct tide_logs_decoder *decoder,
+                             struct tide_diag *diag)
+{
+    size_t run_count;
+
+    (void)tide_logs_decoder_runs(decoder, &run_count);
+    for (size_t i = 0; i < run_count; i++) {
+        struct tide_logs_batch batch;
+        const enum tide_err err = tide_logs_decoder_batch(decoder, i, (struct tide_labels){NULL, 0},
+                                                          0, INT64_MAX, &batch, diag);
+
+        if (err != TIDE_OK)
+            return err;
+        collect_batch(c, &batch);
+    }
+    collect_words(c);
+    return c->text.failed || c->trigrams.failed || c->words.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+enum tide_err tide__logs_terms_add(struct tide_bloom_items *items, uint32_t chunk,
+                                   struct tide_logs_decoder *decoder, size_t terms_max,
+                                   enum tide_logs_text_index *level, struct tide_diag *diag)
+{
+    struct collector *c = tide_mem_new(sizeof(*c));
+    enum tide_err err;
+
+    if (c == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    c->trigrams.count_max = c->words.count_max = terms_max;
+    c->words.is_full = *level != TIDE_LOGS_INDEX_WORDS;
+    err = collect(c, decoder, diag);
+    if (c->trigrams.is_full)
+        *level = TIDE_LOGS_INDEX_NONE;
+    else if (c->words.is_full || c->trigrams.count + c->words.count > terms_max)
+        *level = TIDE_LOGS_INDEX_TRIGRAMS;
+    if (err == TIDE_OK && *level >= TIDE_LOGS_INDEX_TRIGRAMS)
+        err = set_write(&c->trigrams, chunk, items);
+    if (err == TIDE_OK && *level == TIDE_LOGS_INDEX_WORDS)
+        err = set_write(&c->words, chunk, items);
+    tide_buf_deinit(&c->text);
+    tide_mem_free(c->trigrams.slots);
+    tide_mem_free(c->words.slots);
+    tide_mem_free(c);
+    return err;
+}

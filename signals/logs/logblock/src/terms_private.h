@@ -1,0 +1,39 @@
+/* The terms under which the Bloom filter of a block has the text of a chunk: its words, and their
+ * trigrams, each together with the length of its word. A text occurs only as a word, or inside of a
+ * longer word that has all its trigrams. The length makes that test work for ids, too: they have
+ * every trigram, but none of them is longer than another. Layout: docs/format/log-block.md. */
+#ifndef TIDE_LOGBLOCK_TERMS_PRIVATE_H
+#define TIDE_LOGBLOCK_TERMS_PRIVATE_H
+
+#include "tide/logblock/block.h"
+
+/* ---- Terms. Blocks store their hashes, so none of this may change. ---- */
+
+/* Appends a text with its ASCII letters in lower case. The next functions take such texts. */
+void tide__logs_fold(struct tide_slice text, struct tide_buf *out);
+/* Returns the next word, or an empty one at the end. */
+struct tide_slice tide__logs_word_next(struct tide_slice *rest);
+uint64_t tide__logs_word_hash(struct tide_slice word);
+/* Returns the hash of the trigram at an offset of a word, or 0 if there is none. Its term is this
+ * hash XOR the length class of the word. */
+uint64_t tide__logs_trigram_hash(struct tide_slice word, size_t at);
+/* Returns a number below 64 that never falls as the length rises. */
+unsigned tide__logs_length_class(size_t len);
+/* The term that says that an entry has metadata of this name. */
+uint64_t tide__logs_name_hash(struct tide_slice name);
+
+/* ---- The terms of a chunk ---- */
+
+/* This bounds the memory for a chunk. Readers do not depend on it. */
+#define TIDE__LOGS_TERMS_MAX ((size_t)1 << 17)
+
+/* Adds the terms of the chunk that a decoder has open without hints. *level is the highest that is
+ * wanted, and becomes the highest that takes at most terms_max terms. Errors: those of the decoder.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__logs_terms_add(struct tide_bloom_items *items, uint32_t chunk,
+                                                     struct tide_logs_decoder *decoder,
+                                                     size_t terms_max,
+                                                     enum tide_logs_text_index *level,
+                                                     struct tide_diag *diag);
+
+#endif
