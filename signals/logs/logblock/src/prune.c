@@ -150,18 +150,21 @@ static void require_word(struct pruner *p, struct tide_slice word, bool is_whole
     const size_t count = p->selection->chunk_count;
     const uint64_t same = UINT64_C(1) << tide__logs_length_class(word.len);
     const uint64_t longer = is_whole ? 0 : UINT64_MAX << tide__logs_length_class(word.len + 1);
+    const bool is_term = !tide__logs_is_fraction(word);
     struct candidate *c = p->candidates;
 
     if (!is_whole && tide__logs_trigram_hash(word, 0) == 0)
         return;
     for (size_t i = 0; i < count; i++)
-        c[i].terms = c[i].may_have_needle && chunks[i].text_index == TIDE_LOGS_INDEX_WORDS;
+        c[i].terms =
+            c[i].may_have_needle && is_term && chunks[i].text_index == TIDE_LOGS_INDEX_WORDS;
     lookup(p, tide__logs_word_hash(word));
     for (size_t i = 0; i < count; i++) {
         c[i].has_word = c[i].terms != 0;
         c[i].terms = 0;
         if (c[i].may_have_needle && !c[i].has_word)
-            c[i].terms = chunks[i].text_index == TIDE_LOGS_INDEX_WORDS ? longer : longer | same;
+            c[i].terms =
+                is_term && chunks[i].text_index == TIDE_LOGS_INDEX_WORDS ? longer : longer | same;
     }
     for (size_t at = 0; at < word.len; at += 1 + word.len / (WORD_TRIGRAMS_MAX + 1))
         if (tide__logs_trigram_hash(word, at) != 0)

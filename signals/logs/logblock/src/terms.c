@@ -63,6 +63,17 @@ struct tide_slice tide__logs_word_next(struct tide_slice *rest)
     return tide_slice_from((struct tide_slice){text.ptr, end}, start);
 }
 
+bool tide__logs_is_fraction(struct tide_slice word)
+{
+    size_t digits = 0;
+
+    while (digits < word.len && tide_is_digit(word.ptr[digits]))
+        digits++;
+    return digits > 0 && digits + 1 < word.len && word.ptr[digits] == '.' &&
+           tide_is_digit(word.ptr[digits + 1]) &&
+           memchr(word.ptr + digits + 1, '.', word.len - digits - 1) == NULL;
+}
+
 uint64_t tide__logs_word_hash(struct tide_slice word)
 {
     return tide_hash64(word, WORD_SEED);
@@ -213,7 +224,8 @@ __attribute__((flatten)) static void collect_words(struct collector *c)
         if (tide_slice_eq(c->recent[hash % RECENT_WORDS], word))
             continue;
         c->recent[hash % RECENT_WORDS] = word;
-        set_add(&c->words, hash);
+        if (!tide__logs_is_fraction(word))
+            set_add(&c->words, hash);
         for (size_t at = 0; at + 1 < word.len; at++) {
             const uint64_t trigram = tide__logs_trigram_hash(word, at);
 

@@ -13,6 +13,9 @@
 void tide__logs_fold(struct tide_slice text, struct tide_buf *out);
 /* Returns the next word, or an empty one at the end. */
 struct tide_slice tide__logs_word_next(struct tide_slice *rest);
+/* Returns whether a word is like 12.5ms or 07.123z. Most lines have new ones, and few searches look
+ * for them, so they have only trigrams. */
+bool tide__logs_is_fraction(struct tide_slice word);
 uint64_t tide__logs_word_hash(struct tide_slice word);
 /* Returns the hash of the trigram at an offset of a word, or 0 if there is none. Its term is this
  * hash XOR the length class of the word. */

@@ -2,7 +2,10 @@
 #include "tide/logblock/writer.h"
 
 #include "support_labels.h"
+#include "terms_private.h"
 #include "tide/base/file.h"
+#include "tide/base/format.h"
+#include "tide/base/mem.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,8 +17,10 @@
 
 /* It is also the corpus of the fuzz target. */
 #define GOLDEN "fuzz/corpus/block/golden.block"
+#define GOLDEN_INDEXED "fuzz/corpus/block/indexed.block"
 
 static char dir[] = "/tmp/tide-logblock-XXXXXX", path[64];
+static const char *lines[2] = {"line", "line"}; /* block_write() takes them in turn. */
 
 struct file {
     struct tide_buf bytes;
@@ -69,17 +74,18 @@ static struct tide_block_entry block_write(uint32_t batches, uint32_t streams, u
         for (uint32_t i = 0; i < pairs; i++)
             tide_buf_printf(&metadata, "\4k%03u\6%06u", i, n);
         assert_int_equal(
-            tide_logs_writer_add(writer, n % streams,
-                                 &(struct tide_logs_batch){{labels, 2},
-                                                           n,
-                                                           1,
-                                                           &time_ns,
-                                                           (const uint8_t *)"line\n",
-                                                           (uint32_t[]){0, 5},
-                                                           metadata.ptr,
-                                                           (uint32_t[]){0, (uint32_t)metadata.len},
-                                                           0},
-                                 NULL),
+            tide_logs_writer_add(
+                writer, n % streams,
+                &(struct tide_logs_batch){
+                    .stream = {labels, 2},
+                    .sequence = n,
+                    .count = 1,
+                    .times_ns = &time_ns,
+                    .lines = (const uint8_t *)lines[n % 2],
+                    .line_offsets = (uint32_t[]){0, (uint32_t)strlen(lines[n % 2]) + 1},
+                    .metadata = metadata.ptr,
+                    .metadata_offsets = (uint32_t[]){0, (uint32_t)metadata.len}},
+                NULL),
             TIDE_OK);
     }
     bytes_max = tide_logs_writer_bytes(writer) + 1024;
@@ -240,6 +246,139 @@ static void test_block__the_golden_file_is_read_and_any_change_is_noticed(void *
     tide_buf_deinit(&file.bytes);
 }
 
+static size_t chunks_with(struct tide_blockfile *block, const char *text,
+                          struct tide_logs_chunk_info *first)
+{
+    const struct tide_block_index_reader reader = {block, NULL, NULL};
+    const struct tide_slice needle = tide_slice_str(text);
+    const struct tide_logs_condition condition = {.needles = &needle, .needle_count = 1};
+    const struct tide_logs_block_query query = {
+        .max_ns = INT64_MAX, .conditions = &condition, .condition_count = 1};
+    struct tide_logs_selection selection;
+    size_t count;
+
+    assert_int_equal(tide_logs_select_streams(&reader, &query, &selection), TIDE_OK);
+    assert_int_equal(tide_logs_select_chunks(&reader, &query, &selection), TIDE_OK);
+    count = selection.chunk_count;
+    if (count > 0)
+        *first = selection.chunks[0];
+    tide_logs_selection_deinit(&selection);
+    return count;
+}
+
+/* Checks a block of the lines of the next test, and frees it. */
+static void indexes_expect(struct file *file, bool has_them)
+{
+    const struct tide_slice names[] = {TIDE_SLICE("a_b"), TIDE_SLICE("level")};
+    const struct tide_logs_hints hints = {.metadata_names = names,
+                                          .metadata_name_count = 2,
+                                          .allows_groups = true,
+                                          .parsers = TIDE_LOGS_JSON | TIDE_LOGS_LOGFMT};
+    struct tide_logs_decoder *decoder = tide_logs_decoder_new();
+    struct tide_block_index_reader reader = {NULL, NULL, NULL};
+    struct tide_logs_chunk_info chunk;
+    struct tide_bytes_page *page;
+    struct tide_logs_batch batch;
+
+    assert_int_equal(block_open(file, NULL, &reader.block, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_block_verify(reader.block, NULL), TIDE_OK);
+    assert_int_equal(chunks_with(reader.block, "user-18", &chunk), !has_them);
+    assert_int_equal(chunks_with(reader.block, "imeOu", &chunk), 1);
+    assert_int_equal(tide_logs_chunk_load(&reader, &chunk, &page), TIDE_OK);
+    assert_int_equal(page->bytes.ptr[0], 1 + has_them);
+    assert_int_equal(tide_logs_decoder_open(decoder, page->bytes, &hints, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_decoder_batch(decoder, 1, (struct tide_labels){NULL, 0}, 0,
+                                             INT64_MAX, &batch, NULL),
+                     TIDE_OK);
+    assert_int_equal(batch.groups != NULL && batch.groups[0] == 1, has_them);
+    if (has_them)
+        assert_string_equal(batch.representatives->lines,
+                            "{\"a_b\":7,\"level\":\"warn\"}\nlevel=info\n");
+    tide_logs_decoder_free(decoder);
+    tide_page_unref(&page->base);
+    tide_blockfile_unref(reader.block);
+    tide_buf_deinit(&file->bytes);
+}
+
+static void test_block__has_terms_and_fields_from_format_level_7_on(void **unused)
+{
+    struct file file;
+
+    (void)unused;
+    lines[0] =
+        "{\"level\":\"warn\",\"a\":{\"b\":7},\"msg\":\"\\u0041\\nTimeOut gr\u00fcn \u65e5\u672c\"}";
+    lines[1] = "level=info in 1.5s by user-17 "
+               "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+    (void)block_write(400, 1, 1, 1u << 20, &file);
+    indexes_expect(&file, false);
+    tide_format_set(TIDE_FORMAT_0_2);
+    (void)block_write(400, 1, 1, 1u << 20, &file);
+    if (getenv("TIDE_GOLDEN_MAKE") != NULL)
+        assert_int_equal(tide_file_save(GOLDEN_INDEXED, tide_buf_view(&file.bytes), NULL), TIDE_OK);
+    indexes_expect(&file, true);
+    assert_int_equal(tide_file_read(GOLDEN_INDEXED, 1u << 20, &file.bytes, NULL), TIDE_OK);
+    indexes_expect(&file, true);
+}
+
+/* Encodes a chunk with fields, collects its terms, and reads its groups. */
+static enum tide_err chunk_index(struct tide_logs_builder *builder,
+                                 struct tide_logs_decoder *decoder)
+{
+    const struct tide_slice names[] = {TIDE_SLICE("a"), TIDE_SLICE("m")};
+    const struct tide_logs_hints hints = {.metadata_names = names,
+                                          .metadata_name_count = 2,
+                                          .allows_groups = true,
+                                          .parsers = TIDE_LOGS_LOGFMT};
+    struct tide_logs_entry entry = {
+        0, TIDE_SLICE("a=1 with enough text for the column to be worth its bytes"),
+        TIDE_SLICE("\1m\1x")};
+    enum tide_logs_text_index level = TIDE_LOGS_INDEX_WORDS;
+    struct tide_bloom_items terms = {.count = 0};
+    struct tide_logs_batch batch = {.count = 0};
+    struct tide_buf chunk = {0};
+    enum tide_err err = builder == NULL || decoder == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (; err == TIDE_OK && entry.time_ns < 200; entry.time_ns++)
+        err = tide_logs_builder_add(builder, 0, &entry);
+    if (err == TIDE_OK)
+        err = tide_logs_builder_encode(builder, TIDE_FRAME_DENSE, &chunk);
+    if (err == TIDE_OK)
+        err = tide_logs_decoder_open(decoder, tide_buf_view(&chunk), NULL, NULL);
+    if (err == TIDE_OK)
+        err = tide__logs_terms_add(&terms, 0, decoder, 1000, &level, NULL);
+    if (err == TIDE_OK)
+        err = tide_logs_decoder_open(decoder, tide_buf_view(&chunk), &hints, NULL);
+    if (err == TIDE_OK)
+        err =
+            tide_logs_decoder_batch(decoder, 0, (struct tide_labels){NULL, 0}, 0, 9, &batch, NULL);
+    assert_true(err != TIDE_OK || (level == TIDE_LOGS_INDEX_WORDS && batch.groups != NULL));
+    tide_mem_free(terms.items);
+    tide_buf_deinit(&chunk);
+    return err;
+}
+
+static void test_indexes__survive_each_failed_allocation(void **unused)
+{
+    const long live = tide_test_mem_live();
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    (void)unused;
+    tide_format_set(TIDE_FORMAT_0_2);
+    tide_test_mem_fail_in_arenas(true);
+    for (int nth = 1; err != TIDE_OK; nth++) {
+        struct tide_logs_builder *builder = tide_logs_builder_new();
+        struct tide_logs_decoder *decoder = tide_logs_decoder_new();
+
+        tide_test_mem_fail_nth(nth);
+        err = chunk_index(builder, decoder);
+        assert_int_equal(err, tide_test_mem_fired() ? TIDE_ERR_NO_MEMORY : TIDE_OK);
+        tide_logs_builder_free(builder);
+        tide_logs_decoder_free(decoder);
+        assert_int_equal(tide_test_mem_live(), live);
+    }
+    tide_test_mem_fail_in_arenas(false);
+}
+
 static int setup(void **unused)
 {
     (void)unused;
@@ -262,6 +401,8 @@ int main(void)
         cmocka_unit_test(test_writer__bounds_the_runs_of_a_chunk),
         cmocka_unit_test(test_select__a_pair_costs_a_page_for_many_chunks),
         cmocka_unit_test(test_block__the_golden_file_is_read_and_any_change_is_noticed),
+        cmocka_unit_test(test_block__has_terms_and_fields_from_format_level_7_on),
+        cmocka_unit_test(test_indexes__survive_each_failed_allocation),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

@@ -3,6 +3,7 @@
  * as a hostile peer would. */
 #include "tide/logchunk/push.h"
 
+#include "fields_private.h"
 #include "metadata_private.h"
 #include "prefilter_private.h"
 #include "times_private.h"
@@ -51,6 +52,27 @@ static bool read_column(struct tide__logs_input *input, struct tide__logs_column
     return true;
 }
 
+static bool read_groups(struct tide__logs_input *input, struct tide__logs_decoded *metadata)
+{
+    const struct tide_slice names[] = {TIDE_SLICE("a_b"), TIDE_SLICE("detected_level"),
+                                       TIDE_SLICE("level")};
+    const struct tide_logs_hints hints = {
+        .metadata_names = names, .metadata_name_count = 3, .parsers = TIDE_LOGS_JSON};
+    struct tide__logs_directory *directory = &input->directory;
+    struct tide__logs_groups groups = {.is_tried = false};
+
+    correct_sections(input, &directory->syntaxes, 1);
+    for (size_t i = 0; i < directory->field_count; i++)
+        correct_sections(input, &directory->fields[i].section, 1);
+    if (tide__logs_groups_read(input, &hints, metadata, 0, directory->lines.count, &groups))
+        for (size_t i = 0; i < directory->lines.count; i++) {
+            TIDE_ASSERT(groups.numbers[i] < groups.representatives.count);
+            TIDE_ASSERT(tide__logs_metadata_is_valid(
+                tide_logs_batch_entry(&groups.representatives, groups.numbers[i]).metadata));
+        }
+    return input->reader.err == TIDE_OK;
+}
+
 static void read_chunk(struct tide__logs_input *input)
 {
     struct tide__logs_directory *directory = &input->directory;
@@ -71,7 +93,7 @@ static void read_chunk(struct tide__logs_input *input)
         if (!read_column(input, &directory->metadata[i], columns[i]))
             return;
     }
-    if (directory->metadata_count == 0 ||
+    if (!read_groups(input, metadata) || directory->metadata_count == 0 ||
         !tide__logs_metadata_pack(input, columns, directory->metadata_count, &packed))
         return;
     for (size_t i = 0; i < directory->lines.count; i++)

@@ -1,9 +1,11 @@
 #include "builder_private.h"
 
+#include "fields_private.h"
 #include "metadata_private.h"
 #include "times_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -232,6 +234,12 @@ static void write_sections(struct tide_logs_builder *builder,
         texts[i] =
             (struct tide_slice){texts[i].ptr + texts[i].len, builder->rows[i].metadata_bytes};
     tide__logs_metadata_write(writer, &values, directory);
+    if (writer->compression != TIDE_FRAME_DENSE || tide_format() < TIDE_FORMAT_0_2)
+        return;
+    for (size_t i = 0; i < count; i++)
+        texts[i] = (struct tide_slice){builder->text.ptr + builder->rows[i].offset,
+                                       builder->rows[i].line_bytes};
+    tide__logs_fields_write(writer, &values, directory);
 }
 
 enum tide_err tide__logs_builder_write(struct tide_logs_builder *builder,

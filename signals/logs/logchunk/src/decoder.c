@@ -2,6 +2,7 @@
  * decoded columns. */
 #include "tide/logchunk/chunk.h"
 
+#include "fields_private.h"
 #include "metadata_private.h"
 #include "prefilter_private.h"
 #include "times_private.h"
@@ -24,6 +25,7 @@ struct tide_logs_decoder {
     enum { SUBSTRINGS_UNTESTED, SUBSTRINGS_POSSIBLE, SUBSTRINGS_ABSENT } substrings;
     bool has_packed;
     struct tide__logs_packed packed;
+    struct tide__logs_groups groups;
 };
 
 struct tide_logs_decoder *tide_logs_decoder_new(void)
@@ -193,6 +195,7 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     struct tide__logs_input *input = &decoder->input;
     const struct tide__logs_packed *packed = &decoder->packed;
     size_t first, end, low, high;
+    bool is_grouped;
 
     TIDE_ASSERT(run_index < input->directory.run_count);
     TIDE_ASSERT(input->reader.err == TIDE_OK);
@@ -216,15 +219,26 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     if (first == end)
         return TIDE_OK;
 
-    if (decoder->hints.needs_lines ? !tide__logs_column_read(input, &decoder->lines)
-                                   : !tide__logs_column_read_lengths(input, &decoder->lines))
+    is_grouped = decoder->hints.allows_groups &&
+                 tide__logs_groups_read(input, &decoder->hints, decoder->metadata, first, end,
+                                        &decoder->groups);
+    if (input->reader.err != TIDE_OK)
+        return result(decoder, "fields or metadata");
+    if (decoder->hints.needs_lines && !is_grouped
+            ? !tide__logs_column_read(input, &decoder->lines)
+            : !tide__logs_column_read_lengths(input, &decoder->lines))
         return result(decoder, "lines");
-    if (!read_metadata(decoder))
+    if (!is_grouped && !read_metadata(decoder))
         return result(decoder, "metadata");
     out->count = end - first;
     out->times_ns = input->times_ns + first;
-    out->lines = decoder->lines.text;
     out->line_offsets = decoder->lines.offsets + first;
+    if (is_grouped) {
+        out->groups = decoder->groups.numbers + first;
+        out->representatives = &decoder->groups.representatives;
+        return TIDE_OK;
+    }
+    out->lines = decoder->lines.text;
     if (packed->bytes != NULL && packed->offsets[end] > packed->offsets[first]) {
         out->metadata = packed->bytes;
         out->metadata_offsets = packed->offsets + first;

@@ -2,7 +2,8 @@
  * TIDE_LOGS_CHUNK_BYTES_MAX here, and every later allocation is bounded by these numbers. */
 #include "directory_private.h"
 
-#define VERSION 1u
+#define VERSION_WITHOUT_FIELDS 1u
+#define VERSION 2u
 #define ENTRIES_MAX (TIDE_LOGS_CHUNK_BYTES_MAX / TIDE_LOGS_ENTRY_OVERHEAD_BYTES)
 
 /* ---- Writing ---- */
@@ -32,6 +33,17 @@ static void put_column(struct tide_buf *out, const struct tide__logs_column *col
         put_section(out, &column->sections[i]);
 }
 
+static void put_fields(struct tide_buf *out, const struct tide__logs_directory *directory)
+{
+    put_section(out, &directory->syntaxes);
+    tide_buf_byte(out, directory->has_all_fields);
+    tide_buf_uvarint(out, directory->field_count);
+    for (size_t i = 0; i < directory->field_count; i++) {
+        tide_buf_bytes(out, directory->fields[i].name);
+        put_section(out, &directory->fields[i].section);
+    }
+}
+
 enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *directory,
                                      struct tide_frame_writer *writer, struct tide_buf *out)
 {
@@ -55,10 +67,12 @@ enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *director
         tide_buf_uvarint(buf, directory->metadata[i].count);
         put_column(buf, &directory->metadata[i]);
     }
+    if (directory->syntaxes.len > 0)
+        put_fields(buf, directory);
     if (buf->failed)
         return TIDE_ERR_NO_MEMORY;
 
-    tide_buf_byte(out, VERSION);
+    tide_buf_byte(out, directory->syntaxes.len > 0 ? VERSION : VERSION_WITHOUT_FIELDS);
     tide_buf_bytes(out, (struct tide_slice){buf->ptr + sections_len, buf->len - sections_len});
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
@@ -120,7 +134,7 @@ static bool open_directory(struct tide__logs_input *input)
         reader->err =
             tide_diag_err(input->diag, TIDE_ERR_NEWER, "a log chunk has version %u", version);
     reader->section = tide_reader((struct tide_slice){covered.ptr + prefix_len, len});
-    return tide_frame_expect(reader, version == VERSION);
+    return tide_frame_expect(reader, version >= VERSION_WITHOUT_FIELDS);
 }
 
 static void get_section(struct tide_reader *from, size_t *offset, struct tide__logs_section *out)
@@ -162,6 +176,22 @@ static bool get_runs(struct tide_frame_reader *reader, struct tide__logs_directo
     return tide_frame_expect(reader, entries <= ENTRIES_MAX);
 }
 
+static void get_fields(struct tide_frame_reader *reader, size_t *offset,
+                       struct tide__logs_directory *out)
+{
+    struct tide_reader *from = &reader->section;
+
+    get_section(from, offset, &out->syntaxes);
+    out->has_all_fields = tide_get_kind(from, 1) != 0;
+    out->field_count = (size_t)tide_get_uvarint_max(from, TIDE__LOGS_FIELDS_MAX);
+    out->fields = tide_frame_reader_array(reader, out->field_count, sizeof(*out->fields));
+    for (size_t i = 0; out->fields != NULL && i < out->field_count; i++) {
+        out->fields[i].name = tide_get_slice(
+            from, (size_t)tide_get_uvarint_max(from, TIDE__LOGS_FIELD_NAME_BYTES_MAX));
+        get_section(from, offset, &out->fields[i].section);
+    }
+}
+
 bool tide__logs_directory_read(struct tide__logs_input *input)
 {
     struct tide_frame_reader *reader = &input->reader;
@@ -192,6 +222,8 @@ bool tide__logs_directory_read(struct tide__logs_input *input)
         /* A packed pair has its name and two lengths. */
         size += column->bytes + column->count * (column->name.len > 0 ? column->name.len + 2 : 0);
     }
+    if (input->chunk.ptr[0] > VERSION_WITHOUT_FIELDS)
+        get_fields(reader, &offset, out);
     return tide_frame_expect(reader, size <= TIDE_LOGS_CHUNK_BYTES_MAX && from->rest.len == 0 &&
                                          input->sections_offset + offset == input->chunk.len);
 }

@@ -9,6 +9,10 @@
 #define TIDE__LOGS_NAMED_COLUMNS_MAX 64u
 #define TIDE__LOGS_COLUMNS_MAX (TIDE__LOGS_NAMED_COLUMNS_MAX + 1)
 
+/* The names of further fields of lines are not listed. */
+#define TIDE__LOGS_FIELDS_MAX 255u
+#define TIDE__LOGS_FIELD_NAME_BYTES_MAX 127u
+
 /* The unit of fetching and of checksums. */
 struct tide__logs_section {
     size_t offset; /* From the end of the directory. */
@@ -33,6 +37,12 @@ struct tide__logs_column {
     struct tide__logs_section sections[TIDE__LOGS_PARTS];
 };
 
+/* A field that some lines have (fields_private.h). */
+struct tide__logs_field {
+    struct tide_slice name;
+    struct tide__logs_section section; /* Empty if it has no column. */
+};
+
 struct tide__logs_directory {
     struct tide_logs_run *runs;
     size_t run_count;
@@ -40,6 +50,10 @@ struct tide__logs_directory {
     struct tide__logs_column lines;     /* Its count is that of the entries. */
     struct tide__logs_column *metadata; /* Sorted by name. */
     size_t metadata_count;
+    struct tide__logs_section syntaxes; /* Empty if the chunk knows nothing about fields. */
+    struct tide__logs_field *fields;
+    size_t field_count;
+    bool has_all_fields;
 };
 
 /* Returns the section of all that was written since `start`. */

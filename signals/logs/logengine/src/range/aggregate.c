@@ -47,29 +47,39 @@ static enum tide_err find_series(struct adder *adder)
                                     &adder->worker->diag);
 }
 
-static enum tide_err add_row(struct adder *adder, const struct tide_logql_row *row)
+/* Adds an entry to adder->series. */
+static inline enum tide_err add_sample(struct adder *adder, size_t index, size_t line_bytes,
+                                       double value)
 {
     struct tide__range_table *table = adder->table;
-    const int64_t time_ns = adder->batch->times_ns[row->index];
+    const int64_t time_ns = adder->batch->times_ns[index];
     enum tide_err err = TIDE_OK;
 
-    if (row->error.len > 0)
-        return fail_for_row(adder->worker, row);
     if (time_ns >= adder->pane.to_ns) {
         adder->pane = tide__pane_at(adder->windows, time_ns);
         adder->cell = NULL;
     }
-    if (!row->same_labels || adder->series == NULL)
-        err = find_series(adder);
-    if (err == TIDE_OK && adder->cell == NULL)
+    if (adder->cell == NULL)
         err = tide__range_table_cell(table, adder->series, adder->pane.number, &adder->cell);
     if (err != TIDE_OK)
         return err;
-    adder->sample.value = table->state == TIDE__STATE_BYTES ? (double)row->line.len : row->value;
+    adder->sample.value = table->state == TIDE__STATE_BYTES ? (double)line_bytes : value;
     adder->sample.time_ns = time_ns;
-    adder->sample.row = row->index;
+    adder->sample.row = index;
     adder->worker->matches++;
     return tide__cell_add(adder->cell, table->state, &adder->sample, &table->memory);
+}
+
+/* Gets the next row of the runner, and sets adder->series for it. */
+static inline enum tide_err next_row(struct adder *adder, struct tide_logql_row *row)
+{
+    const enum tide_err err = tide_logql_runner_next(adder->worker->runner, row);
+
+    if (err != TIDE_OK)
+        return err;
+    if (row->error.len > 0)
+        return fail_for_row(adder->worker, row);
+    return row->same_labels && adder->series != NULL ? TIDE_OK : find_series(adder);
 }
 
 static enum tide_err add_rows(struct adder *adder, size_t from, size_t to)
@@ -80,12 +90,82 @@ static enum tide_err add_rows(struct adder *adder, size_t from, size_t to)
     while (err == TIDE_OK) {
         struct tide_logql_row row;
 
-        err = tide_logql_runner_next(runner, &row);
+        err = next_row(adder, &row);
         if (err == TIDE_OK)
-            err = add_row(adder, &row);
+            err = add_sample(adder, row.index, row.line.len, row.value);
     }
     return err == TIDE_END ? TIDE_OK : err;
 }
+
+/* ---- Batches with groups. The pipeline runs once for each group. ---- */
+
+struct group {
+    bool is_evaluated;
+    struct tide__series *series; /* NULL if the pipeline drops its entries. */
+    double value;
+    uint64_t pending; /* Entries in the current pane that are not in its cell yet. */
+};
+
+static enum tide_err evaluate(struct adder *adder, size_t number, struct group *group)
+{
+    struct tide_logs_batch batch = *adder->batch->representatives;
+    struct tide_logql_row row;
+    enum tide_err err;
+
+    batch.stream = adder->batch->stream;
+    group->is_evaluated = true;
+    err = tide_logql_runner_begin(adder->worker->runner, &batch, number, number + 1, false);
+    if (err == TIDE_OK)
+        err = next_row(adder, &row);
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    group->series = adder->series;
+    group->value = row.value;
+    return TIDE_OK;
+}
+
+/* Adds rows of one pane. If they are only counted, the first row of a group adds all of them. */
+static enum tide_err add_groups(struct adder *adder, struct group *groups, size_t from, size_t to)
+{
+    const uint16_t *numbers = adder->batch->groups;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = from; i < to; i++)
+        groups[numbers[i]].pending++;
+    for (size_t i = from, left = to - from; err == TIDE_OK && left > 0; i++) {
+        struct group *group = &groups[numbers[i]];
+        uint64_t taken = group->pending;
+
+        if (taken == 0)
+            continue;
+        if (!group->is_evaluated)
+            err = evaluate(adder, numbers[i], group);
+        if (group->series != NULL) {
+            taken = adder->table->state == TIDE__STATE_COUNT ? taken : 1;
+            if (adder->series != group->series)
+                adder->cell = NULL;
+            adder->series = group->series;
+            err = add_sample(adder, i, tide_logs_line_bytes(adder->batch, i), group->value);
+            if (err == TIDE_OK)
+                adder->cell->count += taken - 1;
+            adder->worker->matches += taken - 1;
+        }
+        group->pending -= taken;
+        left -= taken;
+    }
+    return err;
+}
+
+/* Returns zeroed groups for a batch, or NULL if there is no memory. */
+static struct group *groups_of(struct tide__worker *worker, const struct tide_logs_batch *batch)
+{
+    const size_t bytes = batch->representatives->count * sizeof(struct group);
+    void *groups = tide_buf_reserve(&worker->buffers[1], bytes);
+
+    return groups == NULL ? NULL : memset(groups, 0, bytes);
+}
+
+/* ---- Scans ---- */
 
 struct tide__range_table *tide__aggregation_table(struct tide__aggregation *aggregation,
                                                   unsigned slot, enum tide_err *err)
@@ -106,6 +186,7 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
     const struct tide_logs_select *select = &aggregation->job->select;
     const struct tide__windows *windows = &aggregation->windows;
     const size_t end = tide__batch_search(batch, select->end_ns);
+    struct group *groups = batch->groups == NULL ? NULL : groups_of(worker, batch);
     enum tide_err err;
     struct adder adder = {.windows = windows,
                           .table = tide__aggregation_table(aggregation, worker->slot, &err),
@@ -115,6 +196,8 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
 
     if (adder.table == NULL)
         return err;
+    if (batch->groups != NULL && groups == NULL)
+        return TIDE_ERR_NO_MEMORY;
     if (tide__state_is_ordered(adder.table->state))
         adder.sample.stream = tide_labels_fingerprint(batch->stream, 0);
     for (size_t from = tide__batch_search(batch, select->start_ns), to;
@@ -122,10 +205,13 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
         adder.pane = tide__pane_at(windows, batch->times_ns[from]);
         adder.cell = NULL;
         /* The entries between windows do not go through the pipeline. */
-        to = windows->range_ns < windows->step_ns ? tide__batch_search(batch, adder.pane.to_ns)
-                                                  : end;
+        to = groups != NULL || windows->range_ns < windows->step_ns
+                 ? tide__batch_search(batch, adder.pane.to_ns)
+                 : end;
+        to = to < end ? to : end;
         if (adder.pane.is_used)
-            err = add_rows(&adder, from, to);
+            err =
+                groups != NULL ? add_groups(&adder, groups, from, to) : add_rows(&adder, from, to);
     }
     return err == TIDE_OK ? tide_query_memory_charge(&adder.table->memory, 0) : err;
 }
@@ -178,6 +264,7 @@ static enum tide_err run(struct tide__aggregation *aggregation)
         err = tide__scan_compile(job, &leaf->range->log, &output);
     if (err != TIDE_OK)
         return err;
+    tide_logql_pipeline_allow_groups(job->pipeline, &job->select.hints);
     if (tide__aggregation_is_cacheable(aggregation))
         return tide__aggregation_run_cached(aggregation);
     err = tide__aggregation_scan(aggregation, windows->start_ns + 1, windows->end_ns);

@@ -266,6 +266,33 @@ struct tide_logs_hints tide_logql_pipeline_hints(const struct tide_logql_pipelin
     return pipeline->hints;
 }
 
+void tide_logql_pipeline_allow_groups(const struct tide_logql_pipeline *p,
+                                      struct tide_logs_hints *hints)
+{
+    unsigned parsers = 0;
+
+    if (p->needs_all || p->leading_count > 0)
+        return;
+    /* Two fields may compete for such a label, and a representative has them in another order. */
+    for (size_t i = 0; i < p->needed_count; i++)
+        if (tide_slice_ends(p->needed[i], TIDE_SLICE(TIDE__EXTRACTED)))
+            return;
+    for (size_t i = 0; i < p->stage_count; i++) {
+        const struct tide_logql_stage *stage = p->stages[i];
+        const bool is_plain = stage->param_count == 0 && !stage->strict && !stage->keep_empty;
+
+        if (stage->kind == TIDE_LOGQL_JSON && is_plain)
+            parsers |= TIDE_LOGS_JSON;
+        else if (stage->kind == TIDE_LOGQL_LOGFMT && is_plain)
+            parsers |= TIDE_LOGS_LOGFMT;
+        else if (stage->kind != TIDE_LOGQL_LABEL_FILTER && stage->kind != TIDE_LOGQL_UNWRAP &&
+                 stage->kind != TIDE_LOGQL_DROP && stage->kind != TIDE_LOGQL_KEEP)
+            return;
+    }
+    hints->allows_groups = true;
+    hints->parsers = parsers;
+}
+
 bool tide_logql_pipeline_reads_clock(const struct tide_logql_pipeline *pipeline)
 {
     return pipeline->reads_clock;

@@ -62,7 +62,15 @@ struct tide_logs_batch {
     const uint8_t *metadata;
     const uint32_t *metadata_offsets;
     uint32_t key; /* Decides the shard of the stream. Only the scans of a source set it. */
+    /* Both are NULL unless the hints allow groups. If they are set, lines and metadata were not
+     * read. Entry i then has the same needed fields and metadata as entry groups[i] of
+     * `representatives`, which has neither a stream nor times. */
+    const uint16_t *groups;
+    const struct tide_logs_batch *representatives;
 };
+
+/* No batch has more representatives. */
+#define TIDE_LOGS_GROUPS_MAX 2048u
 
 /* TIDE_LOGS_PADDING bytes after the last line of a batch may be read, for vector instructions. */
 #define TIDE_LOGS_PADDING 64u
@@ -94,6 +102,9 @@ struct tide_logs_condition {
     bool is_field; /* The needle is the whole value of a field of JSON or logfmt. */
 };
 
+/* The parsers of LogQL without arguments, as bits. Chunks store them. */
+enum tide_logs_parser { TIDE_LOGS_JSON = 1, TIDE_LOGS_LOGFMT = 2 };
+
 /* What a query needs of the entries. A reader may use it to skip work, and may also ignore it: the
  * query applies its filters to all entries that it gets. Everything is borrowed. */
 struct tide_logs_hints {
@@ -112,6 +123,10 @@ struct tide_logs_hints {
     /* Each entry of the result satisfies all of them. */
     const struct tide_logs_condition *conditions;
     size_t condition_count;
+    /* Batches may have groups. Of a line, the query needs only its length, and the fields with
+     * metadata_names that these parsers find. The names are sorted. */
+    bool allows_groups;
+    unsigned parsers;
 };
 
 #define TIDE_LOGS_HINTS_NONE                                                                       \

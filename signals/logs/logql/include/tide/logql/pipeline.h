@@ -37,6 +37,10 @@ TIDE_CHECK_RESULT enum tide_err tide_logql_pipeline_new(const struct tide_logql_
                                                         const struct tide_logql_pipeline **out);
 /* Returns what the pipeline needs of the entries. Batches must have at least that. */
 struct tide_logs_hints tide_logql_pipeline_hints(const struct tide_logql_pipeline *pipeline);
+/* Lets the hints allow groups if the pipeline gives an entry and its representative the same
+ * labels, value and error. The caller must run it on the representatives of such batches. */
+void tide_logql_pipeline_allow_groups(const struct tide_logql_pipeline *pipeline,
+                                      struct tide_logs_hints *hints);
 /* Returns whether a template may read the current time, so that results must not be cached. */
 bool tide_logql_pipeline_reads_clock(const struct tide_logql_pipeline *pipeline);
 

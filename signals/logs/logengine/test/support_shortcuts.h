@@ -1,0 +1,19 @@
+/* Compares what the text index and the groups of a block give with the pipeline on whole entries.
+ */
+#ifndef TIDE_LOGENGINE_SUPPORT_SHORTCUTS_H
+#define TIDE_LOGENGINE_SUPPORT_SHORTCUTS_H
+
+#include "tide/base/slice.h"
+
+/* Numbers of valid queries. */
+struct shortcut_counts {
+    size_t found;   /* They have conditions for the index, and results. */
+    size_t skipped; /* The index has excluded the chunk. */
+    size_t grouped; /* They have a parser, and got groups. */
+};
+
+/* The input is pipelines, one in each line, and then log lines, each after a NUL byte. These are
+ * repeated in the stream {app="shop"}, some with the metadata `m`. Aborts if a result differs. */
+void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts);
+
+#endif

@@ -1,0 +1,90 @@
+"""Blocks skip chunks by their text, and aggregate fields from columns. Heads do neither, and give the same results."""
+import json
+import random
+import time
+import unittest
+import urllib.parse
+
+import logs
+from logs import S
+from tidemark import Tidemark
+
+T0 = (int(time.time()) // 86400 - 1) * 86400 * S
+RANGE = {"start": T0, "end": T0 + 700 * S}
+ALL, PARSED = '{app!=""}', '{app!=""} | json | logfmt | drop __error__, __error_details__'
+QUERIES = (
+    ALL + ' |= "ser-123"',
+    ALL + ' |~ "(?i)USER-77.|absent"',
+    PARSED + ' | user="user-55"',
+    PARSED + ' | app="json" | zone="east"',
+    "sum by (detected_level) (count_over_time(%s[1m]))" % ALL,
+    "sum by (app) (bytes_over_time(%s[7s]))" % ALL,
+    'sum by (app, status) (count_over_time(%s | level="error" [90s]))' % PARSED,
+    "sum by (zone) (bytes_rate(%s | status >= 404 [1m]))" % PARSED,
+    "last_over_time(%s | unwrap status [1m]) by (level)" % PARSED,
+    "sum by (level) (sum_over_time(%s | unwrap ms [1m]))" % PARSED,
+    "quantile_over_time(0.6, %s | unwrap status [1m]) by ()" % PARSED,
+    "sum by (__error__) (count_over_time(%s | json [1m]))" % ALL,
+    'sum(count_over_time(%s | user!="user-1" | key299="1" [1m]))' % PARSED,
+    'sum(count_over_time(%s | key299="1" [1m]))' % PARSED,
+)
+
+
+def streams():
+    rng = random.Random(1)
+    forms = {"json": json.dumps, "logfmt": lambda fields: " ".join("%s=%s" % pair for pair in fields.items())}
+    for app, form in forms.items():
+        entries = []
+        for i in range(3000):
+            fields = {
+                "level": rng.choice(("info", "error")),
+                "status": rng.choice((200, 404, 503)),
+                "user": f"user-{i}",
+            }
+            fields |= {"ms": rng.randrange(300), "id": "%032x" % rng.getrandbits(128), f"key{i % 300}": 1}
+            entries.append((T0 + i // 5 * S, form(fields), {"zone": "east"} if i % 7 == 0 else {}))
+        yield {"app": app}, entries
+
+
+class Search(unittest.TestCase):
+    def setUp(self):
+        self.tide = Tidemark().start()
+        self.addCleanup(self.tide.close)
+        self.push("blocks", streams())
+        self.post("/api/v1/admin/compact?wait=true", "blocks")
+
+    def push(self, tenant, pushed):
+        self.assertEqual(logs.push(self.tide, list(pushed), tenant=tenant).status, 204)
+
+    def post(self, path, tenant):
+        reply = self.tide.request("POST", path, headers={"X-Scope-OrgID": tenant})
+        self.assertIn(reply.status, (200, 204), reply)
+
+    def ask(self, tenant, query):
+        return logs.get(self.tide, "query_range", tenant, query=query, step=40, nocache=1, **RANGE)["result"]
+
+    def compare(self):
+        for query in QUERIES:
+            expected = self.ask("heads", query)
+            self.assertTrue(expected, query)
+            self.assertEqual(self.ask("blocks", query), expected, query)
+
+    def test_blocks_and_heads_agree_also_with_deletions_and_duplicates(self):
+        self.push("heads", streams())
+        self.compare()
+        self.assertTrue(self.ask("blocks|heads", PARSED + ' | __tenant_id__="blocks"'))
+        self.push("blocks", ((labels, entries[::3]) for labels, entries in streams() if labels["app"] == "json"))
+        self.compare()
+        for tenant in ("blocks", "heads"):
+            deletion = {"query": PARSED + ' | status="404"', "start": T0 // S + 300, "end": T0 // S + 400}
+            self.post("/loki/api/v1/delete?" + urllib.parse.urlencode(deletion), tenant)
+        self.compare()
+
+    def test_a_search_for_what_is_absent_decodes_no_line(self):
+        for stages in ('|~ "(?i)timeout"', '| json | user="user-3000"', '|= "panic" or "fatal"'):
+            self.assertEqual(self.ask("blocks", ALL + stages), [])
+            self.assertEqual(self.tide.metrics()["tide_logs_query_lines_total"], 0, stages)
+
+
+if __name__ == "__main__":
+    unittest.main()
