@@ -90,6 +90,21 @@ static enum tide_err count_operation(void *context, const struct tide_span_opera
     return tide__traces_count(worker);
 }
 
+/* Span names with ids in them would make a list of services as large as the spans. */
+static enum tide_err count_service(void *context, const struct tide_span_operation *operation)
+{
+    struct tide_buf *last = &((struct tide__traces_worker *)context)->buffers[1];
+
+    if (last->len > 0 && tide_slice_eq(tide_buf_view(last), operation->service))
+        return TIDE_OK;
+    tide_buf_reset(last);
+    tide_buf_slice(last, operation->service);
+    return last->failed
+               ? TIDE_ERR_NO_MEMORY
+               : count_operation(context,
+                                 &(struct tide_span_operation){.service = operation->service});
+}
+
 enum tide_err tide__traces_job_operations(struct tide__traces_job *job)
 {
     const struct tide_traces_source *source = job->local->source;
@@ -97,7 +112,8 @@ enum tide_err tide__traces_job_operations(struct tide__traces_job *job)
 
     /* The list covers all times, and clients need it before any search. */
     job->select.damaged_blocks = &job->stats.damaged_blocks;
-    err = source->operations(source->context, &job->select, job->request->service, count_operation,
+    err = source->operations(source->context, &job->select, job->request->service,
+                             job->request->service.len > 0 ? count_operation : count_service,
                              &job->workers[0], job->shared->diag);
     return err == TIDE_OK ? tide__traces_counts_send(job) : err;
 }

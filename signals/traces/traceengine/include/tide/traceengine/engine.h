@@ -214,8 +214,9 @@ tide_traces_lookup(struct tide_traces_engine *engine, const struct tide_traces_p
                    struct tide_trace_id id, struct tide_query_limits *limits,
                    struct tide_traces_result **out, struct tide_diag *diag);
 
-/* Sets `operations` to those of a service, or of all if it is empty: sorted by service, name and
- * kind, without duplicates. It reads only indexes, so some may be from outside of the range. */
+/* Sets `operations` to those of a service. If that is empty, each service has at least one, whose
+ * name and kind mean nothing. They are sorted by service, name and kind, without duplicates. It
+ * reads only indexes, so some may be from outside of the range. */
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_operations(struct tide_traces_engine *engine, const struct tide_traces_params *params,
                        struct tide_slice service, struct tide_query_limits *limits,
