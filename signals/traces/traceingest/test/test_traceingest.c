@@ -174,6 +174,7 @@ static void delete_spans(int64_t min_ms, int64_t max_ms)
 
 struct result {
     const struct tide_traces_select *select;
+    int64_t start_ns; /* 0 for a lookup, which has no time range. */
     int64_t bound_ns;
     size_t count, part_count;
     bool seen[TRACES + 1];
@@ -192,16 +193,21 @@ static enum tide_err take_trace(void *context, const struct tide_trace *trace)
 {
     struct result *result = context;
     const size_t most = result->select->per_trace.spans_max;
-    size_t count;
+    size_t count, early = 0;
     const struct model_span *expected =
         &store.stored.spans[span_model_find(&store.stored, trace->id, &count)];
 
-    assert_int_equal(trace->span_count, count < most ? count : most);
+    while (count > most && 1 + early < count &&
+           expected[1 + early].span.start_ns < result->start_ns)
+        early++;
+    assert_int_equal(trace->span_count, count - early < most ? count - early : most);
     assert_int_equal(trace->is_truncated, count > most);
     for (size_t i = 0; i < trace->span_count; i++) {
-        assert_int_equal(trace->spans[i].start_ns, expected[i].span.start_ns);
+        const struct tide_span *span = &expected[i == 0 ? 0 : i + early].span;
+
+        assert_int_equal(trace->spans[i].start_ns, span->start_ns);
         if (result->select->hints.columns == TIDE_SPAN_COLUMNS_ALL)
-            assert_int_equal(tide_span_compare(&trace->spans[i], &expected[i].span), 0);
+            assert_int_equal(tide_span_compare(&trace->spans[i], span), 0);
     }
     assert_true(trace->spans[0].start_ns <= result->bound_ns);
     if (trace->id.lo <= TRACES) {
@@ -216,7 +222,7 @@ static enum tide_err take_trace(void *context, const struct tide_trace *trace)
 static struct result scan(const struct tide_traces_select *select, size_t count_max)
 {
     const struct tide_traces_source *source = tide_traces_ingester_source(store.ingester);
-    struct result result = {.select = select, .bound_ns = INT64_MAX};
+    struct result result = {.select = select, .start_ns = select->start_ns, .bound_ns = INT64_MAX};
     struct tide_traces_scan scan;
     struct tide_traces_part part;
     void *scratch = NULL;
@@ -442,7 +448,7 @@ static void test_traceingest__cuts_a_large_trace_in_bounded_memory(void **state)
     select.limits = &limits;
     select.per_trace.spans_max = 100;
     expect_lookup(&select, 1);
-    select.start_ns = START_NS + HOUR_NS; /* Only a span that is cut off starts then. */
+    select.start_ns = START_NS + HOUR_NS; /* Only the last span starts then. */
     expect_scan(&select);
     assert_in_range(limits.memory_peak_bytes, 1, 20u << 20);
     assert_int_equal(limits.memory_bytes, 0);

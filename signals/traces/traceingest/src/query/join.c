@@ -132,7 +132,8 @@ static enum tide_err join_batch(struct reader *reader, const struct reference *r
 struct large_trace {
     size_t span_count; /* In the builder. */
     int64_t last_ns;   /* Later spans are beyond the limits. */
-    bool is_selected;
+    int64_t first_ns;  /* Of the first span so far. Set with is_truncated. */
+    bool is_selected, is_truncated;
 };
 
 /* Drops the spans beyond the limits, except the first of them, which shows that there are more. */
@@ -147,7 +148,18 @@ static enum tide_err shrink(struct reader *reader, struct large_trace *large)
     if (err != TIDE_OK)
         return err;
     trace = traces[0];
-    count = tide__reader_spans_allowed(reader, &trace);
+    trace.is_truncated = large->is_truncated;
+    err = tide__reader_skip_early(reader, &trace);
+    if (err != TIDE_OK)
+        return err;
+    large->is_truncated = trace.is_truncated;
+    large->first_ns = trace.spans[0].start_ns;
+    /* The first span does not count here, because a smaller one may still replace it. */
+    count = trace.span_count == 1
+                ? 1
+                : 1 + tide__reader_spans_allowed(
+                          reader, &(struct tide_trace){.spans = trace.spans + 1,
+                                                       .span_count = trace.span_count - 1});
     if (count < trace.span_count) {
         trace.span_count = count + 1;
         large->last_ns = trace.spans[count].start_ns;
@@ -169,6 +181,9 @@ static enum tide_err add_large_fragment(struct reader *reader, const struct refe
     struct tide_trace fragment;
     enum tide_err err;
 
+    if (large->is_truncated && reference->min_ns > large->first_ns &&
+        reference->max_ns < select->start_ns)
+        return TIDE_OK;
     if (reference->min_ns > large->last_ns &&
         (large->is_selected || reference->max_ns < select->start_ns ||
          reference->min_ns >= select->end_ns))
@@ -200,8 +215,12 @@ static enum tide_err join_large(struct reader *reader, const struct reference *r
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = add_large_fragment(reader, &references[i], &large);
     if (err == TIDE_OK && large.is_selected &&
-        (err = tide_traces_builder_finish(reader->builder, &traces, &trace_count)) == TIDE_OK)
-        err = tide__reader_emit(reader, traces[0]);
+        (err = tide_traces_builder_finish(reader->builder, &traces, &trace_count)) == TIDE_OK) {
+        struct tide_trace trace = traces[0];
+
+        trace.is_truncated = large.is_truncated;
+        err = tide__reader_emit(reader, trace);
+    }
     tide_traces_builder_reset(reader->builder);
     return err;
 }

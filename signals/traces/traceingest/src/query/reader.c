@@ -2,6 +2,7 @@
 #include "reader_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 /* A builder takes one to three times the size of its spans. */
 #define BUILDER_FACTOR 2u
@@ -256,11 +257,36 @@ size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide
     return count;
 }
 
+enum tide_err tide__reader_skip_early(struct reader *reader, struct tide_trace *trace)
+{
+    size_t first = 1, end = trace->span_count, count;
+
+    trace->is_truncated =
+        trace->is_truncated || tide__reader_spans_allowed(reader, trace) < trace->span_count;
+    if (!trace->is_truncated)
+        return TIDE_OK;
+    TIDE_SEARCH(first, end, middle, trace->spans[middle].start_ns < reader->select->start_ns);
+    if (first == 1)
+        return TIDE_OK;
+    count = trace->span_count - first;
+    /* If the spans are in this array already, it has room and does not move. */
+    if (tide_mem_grow((void **)&reader->visible, &reader->visible_capacity, 1 + count,
+                      sizeof(*reader->visible)) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    memmove(reader->visible, trace->spans, sizeof(*trace->spans));
+    memmove(reader->visible + 1, trace->spans + first, count * sizeof(*trace->spans));
+    trace->spans = reader->visible;
+    trace->span_count = 1 + count;
+    return TIDE_OK;
+}
+
 enum tide_err tide__reader_emit(struct reader *reader, struct tide_trace trace)
 {
-    const size_t count = tide__reader_spans_allowed(reader, &trace);
+    const enum tide_err err = tide__reader_skip_early(reader, &trace);
 
-    trace.is_truncated = count < trace.span_count;
-    trace.span_count = count;
+    if (err != TIDE_OK)
+        return err;
+    if (trace.is_truncated)
+        trace.span_count = tide__reader_spans_allowed(reader, &trace);
     return reader->sink(reader->sink_context, &trace);
 }

@@ -108,6 +108,11 @@ TIDE_CHECK_RESULT enum tide_err tide__cursor_failure(struct reader *reader, enum
 bool tide__reader_selects(const struct reader *reader, const struct tide_trace *trace);
 /* Returns how many of the first spans are within the limits. That is at least one. */
 size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide_trace *trace);
+/* Sets is_truncated if a trace exceeds the limits. A truncated trace then loses its spans before
+ * the time range, except the first, by which searches order it. The rest may be in reader->visible.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__reader_skip_early(struct reader *reader,
+                                                        struct tide_trace *trace);
 /* Truncates a trace if necessary, and passes it to the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__reader_emit(struct reader *reader, struct tide_trace trace);
 

@@ -19,7 +19,8 @@ extern const struct tide_signal tide_traces_signal;
 /* Returns the source of the heads and blocks of an ingester that has the traces signal. It lives as
  * long as the ingester. In a cluster it confirms that each replica is up to date before it reads
  * it, and fails like tide_ingester_pin() if one is not. Spans that are past their retention are
- * left out. A truncated trace has its first spans. Threads: any. */
+ * left out. A truncated trace has its first span, and the next ones from the start of the time
+ * range on. Threads: any. */
 const struct tide_traces_source *tide_traces_ingester_source(const struct tide_ingester *ingester);
 /* Returns a source that fails with TIDE_ERR_UNAVAILABLE until the ingester is ready, and then
  * passes all calls to tide_traces_ingester_source(). It borrows `readiness`. */
