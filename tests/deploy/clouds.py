@@ -22,7 +22,7 @@ import test_stores
 import tiers
 from object_store import Proxy, Store, change_answer, change_request, cut_answer, refuse, say
 from test_stores import PART, BucketContract, file_of
-from tidemark import Tidemark, free_port
+from tidemark import PROGRAM, Tidemark, free_port
 from waiting import TIMEOUT_S, wait_until
 
 AZURE_KEY = base64.b64encode(bytes(range(64))).decode()
@@ -146,6 +146,16 @@ class Service(BucketContract):
         for size in 10, 3 * PART:
             self.assertNotEqual(store.put("a", file_of(bytes(size))).status, "ok")
             self.assertEqual(self.store.objects(), {})
+
+    def test_as_source_of_an_import(self):
+        env = dict(self.env(self.port), no_proxy="*", AWS_ACCESS_KEY_ID="a", AWS_SECRET_ACCESS_KEY="b", HOME=folder)
+        blocks = programs.ROOT / "signals/metrics/formats/test/golden/thanos"
+        for path in filter(pathlib.Path.is_file, blocks.rglob("*")):
+            self.ok(self.store.put(path.relative_to(blocks), path))
+        with Tidemark() as tide:
+            for words in [self.url], [blocks, "--verify"]:
+                command = [PROGRAM, "import", "--url", "http://127.0.0.1:%d" % tide.port, *words]
+                subprocess.run(command, env=env, stdout=subprocess.DEVNULL, check=True)
 
     def test_as_hot_store_cold_store_and_backup(self):
         env = dict(self.env(self.port), no_proxy="*", AWS_ACCESS_KEY_ID="a", AWS_SECRET_ACCESS_KEY="b")
