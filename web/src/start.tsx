@@ -2,7 +2,7 @@
 import { useEffect } from "preact/hooks";
 import { get } from "./api";
 import { plural, seriesText, shellText } from "./format";
-import { Copyable, Problem, useLoaded } from "./parts";
+import { Copyable, isLoading, Problem, useLoaded } from "./parts";
 import { exprHref } from "./place";
 import { remembered, useSettings } from "./settings";
 import { suggest, typeOf } from "./suggest";
@@ -98,7 +98,7 @@ export function Welcome({ onLook }: { onLook(): void }) {
   const takesWrites = routes?.some((route) => route.path === "/api/v1/write") ?? true;
   const base = takesWrites ? new URL(".", location.href).href.replace(/\/$/, "") : "http://DISTRIBUTOR:9009";
   useEffect(() => {
-    const timer = setInterval(onLook, POLL_MS);
+    const timer = setInterval(() => isLoading() || onLook(), POLL_MS);
     return () => clearInterval(timer);
   }, []);
   return (
