@@ -61,6 +61,8 @@ class Silences(unittest.TestCase):
     def test_tenants_are_kept_apart(self):
         self.front = self.enterContext(Tidemark(config="ruler: {alertmanagers: ['%s']}" % self.manager.url))
         self.fire("anonymous")
+        # While it is alone, its list is not filtered by Alertmanager.
+        self.call("anonymous", "DELETE", PATH + "/" + self.call("c", "POST", body=silence())["id"], status=404)
         unscoped = self.by_operator(matcher("never", "matches"))
         self.assertEqual((self.ids("anonymous"), self.ids("a")), ([unscoped], []))
         first = self.call("anonymous", "POST", body=silence())["id"]
