@@ -91,6 +91,29 @@ class Silences(unittest.TestCase):
         self.call("a", "DELETE", PATH + "/" + second)
         self.assertEqual(self.ids("a"), [])
 
+    def test_no_matcher_harms_other_tenants(self):
+        self.front = self.enterContext(Tidemark(config="ruler: {alertmanagers: ['%s']}" % self.manager.url))
+        self.fire("a")
+        for bad in r"\Qx", "(" * 999 + "a" + ")" * 999, "(?:%s){1,99}" % ("ab" * 50), "a{999}", r"\pL":
+            self.call("a", "POST", body=silence(matcher("x", bad, isRegex=True)), status=400)
+        self.call("a", "POST", body=silence(*[matcher("x", "a" * 900, isRegex=True)] * 3), status=400)
+        self.call("a", "POST", body=silence(matcher("x", "y", isEqual="false")), status=400)
+        for good in r"(\d{1,3}\.){3}\d{1,3}:.*", "[0-9a-f]{64}", r"C:\\Programs", "(a|b" * 100 + ")*" * 100:
+            self.call("a", "POST", body=silence(matcher("of", good, isRegex=True), matcher("x", r"\Q")))
+        self.call("b", "POST", body=silence())
+        self.fire("b")
+        self.assertEqual(self.silenced(), {"b"})
+
+    def test_a_ruler_without_alertmanagers_is_failing(self):
+        cluster = Cluster(ingesters=1, distributors=0, queriers=1, replication=1, shards=1)
+        path = pathlib.Path(cluster.dir, "prometheus.yml")
+        path.write_text(PROMETHEUS % self.manager.port)
+        cluster.add("r1", "ruler").args += ["--prometheus.config", str(path)]
+        cluster.add("r2", "ruler")
+        self.front = self.enterContext(cluster).nodes["q1"]
+        expected = {"rulers": 2, "alertmanagers": 2, "failing": 2, "dropping": 0}
+        eventually(lambda: self.assertEqual(self.call("a", "GET", "/api/v1/status/notifications"), expected))
+
     def test_only_rulers_know_the_alertmanagers(self):
         cluster = Cluster(ingesters=1, distributors=0, queriers=1, replication=1, shards=1)
         path = pathlib.Path(cluster.dir, "prometheus.yml")

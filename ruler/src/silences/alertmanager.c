@@ -2,6 +2,7 @@
  * would also read members that were not checked here, such as the id of a silence to replace. */
 #include "silences_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
 #include "tide/base/log.h"
@@ -16,6 +17,11 @@
 #define SILENCES_MAX 1000u
 /* A person waits, and the next Alertmanager may respond. */
 #define REQUEST_MS_MAX 8000
+/* Alertmanager keeps regular expressions compiled, and one of 3 KB can take 600 MB. The size is
+ * that of all in a silence, in bytes with repetitions written out. */
+#define REGEX_SIZE_MAX 2000u
+#define REGEX_REPEATS_MAX 100u
+#define REGEX_GROUPS_MAX 100u
 
 struct session {
     struct tide_ruler *ruler;
@@ -283,6 +289,70 @@ static enum tide_err list(struct session *s, const struct tide_json_value *silen
     return err;
 }
 
+/* Returns the largest number of the repetition, such as {2,5}, that begins at `at`. */
+static size_t repeats_at(struct tide_slice pattern, size_t at)
+{
+    size_t number = 0, largest = 1;
+
+    while (++at < pattern.len && largest <= REGEX_REPEATS_MAX &&
+           tide_is_one_of(pattern.ptr[at], "0123456789,")) {
+        number = pattern.ptr[at] == ',' ? 0 : 10 * number + (size_t)(pattern.ptr[at] - '0');
+        largest = number > largest ? number : largest;
+    }
+    return largest;
+}
+
+/* Returns an upper bound of the size of a regular expression, or more than REGEX_SIZE_MAX if it is
+ * unsafe. Alertmanager validates a pattern alone, but uses it within ^(?:...)$. If only that fails,
+ * after an open \Q or at Go's limit of nesting, no silence of any tenant works. Compiling it here
+ * would not tell, because RE2 has other limits and optimizations. */
+static size_t regex_size(struct tide_slice pattern)
+{
+    size_t size = 0, groups = 0;
+
+    for (size_t i = 0; i < pattern.len && size <= REGEX_SIZE_MAX; i++) {
+        const uint8_t c = pattern.ptr[i];
+        const size_t repeats = c == '{' ? repeats_at(pattern, i) : 1;
+
+        groups += c == '(';
+        size = i > 0 && pattern.ptr[i - 1] == ')' ? size * repeats + 1 : size + repeats;
+        i += c == '\\';
+        if (repeats > REGEX_REPEATS_MAX || groups > REGEX_GROUPS_MAX ||
+            (c == '\\' && i < pattern.len && tide_is_one_of(pattern.ptr[i], "QpP")))
+            return REGEX_SIZE_MAX + 1;
+    }
+    return size;
+}
+
+static bool is_optional_flag(const struct tide_json_value *value)
+{
+    return value == NULL || value->type == TIDE_JSON_NULL || value->type == TIDE_JSON_BOOL;
+}
+
+static enum tide_err check_matchers(const struct tide_json_value *matchers, struct tide_diag *diag)
+{
+    size_t size = 0;
+
+    TIDE_JSON_EACH_ITEM (m, matchers) {
+        if (is_about_tenant(m) || !tide_json_is(member(m, "value"), TIDE_JSON_STRING))
+            return tide_diag_err(
+                diag, TIDE_ERR_INVALID,
+                "a matcher needs a string as its value, and another name than " TIDE__TENANT_LABEL);
+        if (!is_optional_flag(member(m, "isRegex")) || !is_optional_flag(member(m, "isEqual")))
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "isRegex and isEqual must be true or false");
+        if (flag_at(m, "isRegex", false))
+            size += regex_size(text_at(m, "value"));
+    }
+    if (size > REGEX_SIZE_MAX)
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "the regular expressions of a silence may have %u bytes with repetitions written out, "
+            "%u groups each, counts up to %u, and no \\Q, \\p or \\P",
+            REGEX_SIZE_MAX, REGEX_GROUPS_MAX, REGEX_REPEATS_MAX);
+    return TIDE_OK;
+}
+
 static enum tide_err check_new(struct session *s, const struct tide_json_value *silence)
 {
     const struct tide_json_value *matchers = or_empty(member(silence, "matchers"), TIDE_JSON_ARRAY);
@@ -294,12 +364,7 @@ static enum tide_err check_new(struct session *s, const struct tide_json_value *
     if (member(silence, "id") != NULL)
         return tide_diag_err(s->diag, TIDE_ERR_INVALID,
                              "id: a silence cannot be changed; create another one");
-    TIDE_JSON_EACH_ITEM (matcher, matchers)
-        if (is_about_tenant(matcher) || !tide_json_is(member(matcher, "value"), TIDE_JSON_STRING))
-            return tide_diag_err(
-                s->diag, TIDE_ERR_INVALID,
-                "a matcher needs a string as its value, and another name than " TIDE__TENANT_LABEL);
-    return TIDE_OK;
+    return check_matchers(matchers, s->diag);
 }
 
 static void write_new(const struct session *s, const struct tide_json_value *silence,

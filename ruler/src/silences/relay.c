@@ -236,16 +236,21 @@ static void take_status(void *context, struct tide_slice response)
     struct tide_reader r = tide_reader(response);
     const uint64_t id = tide_get_u64(&r), count = tide_get_u64(&r), failing = tide_get_u64(&r),
                    dropping = tide_get_u64(&r);
+    /* Each ruler sends the alerts of its own groups, so an Alertmanager that one has not discovered
+     * is failing, too. */
+    const uint64_t known = larger(all->highest.count, count);
+    uint64_t reached = count - failing;
 
     if (r.failed) /* A ruler of 0.1.0. */
         return;
+    if (all->ruler_count > 0 && all->highest.count - all->highest.failing < reached)
+        reached = all->highest.count - all->highest.failing;
     if (all->ruler_count++ == 0 || all->best.count == 0 ||
         count - failing > all->best.count - all->best.failing) {
         all->best_id = id;
         all->best = (struct tide__notifier_status){count, failing, dropping};
     }
-    all->highest = (struct tide__notifier_status){larger(all->highest.count, count),
-                                                  larger(all->highest.failing, failing),
+    all->highest = (struct tide__notifier_status){known, known - reached,
                                                   larger(all->highest.dropping, dropping)};
 }
 
