@@ -90,7 +90,8 @@ class Discovery(unittest.TestCase):
         wait_until(lambda: time.sleep(2) or self.status("new") == 200)
         self.provider.paths.clear()
         started = time.monotonic()
-        self.assertEqual({self.status("old") for _ in range(8)}, {401})
+        # More than the guesses that an address may make, which all users behind a proxy share.
+        self.assertEqual({self.status("old") for _ in range(30)}, {401})
         self.assertLessEqual(self.provider.paths.count("/keys"), 2 + (time.monotonic() - started) / 5)
 
         self.provider.documents.clear()

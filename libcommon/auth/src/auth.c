@@ -448,7 +448,7 @@ static enum tide_err check(struct tide_auth *auth, struct state *state,
     if (err == TIDE_OK)
         tide__login_cache_add(state->logins, credentials->authorization, verdict.identity,
                               mono_s() + verdict.valid_s);
-    if (err == TIDE_OK || (err == TIDE_ERR_DENIED && !verdict.is_signed))
+    if (err == TIDE_OK || (err == TIDE_ERR_DENIED && !verdict.is_signed && !verdict.names_provider))
         tide__login_throttle_record(auth->throttle, credentials->address, header->user,
                                     err == TIDE_OK, tide_clock_mono_ms());
     *out = verdict.identity;

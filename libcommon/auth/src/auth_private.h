@@ -154,6 +154,9 @@ struct tide__jwt_result {
     int64_t valid_s;                /* It holds for this long. */
     bool is_signed; /* By a configured key. Set after errors, too: such a token does not count as a
                        guess. */
+    /* It names an OpenID provider, whose keys nobody can guess. Sessions outlive a withdrawn key,
+     * and as guesses they would lock out everybody behind the same proxy. */
+    bool names_provider;
 };
 /* Checks a signed token at the time now_s. Errors with diag: TIDE_ERR_DENIED, TIDE_ERR_NO_MEMORY;
  * TIDE_ERR_UNAVAILABLE, no key of its OpenID provider is known. */

@@ -297,11 +297,17 @@ static enum tide_err check_provider_keys(struct tide__provider *provider, const 
     return err;
 }
 
+static bool names_provider(const struct tide__issuer *issuer, const struct token *token)
+{
+    return issuer->provider != NULL &&
+           has_text(json_object_get(token->claims, "iss"), issuer->settings->issuer);
+}
+
 static enum tide_err check_signature(const struct tide__issuer *issuer, const struct token *token)
 {
     if (issuer->provider == NULL)
         return is_signed(&issuer->keys, token) ? TIDE_OK : TIDE_ERR_DENIED;
-    if (!has_text(json_object_get(token->claims, "iss"), issuer->settings->issuer))
+    if (!names_provider(issuer, token))
         return TIDE_ERR_DENIED;
     if (check_provider_keys(issuer->provider, token) == TIDE_OK)
         return TIDE_OK;
@@ -319,6 +325,7 @@ static enum tide_err check(const struct tide__issuer *issuers, size_t count,
     for (size_t i = 0; i < count; i++) {
         const enum tide_err err = check_signature(&issuers[i], token);
 
+        out->names_provider = out->names_provider || names_provider(&issuers[i], token);
         lacks_keys = lacks_keys || err == TIDE_ERR_UNAVAILABLE;
         if (err != TIDE_OK)
             continue;

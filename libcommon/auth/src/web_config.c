@@ -189,6 +189,9 @@ static enum tide_err check_jwt(struct tide_yaml *yaml, const struct yaml_node_s 
     if ((jwt->keys_file.len > 0) + (jwt->secret_file.len > 0) + jwt->oidc_discovery != 1)
         return tide_yaml_fail(yaml, node,
                               "expected either keys_file or secret_file or oidc_discovery");
+    /* A template with an unset variable must not admit everybody. */
+    if (jwt->group.len == 0 && tide_yaml_member(yaml, node, "group") != NULL)
+        return tide_yaml_fail(yaml, node, "expected the name of a group");
     if (!jwt->oidc_discovery)
         return jwt->ca_file.len == 0 ? TIDE_OK
                                      : tide_yaml_fail(yaml, node, "ca_file needs oidc_discovery");

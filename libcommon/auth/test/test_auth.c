@@ -252,6 +252,8 @@ static void test_auth__errors_name_the_key(void **state)
          "rights: [read]}]",
          "user \"a\" occurs twice"},
         {"jwt: [{issuer: a}]", "jwt: expected either keys_file or secret_file"},
+        {"jwt: [{keys_file: /none, group: ''}]", "expected the name of a group"},
+        {"jwt: [{keys_file: /none, group: }]", "expected the name of a group"},
         {"jwt: [{keys_file: /none}]", "jwt: keys_file: /none: cannot open"},
     };
 
