@@ -622,6 +622,17 @@ test("ad hoc filters reach each selector, and nothing else", () => {
   assert.equal(filtered('{a="b"} | line_format `{{.c}}`', true), '{a="b", F} | line_format `{{.c}}`');
 });
 
+test("ad hoc filters of other data sources change no query", () => {
+  const scope = new Map(
+    ["prometheus", "loki", "elasticsearch"].map((type) => [
+      type,
+      { values: [`${type}|=|1`], text: "", adhoc: { name: type, type: "adhoc", datasource: { type } } },
+    ]),
+  );
+  const [query] = queriesOf({ type: "stat", targets: [{ expr: "up" }] }, 6, { start: 0, end: 60 }, scope, []);
+  assert.equal(query.target.expr, 'up{prometheus="1"}');
+});
+
 /* ---- Edits ---- */
 
 test("a panel that moves down stays in its row", () => {
@@ -675,4 +686,27 @@ test("the unit of an old graph can be changed", () => {
   editPanel(panel, { unit: "ms" });
   const { unit, max } = upgraded(panel).fieldConfig!.defaults!;
   assert.deepEqual([unit, max], ["ms", 5]);
+});
+
+test("an edit keeps the overrides of an old table", () => {
+  const override = { matcher: { id: "byName", options: "a" }, properties: [] };
+  const table = { type: "table", styles: [], fieldConfig: { overrides: [override] } };
+  editPanel(table, { unit: "s" });
+  assert.deepEqual(table.fieldConfig.overrides, [override]);
+});
+
+test("an edit stores no type that Grafana lacks", () => {
+  const graph = { type: "graph", xaxis: { mode: "series" } };
+  assert.throws(() => editPanel(graph, { unit: "s" }), /another type/);
+  editPanel(graph, { title: "T" });
+  assert.equal(graph.type, "graph");
+});
+
+test("thresholds are stored in ascending order", () => {
+  const panel: Panel = { type: "stat" };
+  editPanel(panel, { steps: [null, 90, -5].map((value) => ({ value })) });
+  assert.deepEqual(
+    panel.fieldConfig!.defaults!.thresholds!.steps!.map(({ value }) => value),
+    [null, -5, 90],
+  );
 });

@@ -39,6 +39,9 @@ function editQueries({ origin, targets = [] }: Panel, old: Json[], edits: QueryE
 }
 
 export function editPanel(panel: Panel, { title, type, unit, steps, queries }: PanelEdit): void {
+  /* Grafana does not know this name, which is only for the note of the viewer. */
+  if ((type ?? (unit !== undefined || steps ? upgraded(panel).type : "")).startsWith("graph by "))
+    throw new Error("Choose another type to change the unit or the thresholds of this panel.");
   const element = panel.origin?.element;
   if (title !== undefined) (element ?? panel).title = title;
   if (queries && element) {
@@ -66,7 +69,12 @@ export function editPanel(panel: Panel, { title, type, unit, steps, queries }: P
   if (unit !== undefined)
     ((type ?? panel.type) === "heatmap" ? ((look.options ??= {}).yAxis ??= {}) : defaults).unit = unit || undefined;
   if (!steps) return;
-  defaults.thresholds = { mode: "absolute", ...defaults.thresholds, steps };
+  const [base, ...others] = steps; /* Grafana relies on their order. */
+  defaults.thresholds = {
+    mode: "absolute",
+    ...defaults.thresholds,
+    steps: [base, ...others.sort((a, b) => Number(a.value) - Number(b.value))],
+  };
   /* A graph would not show them otherwise. */
   if ((type ?? panel.type) === "timeseries" && (defaults.custom?.thresholdsStyle?.mode ?? "off") === "off")
     defaults.custom = { ...defaults.custom, thresholdsStyle: { mode: "line" } };

@@ -177,7 +177,9 @@ function fromTable(old: Json): Partial<Panel> {
     type: "table",
     transformations: [...first, ...(old.transformations ?? [])],
     /* The first style that matches a column counts, but the last override. */
-    fieldConfig: { overrides: (old.styles ?? []).map(styleOverride).reverse() },
+    fieldConfig: {
+      overrides: [...(old.styles ?? []).map(styleOverride).reverse(), ...(old.fieldConfig?.overrides ?? [])],
+    },
   };
 }
 

@@ -45,9 +45,12 @@ export function periodOf({ timeFrom, timeShift }: Panel, outer: Period, scope: S
   return { start: Math.min(end - 1, apply("time shift", timeShift, from) ?? from), end };
 }
 
-const filtersIn = (scope: Scope, isLoki: boolean) =>
+const languageOf = (type = "prometheus") =>
+  type === "loki" ? "logql" : /prometheus|victoriametrics-(metrics-)?datasource/.test(type) ? "promql" : undefined;
+
+const filtersIn = (scope: Scope, language: Query["language"]) =>
   [...scope.values()].flatMap(({ adhoc, values }) =>
-    adhoc && (sourceType(adhoc.datasource, scope) === "loki") === isLoki
+    adhoc && languageOf(sourceType(adhoc.datasource, scope)) === language
       ? [...(adhoc.baseFilters ?? []).map(filterParam), ...values].map(parseFilter)
       : [],
   );
@@ -67,7 +70,8 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
       sourceType(panel.datasource, scope) ??
       (panel.type === "logs" ? "loki" : "prometheus");
     if (target.hide) return [];
-    if (!/prometheus|victoriametrics-(metrics-)?datasource|^loki$/.test(type)) {
+    const language = languageOf(type);
+    if (!language) {
       unsupported.push(type === "__expr__" ? "expressions" : `data source ${type}`);
       return [];
     }
@@ -96,13 +100,13 @@ export function queriesOf(panel: Panel, columns: number, period: Period, scope: 
           refId: target.refId ?? String.fromCharCode(65 + n),
           expr: withFilters(
             interpolate(target.expr, names, "query"),
-            filtersIn(scope, type === "loki"),
+            filtersIn(scope, language),
             type === "loki",
             unsupported,
           ),
           legendFormat: interpolate(target.legendFormat ?? "", names, "text"),
         },
-        language: type === "loki" ? "logql" : "promql",
+        language,
         instant,
         step,
         end,
