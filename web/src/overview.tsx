@@ -1,7 +1,7 @@
 /* The first page: what is wrong now. A part that cannot be loaded says so, and never counts as good. */
 import type { ComponentChildren } from "preact";
 import { groupAlerts, severityOf, type Alert, type AlertGroup } from "./alerts/groups";
-import { loadNotifications, type Verdict } from "./alerts/notifications";
+import { loadNotifications, probeNotifications, type Verdict } from "./alerts/notifications";
 import type { Rule } from "./alerts/page";
 import { isSilenced, useSilences } from "./alerts/silences";
 import { get } from "./api";
@@ -128,13 +128,14 @@ export function OverviewPage() {
     [],
     POLL_MS,
   );
-  const delivery = useLoaded(loadNotifications, [], POLL_MS).data;
+  const firing = rules.data?.flatMap((rule) => rule.alerts ?? []).filter(({ state }) => state === "firing") ?? [];
+  const loadDelivery = firing.length > 0 ? loadNotifications : probeNotifications;
+  const delivery = useLoaded(loadDelivery, [loadDelivery], POLL_MS).data;
   const ingestion = useLoaded(loadIngestion, [], QUERIES_POLL_MS);
   const isEmpty = ingestion.data?.isEmpty ?? false;
   const fleet = useLoaded((signal) => loadFleet(latestPeriod(), signal), [isEmpty], QUERIES_POLL_MS).data;
   if (ingestion.error && rules.error) return <Problem error={rules.error} />;
 
-  const firing = rules.data?.flatMap((rule) => rule.alerts ?? []).filter(({ state }) => state === "firing") ?? [];
   if (isEmpty && firing.length === 0)
     return (
       <>

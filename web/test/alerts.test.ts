@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { groupAlerts, isLogQL, type Alert } from "../src/alerts/groups";
 import { numberText, tickTexts } from "../src/format";
-import { notificationVerdict } from "../src/alerts/notifications";
+import { notificationVerdict, probeNotifications } from "../src/alerts/notifications";
 import { equalTo, matcherText, matchesAll, parseMatchers } from "../src/matchers";
 import { runsOf } from "../src/series";
 import { resultsOf, type Objective } from "../src/slo-results";
+import { replaceFetch } from "./fetch";
 
 const alert = (alertname: string, service: string, state: Alert["state"], severity: string, minute: number): Alert => ({
   labels: { alertname, service, severity },
@@ -128,4 +129,15 @@ test("notifications are good only if all reach an Alertmanager", () => {
     ),
     ["good", "warn", "bad", "bad", "warn", "bad"],
   );
+});
+
+test("an Alertmanager that is down is noticed before an alert fires", async (t) => {
+  let silences: object | undefined;
+  replaceFetch(t, (url) =>
+    url.endsWith("silences") ? silences : { rulers: 1, alertmanagers: 1, failing: 0, dropping: 0 },
+  );
+  const probe = async () => (await probeNotifications(new AbortController().signal))[0];
+  assert.equal(await probe(), "warn");
+  silences = {};
+  assert.equal(await probe(), "good");
 });

@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Series } from "../src/api";
-import { windowOf } from "../src/services/api";
+import { loadFleet, windowOf } from "../src/services/api";
 import { fleetOf, historyOf, originsBehind, serviceKey, type Sources } from "../src/services/fleet";
 import { layOut, type Edge } from "../src/services/layout";
 import { releasesOf } from "../src/services/signals";
+import { replaceFetch } from "./fetch";
 
 const ERROR = "STATUS_CODE_ERROR";
 const rate = (service: string, good: number, bad: number): Series[] => [
@@ -130,6 +131,27 @@ test("environments are kept apart, and neither a new label nor a scrape job make
     services.map((one) => `${one.environment} ${one.health}`),
     ["test failing", "dev silent", "prod healthy"],
   );
+});
+
+test("neither staging nor background work hides that a service is silent", () => {
+  const series = (metric: Series["metric"], value: number): Series => ({ metric, value: [0, `${value}`] });
+  const staging = series({ service: "a", env: "staging" }, 1);
+  const { services } = fleetOf({
+    ...NOTHING,
+    rates: [staging, series({ service: "b", span_kind: "SPAN_KIND_CLIENT" }, 1)],
+    usualRates: [staging, ...rate("a", 70, 0), series({ service: "b", span_kind: "SPAN_KIND_CONSUMER" }, 9)],
+  });
+  assert.deepEqual(
+    services.map((one) => `${one.name}/${one.environment} ${one.health}`),
+    ["a/ silent", "b/ silent", "a/staging healthy"],
+  );
+});
+
+test("a failed query makes no service silent", async (t) => {
+  replaceFetch(t, (_, query) => (/^sum.*calls_total.*3600s/.test(query) ? { result: rate("a", 9, 0) } : undefined));
+  const { services, problems } = await loadFleet({ start: 0, end: 3600 }, new AbortController().signal);
+  assert.deepEqual(services, []);
+  assert.ok(problems.includes("Cannot get the span metrics: down"), String(problems));
 });
 
 test("a release and its rollback are marked, but not the pauses of a canary", () => {

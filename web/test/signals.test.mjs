@@ -153,6 +153,30 @@ test("the first page says which signals have stopped", async (t) => {
   await page.getByText(/Stopped within the last day: .*log lines, spans/).waitFor();
 });
 
+test("a native histogram is enough for the state of a service", async (t) => {
+  const dataPoints = ["200", "500"].flatMap((status) =>
+    Array.from({ length: 21 }, (_, n) => ({
+      timeUnixNano: nanoseconds(30000 * (n - 10)),
+      attributes: attributes({ "http.response.status_code": status }),
+      count: 60 * (n + 1),
+      sum: 90 * (n + 1),
+      positive: { bucketCounts: [60 * (n + 1)] },
+    })),
+  );
+  const metrics = [
+    {
+      name: "http.server.request.duration",
+      unit: "s",
+      exponentialHistogram: { aggregationTemporality: 2, dataPoints },
+    },
+  ];
+  await post("/v1/metrics", {
+    resourceMetrics: [{ resource: resource("native").resource, scopeMetrics: [{ metrics }] }],
+  });
+  const page = await visit(t, "services?view=list");
+  await page.locator("tbody tr", { hasText: /native.*failing.*4\/s.*50 %/ }).waitFor();
+});
+
 test("a service without spans has the numbers of its request metrics", async (t) => {
   const page = await visit(t, "services?view=list");
   await page.locator("tbody tr", { hasText: /mail.*degraded.*62\/s.*3\.2\d* %.*1\.9 ?s/ }).waitFor();

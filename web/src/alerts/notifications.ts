@@ -1,5 +1,5 @@
 /* Whether alerts reach the Alertmanagers. */
-import { get } from "../api";
+import { ApiError, get } from "../api";
 import { plural } from "../format";
 
 export type Notifications = Record<"rulers" | "alertmanagers" | "failing" | "dropping", number>;
@@ -24,3 +24,12 @@ export const loadNotifications = (signal: AbortSignal): Promise<Verdict> =>
     ({ data }) => notificationVerdict(data),
     (error) => ["warn", `It is not known whether alerts are sent: ${error.message}`],
   );
+
+/** Also asks Alertmanager for its silences. While no alert fires, no other request would show that it is down. */
+export async function probeNotifications(signal: AbortSignal): Promise<Verdict> {
+  const verdict = await loadNotifications(signal);
+  const answer = verdict[0] === "good" && (await get("silences", {}, signal).catch((error: unknown) => error));
+  return answer instanceof ApiError && answer.status === 503
+    ? ["warn", `The next alert may reach nobody: ${answer.message}.`]
+    : verdict;
+}

@@ -50,14 +50,23 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
     async (response): Promise<string[]> => (await response.json()).data ?? [],
   );
   const joined = async <T>(...lists: Promise<T[]>[]) => (await Promise.all(lists)).flat();
+  /* Without the present rates, the usual ones would make every service silent. */
+  const presentAndUsual = (what: string, query: (seconds: number) => string) => {
+    const [now, usual] = [window, whole].map((seconds) => instant(query(seconds), period, signal));
+    return [now, Promise.all([now, usual]).then(() => usual)].map((list) => optional(what, list));
+  };
+  const [rates, usualRates] = presentAndUsual("span metrics", (seconds) =>
+    SPANS.rate(seconds, undefined, ["span_kind"]),
+  );
+  const [requestRates, usualRequestRates] = presentAndUsual("request metrics", REQUESTS.rate);
   const pending: { [K in keyof Sources]: Sources[K] | Promise<Sources[K]> } = {
     window,
-    rates: metrics(SPANS.rate(window)),
+    rates,
     latencies: metrics(SPANS.latency(0.95, window)),
-    usualRates: metrics(SPANS.rate(whole)),
-    requestRates: requests(REQUESTS.rate(window)),
+    usualRates,
+    requestRates,
     requestLatencies: requests(REQUESTS.latency(0.95, window)),
-    usualRequestRates: requests(REQUESTS.rate(whole)),
+    usualRequestRates,
     slowdowns: joined(
       ...[REQUESTS, SPANS, DATABASES].map((kind) =>
         optional("usual latencies", instant(slowdownQuery(kind, window, whole), period, signal)),

@@ -4,7 +4,7 @@ import type { Labels, Series } from "../api";
 import { linesOf } from "../series";
 import type { Objective } from "../slo-results";
 import { identityOf, keyOf, meantBy, overlaps, type Identity } from "./identity";
-import { STATUS_LABELS } from "./promql";
+import { INBOUND, STATUS_LABELS } from "./promql";
 
 /* Shares of failed requests. */
 const ERRORS_BAD = 0.05;
@@ -213,9 +213,13 @@ export const unmeasured = (identity: Identity): Service => ({
 
 /** Returns the services that have had requests in the range. */
 function measuredServices(sources: Sources): Service[] {
-  const now = eitherRates(sources.rates, sources.requestRates);
+  /* When the series of its requests have ended, the background work of a service does not take their place. */
+  const isInbound = ({ metric }: Series) => INBOUND.split("|").includes(metric.span_kind);
+  const serving = new Set(sources.usualRates.filter(isInbound).map(({ metric }) => serviceKey(metric)));
+  const spans = sources.rates.filter((series) => isInbound(series) || !serving.has(serviceKey(series.metric)));
+  const now = eitherRates(spans, sources.requestRates);
   const before = eitherRates(sources.usualRates, sources.usualRequestRates);
-  const [traffics, usual, traced, usuallyTraced] = [now, before, sources.rates, sources.usualRates].map((rates) =>
+  const [traffics, usual, traced, usuallyTraced] = [now, before, spans, sources.usualRates].map((rates) =>
     trafficBy(serviceKey, rates),
   );
   const latencies = valuesBy(serviceKey, [...sources.requestLatencies, ...sources.latencies]);
@@ -229,7 +233,7 @@ function measuredServices(sources: Sources): Service[] {
       ...measure(traffic, slowdowns.get(key), sources.window),
       ...(!traffic?.rate && usualRate * sources.window >= MISSING_REQUESTS_MIN && { health: "silent" }),
       usualRate,
-      latency: latencies.get(key),
+      latency: traffic && latencies.get(key),
       isTraced: Boolean((traffic?.rate ? traced : usuallyTraced).get(key)?.rate),
     };
   });
@@ -240,7 +244,13 @@ function measuredServices(sources: Sources): Service[] {
   );
   const continues = (old: Service, next: Service) =>
     [next.namespace, ""].includes(old.namespace) && [next.environment, ""].includes(old.environment);
-  return all.filter((one) => one.name && (one.traffic?.rate || !active(one.name).some((next) => continues(one, next))));
+  /* Its requests must have moved, too: a small staging does not continue a production without a label. */
+  const hasMoved = (old: Service) => {
+    const next = active(old.name).filter((one) => continues(old, one));
+    const rate = next.reduce((sum, one) => sum + one.traffic!.rate, 0);
+    return rate > next.reduce((sum, one) => sum + one.usualRate, old.usualRate) / 2;
+  };
+  return all.filter((one) => one.name && (one.traffic?.rate || !hasMoved(one)));
 }
 
 export function fleetOf(sources: Sources): Fleet {

@@ -37,7 +37,7 @@ export function slowdownQuery({ mean, windowMin }: Omit<Queries, "rate">, window
 
 /* ---- Spans ---- */
 
-const INBOUND = "SPAN_KIND_SERVER|SPAN_KIND_CONSUMER";
+export const INBOUND = "SPAN_KIND_SERVER|SPAN_KIND_CONSUMER";
 const SPAN_IDENTITY = list("service", "service_namespace", ...ENVIRONMENT_LABELS);
 
 /** The requests of a service are its server and consumer spans. If it has none, all of its spans count. */
@@ -103,12 +103,17 @@ function withTargetInfo(rates: string, window: number): string {
 /** Only the first metric that a service has counts, because they count the same requests. */
 function requestRates(metrics: string[], by: string[], window: number, service?: string): string {
   const names = list(...NAME_LABELS, ...NAMESPACE_LABELS, ...ENVIRONMENT_LABELS);
+  const sum = (metric: string) => {
+    const rates = (service === undefined ? [""] : matchersOf(service))
+      .map((one) => `rate(${metric}{${one}}[${window}s])`)
+      .join(" or ");
+    return `sum by (${list(names, ...by)}) (${metric.startsWith(OTEL) ? withTargetInfo(`(${rates})`, window) : rates})`;
+  };
   let expr = metrics
-    .map((metric) => {
-      const rates = (service === undefined ? [""] : matchersOf(service))
-        .map((one) => `rate(${metric}{${one}}[${window}s])`)
-        .join(" or ");
-      return `sum by (${list(names, ...by)}) (${metric.startsWith(OTEL) ? withTargetInfo(`(${rates})`, window) : rates})`;
+    .flatMap((metric) => {
+      /* A native histogram has no series for its count and sum. */
+      const [, histogram, part] = /^(.*)_(count|sum)$/.exec(metric) ?? [];
+      return part ? [sum(metric), `histogram_${part}(${sum(histogram)})`] : sum(metric);
     })
     .join(` or on (${names}) `);
   /* Series that differ only in which label has a value would otherwise become duplicates. */
