@@ -3,17 +3,19 @@ import contextlib
 import glob
 import os
 import pathlib
+import shutil
 import tempfile
+import threading
 import unittest
 
 import backups
 import object_store
 import tiers
-from clocks import PASSED_TIME, Clock
+from clocks import MINUTE, PASSED_TIME, Clock
 from moving import hours_pass
 from tidemark import Tidemark, block_paths
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, sweep_until, write
-from waiting import wait_until
+from waiting import TIMEOUT_S, wait_until
 
 ONE_SHARD = "shards: 1\nself_scrape: {interval: 0s}\n"
 S3 = "s3: {endpoint: 'http://127.0.0.1:%d', access_key_id: 'test:tester', secret_access_key: testing}"
@@ -24,6 +26,10 @@ def flipped(data):
 
 
 class Tiering(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = cls.enterClassContext(contextlib.closing(object_store.Server()))
+
     def folder(self):
         return self.enterContext(tempfile.TemporaryDirectory())
 
@@ -33,6 +39,11 @@ class Tiering(unittest.TestCase):
         write(tide, OLD_MS)
         flush(tide)
         return tide, tide.data_dir + "/blocks"
+
+    def bucket(self):
+        """Returns a proxy, and the configuration for an empty store behind it."""
+        proxy = self.enterContext(contextlib.closing(object_store.Proxy(self.server.port)))
+        return proxy, tiers.config("s3://blocks/" + self.id(), S3 % proxy.port)
 
     def reload(self, tide, config):
         pathlib.Path(tide.config_path).write_text(ONE_SHARD + config)
@@ -100,6 +111,120 @@ class Tiering(unittest.TestCase):
         admin(tide, "blocks/forget?block=" + lost)
         self.assertEqual(sorted(counts(tide)), [0, COUNT, COUNT])
 
+    def test_an_old_copy_of_the_data_directory_deletes_nothing(self):
+        cold, copy = self.folder(), self.folder() + "/data"
+        tide, _ = self.start()
+        tide.stop()
+        shutil.copytree(tide.data_dir, copy)
+        tide.start()
+        for i in range(30):
+            write(tide, OLD_MS + 5000 * i, "b")
+        admin(tide, "compact?wait=true")
+        self.reload(tide, tiers.config(cold))
+        await_cold(tide), await_cold(tide, "b")
+        tide.stop()
+        before = names(cold)
+        hours_pass(cold)
+        with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
+            for _ in range(2):  # The second time, its log is the longer one.
+                flush(old)
+                wait_until(lambda: old.metrics()["tide_ingester_tiering_failures_total"] or before - names(cold))
+                self.assertEqual(before - names(cold), set())
+                old.wait_for_log("two copies of a data directory")
+                for i in range(60):
+                    write(old, NOW_MS + i, "c")
+                old.stop()
+                old.start()
+
+        for path in glob.glob(cold + "/store/log-*"):
+            os.remove(path)
+        tide.start()
+        write(tide, OLD_MS, "c")
+        flush(tide)
+        await_cold(tide, "c")
+        self.assertEqual([counts(tide, tenant=tenant) for tenant in "abc"], [ALL] * 3)
+        wait_until(lambda: len(glob.glob(cold + "/store/log-*")) == 1)
+
+    def test_a_foreign_store_that_is_set_during_a_check_is_not_changed(self):
+        proxy, config = self.bucket()
+        for is_claimed in False, True:
+            with self.subTest(is_claimed=is_claimed):
+                foreign = pathlib.Path(self.folder())
+                files = {foreign / "store/identity-1-1", foreign / "a/0/cold-0000000000000000-0.block"}
+                for path in files:
+                    path.parent.mkdir(parents=True)
+                    path.touch()
+                hours_pass(str(foreign))
+                asked, changed = threading.Event(), threading.Event()
+
+                def hold(status, headers, body):
+                    if b"store/identity-</Prefix>" in body and (b"c01d</Key>" in body) == is_claimed:
+                        asked.set()
+                        changed.wait(TIMEOUT_S)
+                    return status, headers, body
+
+                proxy.always["GET"] = object_store.change_answer(hold)
+                tide, _ = self.start()
+                self.reload(tide, config)
+                wait_until(asked.is_set)
+                self.reload(tide, tiers.config(foreign))
+                changed.set()
+                tide.wait_for_log("belongs to another Tidemark")
+                self.assertEqual(set(filter(os.path.isfile, foreign.rglob("*"))), files)
+
+    def test_a_listing_without_an_end_fails(self):
+        page = b"<ListBucketResult><IsTruncated>true</IsTruncated>%s</ListBucketResult>"
+        token = b"<NextContinuationToken>%d</NextContinuationToken>"
+        proxy, config = self.bucket()
+        proxy.always["GET"] = object_store.change_answer(lambda *_: (200, [], page % token % (len(proxy.requests) % 3)))
+        with Tidemark(config=ONE_SHARD + config) as tide:
+            tide.wait_for_log("repeats a page")
+
+    def test_a_crash_during_a_move_leaves_no_copy_of_the_block(self):
+        proxy, config = self.bucket()
+        stall, relay = object_store.stall_answer(0), object_store.change_answer(lambda *answer: answer)
+        proxy.always["PUT"] = lambda client, put, ask: (stall if "cold-" in put.path else relay)(client, put, ask)
+        tide, hot = self.start()
+        blocks = {pathlib.Path(path).read_bytes() for path in block_paths(hot)}
+
+        def copies():
+            return blocks & {path.read_bytes() for path in pathlib.Path(tide.data_dir, "archive").iterdir()}
+
+        self.reload(tide, config)
+        wait_until(lambda: any("cold-" in each.path for each in proxy.seen("PUT")))
+        tide.kill()
+        self.assertTrue(copies())
+        pathlib.Path(tide.config_path).write_text(ONE_SHARD + tiers.SETTINGS)
+        tide.start().wait_for("/-/ready").stop()
+        self.assertFalse(copies())
+
+    def test_deleted_data_leaves_the_disk_cache(self):
+        proxy, config = self.bucket()
+        clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
+        tide, _ = self.start(env=clock.env)
+        self.reload(tide, config)
+        await_cold(tide)
+        tide.stop()
+        tide.start()
+        self.assertEqual(counts(tide), ALL)
+        self.assertEqual(len(os.listdir(tide.data_dir + "/cache")), 3)
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        # The bucket's clock cannot be moved, so its listing makes the objects old.
+        proxy.always["GET"] = object_store.change_answer(
+            lambda status, headers, body: (status, headers, body.replace(b"<LastModified>20", b"<LastModified>19"))
+        )
+        sweep_until(tide, [], lambda: any("cold-" in each.path for each in proxy.seen("DELETE")))
+
+        def erased():
+            clock.wall_ahead -= 10  # The server checks the time of signatures.
+            clock.move(-clock.wall_ahead)
+            return tide.metrics()["tide_object_cache_bytes"] == 2 * 4096
+
+        clock.wall_ahead = -20 * MINUTE
+        wait_until(erased)
+        self.assertEqual(len(os.listdir(tide.data_dir + "/cache")), 2)
+
     def test_a_corrupt_block_stays_and_the_others_move(self):
         tide, hot = self.start()
         path = pathlib.Path(block_paths(hot)[0])
@@ -109,13 +234,12 @@ class Tiering(unittest.TestCase):
         wait_until(lambda: block_paths(hot) == [str(path)])
 
     def test_a_bucket_that_corrupts_hangs_and_is_cached(self):
-        server = self.enterContext(contextlib.closing(object_store.Server()))
-        proxy = self.enterContext(contextlib.closing(object_store.Proxy(server.port)))
+        proxy, config = self.bucket()
         tide, hot = self.start()
         proxy.always["GET"] = object_store.change_answer(
             lambda status, headers, body: (status, headers, flipped(body) if status == 206 else body)
         )
-        self.reload(tide, tiers.config("s3://blocks", S3 % proxy.port))
+        self.reload(tide, config)
         tide.wait_for_log("differs from the original")
         self.assertEqual((len(names(hot)), tide.block_stats("a").get("coldBlocks")), (3, None))
         proxy.always.clear()

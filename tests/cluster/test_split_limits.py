@@ -237,7 +237,7 @@ class Blocks(SplitTest):
         self.post("compact?wait=true")
         self.write(30)
         # The migration copies nothing while these directories are in the way.
-        obstacles = [node.data_dir + "/archive/copied.tmp" for node in self.cluster.ingesters]
+        obstacles = [node.data_dir + "/archive/shard-copy.tmp" for node in self.cluster.ingesters]
         for path in obstacles:
             os.makedirs(path)
         # These files keep the new shard from opening.

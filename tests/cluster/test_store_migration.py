@@ -75,12 +75,12 @@ class StoreChange(unittest.TestCase):
 
                 # Copying fails while these directories are in the way.
                 for node in cluster.ingesters:
-                    os.makedirs(node.data_dir + "/archive/copied.tmp")
+                    os.makedirs(node.data_dir + "/archive/shard-copy.tmp")
                 self.change(cluster, "blocks.store=cluster")
                 self.assertIn("wait", self.change(cluster, "blocks.store=" + last, code=1))
                 self.assertIn("are being copied from " + first, cluster.cli("status", check=False)[1])
                 for node in cluster.ingesters:
-                    os.rmdir(node.data_dir + "/archive/copied.tmp")
+                    os.rmdir(node.data_dir + "/archive/shard-copy.tmp")
                 # Going back is possible at any time.
                 self.change(cluster, "blocks.store=" + first)
                 load.wait_for_progress()

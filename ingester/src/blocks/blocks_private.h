@@ -100,6 +100,29 @@ void tide__links_free(struct links *links);
 bool tide__links_may_exist(struct links *links, uint32_t shard, uint32_t routing_epoch,
                            const char *name);
 
+/* ---- cold_fence.c ---- */
+
+/* The permission for one sweep of the cold store. */
+struct cold_fence {
+    struct tide_ingester *ingester;
+    struct tide_objects *store;
+    uint64_t generation;
+    struct fence_marker *markers;
+    size_t count, capacity;
+    enum tide_err err;     /* Why no further shard passes. */
+    enum tide_err put_err; /* A marker is not stored. Shards pass, because the store may be full. */
+    struct tide_diag *diag; /* Explains these. */
+};
+
+/* Checks that the store is ours, and reads its markers. Call tide__fence_deinit() also after an
+ * error. Errors: TIDE_ERR_IO, copies have diverged; those of tide__ownership_check_cold(). */
+TIDE_CHECK_RESULT enum tide_err
+tide__fence_init(struct cold_fence *fence, struct tide_ingester *ingester, struct tide_diag *diag);
+void tide__fence_deinit(struct cold_fence *fence);
+/* Returns whether the shard may be swept, and renews its marker. Call it after listing the store.
+ */
+bool tide__fence_pass(struct cold_fence *fence, uint32_t shard);
+
 /* ---- gc.c ---- */
 
 /* Age at which an object that no log names is removed. Until then a node may be about to publish
@@ -130,8 +153,8 @@ struct candidates {
  * how many of the shard's blocks are missing from the store, if the list is complete. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c);
 /* Removes unused objects, and counts blocks missing from the hot or the cold store, for the shards
- * that this node leads. The store must be ours. */
-void tide__gc(struct tide_ingester *ingester, bool is_cold, const _Atomic bool *stop);
+ * that this node leads. `cold` is NULL for the hot store, which must be ours. */
+void tide__gc(struct tide_ingester *ingester, struct cold_fence *cold, const _Atomic bool *stop);
 
 /* ---- gc_compacted_blocks.c ---- */
 

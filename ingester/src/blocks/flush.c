@@ -329,7 +329,7 @@ static void sweep(struct flusher *flusher)
     const enum tide_err err = check_object_store(flusher, &diag);
 
     if (err == TIDE_OK)
-        tide__gc(flusher->ingester, false, &flusher->stop);
+        tide__gc(flusher->ingester, NULL, &flusher->stop);
     else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_WARN, "ingester", "failed to delete unused objects from the object store",
                  "error=%s", diag.text);

@@ -8,7 +8,6 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/object/migration.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -227,17 +226,15 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
 
 /* ---- The whole store ---- */
 
-void tide__gc(struct tide_ingester *ingester, bool is_cold, const _Atomic bool *stop)
+void tide__gc(struct tide_ingester *ingester, struct cold_fence *cold, const _Atomic bool *stop)
 {
-    struct tide_objects *objects =
-        is_cold ? tide_objects_cold(ingester->options.objects) : ingester->options.objects;
+    const bool is_cold = cold != NULL;
+    struct tide_objects *objects = is_cold ? cold->store : ingester->options.objects;
     struct candidates c = {
         .before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS, .whole = true, .is_cold = is_cold};
     struct tide_diag diag = {{0}};
     uint64_t lacks = 0;
 
-    if (objects == NULL)
-        return;
     if (tide_objects_list(objects, "", see_object, &c, &diag) != TIDE_OK) {
         c.whole = false;
         tide_log(TIDE_LOG_WARN, "ingester", "failed to list the object store", "error=%s",
@@ -251,7 +248,8 @@ void tide__gc(struct tide_ingester *ingester, bool is_cold, const _Atomic bool *
 
         if (shard != NULL)
             tide__shard_release(shard);
-        if (ours && !atomic_load_explicit(stop, memory_order_relaxed))
+        if (ours && !atomic_load_explicit(stop, memory_order_relaxed) &&
+            (!is_cold || tide__fence_pass(cold, i)))
             lacks += tide__gc_shard(ingester, i, &c);
     }
     if (c.whole) {

@@ -484,7 +484,8 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
     ingester->migration = migration;
     migration->ingester = migration->copier.ingester = ingester;
     migration->newest = tide_objects_current(ingester->options.objects);
-    snprintf(migration->copier.path, sizeof(migration->copier.path), "%s/archive/copied",
+    /* After a crash, the flusher removes files of this prefix. */
+    snprintf(migration->copier.path, sizeof(migration->copier.path), "%s/archive/shard-copy",
              ingester->data_dir);
     return tide_worker_new(turn, migration, 1, &migration->copier.worker);
 }

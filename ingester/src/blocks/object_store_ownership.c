@@ -131,6 +131,7 @@ static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found
 enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_objects_owner owner = {ingester->identity_seed, COLD_MARK};
+    const uint64_t generation = tide_objects_generation(ingester->options.objects);
     struct tide_objects *cold = tide_objects_cold(ingester->options.objects);
     struct tide_diag why = {{0}};
     bool was_used = false;
@@ -147,6 +148,8 @@ enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester, struct 
         err = find_cold_block(ingester, &was_used);
     if (err != TIDE_OK || was_used)
         return tide_diag_err(diag, was_used ? TIDE_ERR_IO : err, "tiering.store: %s", why.text);
+    if (generation != tide_objects_generation(ingester->options.objects))
+        return tide_diag_err(diag, TIDE_ERR_CANCELED, "tiering.store has just been changed");
     snprintf(path, sizeof(path), "%s/archive/cold-identity", ingester->data_dir);
     err = tide_objects_claim(cold, &owner, path, diag);
     return err == TIDE_OK ? tide_objects_check_owner(cold, &owner, &mark, diag) : err;

@@ -222,12 +222,18 @@ static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
 static enum tide_err sweep(struct tiering *tiering, struct copier *copier, struct tide_diag *diag)
 {
     const uint64_t sweeps = copier->ingester->sweeps;
-    const enum tide_err err = tide__ownership_check_cold(copier->ingester, diag);
+    struct cold_fence fence;
+    enum tide_err err = tide__fence_init(&fence, copier->ingester, diag);
 
     if (err == TIDE_OK) {
-        tide__gc(copier->ingester, true, &copier->stop);
-        tiering->sweeps = sweeps;
+        tide__gc(copier->ingester, &fence, &copier->stop);
+        err = fence.err;
     }
+    if (err == TIDE_OK) {
+        tiering->sweeps = sweeps;
+        err = fence.put_err;
+    }
+    tide__fence_deinit(&fence);
     return err;
 }
 

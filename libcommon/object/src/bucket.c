@@ -1,6 +1,7 @@
 /* A bucket of any service as object store. */
 #include "bucket_private.h"
 
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 
 /* If the server is down when a process starts, it should report that soon. */
@@ -238,10 +239,22 @@ static enum tide_err bucket_list(struct tide_objects *objects, const char *prefi
 {
     struct tide__bucket *bucket = bucket_of(objects);
     struct tide__bucket_page page = {0};
+    uint64_t pages = 0, earlier_token = 0;
     enum tide_err err;
 
     do {
         err = get_page(bucket, prefix, PAGE_OBJECTS, 0, &page, diag);
+        /* A proxy may ignore the token. Brent's algorithm finds a cycle of any length. */
+        if (err == TIDE_OK && page.next.len > 0) {
+            const uint64_t token = tide_hash64(tide_buf_view(&page.next), 0);
+
+            if (token == earlier_token)
+                err = tide_diag_err(diag, TIDE_ERR_IO, "%s: the list of objects repeats a page",
+                                    bucket->place);
+            pages++;
+            if ((pages & (pages - 1)) == 0)
+                earlier_token = token;
+        }
     } while (err == TIDE_OK && emit_page(bucket, &page, sink, context) && page.next.len > 0);
     tide_buf_deinit(&page.objects);
     tide_buf_deinit(&page.next);

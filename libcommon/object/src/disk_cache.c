@@ -24,13 +24,16 @@
 #define PAGE_BYTES TIDE_DISK_CACHE_PAGE_BYTES
 #define CHECKSUM_BYTES 8u
 #define KEY_DIGITS 32u
+/* The keys of one object begin with the same digits. */
+#define OBJECT_DIGITS 16u
 #define DIR_BYTES 4200u
 #define PATH_BYTES (DIR_BYTES + 64u)
 /* Files take a multiple of this on the disk. */
 #define FILE_UNIT_BYTES 4096u
-/* The cache does not learn that an object was deleted, so erased data leaves it by age. */
+/* If the store cannot be listed, deleted data leaves the cache by age. */
 #define AGE_MS_MAX (INT64_C(7) * 24 * 3600 * 1000)
-#define SCAN_MS 3600000
+/* A part of the three hours in docs/deletion.md. */
+#define SCAN_MS 1200000
 /* How often the free space is checked while the cache has pages. */
 #define TRIM_MS 5000
 
@@ -60,6 +63,8 @@ struct tide_disk_cache {
     pthread_mutex_t lock;  /* A leaf, not held during I/O. Guards the rest. */
     struct tide_map pages; /* By key, least recently used first. */
     uint64_t bytes;
+    tide_disk_cache_lister list;
+    void *list_context;
 };
 
 struct cached_blob {
@@ -148,8 +153,53 @@ static bool trim(struct tide_disk_cache *cache)
     }
 }
 
-/* Counts the files, and deletes those that are too old. */
-static void scan(struct tide_disk_cache *cache)
+/* Returns what the keys of an object's pages begin with. It points into *out. */
+static struct tide_slice object_key(const char *name, struct key *out)
+{
+    const char *slash = strrchr(name, '/');
+
+    snprintf(out->text, sizeof(out->text), "%016" PRIx64,
+             tide_hash64(tide_slice_str(slash != NULL ? slash + 1 : name), 0));
+    return tide_slice_str(out->text);
+}
+
+static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct tide_map *deleted = context;
+    struct key key;
+    struct tide_map_node *node = tide_map_get(deleted, object_key(name, &key));
+
+    (void)size, (void)modified_ms;
+    if (node != NULL)
+        tide_map_remove(deleted, node);
+    tide_mem_free(node);
+    return tide_map_first(deleted) != NULL;
+}
+
+/* Gets the object_key() of the cached objects that the store no longer has. */
+static void find_deleted(struct tide_disk_cache *cache, struct tide_map *deleted)
+{
+    tide_disk_cache_lister list;
+    void *context;
+
+    pthread_mutex_lock(&cache->lock);
+    list = cache->list;
+    context = cache->list_context;
+    TIDE_MAP_EACH (struct page, page, &cache->pages) {
+        const struct tide_slice key = {page->node.key.ptr, OBJECT_DIGITS};
+
+        if (tide_map_get(deleted, key) == NULL &&
+            tide_map_add(deleted, key, sizeof(struct tide_map_node)) == NULL)
+            break; /* The next scan finds the others. */
+    }
+    pthread_mutex_unlock(&cache->lock);
+    if (tide_map_first(deleted) != NULL &&
+        (list == NULL || list(context, see_object, deleted) != TIDE_OK))
+        tide_map_clear(deleted, tide_mem_free);
+}
+
+/* Counts the files, and deletes those that are too old or belong to a deleted object. */
+static void scan(struct tide_disk_cache *cache, const struct tide_map *deleted)
 {
     const int64_t oldest_s = (tide_clock_wall_ms() - AGE_MS_MAX) / 1000;
     DIR *dir = opendir(cache->dir);
@@ -160,10 +210,14 @@ static void scan(struct tide_disk_cache *cache)
     while (!tide_worker_stopping(cache->worker) && (entry = readdir(dir)) != NULL) {
         const struct tide_slice key = tide_slice_str(entry->d_name);
         struct stat status;
+        bool stays;
 
-        if (key.len == KEY_DIGITS && strspn(entry->d_name, "0123456789abcdef") == KEY_DIGITS &&
-            fstatat(dirfd(dir), entry->d_name, &status, 0) == 0 &&
-            !account(cache, key, status.st_mtime < oldest_s ? 0 : (uint64_t)status.st_size))
+        if (key.len != KEY_DIGITS || strspn(entry->d_name, "0123456789abcdef") != KEY_DIGITS ||
+            fstatat(dirfd(dir), entry->d_name, &status, 0) != 0)
+            continue;
+        stays = status.st_mtime >= oldest_s &&
+                tide_map_get(deleted, (struct tide_slice){key.ptr, OBJECT_DIGITS}) == NULL;
+        if (!account(cache, key, stays ? (uint64_t)status.st_size : 0))
             remove_file(cache, key);
     }
     closedir(dir);
@@ -174,8 +228,12 @@ static int64_t turn(void *context)
     struct tide_disk_cache *cache = context;
 
     if (tide_clock_mono_ms() >= cache->scan_ms) {
-        scan(cache);
+        struct tide_map deleted = {0};
+
         cache->scan_ms = tide_clock_mono_ms() + SCAN_MS;
+        find_deleted(cache, &deleted);
+        scan(cache, &deleted);
+        tide_map_clear(&deleted, tide_mem_free);
         atomic_store(&cache->is_counted, true);
     }
     return trim(cache) ? TRIM_MS : TIDE_WORKER_IDLE;
@@ -187,10 +245,11 @@ static int64_t turn(void *context)
 static struct tide_slice key_of(const struct cached_blob *blob, uint64_t offset, struct key *out)
 {
     const uint64_t position[2] = {blob->remote.size, offset};
-    const struct tide_hash128 hash =
-        tide_hash128(tide_slice_str(blob->remote.name), tide_hash64(TIDE_MAP_KEY(position), 0));
+    const uint64_t hash =
+        tide_hash64(tide_slice_str(blob->remote.name), tide_hash64(TIDE_MAP_KEY(position), 0));
 
-    snprintf(out->text, sizeof(out->text), "%016" PRIx64 "%016" PRIx64, hash.hi, hash.lo);
+    (void)object_key(blob->remote.name, out);
+    snprintf(out->text + OBJECT_DIGITS, sizeof(out->text) - OBJECT_DIGITS, "%016" PRIx64, hash);
     return tide_slice_str(out->text);
 }
 
@@ -363,6 +422,15 @@ enum tide_err tide_disk_cache_open(const struct tide_disk_cache_options *options
     else
         tide_disk_cache_close(cache);
     return err;
+}
+
+void tide_disk_cache_set_lister(struct tide_disk_cache *cache, tide_disk_cache_lister list,
+                                void *context)
+{
+    pthread_mutex_lock(&cache->lock);
+    cache->list = list;
+    cache->list_context = context;
+    pthread_mutex_unlock(&cache->lock);
 }
 
 void tide_disk_cache_close(struct tide_disk_cache *cache)

@@ -129,6 +129,11 @@ static enum tide_err migration_get(struct tide_objects *objects, const char *nam
     }
 }
 
+static bool is_current_cached(const struct migration *migration)
+{
+    return migration->caches_current && !tide_objects_is_peerstore(migration->current);
+}
+
 static enum tide_err migration_get_sized(struct tide_objects *objects, const char *name,
                                          uint64_t size, struct tide_blob *out,
                                          struct tide_diag *diag)
@@ -142,8 +147,7 @@ static enum tide_err migration_get_sized(struct tide_objects *objects, const cha
         const enum tide_err err =
             tide_objects_backend_get(migration->current, name, size, out, diag);
 
-        if (err == TIDE_OK && migration->caches_current &&
-            !tide_objects_is_peerstore(migration->current))
+        if (err == TIDE_OK && is_current_cached(migration))
             tide_disk_cache_wrap(migration->cache, out);
         if (sets == atomic_load(&migration->sets))
             return err;
@@ -178,10 +182,10 @@ static void migration_cancel(struct tide_objects *objects)
 
 static void migration_close(struct tide_objects *objects)
 {
+    tide_disk_cache_close(migration_of(objects)->cache); /* Its thread lists the stores. */
     tide_objects_close(migration_of(objects)->current);
     tide_objects_close(migration_of(objects)->previous);
     tide_objects_close(migration_of(objects)->cold);
-    tide_disk_cache_close(migration_of(objects)->cache);
     tide_mem_free(objects);
 }
 
@@ -256,9 +260,25 @@ enum tide_err tide_objects_migration_set(struct tide_objects *objects,
 enum tide_err tide_objects_migration_set_cold(struct tide_objects *objects,
                                               const struct tide_objects_options *cold)
 {
-    const enum tide_err err = tide_objects_lazy_set(migration_of(objects)->cold, cold);
+    enum tide_err err;
 
+    /* Also before, so that nobody uses the new store and then sees the old generation. */
     atomic_fetch_add(&migration_of(objects)->cold_sets, 1);
+    err = tide_objects_lazy_set(migration_of(objects)->cold, cold);
+    atomic_fetch_add(&migration_of(objects)->cold_sets, 1);
+    return err;
+}
+
+static enum tide_err list_cached(void *context, tide_objects_sink sink, void *sink_context)
+{
+    const struct migration *migration = context;
+    enum tide_err err = TIDE_OK;
+
+    if (tide_objects_is_configured(migration->cold))
+        err = tide_objects_list(migration->cold, "", sink, sink_context, NULL);
+    if (err == TIDE_OK && is_current_cached(migration) &&
+        tide_objects_is_remote(migration->current))
+        err = tide_objects_list(migration->current, "", sink, sink_context, NULL);
     return err;
 }
 
@@ -267,6 +287,8 @@ void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_
 {
     migration_of(objects)->cache = cache;
     migration_of(objects)->caches_current = all;
+    if (cache != NULL)
+        tide_disk_cache_set_lister(cache, list_cached, objects);
 }
 
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,

@@ -226,7 +226,8 @@ static struct capacity_s3 s3_of(const struct capacity_load *load, struct deploym
                   load->long_queries_per_hour / HOUR_S * query_of(load, on).s3_requests)};
 }
 
-/* A block is written once, after a check of the store's owner, and read back. */
+/* A block is written once, after a check of the store's owner, and read back. A sweep lists the
+ * store three times, and renews a marker for each shard. */
 static struct capacity_s3 cold_store_of(const struct capacity_load *load, struct deployment on)
 {
     const struct capacity_load hot = hot_load(load);
@@ -235,12 +236,13 @@ static struct capacity_s3 cold_store_of(const struct capacity_load *load, struct
                            capacity_merged_s(load, on.costs, on.shards);
     const double moved = (blocks.samples_bytes_per_day + blocks.rows_bytes_per_day) / DAY_S;
 
-    return (struct capacity_s3){.bytes = total_bytes(blocks) - total_bytes(blocks_of(&hot, on)),
-                                .writes = CAPACITY_MONTH_S * (2 * objects + moved / S3_PART_BYTES +
-                                                              2.0 * on.nodes / S3_LIST_EACH_S),
-                                .reads = CAPACITY_MONTH_S * (2 * objects + moved / READ_BACK_BYTES +
-                                                             load->long_queries_per_hour / HOUR_S *
-                                                                 query_of(load, on).s3_requests)};
+    return (struct capacity_s3){
+        .bytes = total_bytes(blocks) - total_bytes(blocks_of(&hot, on)),
+        .writes = CAPACITY_MONTH_S * (2 * objects + moved / S3_PART_BYTES +
+                                      (3.0 * on.nodes + on.shards) / S3_LIST_EACH_S),
+        .reads = CAPACITY_MONTH_S *
+                 (2 * objects + moved / READ_BACK_BYTES +
+                  load->long_queries_per_hour / HOUR_S * query_of(load, on).s3_requests)};
 }
 
 /* ---- Nodes ---- */

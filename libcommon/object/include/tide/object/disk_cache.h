@@ -7,6 +7,7 @@
 #define TIDE_OBJECT_DISK_CACHE_H
 
 #include "tide/base/blob.h"
+#include "tide/object/object.h"
 
 /* Objects are fetched and cached in aligned pages. With its checksum, a page takes 64 KiB. */
 #define TIDE_DISK_CACHE_PAGE_BYTES ((size_t)65528)
@@ -28,5 +29,14 @@ void tide_disk_cache_close(struct tide_disk_cache *cache);
 /* Makes a blob read through the cache. Its name and size must identify its content forever. Does
  * nothing if cache is NULL, the blob is not remote, or there is no memory. */
 void tide_disk_cache_wrap(struct tide_disk_cache *cache, struct tide_blob *blob);
+
+/* Gives sink all objects that may be cached. Only the part after the last slash of a name counts.
+ */
+typedef enum tide_err (*tide_disk_cache_lister)(void *context, tide_objects_sink sink,
+                                                void *sink_context);
+/* Has the pages of deleted objects erased. While the cache has pages, its thread calls `list` every
+ * 20 minutes. Call it at most once. */
+void tide_disk_cache_set_lister(struct tide_disk_cache *cache, tide_disk_cache_lister list,
+                                void *context);
 
 #endif
