@@ -376,16 +376,40 @@ static bool may_optimize(const struct tide_engine *engine, const struct tide_eng
                key;
 }
 
-/* Replaces an optimized evaluation that has failed. Either a guard did not hold, or the query has
- * errors, and the first one in the order of its text must be reported. */
-static enum tide_err fall_back(struct tide_engine *engine, struct tide_engine_params params,
-                               const struct tide_source *source, struct tide_query_limits *limits,
-                               struct tide_engine_result **out, struct tide_diag *diag)
+static bool repeats_metric(const struct tide_promql *query)
+{
+    for (size_t i = 0; i < query->selector_count; i++)
+        for (size_t k = 0; k < i; k++)
+            if (tide_slice_eq(query->selectors[i]->u.selector.name,
+                              query->selectors[k]->u.selector.name))
+                return true;
+    return false;
+}
+
+/* Returns whether an evaluation might have ended differently without the optimizer. */
+static bool needs_fallback(const struct tide__eval *eval, enum tide_err err)
+{
+    if (eval->optimized == NULL)
+        return false;
+    /* Equal selectors count their series once, but not if they have other filters or guards. */
+    if (err == TIDE_ERR_LIMIT)
+        return atomic_load(&eval->limits->refused_bytes) == 0 && repeats_metric(&eval->query);
+    /* Either a guard did not hold, or the query has errors, and the first one in the order of its
+     * text must be reported. */
+    return err == TIDE_ERR_EXECUTION;
+}
+
+/* Replaces an optimized evaluation that has failed. */
+static enum tide_err fall_back(struct tide_engine *engine, enum tide_err why,
+                               struct tide_engine_params params, const struct tide_source *source,
+                               struct tide_query_limits *limits, struct tide_engine_result **out,
+                               struct tide_diag *diag)
 {
     const uint64_t key = fallback_key(&params);
 
     tide_metric_add(&fallbacks_total, 1);
-    atomic_store_explicit(&engine->fallbacks[key % FALLBACK_SLOTS], key, memory_order_relaxed);
+    if (why != TIDE_ERR_LIMIT) /* A shorter range may be within the limits only if optimized. */
+        atomic_store_explicit(&engine->fallbacks[key % FALLBACK_SLOTS], key, memory_order_relaxed);
     params.no_optimizer = true;
     return tide_engine_query(engine, &params, source, limits, out, diag);
 }
@@ -415,11 +439,11 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
             has_met_series(eval))
             report_selectors(engine, eval, eval->query.root);
     }
-    if (err == TIDE_ERR_EXECUTION && eval->optimized != NULL) {
+    if (needs_fallback(eval, err)) {
         atomic_store(&eval->limits->series, series);
         atomic_store(&eval->limits->samples, samples);
         tide__engine_end(eval, err, NULL);
-        return fall_back(engine, *params, source, limits, out, diag);
+        return fall_back(engine, err, *params, source, limits, out, diag);
     }
     if (err == TIDE_OK) {
         *out = &tide__result_of(eval)->base;

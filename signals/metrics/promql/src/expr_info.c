@@ -204,6 +204,7 @@ static enum use use_below(const struct tide_expr *expr, enum use use)
 static enum tide_err walk(struct info_walk *w, const struct tide_expr *expr, uint32_t parent,
                           enum use use, struct tide_buf *buf)
 {
+    const struct tide__optimized *optimized = tide__optimized_of(w->eval, expr);
     const enum use below = use_below(expr, use);
     const struct tide_expr *child;
 
@@ -230,7 +231,7 @@ static enum tide_err walk(struct info_walk *w, const struct tide_expr *expr, uin
     }
     /* The value of an otherwise equal selector must not replace the check of the guards. */
     w->eval->hashes[expr->id] =
-        tide_hash128(tide_buf_view(buf), tide__guards_hash(tide__optimized_of(w->eval, expr), 0));
+        tide_hash128(tide_buf_view(buf), tide__guards_hash(optimized, optimized->consumers));
     return tide_buf_ok(buf);
 }
 

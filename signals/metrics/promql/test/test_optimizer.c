@@ -229,6 +229,35 @@ static void test_optimizer__hides_no_error(void **state)
     }
 }
 
+/* Guards first make two equal selectors differ, and those of a later rule make them equal again. */
+static void test_optimizer__shares_no_partial_value(void **state)
+{
+    const struct tide_engine_params params = graph(
+        TIDE_SLICE("(info{ns='0'} > 100) * b{ns='0'} or max by (ns, pod) (moved) * b{ns='0'}"));
+    struct world *w = *state;
+
+    assert_true(compare(w, w->single, params) >= 0);
+    assert_true(compare(w, w->querier, params) >= 0);
+}
+
+/* As written, both sides share one selection. */
+static void test_optimizer__keeps_a_query_within_its_series_limit(void **state)
+{
+    const struct tide_engine_params params =
+        graph(TIDE_SLICE("rate(a_total{code='1'}[5m]) >= 0 and increase(a_total{code='1'}[5m])"));
+    struct world *w = *state;
+
+    for (uint64_t most = PODS - 1; most <= PODS; most++) {
+        struct tide_query_limits limits = {.series_max = most};
+        struct support_result answer =
+            support_ask(w->single, &params, &w->samples->source, &limits);
+
+        assert_int_equal(answer.err, most == PODS ? TIDE_OK : TIDE_ERR_LIMIT);
+        support_result_free(&answer);
+    }
+    assert_int_equal(rules_of(w, w->single, params), FILTER);
+}
+
 /* Returns whether the ingesters have evaluated the root of a query, which must be a sum. */
 static bool pushes_root_down(struct world *w, struct tide_engine_params params)
 {
@@ -432,6 +461,7 @@ int main(void)
         TEST(applies_and_explains_its_rules),  TEST(hides_no_error),
         TEST(broadcasts_only_small_sides),     TEST(waits_for_the_format_level_in_a_cluster),
         TEST(reports_omitted_metrics_as_used), TEST(does_not_change_random_joins),
+        TEST(shares_no_partial_value),         TEST(keeps_a_query_within_its_series_limit),
         TEST(survives_each_failed_allocation),
     };
 

@@ -32,6 +32,9 @@ struct tide__optimized {
     size_t added_count;
     /* A selector: no series that the text selects may satisfy one of these. */
     const struct tide__matcher_list *guards;
+    /* A selector: a hash of the nodes for which only some of its series are read, or 0. It is a
+     * part of the selector's hash, so that no other node takes such a value for its own. */
+    uint64_t consumers;
     /* A selector: the dynamic filters of the joins above it that are being evaluated. */
     const struct tide__matcher_list *filters;
 };

@@ -10,7 +10,7 @@ struct optimizer {
     struct tide__eval *eval;
     size_t ordered_joins;
     bool has_applied;
-    bool has_stale_hashes; /* A selector has got a matcher or a guard. */
+    bool has_stale_hashes; /* A selector has got a matcher, a guard or a consumer. */
 };
 
 const char *tide_optimizer_rule_name(enum tide_optimizer_rule rule)
@@ -61,6 +61,16 @@ static enum tide_err add_guards(struct optimizer *o, const struct tide__proof *p
         o->has_stale_hashes = true;
     }
     return TIDE_OK;
+}
+
+/* Reserves the values of an operand's lineage for the node above it. That they are not shared now
+ * is not enough, because more guards may make other nodes equal to them. */
+static void add_consumer(struct optimizer *o, const struct tide_expr *expr,
+                         const struct tide_expr *operand)
+{
+    o->eval->optimized[tide__lineage_selector(operand)->id].consumers +=
+        o->eval->hashes[expr->id].lo;
+    o->has_stale_hashes = true;
 }
 
 /* ---- matcher_propagation ---- */
@@ -197,6 +207,7 @@ static enum tide_err plan_dynamic_filter(struct optimizer *o, const struct tide_
     o->eval->optimized[expr->id].build = build;
     o->eval->optimized[expr->id].probe = probe;
     o->ordered_joins++;
+    add_consumer(o, expr, probe);
     mark(o, expr, TIDE_OPTIMIZER_DYNAMIC_FILTER);
     return add_guards(o, &proof);
 }
@@ -236,7 +247,10 @@ static enum tide_err plan_pushdown(struct optimizer *o, const struct tide_expr *
     if (has_join && (is_shared || changes_steps(o->eval, operand) ||
                      o->ordered_joins == TIDE__ORDERED_JOINS_MAX))
         return TIDE_OK;
-    o->ordered_joins += has_join;
+    if (has_join) { /* An ingester has only its own part of the input, but whole lookup sides. */
+        o->ordered_joins++;
+        add_consumer(o, expr, operand);
+    }
     for (const struct tide_expr *e = operand; e != NULL; e = tide__input_of(e)) {
         if (tide__is_join(e))
             mark(o, e, TIDE_OPTIMIZER_BROADCAST_JOIN);
