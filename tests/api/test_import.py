@@ -11,7 +11,7 @@ import unittest
 import object_store
 from importing import END, HOUR, START, TIMES, Gate, ImportCase, floats, scrapes_of, url_of
 from test_read import unsnappy
-from tidemark import STALE_BITS, V2, Tidemark, histogram, snappy, v1_series
+from tidemark import STALE_BITS, V1, V2, Tidemark, histogram, snappy, v1_series
 
 GOLDEN = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/formats/test/golden"
 
@@ -235,6 +235,20 @@ class Import(ImportCase):
             self.assertIn('the right "admin"', self.call(tide, *words, status=1))
             self.assertIn("1 of them refused", self.call(tide, *words, "--within-limits", status=3))
         self.assertNotIn("secret", str([request.headers for request in proxy.requests]))
+
+    def test_a_sender_cannot_escape_its_limit(self):
+        tide = self.server("shards: 1\nlimits: {max_global_series_per_user: 1}")
+
+        def write_exempt(data, **headers):
+            headers.update({"Content-Type": V1, "Content-Encoding": "snappy", "X-Tidemark-Import": "true"})
+            return tide.request("POST", "/api/v1/write", body=snappy(data), headers=headers).status
+
+        self.assertEqual(tide.write(series("m", [0])).status, 204)
+        with self.subTest("from another machine"):
+            self.assertEqual(write_exempt(series("remote", [0]), Via="gateway"), 403)
+        # An import fills a gap, and the distributor still has the reference of the series.
+        self.assertEqual(write_exempt(series("m", [60])), 204)
+        self.assertEqual([tide.write(series(name, [120])).status for name in "mn"], [204, 400])
 
 
 if __name__ == "__main__":

@@ -488,8 +488,9 @@ static enum tide_err exempt_import(const struct tide_distributor *distributor,
         return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
                              "the tenant has a series limit, and exempting an import from it needs "
                              "%s; or use --within-limits",
-                             tide_format() < TIDE_FORMAT_0_2 ? "format level 7"
-                                                             : "the right \"admin\"");
+                             tide_format() < TIDE_FORMAT_0_2
+                                 ? "format level 7"
+                                 : "the right \"admin\" (see http.admin)");
     body->is_exempt = body->with_labels = true;
     return TIDE_OK;
 }

@@ -92,26 +92,34 @@ static struct tide_slice proxy_header(const struct tide_http_exchange *x)
     return (struct tide_slice){NULL, 0};
 }
 
-#define ONLY_LOCAL "admin calls are only allowed from this machine (http.admin: local): "
-
-static void check_local(struct tide_http_exchange *x)
+/* Returns whether the client is on this machine. Otherwise it sets `why`, which may be NULL. */
+static bool is_local(const struct tide_http_exchange *x, struct tide_diag *why)
 {
     const struct tide_slice host = tide_http_header(x, "Host");
     const struct tide_slice proxy = proxy_header(x);
 
     if (!is_loopback(tide_http_peer(x)))
-        tide__http_refuse(x, 403, ONLY_LOCAL "this request came from %.*s",
-                          TIDE_SLICE_ARGS(tide_http_peer(x)));
+        tide_diag_set(why, "came from %.*s", TIDE_SLICE_ARGS(tide_http_peer(x)));
     else if (proxy.len > 0)
-        tide__http_refuse(x, 403,
-                          ONLY_LOCAL "this request came through a proxy: it has the header %.*s",
-                          TIDE_SLICE_ARGS(proxy));
+        tide_diag_set(why, "came through a proxy: it has the header %.*s", TIDE_SLICE_ARGS(proxy));
     else if (x->head.is_1_0) /* Nginx uses HTTP/1.0 by default and adds no header. */
-        tide__http_refuse(x, 403,
-                          ONLY_LOCAL "this request uses HTTP/1.0 and may come from a proxy");
+        tide_diag_set(why, "uses HTTP/1.0 and may come from a proxy");
     else if (x->head.target.ptr[0] != '/' || !is_local_name(split(host).host))
-        tide__http_refuse(x, 403, ONLY_LOCAL "this request was sent to \"%.*s\", not to localhost",
-                          TIDE_SLICE_ARGS(host));
+        tide_diag_set(why, "was sent to \"%.*s\", not to localhost", TIDE_SLICE_ARGS(host));
+    else
+        return true;
+    return false;
+}
+
+static void check_local(struct tide_http_exchange *x)
+{
+    struct tide_diag why = {""};
+
+    if (!is_local(x, &why))
+        tide__http_refuse(
+            x, 403,
+            "admin calls are only allowed from this machine (http.admin: local): this request %s",
+            why.text);
 }
 
 static bool is_admin(const struct tide_http_exchange *x)
@@ -206,9 +214,12 @@ void tide__http_authorize(struct tide_http_exchange *x)
 
 bool tide_http_has_right(const struct tide_http_exchange *x, enum tide_right right)
 {
+    const enum tide_http_admin admin = x->server->options.admin;
     struct tide_slice tenant;
 
-    if (right == TIDE_RIGHT_ADMIN && x->server->options.admin == TIDE_HTTP_ADMIN_OFF)
+    if (right == TIDE_RIGHT_ADMIN &&
+        (admin == TIDE_HTTP_ADMIN_OFF || !tide__http_is_own_page(x) ||
+         (admin == TIDE_HTTP_ADMIN_LOCAL && x->identity == NULL && !is_local(x, NULL))))
         return false;
     return (x->identity == NULL || tide_identity_has_right(x->identity, right)) &&
            (tide__http_is_own_page(x) || tide__http_cors_allows(x)) &&

@@ -33,6 +33,18 @@ static enum tide_err end_exemption(struct applier *applier, struct tenant *tenan
     return TIDE_OK;
 }
 
+/* Makes the series count that an ordinary push names by reference. They were admitted before they
+ * became exempt, so no limit rejects them now. */
+static void count_referenced(struct tenant *tenant, const uint32_t *refs, uint32_t count)
+{
+    struct series_table *table = &tenant->tables[TABLE_EXEMPT];
+
+    for (uint32_t i = 0; i < count; i++)
+        if ((refs[i] & TIDE_PUSH_NEW) == 0 &&
+            tide__series_table_find(table, refs[i] - tenant->ref_base) != NULL)
+            tide__series_table_remove(table, refs[i] - tenant->ref_base);
+}
+
 /* Exempts the series with labels that a column begins or continues. A live series that only gets
  * its history still counts. */
 static enum tide_err exempt_column(struct tenant *tenant, const struct tide_push *push,
@@ -141,6 +153,10 @@ enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
 
     applier->new_refs.len = 0;
     *out = (struct tide__resolved){push->refs, push->histogram_refs};
+    if (!push->generated && tenant->exempt.series > 0) {
+        count_referenced(tenant, push->refs, push->sample_count);
+        count_referenced(tenant, push->histogram_refs, push->histogram_count);
+    }
     if (push->series_count == 0 && tenant->ref_base == 0)
         return TIDE_OK;
     applier->ref_column.len = 0;
