@@ -6,10 +6,11 @@ import math
 import pathlib
 import re
 import shutil
+import time
 import unittest
 
 import object_store
-from importing import END, HOUR, START, TIMES, Gate, ImportCase, floats, scrapes_of, url_of
+from importing import END, HOUR, START, TIMES, Gate, ImportCase, floats, scrapes_of, url_of, write_block
 from test_read import unsnappy
 from tidemark import STALE_BITS, V1, V2, Tidemark, histogram, snappy, v1_series
 
@@ -166,6 +167,7 @@ class Import(ImportCase):
             self.call(tide, *blocks, "--tenant", tenant)
             self.call(tide, *blocks, "--tenant", tenant, "--verify")
             self.assertEqual(value("count_over_time(temperature[1d])", tenant), count)
+        self.assertEqual(value("count_over_time(requests_total[1d])", "mixed"), 12)  # The raw block lacks it.
         for query, tolerance in (
             ("avg_over_time(temperature[1d])", 1e-9),
             ("resets(requests_total[1d]) + resets(latency[1d])", 0),
@@ -203,6 +205,41 @@ class Import(ImportCase):
         file.write_bytes(intact)
         self.assertIn("sent 2 samples", self.call(tide, blocks))
         self.call(tide, blocks, "--verify")
+
+    def test_odd_blocks_lose_nothing_silently(self):
+        tide, name = self.server(), {"__name__": "m"}
+        self.call(tide, write_block(self.folder / "a", name, [30, 10]), write_block(self.folder / "b", name, [20]))
+        with self.subTest("chunks out of order"):
+            self.assertEqual(stored(tide), {"m": [10, 20, 30]})
+        for folder, labels, seconds, message in (
+            ("early", name, [-1, 0], "not all within minTime"),
+            ("late", name, [0, HOUR], "not all within minTime"),
+            ("long", {**name, **{f"l{i}": "x" * 10000 for i in range(500)}}, [0], "labels that are too long"),
+        ):
+            words = (write_block(self.folder / folder, labels, seconds), "--tenant", folder)
+            with self.subTest(folder):
+                self.assertIn(message, self.call(tide, *words, status=1))
+                self.assertIn(message, self.call(tide, *words, "--verify", status=1))
+
+    def test_status_200_alone_is_no_success(self):
+        other = self.closing(object_store.Proxy(0))
+        other.always["POST"] = object_store.say(200)
+        self.assertIn("confirms no sample", self.call(other, GOLDEN / "xor2", status=1))
+        self.assertIn("is empty", self.call(other, "--remote-read", url_of(other), *TIMES, status=1))
+
+    def test_resumes_neither_the_future_nor_for_another_user(self):
+        tide, now = self.server(), int(time.time())
+        proxy = self.closing(object_store.Proxy(self.source.port))
+        words = ("--remote-read", url_of(proxy) + "/api/v1/read", "--parallel", 1, "--step", "1h")
+        for start, user, again in (START, "a", 1), (START, "b", 2), ((now // HOUR + 24) * HOUR, "a", 2):
+            with self.subTest(start=start, user=user):
+                times = ("--from", start, "--to", start + 2 * HOUR)
+                self.env.update(TIDEMARK_USER="a", TIDEMARK_PASSWORD="secret")
+                proxy.next("POST", None, object_store.say(404))
+                self.call(tide, *words, *times, status=1)
+                self.env["TIDEMARK_USER"], before = user, len(proxy.requests)
+                self.call(tide, *words, *times)
+                self.assertEqual(len(proxy.requests) - before, again)
 
     def test_history_takes_no_place_of_a_live_series(self):
         blocks = self.blocks(*(series("m", [0, 60], i=str(i)) for i in range(50)))

@@ -1,15 +1,17 @@
 """Helpers for tests of `tidemark import`."""
+import json
 import math
 import os
 import pathlib
 import random
+import struct
 import subprocess
 import tempfile
 import threading
 import unittest
 
 from object_store import Proxy
-from tidemark import PROGRAM, STALE_BITS, TIMEOUT_S, Tidemark, field_varint, histogram, v2_request
+from tidemark import PROGRAM, STALE_BITS, TIMEOUT_S, Tidemark, crc32c, field_varint, histogram, v2_request, varint
 
 START, HOUR, HOURS, PODS = 1700006400, 3600, 12, 40
 END = START + HOURS * HOUR
@@ -50,6 +52,38 @@ def histograms(hour):
 
 def scrapes_of(hour):
     return v2_request([(*series, [], None) for series in floats(hour)] + list(histograms(hour)))
+
+
+def write_block(folder, labels, seconds):
+    """Writes a block of one series for the first hour, with a chunk for each sample. It checks nothing."""
+
+    def summed(data):
+        return data + struct.pack(">I", crc32c(data))
+
+    def section(count, data):
+        return struct.pack(">I", 4 + len(data)) + summed(struct.pack(">I", count) + data)
+
+    symbols = sorted({*labels, *labels.values()})
+    index = bytes.fromhex("baaad70002") + section(len(symbols), b"".join(varint(len(s)) + s.encode() for s in symbols))
+    index += bytes(-len(index) % 16)
+    entry = varint(len(labels)) + b"".join(varint(symbols.index(s)) for pair in sorted(labels.items()) for s in pair)
+    entry += varint(len(seconds))
+    chunks, last_ms = bytes.fromhex("85bd40dd01000000"), None
+    for ms in ((START + s) * 1000 for s in seconds):
+        data = b"\0\1" + varint(2 * ms) + bytes(8)
+        chunk = varint(len(data)) + summed(b"\1" + data)
+        numbers = (2 * ms, 0, len(chunks)) if last_ms is None else ((ms - last_ms) % 2**64, 0, 2 * len(chunk))
+        entry += b"".join(map(varint, numbers))
+        chunks, last_ms = chunks + chunk, ms
+    postings = section(1, struct.pack(">I", len(index) // 16))
+    index += varint(len(entry)) + summed(entry)
+    contents = summed(struct.pack(">6Q", 5, 0, 0, 0, 0, len(index) + len(postings)))
+    (folder / "chunks").mkdir(parents=True)
+    (folder / "chunks/000001").write_bytes(chunks)
+    (folder / "index").write_bytes(index + postings + section(1, b"\2\0\0" + varint(len(index))) + contents)
+    meta = {"version": 1, "ulid": "0" * 26, "minTime": START * 1000, "maxTime": (START + HOUR) * 1000}
+    (folder / "meta.json").write_text(json.dumps(meta))
+    return folder
 
 
 def url_of(server):

@@ -10,6 +10,7 @@
 #include "tide/tenant/tenant.h"
 
 #include <jansson.h>
+#include <stdlib.h>
 
 #define RELABEL_BYTES_MAX ((size_t)1 << 20)
 /* VictoriaMetrics exports whole blocks of a day or more, so short ranges would repeat them. */
@@ -206,8 +207,11 @@ static uint64_t fingerprint(const struct command_line *line)
     const char *const texts[] = {
         o->target.url,           o->target.tenant,       o->target.login, o->remote.client.url,
         o->remote.client.tenant, o->remote.client.login, o->tenant_label};
+    const char *const user[] = {getenv("TIDEMARK_TOKEN"), getenv("TIDEMARK_USER")};
     uint64_t hash = tide_hash64(tide_buf_view(&line->relabel_text), 0);
 
+    if (o->target.tenant == NULL && !o->all_tenants) /* Then the user decides the tenant. */
+        hash = hash_texts(hash, user, sizeof(user) / sizeof(user[0]));
     hash = hash_texts(hash, texts, sizeof(texts) / sizeof(texts[0]));
     hash = hash_texts(hash, (const char *const *)o->paths, (size_t)o->path_count);
     hash = hash_texts(hash, o->match.texts.items, o->match.texts.count);

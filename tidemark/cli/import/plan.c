@@ -1,5 +1,5 @@
 /* Divides a source into tasks. Blocks with the same tenant and external labels form a group. Each
- * time of a group belongs to one time range, which has all its blocks of the finest resolution. */
+ * time of a group belongs to one time range, which has all its blocks except downsampled copies. */
 #include "import.h"
 
 #include "tide/base/compare.h"
@@ -179,9 +179,8 @@ struct group {
     size_t count;
 };
 
-/* Ends a range where the finest blocks at its start end, or where a finer one begins. Returns their
- * resolution; INT64_MAX in a gap. */
-static int64_t cut_range(struct group group, struct import_range *range)
+/* Ends a range where the finest blocks at its start end, or where a finer one begins. */
+static void cut_range(struct group group, struct import_range *range)
 {
     int64_t resolution_ms = INT64_MAX, end_ms = range->end_ms;
 
@@ -199,12 +198,27 @@ static int64_t cut_range(struct group group, struct import_range *range)
         }
     }
     range->end_ms = tide_min_i64(range->end_ms, end_ms);
-    return resolution_ms;
+}
+
+/* Returns whether a block looks like the downsampled copy of another. A finer block that only
+ * overlaps it, such as a backfill of some rules, may have quite different series. */
+static bool is_downsampled_copy(struct group group, const struct import_block *block)
+{
+    const struct tide_tsdb_folder *copy = block->folder;
+
+    for (size_t i = 0; i < group.count && copy->resolution_ms > 0; i++) {
+        const struct tide_tsdb_folder *f = group.blocks[i].folder;
+
+        if (f->resolution_ms < copy->resolution_ms && group.blocks[i].replica == block->replica &&
+            f->meta.start_ms == copy->meta.start_ms && f->meta.end_ms == copy->meta.end_ms &&
+            f->meta.series >= copy->meta.series)
+            return true;
+    }
+    return false;
 }
 
 static enum tide_err plan_range(struct import_plan *plan, struct group group,
-                                struct import_range range, int64_t resolution_ms,
-                                struct tide_diag *diag)
+                                struct import_range range, struct tide_diag *diag)
 {
     struct import_task task = {.tenant = group.blocks[0].tenant, .range = range, .part_count = 1};
     size_t begun = 0;
@@ -218,7 +232,7 @@ static enum tide_err plan_range(struct import_plan *plan, struct group group,
     for (struct import_block *block = group.blocks; block < group.blocks + begun; block++) {
         const double fraction = overlap(&block->folder->meta, range);
 
-        if (block->folder->resolution_ms != resolution_ms || fraction == 0)
+        if (fraction == 0 || is_downsampled_copy((struct group){group.blocks, begun}, block))
             continue;
         block->is_used = true;
         task.blocks[task.block_count++] = block;
@@ -241,9 +255,9 @@ static enum tide_err plan_group(struct import_plan *plan, struct group group,
 
     while (err == TIDE_OK && group.count > 0 && rest.start_ms < rest.end_ms) {
         struct import_range range = rest;
-        const int64_t resolution_ms = cut_range(group, &range);
 
-        err = plan_range(plan, group, range, resolution_ms, diag);
+        cut_range(group, &range);
+        err = plan_range(plan, group, range, diag);
         rest.start_ms = range.end_ms;
         while (group.count > 0 && group.blocks[0].folder->meta.end_ms <= rest.start_ms)
             group = (struct group){group.blocks + 1, group.count - 1};
@@ -272,7 +286,7 @@ static int compare_blocks(const void *a, const void *b)
 static void print_downsampled(const struct import_block *block)
 {
     if (block->is_used)
-        printf("%s: downsampled to %" PRId64 " s; used where no finer block exists\n",
+        printf("%s: downsampled to %" PRId64 " s; used where no finer block has the series\n",
                block->folder->path, block->folder->resolution_ms / 1000);
     else
         printf("%s: skipped: it is downsampled, and finer blocks cover its time\n",

@@ -68,6 +68,11 @@ static enum tide_err send_body(struct sender *s, struct tide_diag *diag)
     if (answer.status != 400 && (answer.status < 200 || answer.status > 299))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the server returned status %ld: %s",
                              answer.status, answer.text);
+    if (answer.status != 400 && answer.status != 204 && answer.written == 0) /* A login page. */
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "the response with status %ld confirms no sample: --url does not lead to Tidemark",
+            answer.status);
     if (answer.status == 400) {
         s->refused += answer.written < s->unsent ? s->unsent - answer.written : 0;
         if (s->transfer->refusals++ < REFUSALS_PRINTED_MAX)
@@ -115,6 +120,8 @@ static enum tide_err send_task(void *context, size_t index, struct tide_diag *di
     struct transfer *transfer = context;
     struct import *import = transfer->import;
     const struct import_task *task = &import->plan.tasks[index];
+    /* A server still gets samples for a range that has not ended. */
+    const bool is_final = task->block_count > 0 || task->range.end_ms <= tide_clock_wall_ms();
     struct http_client_options target = import->options->target;
     struct sender s = {.sink = {on_series, on_samples},
                        .transfer = transfer,
@@ -136,7 +143,7 @@ static enum tide_err send_task(void *context, size_t index, struct tide_diag *di
         err = import_read(&s.reading, &s.sink, diag);
     if (err == TIDE_OK && s.unsent > 0)
         err = send_body(&s, diag);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && is_final)
         record(&s, IMPORT_TASK_DONE);
     if (err == IMPORT_INTERRUPTED) /* The next attempt counts them again. */
         import->samples -= s.sent;

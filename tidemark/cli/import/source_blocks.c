@@ -20,7 +20,7 @@ struct cursor {
     struct tide_series_samples run; /* Empty after the last samples of the series. */
     size_t at;
     unsigned failures;
-    bool has_series;
+    bool has_series, has_wrong_times;
 };
 
 struct merge {
@@ -30,6 +30,7 @@ struct merge {
     struct cursor **current; /* Those that have the current series. */
     size_t count, current_count;
     uint64_t series_total, series_unreported; /* Of all cursors together. */
+    int64_t failed_resolution_ms; /* The finest of a block with a failure, or INT64_MAX. */
 
     /* The last sample that was passed on. */
     int64_t last_ms;
@@ -45,6 +46,8 @@ static void report(struct merge *m, struct cursor *c, enum tide_err err,
     struct tide_buf lost = {0};
 
     m->reading->is_damaged = true;
+    m->failed_resolution_ms =
+        tide_min_i64(m->failed_resolution_ms, c->block->folder->resolution_ms);
     c->failures = err == TIDE_ERR_UNAVAILABLE || c->reader == NULL ? FAILURES_MAX : c->failures + 1;
     if (c->block->failures++ >= FAILURES_PRINTED_MAX && c->failures < FAILURES_MAX)
         return;
@@ -74,6 +77,24 @@ static void next_series(struct merge *m, struct cursor *c)
     }
 }
 
+/* The plan relies on the times in meta.json, which has no checksum. */
+static void check_times(struct merge *m, struct cursor *c, const struct tide_series_samples *run)
+{
+    const struct tide_series_samples s = import_clip(run, m->reading->import->options->range);
+    const struct tide_tsdb_folder *f = c->block->folder;
+
+    if (c->has_wrong_times || s.count == 0 ||
+        (s.times_ms[0] >= f->meta.start_ms && s.times_ms[s.count - 1] < f->meta.end_ms))
+        return;
+    c->has_wrong_times = m->reading->is_damaged = true;
+    if (c->block->failures++ < FAILURES_PRINTED_MAX)
+        fprintf(stderr,
+                "tidemark import: %s/meta.json: samples from %s to %s are not all within minTime "
+                "and maxTime; correct these to import them\n",
+                f->path, import_time_text(s.times_ms[0]).text,
+                import_time_text(s.times_ms[s.count - 1]).text);
+}
+
 static void next_run(struct merge *m, struct cursor *c)
 {
     struct tide_series_samples run;
@@ -81,8 +102,13 @@ static void next_run(struct merge *m, struct cursor *c)
     enum tide_err err = TIDE_OK;
 
     c->at = c->run.count = 0;
-    while (c->run.count == 0 && (err = tide_tsdb_next_samples(c->reader, &run, &why)) == TIDE_OK)
+    /* After a repair, the series would have samples of both resolutions. */
+    if (c->block->folder->resolution_ms > m->failed_resolution_ms)
+        return;
+    while (c->run.count == 0 && (err = tide_tsdb_next_samples(c->reader, &run, &why)) == TIDE_OK) {
+        check_times(m, c, &run);
         c->run = import_clip(&run, m->reading->task->range);
+    }
     if (err != TIDE_OK && err != TIDE_END)
         report(m, c, err, &why);
 }
@@ -93,10 +119,12 @@ static void open_cursor(struct merge *m, struct cursor *c, struct import_block *
     /* The choice of a replica depends on earlier samples, so a merge always reads the whole task.
      */
     const struct import_range range = m->count > 1 ? task->range : m->reading->range;
+    /* At the ends of the block, check_times() has to see what lies beyond. */
+    const struct import_range all = m->reading->import->options->range;
     const struct tide_tsdb_read_options options = {
         .bucket = block->bucket,
-        .start_ms = range.start_ms,
-        .end_ms = range.end_ms,
+        .start_ms = range.start_ms <= block->folder->meta.start_ms ? all.start_ms : range.start_ms,
+        .end_ms = range.end_ms >= block->folder->meta.end_ms ? all.end_ms : range.end_ms,
         .buffer_bytes = IMPORT_BUFFER_BYTES / m->reading->import->options->threads / m->count,
         .part = task->part,
         .part_count = task->part_count};
@@ -163,14 +191,31 @@ static bool is_continued(const struct merge *m, const struct cursor *c)
     return false;
 }
 
+/* Returns whether a block of a finer resolution has this series, and covers the time of c. */
+static bool has_finer(const struct merge *m, const struct cursor *c)
+{
+    const int64_t resolution_ms = c->block->folder->resolution_ms;
+
+    for (size_t i = 0; i < m->current_count && resolution_ms > 0; i++) {
+        const struct tide_tsdb_folder *f = m->current[i]->block->folder;
+
+        if (f->resolution_ms < resolution_ms && f->meta.start_ms <= time_of(c) &&
+            time_of(c) < f->meta.end_ms)
+            return true;
+    }
+    return false;
+}
+
 /* As at ingestion, another replica takes over with a sample that is nearly an interval newer than
  * the last one. So counters do not seem to go back. */
 static bool is_taken(const struct merge *m, const struct cursor *c)
 {
     const bool is_same = c->block->replica == m->last_replica;
 
-    if (time_of(c) <= m->last_ms)
+    if (time_of(c) == m->last_ms || has_finer(m, c))
         return false;
+    if (time_of(c) < m->last_ms) /* The chunks of its block are out of order. */
+        return is_same;
     if (is_stale(c))
         return (is_same || !m->last_is_stale) && !is_continued(m, c);
     return is_same || m->last_is_stale || time_of(c) - m->last_ms >= interval_of(c) / 16 * 15;
@@ -271,7 +316,8 @@ enum tide_err import_read_blocks(struct import_reading *reading, struct import_s
                       .sink = sink,
                       .cursors = tide_mem_array(count, sizeof(struct cursor)),
                       .current = tide_mem_array(count, sizeof(struct cursor *)),
-                      .count = count};
+                      .count = count,
+                      .failed_resolution_ms = INT64_MAX};
     enum tide_err err = m.cursors == NULL || m.current == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++)

@@ -122,6 +122,13 @@ static enum tide_err on_begin(void *context, struct tide_diag *diag)
                             : TIDE_OK;
 }
 
+static enum format read_format(const struct download *d)
+{
+    return strstr(http_client_header(d->client, "Content-Type"), "x-streamed-protobuf") != NULL
+               ? FORMAT_CHUNKS
+               : FORMAT_SAMPLES;
+}
+
 static enum tide_err on_bytes(void *context, struct tide_slice bytes, struct tide_diag *diag)
 {
     struct download *d = context;
@@ -129,10 +136,7 @@ static enum tide_err on_bytes(void *context, struct tide_slice bytes, struct tid
     enum tide_err err;
 
     if (d->format == FORMAT_NONE && !d->remote->is_victoria)
-        d->format =
-            strstr(http_client_header(d->client, "Content-Type"), "x-streamed-protobuf") != NULL
-                ? FORMAT_CHUNKS
-                : FORMAT_SAMPLES;
+        d->format = read_format(d);
     tide_buf_slice(&d->pending, bytes);
     err = tide_buf_ok(&d->pending);
     if (d->format == FORMAT_SAMPLES)
@@ -271,6 +275,8 @@ static enum tide_err request(struct download *d, struct tide_diag *diag)
                              tide_log_url(d->remote->client.url), answer.status,
                              import_time_text(d->range.start_ms).text,
                              import_time_text(d->range.end_ms).text, answer.text);
+    if (d->format == FORMAT_NONE && !d->remote->is_victoria && read_format(d) != FORMAT_CHUNKS)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response is empty, and is not a stream");
     if (d->format == FORMAT_SAMPLES)
         return take_samples(d, diag);
     if (d->pending.len > 0 || (d->remote->is_victoria && d->format == FORMAT_NONE))

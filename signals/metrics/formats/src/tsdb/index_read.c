@@ -8,6 +8,7 @@
 /* Limits for an entry of the postings offset table, and for a series. No server accepts as much. */
 #define ENTRY_BYTES_MAX 65536u
 #define LABELS_MAX 4096u
+#define LABELS_BYTES_MAX ((size_t)4 << 20)
 
 /* Gets the references of all series, which are the postings of the empty name and value. They come
  * first if the table is sorted. */
@@ -86,6 +87,7 @@ static enum tide_err read_labels(struct tsdb_index *index, struct tide_reader *r
 {
     const size_t count = tide_get_count(r, 2);
     struct tide_label *pairs;
+    size_t bytes = 0;
 
     if (r->failed)
         return tide__tsdb_fail(&index->file, out->at, "a series", "has fewer labels than its count",
@@ -107,6 +109,12 @@ static enum tide_err read_labels(struct tsdb_index *index, struct tide_reader *r
             err = tide__tsdb_symbol(&index->symbols, value, &pairs[i].value, diag);
         if (err != TIDE_OK)
             return err;
+        /* Labels can repeat one long symbol, and their pages stay until the next series. */
+        bytes += pairs[i].name.len + pairs[i].value.len;
+        if (bytes > LABELS_BYTES_MAX ||
+            index->symbols.bytes > index->symbols.bytes_max + TSDB_RECORD_BYTES_MAX)
+            return tide__tsdb_fail(&index->file, out->at, "a series",
+                                   "has labels that are too long", diag);
         if (pairs[i].value.len == 0 || pairs[i].name.len == 0 ||
             (i > 0 && tide_slice_cmp(pairs[i - 1].name, pairs[i].name) >= 0))
             return tide__tsdb_fail(&index->file, out->at, "a series",
