@@ -26,6 +26,10 @@ from waiting import answered, eventually, wait_until
 
 START, HOUR, S = 1_700_006_400, 3600, 10**9
 END = START + 3 * HOUR
+# So early that no compaction merges its block with others, which would index it again.
+INDEXED_START = START - 3000 * 24 * HOUR
+# Each kind of term of the text index: words, one behind an escape, a fraction and a long id.
+RARE_TEXT = "Checksum\nmismatch after 12.75ms in " + "c0ffee42" * 8
 TENANT = "team-a"
 HEADERS = {"X-Scope-OrgID": TENANT}
 CONFIG = """shards: 2
@@ -166,6 +170,18 @@ def write_repeats(tide, hour):
         expect(tide.write(v1_series(labels, samples, exemplars), tenant=TENANT), 204)
 
 
+def write_indexed_lines(tide):
+    """Writes enough lines for a text index and columns of fields. They have a block of their own, on a day that no
+    deletion touches, because queries do not use the columns of a chunk with deleted lines."""
+    entries = []
+    for i in range(2400):
+        fields = {"user": SERVICES[i % 4], "size": i % 260, "note": RARE_TEXT if i == 7 else "ok"}
+        pairs = " ".join("%s=%s" % field for field in fields.items())
+        line = pairs if i % 3 == 0 else json.dumps({"http": {"status": 200 + i % 5}, **fields})
+        entries.append(((INDEXED_START + i) * S, line, {"zone": "north"} if i == 9 else {}))
+    expect(logs.push(tide, [({"app": "indexed"}, entries)], TENANT), 204)
+
+
 def delete_by_ids(tide, number):
     """The tombstones have hashes of lines and spans, in blocks and in heads."""
     post(tide, "/loki/api/v1/delete", query="{} | logfmt | took =~ `0.%d.*`" % number, start=0)
@@ -201,6 +217,23 @@ def requests():
                 '{service="zoo"} |= "küche"',
                 '{service=~".+"} | trace_id="%032x"' % (START + 120),
                 'sum by (user) (sum_over_time({service=~".+"} | logfmt | unwrap took [15m]))',
+            )
+        ),
+        *(
+            get(
+                "/loki/api/v1/query_range",
+                query=query,
+                start=INDEXED_START,
+                end=INDEXED_START + HOUR,
+                limit=3,
+                step=900,
+            )
+            for query in (
+                *('{app="indexed"} |= "%s"' % text for text in (" after ", "hecksu", "12.75", "ffee42c0", "ü", "店")),
+                '{app="indexed"} | json | note=' + json.dumps(RARE_TEXT),
+                '{app="indexed"} | json | zone=~"nor.+"',
+                'sum by (user, http_status) (count_over_time({app="indexed"} | json | __error__="" [15m]))',
+                'sum by (user) (sum_over_time({app="indexed"} | logfmt | size != "" | unwrap size [15m]))',
             )
         ),
         *("/tempo/api/v2/traces/%032x" % (t << 96 | t) for t in range(START, END, HOUR // 2)),
@@ -263,6 +296,8 @@ def write(program, folder):
     with running(program, folder, "data") as tide:
         post(tide, "/config/v1/rules/shop", RULE_GROUP, 202)
         post(tide, "/api/v1/dashboards", json.dumps(DASHBOARD), 200)
+        write_indexed_lines(tide)
+        post(tide, "/api/v1/admin/compact", wait="true")
         write_hour(tide, 0)
         post(tide, "/api/v1/admin/compact", wait="true")
         write_hour(tide, 1)
