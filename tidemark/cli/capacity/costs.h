@@ -61,9 +61,9 @@
     X(sent_bytes, 29, 29)                                                                          \
     X(copied_bytes, 0, 5.15)                                                                       \
     /* Logs: for each byte of their lines, except for the last */                                  \
-    X(line_write_cpu, 3.8e-08, 6e-08)                                                              \
+    X(line_write_cpu, 7.6e-08, 9.8e-08)                                                            \
     X(line_scan_cpu, 4.7e-09, 4.3e-09)                                                             \
-    X(line_block_bytes, 0.23, 0.23)                                                                \
+    X(line_block_bytes, 0.28, 0.28)                                                                \
     X(line_sent_bytes, 0.4, 0.4)                                                                   \
     X(line_copied_bytes, 0, 0.29)                                                                  \
     X(lines_memory_bytes, 2.3e+08, 1.9e+08)                                                        \
