@@ -35,6 +35,7 @@ NOT_RUN = {
     r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
     r"module\(load=": "is rsyslog's, which tests/api/test_bulk_senders.py runs with it",
     r"tidemark logs --follow |curl -NG ": "never ends; tests/api/test_logs_query.py tests live tail",
+    r"tidemark import .*( s3://(thanos|mimir)| --victoria-metrics )": "needs the history of another store, which the tests of import have",
     r"tidemark lost-blocks .* --forget ": "needs the name of a lost block",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }
