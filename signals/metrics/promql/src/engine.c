@@ -325,9 +325,10 @@ static enum tide_err run_with_pushdown(struct tide_engine *engine, struct tide__
     return err;
 }
 
-static bool note_series(void *found, const union tide_source_response *response)
+static bool note_response(void *found, const union tide_source_response *response)
 {
-    *(bool *)found = *(bool *)found || response->stats.series > 0;
+    (void)response;
+    *(bool *)found = true;
     return true;
 }
 
@@ -335,15 +336,15 @@ static bool note_series(void *found, const union tide_source_response *response)
  * even while the other side of its join is empty. */
 static bool has_met_series(const struct tide__eval *eval)
 {
-    const struct tide_source_request request = {
-        .kind = TIDE_REQUEST_STATS,
-        .select = {.tenant = eval->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
+    /* Only shards that have the tenant respond to this, and they need not list its blocks. */
+    const struct tide_source_request request = {.kind = TIDE_REQUEST_DELAYS,
+                                                .select = {.tenant = eval->tenant}};
     struct tide_diag diag = {""};
     bool found = atomic_load(&eval->limits->series) > 0;
 
     if (!found && eval->optimized != NULL && eval->source->request != NULL)
         (void)eval->source->request(eval->source->context, &request, eval->limits,
-                                    (struct tide_response_sink){&found, note_series}, &diag);
+                                    (struct tide_response_sink){&found, note_response}, &diag);
     return found;
 }
 

@@ -295,15 +295,15 @@ static void test_optimizer__waits_for_the_format_level_in_a_cluster(void **state
     assert_int_equal(rules_of(w, w->single, params), FILTER);
 }
 
-static enum tide_err respond_with_series(void *context, const struct tide_source_request *request,
+static enum tide_err respond_with_delays(void *context, const struct tide_source_request *request,
                                          struct tide_query_limits *limits,
                                          struct tide_response_sink sink, struct tide_diag *diag)
 {
     (void)context;
     (void)limits;
     (void)diag;
-    assert_int_equal(request->kind, TIDE_REQUEST_STATS);
-    (void)sink.take(sink.context, &(union tide_source_response){.stats.series = 1});
+    assert_int_equal(request->kind, TIDE_REQUEST_DELAYS);
+    (void)sink.take(sink.context, &(union tide_source_response){.delays = 1});
     return TIDE_OK;
 }
 
@@ -325,7 +325,7 @@ static void test_optimizer__reports_omitted_metrics_as_used(void **state)
     struct tide_engine *engine;
     struct support_result answer;
 
-    source.request = respond_with_series;
+    source.request = respond_with_delays;
     assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
     answer = support_ask(engine, &params, &source, NULL);
     assert_int_equal(answer.result->stats.series, 0);
