@@ -223,6 +223,7 @@ static void test_find__a_block_and_a_folder_of_blocks(void **state)
     assert_int_equal(unlink(path), 0);
     assert_int_equal(tide_tsdb_find(dir, &folders, &diag), TIDE_OK);
     assert_int_equal(folders.count, 0);
+    tide_tsdb_folders_deinit(&folders);
     assert_int_equal(rmdir(dir), 0);
     assert_int_equal(tide_tsdb_find(dir, &folders, &diag), TIDE_ERR_NOT_FOUND);
 }
