@@ -143,7 +143,7 @@ step_tsan() {
     build tsan unit_tests
     # These take long here, and start no thread.
     slow='head|head_checkpoint|index_model|placement|placement_disk|block_merge|exact_sum|accumulator|parse_hostile|eval_memory|jwt|policy'
-    slow="$slow|number|template|rule_file|outputs|decompress"
+    slow="$slow|number|template|rule_file|outputs|decompress|placement_capacity|shortcuts"
     slow="$slow|head_model" # Its only other thread is that of the head chunk file, which test_chunk_file covers.
     run_tests tsan $((cores + 1)) -L unit -E "/test_($slow)\$|^(block/test_(block|write_errors)|model/test_push|formats/test_tsdb_read|source/test_downsample|ingester/test_catalog|cluster/test_map)\$"
     say "Clusters with the thread sanitizer"
