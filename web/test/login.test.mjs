@@ -30,7 +30,7 @@ async function logIn(username) {
 
 test("a reader of two tenants gives the password once, and then chooses one", async () => {
   const { page, asked } = await logIn("reader");
-  await page.getByText("name one of your tenants").waitFor();
+  await page.getByText("name one of your tenants").first().waitFor();
   await page.getByRole("button", { name: "Settings" }).click();
   await page.getByLabel("Tenant").fill("b");
   await page.getByRole("button", { name: "Close" }).click();
@@ -46,7 +46,7 @@ test("a reader of two tenants gives the password once, and then chooses one", as
 
 test("a user who may not read is told so", async () => {
   const { page, asked } = await logIn("a");
-  await page.getByText('user "a" lacks the right "read"').waitFor();
+  await page.getByText('user "a" lacks the right "read"').first().waitFor();
   assert.deepEqual(asked, ["/"]);
 });
 
