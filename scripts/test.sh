@@ -240,7 +240,7 @@ step_clouds() {
 }
 
 step_migration() {
-    say "imports from Prometheus and VictoriaMetrics"
+    say "Imports from Prometheus and VictoriaMetrics"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
     run_or_skip tests/deploy/migration.py
 }
