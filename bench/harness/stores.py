@@ -1,7 +1,6 @@
 """One class for each store that can be measured."""
 import collections
 import dataclasses
-import gzip
 import json
 import pathlib
 import re
@@ -11,8 +10,9 @@ import sys
 import time
 
 import cluster
+import programs
 import tidemark
-from harness import PROGRAM, ROOT, Failed, output_of
+from harness import PROGRAM, ROOT, Failed
 from harness.client import Client
 from harness.probe import Probe
 from moving import hours_pass
@@ -74,14 +74,14 @@ class Store:
         return self.name
 
     def version(self):
-        """Returns the first version number that the program prints, or the date of its build. Debian's VictoriaMetrics
-        prints neither, so the changelog of the package is searched, too."""
-        program = pathlib.Path(self.program)
-        done = subprocess.run([program, "--version"], capture_output=True, check=False)
-        changelog = program.parent.parent / "share/doc" / program.name / "changelog.Debian.gz"
-        text = done.stdout + done.stderr + (gzip.decompress(changelog.read_bytes()) if changelog.exists() else b"")
-        found = re.search(rb"\d+\.\d+\.\d+", text) or re.search(rb"20\d{6}", text)
-        return found[0].decode() if found else "(unknown version)"
+        """Returns the first version number that the program prints, or the date of its build. A program that was built
+        from a Go module prints neither, but has the version of the module in its file."""
+        done = subprocess.run([self.program, "--version"], capture_output=True, check=False)
+        if found := re.search(rb"(?<!go)\d+\.\d+\.\d+|20\d{6}(?!.*v\d)", done.stdout + done.stderr):
+            return found[0].decode()
+        found = re.search(rb"\nmod\t\S+\tv(\S+)", pathlib.Path(self.program).read_bytes())
+        # Prometheus 3.16.0 is the module 0.316.0.
+        return re.sub(r"^0\.3(\d\d)", r"3.\1", found[1].decode()) if found else "(unknown version)"
 
     @property
     def running(self):
@@ -273,7 +273,7 @@ class Peer(Store):
 
 class Prometheus(Peer):
     def default_program(self):
-        return output_of(ROOT / "scripts/get-prometheus3.sh", ROOT / "build/prometheus3").strip()
+        return programs.go_program("prometheus")
 
     def flags(self, setup):
         config = self.folder / "prometheus.yml"
@@ -324,9 +324,7 @@ class VictoriaMetrics(Victoria):
     exact, visible_after_s = False, 15
 
     def default_program(self):
-        """The package of vmagent has the server, too."""
-        agent = output_of(ROOT / "scripts/get-vmagent.sh", "new", ROOT / "build/vmagent-new").strip()
-        return str(pathlib.Path(agent).with_name("victoria-metrics"))
+        return programs.go_program("victoriametrics")
 
     def flags(self, setup):
         return super().flags(setup) + [
@@ -358,7 +356,7 @@ class VictoriaLogs(Victoria):
     logs_path = "/insert/loki/api/v1/push?disable_message_parsing=1"
 
     def default_program(self):
-        return "victoria-logs"
+        return programs.go_program("victorialogs")
 
 
 class VictoriaTraces(Victoria):

@@ -17,7 +17,7 @@ import conda
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCES, FOLDER = ROOT / "tests/programs", ROOT / "build/programs"
-GO_VERSION = (1, 26, 8)  # As in the files go.mod.
+GO_VERSION = (1, 24, 0)  # It reads our files go.mod, and downloads the toolchain that they ask for.
 # The last arguments of `go build`. Optimization and the discovery of clouds would take minutes longer to compile.
 GO_BUILDS = {
     "fakegcs": ["-gcflags=all=-N -l -dwarf=false", "-tags=disable_grpc_modules", "github.com/fsouza/fake-gcs-server"],
@@ -27,7 +27,11 @@ GO_BUILDS = {
         "-tags=remove_all_sd,enable_kubernetes_sd",
         "github.com/prometheus/prometheus/cmd/prometheus",
     ],
+    "victorialogs": ["github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs"],
+    "victoriametrics": ["github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics"],
 }
+# Their makers' builds have the C library of Zstandard, which is faster than the one in Go.
+WITH_CGO = "victorialogs", "victoriametrics"
 
 
 @functools.cache
@@ -42,7 +46,8 @@ def go_command():
 
 
 def go(name, *arguments):
-    return subprocess.check_output(["env", "CGO_ENABLED=0", go_command(), *arguments], cwd=SOURCES / name, text=True)
+    env = ["env", "CGO_ENABLED=%d" % (name in WITH_CGO), "CC=cc", "GOTOOLCHAIN=auto"]
+    return subprocess.check_output([*env, go_command(), *arguments], cwd=SOURCES / name, text=True)
 
 
 def installed(name, inputs, install):
