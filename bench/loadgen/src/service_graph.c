@@ -7,6 +7,7 @@
 /* The standard deviation of the logarithm of a latency: the 99th percentile is 4 times the median.
  */
 #define LATENCY_SIGMA 0.6
+#define DETAILED_PODS 4u
 
 struct random {
     uint64_t seed;
@@ -72,6 +73,10 @@ static struct tide_simulated_span *begin_span(struct simulation *s,
         .service = parent == NULL || is_served ? operation->service : parent->service,
         .operation = operation,
         .kind = kind};
+    if (s->graph->is_detailed)
+        s->spans[s->count].pod = parent == NULL || is_served
+                                     ? (uint32_t)(s->spans[s->count].id >> 40) % DETAILED_PODS
+                                     : parent->pod;
     return &s->spans[s->count++];
 }
 
@@ -249,6 +254,6 @@ enum tide_err tide_service_graph_make(uint64_t seed, uint32_t service_count,
         }
     }
     *out = (struct tide_service_graph){
-        seed, services, operations, tier_start(&m, 1) * SERVED, "production", NULL};
+        seed, services, operations, tier_start(&m, 1) * SERVED, "production", NULL, true};
     return ok ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }

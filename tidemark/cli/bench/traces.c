@@ -15,7 +15,6 @@
 #define SAMPLED_TRACES 10000u
 #define LOOKUPS 100u
 #define SEARCH_LIMIT 20u
-#define REPLICAS 3u
 #define DAY_NS INT64_C(86400000000000)
 
 static const char usage[] =
@@ -57,9 +56,8 @@ static uint64_t make_push(const void *context, uint64_t push, struct tide_buf *o
          i++)
         count += make_trace(h, i, spans + count);
     /* The pods of the services are replaced every day. */
-    tide_service_graph_export(
-        &h->graph, spans, count,
-        (uint32_t)(start_of(h, first) / DAY_NS) * REPLICAS + (uint32_t)(push % REPLICAS), out);
+    tide_service_graph_export(&h->graph, spans, count, (uint32_t)(start_of(h, first) / DAY_NS),
+                              out);
     tide_mem_free(spans);
     return count;
 }

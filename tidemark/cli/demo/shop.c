@@ -160,8 +160,8 @@ enum tide_err shop_init(struct shop *shop, bool is_staging, struct tide_arena *a
     *shop = (struct shop){
         .graph = {1, shop->services, shop->operations, ENTRY_COUNT, "production", shop->versions}};
     if (is_staging)
-        shop->graph = (struct tide_service_graph){2, shop->services, shop->operations,
-                                                  1, "staging",      shop->versions};
+        shop->graph = (struct tide_service_graph){
+            2, shop->services, shop->operations, 1, "staging", shop->versions, false};
     for (size_t i = 0; i < ROW_COUNT; i++)
         (void)add_operation(&m, tide_slice_str(rows[i].service), rows[i].operation,
                             strchr(rows[i].operation, '/') ? TIDE_CALL_HTTP : TIDE_CALL_QUEUE);

@@ -46,11 +46,15 @@ struct tide_service_graph {
     uint32_t entry_count; /* Traces begin at so many first operations, equally often. Above 0. */
     const char *environment;
     const char **versions; /* Of each service. May be NULL. */
+    /* Services have four pods and all attributes that an instrumentation agent adds: 18 for a
+     * resource, about 20 for a span, and stack traces. Otherwise they have one pod and the main
+     * attributes. */
+    bool is_detailed;
 };
 
-/* Makes a graph of "service-0" and so on, in five tiers, in the arena. From five services on, its
- * traces have about 18 spans, and some percent of them have errors. service_count: 1 to 100,000.
- * Errors: TIDE_ERR_NO_MEMORY. */
+/* Makes a detailed graph of "service-0" and so on, in five tiers, in the arena. From five services
+ * on, its traces have about 18 spans, and some percent of them have errors. service_count: 1 to
+ * 100,000. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_service_graph_make(uint64_t seed, uint32_t service_count,
                                                         struct tide_arena *arena,
                                                         struct tide_service_graph *out);
@@ -60,6 +64,7 @@ struct tide_simulated_span {
     uint64_t id, parent_id;
     int64_t start_ns, duration_ns;
     uint32_t service; /* The one that records it. */
+    uint32_t pod;     /* Of that service, from 0. */
     const struct tide_service_operation *operation;
     enum tide_span_kind kind;
     const char *error; /* NULL: it has succeeded. Otherwise the message of the operation that has
@@ -73,7 +78,7 @@ size_t tide_service_graph_trace(const struct tide_service_graph *graph, uint64_t
                                 int64_t start_ns,
                                 struct tide_simulated_span out[TIDE_SIMULATED_SPANS_MAX]);
 
-/* Sorts spans by service, and appends them as OTLP's ExportTraceServiceRequest in protobuf.
+/* Sorts spans by pod, and appends them as OTLP's ExportTraceServiceRequest in protobuf.
  * `instance` is a part of the names of their pods and nodes. Check tide_buf_ok() afterwards. */
 void tide_service_graph_export(const struct tide_service_graph *graph,
                                struct tide_simulated_span *spans, size_t count, uint32_t instance,
