@@ -2,7 +2,7 @@
 
 With --manifests, the folder `manifests` of a checkout of kube-prometheus, it also measures all rules and dashboard queries
 there. The first store, which must be Tidemark, computes the series of recording rules for all stores. Queries for which
-the load has no series, such as those for Windows, are counted and left out."""
+the load has no series are counted and left out."""
 import graphlib
 import json
 import pathlib
@@ -123,6 +123,7 @@ def run(bench, pods=Size(5000, 20), repeats=Size(5, 1), manifests="", show=Choic
         "dashboards": [graph(text, text, *times) for text in dict.fromkeys(panels)],
     }
     names = names_in(" ".join(query.parameters["query"] for queries in groups.values() for query in queries))
+    names -= {labels["__name__"] for _, labels in rules if labels}
     with bench.together(settings=NO_SELF_SCRAPE) as stores:
         if not isinstance(stores[0], Tidemark):
             raise Failed("the first store must be Tidemark")
