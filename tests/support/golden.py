@@ -182,6 +182,17 @@ def write_indexed_lines(tide):
     expect(logs.push(tide, [({"app": "indexed"}, entries)], TENANT), 204)
 
 
+def write_long_series(tide):
+    """Writes series that get summaries, on the day of the indexed lines."""
+    rng, times = random.Random(1), range(INDEXED_START, INDEXED_START + 20 * HOUR, 15)
+    for shape, value in {
+        "counter": lambda t: float((t - INDEXED_START) % 50_000 * 9 + rng.randrange(99)),
+        "gauge": lambda t: STALE_BITS if t == times[2000] else float(rng.randrange(10**6)),
+    }.items():
+        body = v1_series({"__name__": "long_total", "shape": shape}, [(t * 1000, value(t)) for t in times])
+        expect(tide.write(body, tenant=TENANT), 204)
+
+
 def delete_by_ids(tide, number):
     """The tombstones have hashes of lines and spans, in blocks and in heads."""
     post(tide, "/loki/api/v1/delete", query="{} | logfmt | took =~ `0.%d.*`" % number, start=0)
@@ -206,6 +217,10 @@ def requests():
                 "max_over_time(special[3m])",
                 "sum(rate(seconds[20m]))",
             )
+        ),
+        *(
+            get("/api/v1/query", query=function + "(long_total[18h])", time=INDEXED_START + 19 * HOUR)
+            for function in ("increase", "min_over_time", "max_over_time", "avg_over_time")
         ),
         get("/api/v1/label/service/values"),
         get("/api/v1/query_exemplars", query="seconds"),
@@ -297,6 +312,7 @@ def write(program, folder):
         post(tide, "/config/v1/rules/shop", RULE_GROUP, 202)
         post(tide, "/api/v1/dashboards", json.dumps(DASHBOARD), 200)
         write_indexed_lines(tide)
+        write_long_series(tide)
         post(tide, "/api/v1/admin/compact", wait="true")
         write_hour(tide, 0)
         post(tide, "/api/v1/admin/compact", wait="true")

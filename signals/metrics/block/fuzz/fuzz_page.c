@@ -1,7 +1,7 @@
-/* Property: any bytes are parsed or rejected, as a page of samples, of timestamp columns and of a
- * page table; nothing is read beyond them and their pad. All chunks of a page decode or are
- * rejected, and decode to the same after its conversion. */
-#include "samples_private.h"
+/* Property: any bytes are parsed or rejected, as a page of samples, of timestamp columns, of
+ * summaries and of a page table; nothing is read beyond them and their pad. All chunks of a page
+ * decode or are rejected, and decode to the same after its conversion. */
+#include "summary/summary_private.h"
 
 #include "tide/base/mem.h"
 
@@ -58,6 +58,20 @@ static void samples_check(const struct tide__page *page)
     free(decoded);
 }
 
+static void summaries_check(const struct tide__summary_page *page)
+{
+    double values[TIDE__SUMMARY_SLICES_MAX];
+
+    for (size_t i = 0; i < page->count; i++) {
+        const struct tide__series_summary *s = &page->summaries[i];
+
+        tide__summary_decode(s->states, s->slices, values);
+        for (size_t c = 0; c < TIDE__SUMMARY_COLUMNS; c++)
+            if (s->columns[c].len > 0)
+                tide__summary_decode(s->columns[c], s->slices, values);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     uint8_t *padded = calloc(size + TIDE_VALUES_PAD, 1);
@@ -78,6 +92,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
         for (uint32_t i = 0; i < columns->count; i++)
             column_check(&columns->columns[i]);
+        tide_mem_free(page);
+    }
+    if (tide__summary_page_type.parse(raw, &page) == TIDE_OK) {
+        summaries_check((struct tide__summary_page *)page);
         tide_mem_free(page);
     }
     if (tide__table_parse(raw, &node) == TIDE_OK) {

@@ -13,7 +13,7 @@ _Static_assert(TIDE_VALUES_PAD <= TIDE_PAGE_PADDING, "values are decoded in thei
 /* The entry points of a block, each in the format of its reader. */
 struct tide__roots {
     struct tide_slice samples, columns, index;
-    struct tide_slice exemplars; /* Empty: the block has none. */
+    struct tide_slice exemplars, summaries; /* Empty: the block has none. */
 };
 void tide__header_write(const struct tide_block_info *info, const struct tide__roots *roots,
                         struct tide_buf *out);
@@ -21,8 +21,8 @@ void tide__header_write(const struct tide_block_info *info, const struct tide__r
 struct tide_block {
     struct tide_blockfile file;
     struct tide_block_info info;
-    struct tide__table_node *samples, *columns; /* The roots of both page tables. */
-    struct tide__table_node *exemplars;         /* That of a third one, or NULL. */
+    struct tide__table_node *samples, *columns;     /* The roots of both page tables. */
+    struct tide__table_node *exemplars, *summaries; /* Those of two more, or NULL. */
 };
 
 /* Returns the error that a caller of the library gets for err, and logs it if the block caused

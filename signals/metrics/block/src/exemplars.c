@@ -96,14 +96,6 @@ bool tide_block_has_exemplars(const struct tide_block *block)
     return block->exemplars != NULL;
 }
 
-/* Returns the number after the last series with exemplars. */
-static uint32_t series_end(const struct tide__table_node *root)
-{
-    return root == NULL || root->count == 0
-               ? 0
-               : root->entries[root->count - 1].first + root->entries[root->count - 1].count;
-}
-
 static enum tide_err page_enter(struct tide__exemplars_reader *reader, struct tide_extent extent,
                                 struct tide_diag *diag)
 {
@@ -169,7 +161,7 @@ enum tide_err tide__exemplars_read(struct tide__exemplars_reader *reader, uint32
     struct tide_slice list;
     enum tide_err err;
 
-    if (series >= series_end(reader->table.root))
+    if (series >= tide__table_key_end(reader->table.root))
         return TIDE_OK;
     min_ms = min_ms > info->min_ms ? min_ms : info->min_ms;
     max_ms = max_ms < info->max_ms ? max_ms : info->max_ms;
@@ -197,7 +189,7 @@ void tide__exemplars_reader_deinit(struct tide__exemplars_reader *reader)
 enum tide_err tide__exemplars_verify(struct tide_block *block, struct tide_diag *diag)
 {
     struct tide__exemplars_reader reader = {.table = {.block = block, .root = block->exemplars}};
-    const uint32_t end = series_end(block->exemplars);
+    const uint32_t end = tide__table_key_end(block->exemplars);
     struct tide_buf list = {0};
     struct tide_arena *arena;
     enum tide_err err;

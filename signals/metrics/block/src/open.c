@@ -23,8 +23,10 @@ void tide__header_write(const struct tide_block_info *info, const struct tide__r
     tide_buf_bytes(out, roots->samples);
     tide_buf_bytes(out, roots->columns);
     tide_buf_bytes(out, roots->index);
-    if (roots->exemplars.len > 0)
+    if (roots->exemplars.len > 0 || roots->summaries.len > 0)
         tide_buf_bytes(out, roots->exemplars);
+    if (roots->summaries.len > 0)
+        tide_buf_bytes(out, roots->summaries);
 }
 
 /* The roots point into `in`. Errors: TIDE_ERR_CORRUPT. */
@@ -51,8 +53,10 @@ static enum tide_err header_read(struct tide_slice in, struct tide_block_info *i
     roots->samples = tide_get_bytes(&r);
     roots->columns = tide_get_bytes(&r);
     roots->index = tide_get_bytes(&r);
-    roots->exemplars = r.rest;
-    if (r.rest.len > 0 && (roots->exemplars = tide_get_bytes(&r)).len == 0)
+    roots->exemplars = roots->summaries = (struct tide_slice){NULL, 0};
+    if (r.rest.len > 0 && (roots->exemplars = tide_get_bytes(&r)).len == 0 && r.rest.len == 0)
+        return TIDE_ERR_CORRUPT;
+    if (r.rest.len > 0 && (roots->summaries = tide_get_bytes(&r)).len == 0)
         return TIDE_ERR_CORRUPT;
     return info->slice_ms < 1 || info->min_ms > info->max_ms || info->series > UINT32_MAX
                ? TIDE_ERR_CORRUPT
@@ -72,6 +76,8 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
         err = tide__table_parse(roots.columns, &block->columns);
     if (err == TIDE_OK && roots.exemplars.len > 0)
         err = tide__table_parse(roots.exemplars, &block->exemplars);
+    if (err == TIDE_OK && roots.summaries.len > 0)
+        err = tide__table_parse(roots.summaries, &block->summaries);
     if (err == TIDE_ERR_CORRUPT)
         tide_diag_set(diag, "block: the header is inconsistent");
     if (err != TIDE_OK)
@@ -82,6 +88,8 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
     file->memory_bytes += block->samples->base.memory_bytes + block->columns->base.memory_bytes;
     if (block->exemplars != NULL)
         file->memory_bytes += block->exemplars->base.memory_bytes;
+    if (block->summaries != NULL)
+        file->memory_bytes += block->summaries->base.memory_bytes;
     return tide_block_index_open(&file->index, roots.index, block->info.series, diag);
 }
 
@@ -92,6 +100,7 @@ static void header_close(struct tide_blockfile *file)
     tide_mem_free(block->samples);
     tide_mem_free(block->columns);
     tide_mem_free(block->exemplars);
+    tide_mem_free(block->summaries);
 }
 
 const struct tide_block_format tide_metrics_block_format = {

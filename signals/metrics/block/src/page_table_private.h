@@ -31,6 +31,14 @@ TIDE_CHECK_RESULT enum tide_err tide__table_parse(struct tide_slice raw,
 
 /* ---- Reading ---- */
 
+/* Returns the number after the last key of a table. NULL is allowed. */
+static inline uint32_t tide__table_key_end(const struct tide__table_node *root)
+{
+    return root == NULL || root->count == 0
+               ? 0
+               : root->entries[root->count - 1].first + root->entries[root->count - 1].count;
+}
+
 /* A position in a table. Set block and root, and zero the rest. One thread. */
 struct tide__table_cursor {
     struct tide_block *block;

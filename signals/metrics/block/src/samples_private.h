@@ -123,6 +123,9 @@ struct tide__pins {
     /* Called before a page is read from the file, to prefetch it with others. May be NULL. */
     enum tide_err (*missed)(void *context, struct tide_diag *diag);
     void *context;
+    /* Seeking pins no page. `pages` has an item for each page of the group, which is NULL until
+     * tide__pins_page() is called for it. */
+    bool is_lazy;
 
     uint32_t first_series, series; /* The group. series is 0 if there is none. */
     struct tide__pinned *pages;    /* In the order of time. */
@@ -147,6 +150,9 @@ void tide__pins_deinit(struct tide__pins *pins);
 /* Pins the group of a series. All pages and columns from earlier calls become invalid. Errors:
  * those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series,
+                                                struct tide_diag *diag);
+/* Pins page i of the group of lazy pins, to read a series. Errors: those of tide_page_load(). */
+TIDE_CHECK_RESULT enum tide_err tide__pins_page(struct tide__pins *pins, size_t i, uint32_t series,
                                                 struct tide_diag *diag);
 /* Returns whether tide__pins_seek() would have nothing to do. */
 static inline bool tide__pins_are_at(const struct tide__pins *pins, uint32_t series)

@@ -1,12 +1,14 @@
-/* Checks a whole block: first the checksum of every page, then the samples and exemplars. */
+/* Checks a whole block: first the checksum of every page, then the samples, summaries and
+ * exemplars. */
 #include "exemplars_private.h"
-#include "samples_private.h"
+#include "summary/summary_private.h"
 
 #include "tide/base/mem.h"
 
 struct check {
     struct tide_block *block;
     struct tide__pins pins;
+    struct tide__summary_cursor summaries;
     struct tide_arena *arena;
     struct tide__decoded decoded;
     uint32_t series;    /* The one that is being checked. */
@@ -70,8 +72,21 @@ static enum tide_err chunk_verify(struct check *c, const struct tide__page *page
     return TIDE_OK;
 }
 
+static enum tide_err summary_verify(struct check *c, uint64_t samples, struct tide_diag *diag)
+{
+    const struct tide__series_summary *s;
+    const enum tide_err err = tide__summary_find(&c->summaries, c->series, &s, diag);
+
+    if (err != TIDE_OK || s == NULL ||
+        (s->state / TIDE__SLICE_SAMPLE == samples && s->last_ms == c->last_ms))
+        return err;
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "block: the summary of series %u does not match its samples", c->series);
+}
+
 static enum tide_err series_verify(struct check *c, struct tide_diag *diag)
 {
+    const uint64_t samples_before = c->sums.samples;
     enum tide_err err = tide__pins_seek(&c->pins, c->series, diag);
 
     c->has_samples = false;
@@ -90,7 +105,7 @@ static enum tide_err series_verify(struct check *c, struct tide_diag *diag)
     }
     if (err == TIDE_OK && !c->has_samples)
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "block: series %u has no samples", c->series);
-    return err;
+    return err == TIDE_OK ? summary_verify(c, c->sums.samples - samples_before, diag) : err;
 }
 
 static enum tide_err sums_verify(const struct tide_block_info *sums,
@@ -116,6 +131,8 @@ static enum tide_err samples_verify(struct tide_block *block, struct tide_diag *
         return TIDE_ERR_NO_MEMORY;
     c->block = block;
     c->ahead_end = 0;
+    c->summaries =
+        (struct tide__summary_cursor){.table = {.block = block, .root = block->summaries}};
     c->sums = (struct tide_block_info){.min_ms = INT64_MAX, .max_ms = INT64_MIN};
     c->arena = tide_arena_new(0);
     tide__pins_init(&c->pins, block);
@@ -127,6 +144,7 @@ static enum tide_err samples_verify(struct tide_block *block, struct tide_diag *
     if (err == TIDE_OK)
         err = sums_verify(&c->sums, &block->info, diag);
     tide__pins_deinit(&c->pins);
+    tide__summary_cursor_release(&c->summaries);
     tide_arena_free(c->arena);
     tide_mem_free(c);
     return err;

@@ -1,5 +1,7 @@
 #include "tide/model/sample.h"
 
+#include <math.h>
+
 const char *tide_metric_kind_text(enum tide_metric_kind kind)
 {
     static const char *const text[TIDE_KIND_COUNT] = {
@@ -31,4 +33,24 @@ bool tide_start_resets(int64_t start_before_ms, int64_t before_ms, int64_t start
      * unknown, all its samples start at the first one, which itself has no start or its own
      * time. */
     return start_before_ms != 0 && start_before_ms < before_ms;
+}
+
+bool tide_values_add_exactly(const double *values, size_t count, double *sum)
+{
+    /* Added to this, a natural number below it becomes the low bits of the result. */
+    const double shift = 0x1p52;
+    uint64_t total = (uint64_t)*sum;
+
+    for (size_t i = 0; i < count; i++) {
+        const double shifted = values[i] + shift;
+        const uint64_t number = tide_value_bits(shifted) - tide_value_bits(shift);
+
+        if (isnan(shifted))
+            continue;
+        total += number;
+        if (shifted - shift != values[i] || (number | total) >> 52 != 0)
+            return false;
+    }
+    *sum = (double)total;
+    return true;
 }

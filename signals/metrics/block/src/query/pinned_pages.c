@@ -26,7 +26,8 @@ static void unpin(struct tide__pins *pins, struct tide_cached_page *page)
 static void group_release(struct tide__pins *pins)
 {
     while (pins->page_count > 0)
-        unpin(pins, &pins->pages[--pins->page_count].page->base);
+        if (pins->pages[--pins->page_count].page != NULL)
+            unpin(pins, &pins->pages[pins->page_count].page->base);
     pins->series = 0;
 }
 
@@ -108,7 +109,7 @@ static inline __attribute__((always_inline)) void series_fetch(const struct tide
 }
 
 static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_entry *entry,
-                              uint32_t series, struct tide_diag *diag)
+                              uint32_t series, struct tide__pinned *out, struct tide_diag *diag)
 {
     struct tide_cached_page *cached;
     struct tide__page *page;
@@ -117,15 +118,25 @@ static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_
     if (err != TIDE_OK)
         return err;
     page = converted(pins->samples.block, (struct tide__page *)cached);
-    pins->bytes += page->base.memory_bytes;
-    pins->pages[pins->page_count++] = (struct tide__pinned){
-        page, entry->min_ms >= pins->mint_ms && entry->max_ms <= pins->maxt_ms};
-    if (page->first_series != entry->first || page->series != entry->count)
+    if (page->first_series != entry->first || page->series != entry->count) {
+        tide_page_unref(&page->base);
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                              "block: the page at offset %llu does not match its page table entry",
                              (unsigned long long)entry->extent.offset);
+    }
+    pins->bytes += page->base.memory_bytes;
+    *out = (struct tide__pinned){page,
+                                 entry->min_ms >= pins->mint_ms && entry->max_ms <= pins->maxt_ms};
     series_fetch(page, series);
     return TIDE_OK;
+}
+
+enum tide_err tide__pins_page(struct tide__pins *pins, size_t i, uint32_t series,
+                              struct tide_diag *diag)
+{
+    if (pins->pages[i].page != NULL)
+        return TIDE_OK;
+    return page_pin(pins, &pins->samples.group[i], series, &pins->pages[i], diag);
 }
 
 /* Makes room for the columns of a series: about one page for each of its pages of samples. */
@@ -157,9 +168,17 @@ enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series, struct t
     if (err == TIDE_OK)
         err = tide_mem_grow((void **)&pins->pages, &pins->page_capacity, table->group_count,
                             sizeof(*pins->pages));
-    for (size_t i = 0; err == TIDE_OK && i < table->group_count; i++)
-        if (table->group[i].max_ms >= pins->mint_ms && table->group[i].min_ms <= pins->maxt_ms)
-            err = page_pin(pins, &table->group[i], series, diag);
+    for (size_t i = 0; err == TIDE_OK && i < table->group_count; i++) {
+        struct tide__pinned *pinned = &pins->pages[pins->page_count];
+
+        if (!pins->is_lazy &&
+            (table->group[i].max_ms < pins->mint_ms || table->group[i].min_ms > pins->maxt_ms))
+            continue;
+        pins->page_count++;
+        pinned->page = NULL;
+        if (!pins->is_lazy)
+            err = page_pin(pins, &table->group[i], series, pinned, diag);
+    }
     if (err == TIDE_OK)
         err = slots_grow(pins);
     if (err != TIDE_OK)

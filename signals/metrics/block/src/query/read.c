@@ -4,6 +4,7 @@
 #include "read_private.h"
 
 #include "histogram_edges_private.h"
+#include "summary/summary_private.h"
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
@@ -13,6 +14,8 @@
 
 TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
              "Encoded bytes of the values and timestamps that reads of blocks have used.");
+TIDE_COUNTER(summarized_samples, "tide_block_summarized_samples_total", "",
+             "Samples for which reads of blocks have returned a summary.");
 
 /* Series whose numbers are looked up in one call. */
 #define NUMBERS 128u
@@ -54,7 +57,9 @@ struct reader {
     /* These depend on the time range, which is that of the pins. */
     struct tide__pins pins;
     struct bounds bounds[BOUNDS];
-    size_t ahead_first, ahead_end; /* The series of the set that were prefetched last. */
+    size_t ahead_first, ahead_end;          /* The series of the set that were prefetched last. */
+    bool knows_summaries;                   /* The next field is set. */
+    struct tide__summary_reader *summaries; /* NULL if they are of no use. */
 
     /* The following fields belong to the current read. */
     struct tide__block_set *set;
@@ -62,7 +67,7 @@ struct reader {
     struct tide_diag *diag;
     size_t position;    /* Index of the current series in the set. */
     uint64_t uncharged; /* Bytes of columns that are not charged yet. */
-    uint64_t chunk_bytes;
+    uint64_t chunk_bytes, summarized;
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
     const struct tide_window_edges *window_edges; /* Says which samples are needed. NULL: all. */
     struct tide__decoded *decoded;
@@ -95,9 +100,8 @@ void tide__set_end(struct tide__block_set *set)
 
 /* ---- Read-ahead ---- */
 
-/* Reduces *count to the number of series whose pages were prefetched. */
-static enum tide_err prefetch(const struct tide__block_set *set, size_t first, size_t *count,
-                              int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
+enum tide_err tide__set_prefetch(const struct tide__block_set *set, size_t first, size_t *count,
+                                 int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag)
 {
     uint32_t *numbers;
     enum tide_err err;
@@ -117,7 +121,7 @@ enum tide_err tide__block_prefetch(struct tide__block_set *set, size_t first, si
 {
     const struct tide_waiter before = tide_waiter_set(tide_query_waiter(set->limits));
     const enum tide_err err =
-        count == 0 ? TIDE_OK : prefetch(set, first, &count, mint_ms, maxt_ms, diag);
+        count == 0 ? TIDE_OK : tide__set_prefetch(set, first, &count, mint_ms, maxt_ms, diag);
 
     tide_waiter_set(before);
     return err;
@@ -133,7 +137,8 @@ static enum tide_err read_ahead(void *context, struct tide_diag *diag)
 
     if (rd->position >= rd->ahead_first && rd->position < rd->ahead_end)
         return TIDE_OK;
-    err = prefetch(rd->set, rd->position, &count, rd->pins.mint_ms, rd->pins.maxt_ms, diag);
+    err =
+        tide__set_prefetch(rd->set, rd->position, &count, rd->pins.mint_ms, rd->pins.maxt_ms, diag);
     rd->ahead_first = rd->position;
     rd->ahead_end = rd->position + count;
     return err;
@@ -501,6 +506,32 @@ static enum tide_err short_decode(struct reader *rd, double *room, struct tide_s
     return charge(rd, out->count * 2 * sizeof(double));
 }
 
+/* Sets *out if the summary of the series can stand for most of its samples. */
+static enum tide_err summary_read(struct reader *rd, uint32_t series,
+                                  struct tide_series_samples *out)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (!rd->knows_summaries)
+        err = tide__summary_reader_new(rd->set, rd->window_edges, rd->pins.mint_ms,
+                                       rd->pins.maxt_ms, &rd->chunk_bytes, &rd->summaries);
+    rd->knows_summaries = true;
+    if (err == TIDE_OK && rd->summaries != NULL)
+        err = tide__summary_read(rd->summaries, rd->position, series, rd->arena, out, rd->diag);
+    if (err != TIDE_OK || out->count == 0)
+        return err;
+    rd->gave_own_times = true;
+    rd->summarized += out->summarized;
+    return charge(rd, out->count * 3 * sizeof(double));
+}
+
+static void summaries_forget(struct reader *rd)
+{
+    tide__summary_reader_free(rd->summaries);
+    rd->summaries = NULL;
+    rd->knows_summaries = false;
+}
+
 static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
                               const struct tide_batch *batch)
 {
@@ -518,6 +549,12 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
         if (i % NUMBERS == 0)
             tide__set_numbers(rd->set, first + i, count - i < NUMBERS ? count - i : NUMBERS,
                               numbers);
+        if (rd->window_edges != NULL)
+            err = summary_read(rd, numbers[i % NUMBERS], out);
+        if (err != TIDE_OK || out->count > 0) {
+            total += tide_samples_all(out);
+            continue;
+        }
         err = ranges_of(rd, numbers[i % NUMBERS], &samples);
         if (err == TIDE_OK && rd->set->series_bytes_max > 0 && rd->ranges.count > FEW_CHUNKS &&
             bytes_of(rd, samples) > rd->set->series_bytes_max)
@@ -549,6 +586,7 @@ static void reader_free(void *kept)
     if (rd->keeps)
         tide_arena_free(rd->times.arena);
     tide__pins_deinit(&rd->pins);
+    summaries_forget(rd);
     tide_mem_free(rd->times.slots);
     tide_mem_free(rd->ranges.of);
     tide_mem_free(rd->ranges.taken);
@@ -627,7 +665,8 @@ static void pins_keep(struct reader *rd)
 {
     struct tide_query_limits *limits = rd->memory.limits;
     const uint64_t held = rd->pins_memory.heap_bytes;
-    const uint64_t more = rd->pins.bytes > held ? rd->pins.bytes - held : 0;
+    const uint64_t bytes = rd->pins.bytes + tide__summary_reader_bytes(rd->summaries);
+    const uint64_t more = bytes > held ? bytes - held : 0;
 
     if (limits == NULL || more == 0)
         return;
@@ -637,6 +676,7 @@ static void pins_keep(struct reader *rd)
         tide_query_memory_charge(&rd->pins_memory, more) == TIDE_OK)
         return;
     tide__pins_release(&rd->pins);
+    summaries_forget(rd);
     rd->ranges.count = 0;
     tide_query_memory_deinit(&rd->pins_memory);
 }
@@ -649,6 +689,7 @@ static void read_begin(struct reader *rd, struct tide__block_set *set, int64_t m
     if (rd->pins.mint_ms == mint_ms && rd->pins.maxt_ms == maxt_ms)
         return;
     tide__pins_release(&rd->pins);
+    summaries_forget(rd);
     rd->pins.mint_ms = mint_ms;
     rd->pins.maxt_ms = maxt_ms;
     rd->ahead_end = 0;
@@ -678,7 +719,9 @@ enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t
     rd->scratch = NULL;
     tide_waiter_set(before);
     tide_metric_add(&needed_bytes, (int64_t)(rd->chunk_bytes + rd->times.column_bytes));
-    rd->uncharged = rd->chunk_bytes = rd->times.column_bytes = 0;
+    if (rd->summarized > 0)
+        tide_metric_add(&summarized_samples, (int64_t)rd->summarized);
+    rd->uncharged = rd->summarized = rd->chunk_bytes = rd->times.column_bytes = 0;
     if (rd->gave_own_times)
         batch->times_kept = false;
     if (err == TIDE_OK)

@@ -34,6 +34,11 @@ void tide__set_end(struct tide__block_set *set);
 void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t count,
                        uint32_t *out);
 
+/* Calls tide__samples_prefetch() for *count series of a set, beginning with `first`. */
+TIDE_CHECK_RESULT enum tide_err tide__set_prefetch(const struct tide__block_set *set, size_t first,
+                                                   size_t *count, int64_t mint_ms, int64_t maxt_ms,
+                                                   struct tide_diag *diag);
+
 /* ---- The samples of one series ---- */
 
 /* The samples low … high-1 of a column. The other fields identify the column in its block, and stay

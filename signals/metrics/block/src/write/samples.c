@@ -3,7 +3,10 @@
  * So a short query reads one small page of each group, and a long one reads adjacent pages. */
 #include "samples_write_private.h"
 
+#include "summary/summary_private.h"
+
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
 
@@ -38,6 +41,7 @@ struct tide__samples_writer {
     struct tide__page_build build;
     struct tide__columns_writer columns;
     struct tide__table_writer table;
+    struct tide__summaries_writer summaries;
 };
 
 enum tide_err tide__samples_writer_new(struct tide_page_writer *writer,
@@ -63,6 +67,7 @@ void tide__samples_writer_free(struct tide__samples_writer *w)
     tide__page_build_deinit(&w->build);
     tide__columns_writer_deinit(&w->columns);
     tide__table_writer_deinit(&w->table);
+    tide__summaries_writer_deinit(&w->summaries);
     tide_mem_free(w);
 }
 
@@ -183,8 +188,15 @@ static enum tide_err pages_write(struct tide__samples_writer *w, struct tide_dia
 
 static enum tide_err group_write(struct tide__samples_writer *w, struct tide_diag *diag)
 {
-    const enum tide_err err = pages_write(w, diag);
+    enum tide_err err = TIDE_OK;
 
+    if (tide_format() >= TIDE_FORMAT_0_2 && tide_level_resolution_ms(w->info->level) == 0)
+        err = tide__summaries_stage(&w->summaries, w->first_series, w->chunks, w->chunk_count,
+                                    &w->content);
+    if (err == TIDE_OK)
+        err = pages_write(w, diag);
+    if (err == TIDE_OK)
+        err = tide__summaries_commit(&w->summaries, w->writer, diag);
     w->info->values_bytes += w->content.len;
     w->first_series += w->series;
     w->series = 0;
@@ -325,5 +337,7 @@ enum tide_err tide__samples_finish(struct tide__samples_writer *w, struct tide__
 
     if (err == TIDE_OK)
         err = tide__columns_finish(&w->columns, &roots->columns, diag);
+    if (err == TIDE_OK)
+        err = tide__summaries_finish(&w->summaries, w->writer, &roots->summaries, diag);
     return err == TIDE_OK ? tide__table_finish(&w->table, w->writer, &roots->samples, diag) : err;
 }

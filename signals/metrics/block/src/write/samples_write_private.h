@@ -28,7 +28,8 @@ TIDE_CHECK_RESULT enum tide_err tide__samples_metric_ends(struct tide__samples_w
                                                           struct tide_diag *diag);
 /* Returns the size of the chunks that are in no page yet. */
 size_t tide__samples_buffered_bytes(const struct tide__samples_writer *w);
-/* Writes what is left. Sets the roots `samples` and `columns`, which live as long as w. */
+/* Writes what is left. Sets the roots `samples`, `columns` and `summaries`, which live as long as
+ * w. */
 TIDE_CHECK_RESULT enum tide_err tide__samples_finish(struct tide__samples_writer *w,
                                                      struct tide__roots *roots,
                                                      struct tide_diag *diag);

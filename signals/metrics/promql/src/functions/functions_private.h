@@ -60,7 +60,7 @@ struct tide__windows {
      * TIDE__FN_VALUES. */
     const int64_t *times_ms;
     /* NULL, or samples within the windows are omitted, and these are their indexes among all. Only
-     * `rate`, `increase` and `delta` get this. */
+     * `delta` and the functions that allow summaries (tide__edges_set()) get this. */
     const uint32_t *places;
     size_t count;
     size_t first_step; /* The step of the grid that is step 0 here. */

@@ -150,14 +150,26 @@ double tide__summed_count(const struct tide__range_args *args, size_t s)
     return count;
 }
 
+/* Returns the raw samples of a window, with those that sums and summaries stand for. */
+static double raw_count(const struct tide__range_args *args, size_t s, bool sums)
+{
+    const struct tide__windows *w = args->windows;
+    const uint32_t lo = w->lo[s], hi = w->hi[s];
+    const double count = sums ? tide__summed_count(args, s) : hi - lo;
+
+    if (w->places == NULL || hi == lo)
+        return count;
+    return count + (w->places[hi - 1] - w->places[lo] - (hi - 1 - lo));
+}
+
 void tide__fn_avg_over_time(const struct tide__range_args *args)
 {
-    const bool sums = tide__has_sums(args);
+    const bool sums = tide__has_sums(args), divides = sums || args->windows->places != NULL;
 
-    reduce(args, sums ? TIDE__REDUCE_SUM : TIDE__REDUCE_AVG);
-    for (size_t s = 0; sums && s < args->windows->step_count; s++)
+    reduce(args, divides ? TIDE__REDUCE_SUM : TIDE__REDUCE_AVG);
+    for (size_t s = 0; divides && s < args->windows->step_count; s++)
         if (args->windows->hi[s] > args->windows->lo[s])
-            args->out[s] /= tide__summed_count(args, s);
+            args->out[s] /= raw_count(args, s, sums);
 }
 
 /* Computes the extremes with a queue of candidate indices. Their values strictly decrease (for the
@@ -220,7 +232,7 @@ void tide__fn_count_over_time(const struct tide__range_args *args)
     const bool sums = tide__has_sums(args);
 
     for (size_t s = 0; s < w->step_count; s++)
-        args->out[s] = sums ? tide__summed_count(args, s) : (double)(w->hi[s] - w->lo[s]);
+        args->out[s] = raw_count(args, s, sums);
     set_present1(args);
 }
 

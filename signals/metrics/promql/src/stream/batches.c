@@ -175,18 +175,24 @@ static enum tide_err values_without_stale(struct tide__stream_worker *worker,
     struct tide_series_samples *s = &out->samples;
     double *values = tide_arena_alloc(worker->private.arena, s->all_count * sizeof(*values));
     uint32_t *places = tide_arena_alloc(worker->private.arena, s->count * sizeof(*places));
+    int64_t *omitted = NULL;
     size_t kept = 0, next = 0;
 
-    if (values == NULL || places == NULL)
+    if (s->omitted != NULL)
+        omitted = tide_arena_alloc(worker->private.arena, s->all_count * sizeof(*omitted));
+    if (values == NULL || places == NULL || (s->omitted != NULL && omitted == NULL))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < s->all_count; i++) {
         if (next < s->count && s->places[next] == i)
             places[next++] = (uint32_t)kept;
+        if (omitted != NULL)
+            omitted[kept] = s->omitted[i];
         if (!tide_value_is_stale(s->values[i]))
             values[kept++] = s->values[i];
     }
     s->values = values;
     s->places = places;
+    s->omitted = omitted;
     s->all_count = kept;
     out->shared_times = false;
     return TIDE_OK;

@@ -56,6 +56,30 @@ static void all_after(const int64_t *times_ms, size_t count, const int64_t *boun
     }
 }
 
+static enum tide_window_summary summary_for(enum tide_fn fn, bool uses_starts)
+{
+    switch (fn) {
+    case TIDE_FN_RATE:
+    case TIDE_FN_INCREASE:
+        return uses_starts ? TIDE_WINDOW_RESETS_AND_STARTS : TIDE_WINDOW_RESETS;
+    case TIDE_FN_MIN_OVER_TIME:
+        return TIDE_WINDOW_MIN;
+    case TIDE_FN_MAX_OVER_TIME:
+        return TIDE_WINDOW_MAX;
+    case TIDE_FN_SUM_OVER_TIME:
+    case TIDE_FN_AVG_OVER_TIME:
+        return TIDE_WINDOW_SUM;
+    case TIDE_FN_COUNT_OVER_TIME:
+    case TIDE_FN_FIRST_OVER_TIME:
+    case TIDE_FN_LAST_OVER_TIME:
+    case TIDE_FN_PRESENT_OVER_TIME:
+    case TIDE_FN_ABSENT_OVER_TIME:
+        return TIDE_WINDOW_COUNT;
+    default:
+        return TIDE_WINDOW_SAMPLES;
+    }
+}
+
 void tide__edges_set(struct tide__stream *stream)
 {
     const bool is_range = stream->kind == TIDE__STREAM_RANGE;
@@ -72,6 +96,8 @@ void tide__edges_set(struct tide__stream *stream)
                                                .start_ms = is_range ? stream->start_ms : NULL,
                                                .count = stream->grid->step_count,
                                                .all_values = values};
+    if (is_range)
+        stream->edges.summary = summary_for(fn, stream->eval->use_start_timestamps);
 }
 
 /* Replaces indexes of timestamps with those of the values. The timestamps next to all ends of
@@ -83,17 +109,19 @@ static void places_of(const struct tide_series_samples *samples, uint32_t *index
                                                  : (uint32_t)samples->all_count;
 }
 
-/* Returns the index of each sample among the raw samples of a downsampled series, or NULL if there
- * is no memory. */
+/* Returns the index of each value among the raw samples of a downsampled or summarized series, or
+ * NULL if there is no memory. */
 static const uint32_t *raw_places(const struct tide_series_samples *samples,
                                   struct tide_arena *arena)
 {
-    uint32_t *places = tide_arena_alloc(arena, samples->count * sizeof(*places));
+    const size_t count = tide_samples_values(samples);
+    const uint32_t *own = samples->all_values ? NULL : samples->places;
+    uint32_t *places = tide_arena_alloc(arena, count * sizeof(*places));
     uint32_t omitted = 0;
 
-    for (size_t i = 0; places != NULL && i < samples->count; i++) {
+    for (size_t i = 0; places != NULL && i < count; i++) {
         omitted += (uint32_t)samples->omitted[i];
-        places[i] = (samples->places == NULL ? (uint32_t)i : samples->places[i]) + omitted;
+        places[i] = (own == NULL ? (uint32_t)i : own[i]) + omitted;
     }
     return places;
 }

@@ -16,6 +16,9 @@
 /* An input is released after this many reads that did not need it. */
 #define IDLE_READS_MAX 64u
 
+/* If a run has to be read again within this many runs, such series are taken to be common. */
+#define RELAPSE_RUNS 16u
+
 /* Several series are read ahead when each input has few samples of a series: at most this many
  * samples together, so that they stay in the processor's cache. */
 #define AHEAD_SAMPLES ((size_t)512 << 10)
@@ -66,9 +69,11 @@ struct reader {
     struct tide__merge_memo *memo;
     struct tide__fragments fragments;      /* The samples of one series, by input. */
     const struct tide_window_edges *edges; /* See tide_batch. */
-    /* Some series cannot be put together from the needed samples alone, so from now on the inputs
-     * return all samples. The run is read again. */
+    /* Some series cannot be put together from the needed samples alone, so the inputs return all
+     * samples for some time. The run is read again. */
     bool reads_all, overlaps;
+    uint64_t all_runs;      /* The length of that time. It doubles if it is needed again soon. */
+    uint64_t all_end;       /* The last run of that time. */
     struct tide_diag *diag; /* For errors of this read. */
     /* For each sample of a fragment, whether downsampled data overrides it. */
     struct tide_buf replaced;
@@ -333,6 +338,21 @@ static enum tide_err fragments_join(struct reader *rd, const struct tide__summar
                                 out);
 }
 
+/* Returns whether the summaries in some fragments give the result of their samples in the whole
+ * series, too. */
+static bool summaries_hold(const struct reader *rd, const struct tide__summary *sum)
+{
+    bool hold = !sum->overlap && !sum->histograms && sum->summarized <= INT32_MAX &&
+                !(sum->starts && rd->edges->summary == TIDE_WINDOW_RESETS_AND_STARTS);
+    double total = 0;
+
+    for (size_t i = 0; hold && rd->edges->summary == TIDE_WINDOW_SUM && i < rd->fragments.count;
+         i++)
+        hold = tide_values_add_exactly(rd->fragments.of[i].values,
+                                       tide_samples_values(&rd->fragments.of[i]), &total);
+    return hold;
+}
+
 /* Returns whether the fragments lack samples that the series needs. The needed samples of two
  * fragments are those of the series only if one follows the other, and the reader expects all
  * samples if there are histograms or start timestamps. */
@@ -340,6 +360,8 @@ static bool lacks_samples(const struct reader *rd, const struct tide__summary *s
 {
     if (sum->histograms && sum->overlap && rd->edges != NULL && !rd->reads_all)
         return true; /* Some may stand in for those that were not needed. */
+    if (rd->edges != NULL && sum->summarized > 0 && !summaries_hold(rd, sum))
+        return true;
     return sum->partly && (sum->overlap || sum->histograms || sum->starts);
 }
 
@@ -462,7 +484,10 @@ static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, 
     bool prefetched = false;
     enum tide_err err = TIDE_OK;
 
-    rd->run++;
+    if (++rd->run > rd->all_end && rd->reads_all) {
+        inputs_end(rd);
+        rd->reads_all = *kept = false;
+    }
     inputs_trim(rd, first, kept);
     tide__merge_ranges_find(&rd->ranges, rd->merge, first, count);
     tide__merge_ranges_find(&rd->announced, rd->merge, first + count,
@@ -674,6 +699,8 @@ static enum tide_err run_forget(struct reader *rd, size_t first)
     counted = run_samples(rd);
     rd->overlaps = false;
     rd->reads_all = true;
+    rd->all_runs = rd->run - rd->all_end <= RELAPSE_RUNS ? 2 * rd->all_runs + 1 : 1;
+    rd->all_end = rd->run + rd->all_runs;
     rd->read_end = 0;
     rd->mean_samples = 0; /* Series have far more samples now. */
     inputs_end(rd);

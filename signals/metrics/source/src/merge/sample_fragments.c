@@ -65,6 +65,7 @@ static struct tide__summary summary_of(const struct tide__fragments *fragments)
         const struct tide_series_samples *fragment = &fragments->of[i];
 
         sum.values += tide_samples_values(fragment);
+        sum.summarized += fragment->summarized;
         sum.overlap |= i > 0 && last_ms >= fragment->times_ms[0];
         sum.partly |= fragment->places != NULL;
         sum.histograms |= fragment->histograms != NULL;
@@ -211,6 +212,7 @@ enum tide_err tide__fragments_join(const struct tide__fragments *fragments,
                                         .omitted = columns.omitted,
                                         .count = times->count,
                                         .no_nan = sum->no_nan,
+                                        .summarized = (uint32_t)sum->summarized,
                                         .places = times->places,
                                         .all_count = times->all_count,
                                         .all_values = sum->all_values};

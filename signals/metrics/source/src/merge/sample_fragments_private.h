@@ -43,7 +43,8 @@ static inline enum tide_err tide__fragments_add(struct tide__fragments *fragment
     *fragment = (struct tide_series_samples){.times_ms = samples->times_ms + from,
                                              .values = samples->values + from,
                                              .count = end - from,
-                                             .no_nan = samples->no_nan};
+                                             .no_nan = samples->no_nan,
+                                             .summarized = samples->summarized};
     if (samples->histograms != NULL)
         fragment->histograms = samples->histograms + from;
     if (samples->starts_ms != NULL)
@@ -69,6 +70,7 @@ void tide__fragments_drop_empty(struct tide__fragments *fragments, size_t first)
 /* What the fragments of a series have, taken together. */
 struct tide__summary {
     size_t values;
+    uint64_t summarized;
     bool overlap; /* Some fragment does not follow the one before it. */
     bool partly;  /* Some fragment lacks samples. */
     bool histograms, starts, omitted, all_values, no_nan;

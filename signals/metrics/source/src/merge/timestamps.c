@@ -261,7 +261,7 @@ static enum tide_err places_concatenated(struct tide__merge_memo *memo,
         for (size_t k = 0; k < fragment->count; k++)
             *places++ =
                 (uint32_t)(out->all_count + (fragment->places == NULL ? k : fragment->places[k]));
-        out->all_count += tide_samples_all(fragment);
+        out->all_count += tide_samples_all(fragment) - fragment->summarized;
     }
     return TIDE_OK;
 }

@@ -32,6 +32,22 @@ struct tide_sample {
     uint64_t bits; /* float64 bits. */
 };
 
+/* Adds the values that are not NaN to *sum. Returns whether they are natural numbers and *sum stays
+ * below 2^52. Then no sum of some of them is rounded, whatever their order. */
+bool tide_values_add_exactly(const double *values, size_t count, double *sum);
+
+/* What a reader needs of the floats between the first and the last sample of a window. All but the
+ * first allow summaries (tide_series_samples.summarized), and include the number of samples. */
+enum tide_window_summary {
+    TIDE_WINDOW_SAMPLES,
+    TIDE_WINDOW_COUNT,
+    TIDE_WINDOW_RESETS,            /* The samples before and after each fall. */
+    TIDE_WINDOW_RESETS_AND_STARTS, /* The same, and all start timestamps. */
+    TIDE_WINDOW_MIN,
+    TIDE_WINDOW_MAX,
+    TIDE_WINDOW_SUM /* Only if tide_values_add_exactly() holds for the series. */
+};
+
 /* Describes which samples a reader uses, for long ranges of which it needs only those at the edges
  * of its windows. */
 struct tide_window_edges {
@@ -43,6 +59,7 @@ struct tide_window_edges {
     /* All values are needed, but only the timestamps at both edges of each window. start_ms is set,
      * and the series need not be a counter. */
     bool all_values;
+    enum tide_window_summary summary; /* Other values than the first need start_ms. */
 };
 
 /* Returns whether a counter was reset between two samples, judged only by their start timestamps (0

@@ -23,24 +23,28 @@ struct tide_series_samples {
     /* NULL if no sample has a start timestamp. Otherwise one for each sample, 0 if it has none. If
      * tide_select.downsample requests sums, some of them are numbers of samples (downsample.h). */
     const int64_t *starts_ms;
-    /* NULL, unless tide_downsample_hints.windows is set and some data is downsampled. Then for each
-     * sample the number of raw samples that were between it and the one before it; -1 if it only
-     * marks a counter reset. */
+    /* NULL, unless samples are summarized, or tide_downsample_hints.windows is set and some data is
+     * downsampled. Then for each value the number of raw samples that were between it and the one
+     * before it; -1 if it only marks a counter reset. */
     const int64_t *omitted;
     /* NULL if these are all samples of the range. Otherwise some are omitted (tide_batch.edges),
      * all are floats without start timestamps, and places has the index that each sample has among
      * all. It is shared like times_ms. */
     const uint32_t *places;
-    size_t all_count; /* Number of all samples; only set with places. */
+    size_t all_count; /* Samples but the summarized ones; only set with places. */
     /* Only timestamps are omitted: times_ms and places have `count` items, values has all_count. */
     bool all_values;
     /* If true, no value is NaN, and there are no stale markers. False has no meaning. */
     bool no_nan;
+    /* How many samples of `omitted` a summary has replaced (tide_window_edges.summary). They are
+     * not NaN, and are in the same windows as the samples before and after them. One value among
+     * them may be their minimum, maximum or sum instead of a sample. */
+    uint32_t summarized;
 };
 /* Returns how many samples the series has in the range that was read. */
 static inline size_t tide_samples_all(const struct tide_series_samples *samples)
 {
-    return samples->places == NULL ? samples->count : samples->all_count;
+    return (samples->places == NULL ? samples->count : samples->all_count) + samples->summarized;
 }
 /* Returns the length of the array `values`. */
 static inline size_t tide_samples_values(const struct tide_series_samples *samples)

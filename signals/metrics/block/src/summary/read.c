@@ -1,0 +1,614 @@
+/* Reads a series through its summary. The edges of all windows divide it into runs, whose samples
+ * are in the same windows. Of each run, the result has the first and the last sample, and one that
+ * stands for those between them. Slices are decoded only if they have an edge, the sample next to
+ * one, or values that the summary does not describe. */
+#include "summary_private.h"
+
+#include "tide/base/integer.h"
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
+
+/* Decoded columns that are kept: neighbouring series often have the same ones at both edges. */
+#define KEPT_COLUMNS 2u
+/* With edges in more slices, one round of requests for each takes longer than reading all pages. */
+#define AHEAD_SLICES_MAX 2u
+/* Series do not share the work for an edge here, so with more of them reading all is faster. */
+#define EDGES_PER_SLICE_MAX 4u
+
+struct point {
+    int64_t time_ms;
+    double value;
+    int64_t omitted;
+};
+
+struct tide__summary_reader {
+    const struct tide__block_set *set;
+    uint64_t *used_bytes;
+    int64_t slice_ms, mint_ms, maxt_ms;
+    enum tide__summary_column column; /* TIDE__SUMMARY_COLUMNS: the caller needs none. */
+    uint32_t decoded_flags;           /* Slices with these flags are decoded. */
+    bool needs_starts;
+    size_t edge_slices; /* How many slices have an edge. */
+    struct tide__summary_cursor cursor;
+    struct tide__pins pins;
+    size_t ahead_end; /* All pages of the set's series before this one were prefetched. */
+    struct kept_column {
+        uint32_t ref; /* 0 if the entry is free. */
+        int64_t *times_ms;
+    } kept[KEPT_COLUMNS];
+    size_t next_kept;
+
+    /* The following fields belong to the current series. */
+    const struct tide__series_summary *summary;
+    struct tide_diag *diag;
+    int64_t from_ms;     /* The start of the slice that is being decoded. */
+    bool is_at_edge;     /* That slice is decoded for an edge, as it will be for the next series. */
+    bool reduces;        /* Skipped samples are replaced by the result for the column. */
+    const int64_t *edge; /* The first edge that is not before the last sample so far. */
+    struct point *points;
+    size_t count, capacity;
+    uint32_t skipped; /* Samples since the last point, */
+    double result;    /* and their minimum, maximum or sum. */
+
+    /* An edge lies between its time and the next millisecond. They rise, and end with INT64_MAX. */
+    size_t edge_count;
+    int64_t edges_ms[];
+};
+
+/* ---- Points ---- */
+
+/* Makes room for this many calls of keep(). */
+static enum tide_err reserve(struct tide__summary_reader *r, size_t calls)
+{
+    const size_t count = r->count + 2 * calls;
+
+    return count <= r->capacity
+               ? TIDE_OK
+               : tide_mem_grow((void **)&r->points, &r->capacity, count, sizeof(*r->points));
+}
+
+static void skip(struct tide__summary_reader *r, uint32_t samples, double result)
+{
+    if (r->reduces && samples > 0)
+        r->result = r->skipped == 0
+                        ? result
+                        : tide__summary_reduce(r->column, (double[]){r->result, result}, 2);
+    r->skipped += samples;
+}
+
+static void keep(struct tide__summary_reader *r, int64_t time_ms, double value)
+{
+    if (r->reduces && r->skipped > 0) {
+        r->points[r->count++] =
+            (struct point){tide_wrapping_sub(time_ms, 1), r->result, r->skipped - 1};
+        r->skipped = 0;
+    }
+    r->points[r->count++] = (struct point){time_ms, value, r->skipped};
+    r->skipped = 0;
+}
+
+/* Takes slices without an edge from the summary. They may begin or end the series. */
+static enum tide_err slices_skip(struct tide__summary_reader *r, uint32_t samples, double result,
+                                 bool begins, bool ends)
+{
+    const struct tide__series_summary *s = r->summary;
+    const enum tide_err err = reserve(r, 2);
+
+    if (err != TIDE_OK)
+        return err;
+    if (r->column == TIDE__SUMMARY_SUM)
+        result -= (begins ? s->first : 0) + (ends ? s->last : 0);
+    if (begins)
+        keep(r, s->first_ms, s->first);
+    skip(r, samples - begins - ends, result);
+    if (ends)
+        keep(r, s->last_ms, s->last);
+    return TIDE_OK;
+}
+
+/* ---- Chunks ---- */
+
+/* Gives access to the samples of a chunk. */
+struct view {
+    const struct tide__chunk *chunk;
+    const struct tide__column *column;
+    const int64_t *times_ms; /* NULL: the column is regular, or only its ends are needed. */
+    const double *values;    /* NULL: the chunk has random access. */
+};
+
+static enum tide_err times_decode(struct tide__summary_reader *r, uint32_t ref, struct view *v)
+{
+    struct kept_column *kept = r->kept;
+
+    while (kept < r->kept + KEPT_COLUMNS && kept->ref != ref)
+        kept++;
+    if (kept == r->kept + KEPT_COLUMNS) {
+        kept = &r->kept[r->next_kept++ % KEPT_COLUMNS];
+        if (kept->times_ms == NULL)
+            kept->times_ms = tide_mem_alloc(TIDE_VALUES_MAX * sizeof(*kept->times_ms));
+        if (kept->times_ms == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        tide__column_decode(v->column, kept->times_ms);
+        kept->ref = ref;
+        *r->used_bytes += v->column->len;
+    }
+    v->times_ms = kept->times_ms;
+    return TIDE_OK;
+}
+
+static int64_t time_at(const struct view *v, uint32_t i)
+{
+    if (v->times_ms != NULL)
+        return v->times_ms[i];
+    return i + 1 == v->column->count
+               ? v->column->max_ms
+               : (int64_t)((uint64_t)v->column->min_ms + i * v->column->step_ms);
+}
+
+/* Returns how many samples are not later than a time. The first one is not. */
+static uint32_t samples_until(const struct view *v, int64_t at_ms)
+{
+    if (at_ms >= v->column->max_ms)
+        return v->column->count;
+    if (v->times_ms != NULL)
+        return (uint32_t)tide_search_times(v->times_ms, v->column->count, at_ms + 1);
+    return (uint32_t)(((uint64_t)at_ms - (uint64_t)v->column->min_ms) / v->column->step_ms + 1);
+}
+
+static void sample_keep(struct tide__summary_reader *r, const struct view *v, uint32_t i)
+{
+    double value;
+
+    if (v->values != NULL)
+        value = v->values[i];
+    else
+        tide__random_access_pick(v->chunk, &(struct tide_value_picks){&i, 1, 0}, &value);
+    keep(r, time_at(v, i), value);
+}
+
+/* Takes the samples from low to high - 1, between which there is no edge. */
+static enum tide_err run_take(struct tide__summary_reader *r, const struct view *v, uint32_t low,
+                              uint32_t high, bool keeps_all)
+{
+    const uint32_t count = high - low;
+    const enum tide_err err = reserve(r, keeps_all ? count : 2);
+
+    if (err != TIDE_OK)
+        return err;
+    if (keeps_all || count <= 2) {
+        while (low < high)
+            sample_keep(r, v, low++);
+        return TIDE_OK;
+    }
+    sample_keep(r, v, low);
+    skip(r, count - 2,
+         r->reduces ? tide__summary_reduce(r->column, v->values + low + 1, count - 2) : 0);
+    sample_keep(r, v, high - 1);
+    return TIDE_OK;
+}
+
+static enum tide_err chunk_take(struct tide__summary_reader *r, struct view v, uint32_t ref,
+                                bool keeps_all)
+{
+    double values[TIDE_VALUES_MAX];
+    size_t used;
+    enum tide_err err = TIDE_OK;
+
+    if (v.column->max_ms < r->mint_ms || v.column->min_ms > r->maxt_ms)
+        return TIDE_OK;
+    *r->used_bytes += v.chunk->bytes.len;
+    if (ref != 0 && (keeps_all || *r->edge < v.column->max_ms))
+        err = times_decode(r, ref, &v);
+    if (err == TIDE_OK && (keeps_all || r->reduces || !v.chunk->is_random_access)) {
+        err = tide__floats_decode(v.chunk, (uint64_t *)(void *)values, &used);
+        v.values = values;
+    }
+    for (uint32_t low = 0, high; err == TIDE_OK && low < v.chunk->count; low = high) {
+        const int64_t first_ms = time_at(&v, low);
+
+        while (*r->edge < first_ms)
+            r->edge++;
+        high = samples_until(&v, *r->edge);
+        if (first_ms >= r->mint_ms && first_ms <= r->maxt_ms)
+            err = run_take(r, &v, low, high, keeps_all);
+    }
+    return err;
+}
+
+/* ---- Slices ---- */
+
+static enum tide_err mismatch(const struct tide__summary_reader *r)
+{
+    tide_diag_set(r->diag, "block: the summary of series %u does not match its samples",
+                  r->summary->series);
+    return TIDE_ERR_CORRUPT;
+}
+
+/* Implements tide__pins.missed for a remote block. */
+static enum tide_err read_ahead(void *context, struct tide_diag *diag)
+{
+    struct tide__summary_reader *r = context;
+    const size_t position = r->cursor.position;
+    size_t count = r->set->base.count - position;
+    enum tide_err err;
+
+    if (position < r->ahead_end)
+        return TIDE_OK;
+    if (r->is_at_edge && r->edge_slices <= AHEAD_SLICES_MAX)
+        return tide__set_prefetch(r->set, position, &count, r->from_ms,
+                                  r->from_ms + r->slice_ms - 1, diag);
+    err = tide__set_prefetch(r->set, position, &count, r->mint_ms, r->maxt_ms, diag);
+    r->ahead_end = position + count;
+    return err;
+}
+
+static enum tide_err view_of(struct tide__summary_reader *r, const struct tide__page *page,
+                             uint32_t chunk, struct view *v)
+{
+    *v = (struct view){.chunk = &page->chunks[chunk]};
+    if ((v->chunk->kind & ~TIDE__CHUNK_STARTS) != TIDE__CHUNK_FLOATS)
+        return mismatch(r);
+    v->column = &page->columns[v->chunk->column];
+    return v->column->ref == 0 ? TIDE_OK
+                               : tide__pins_column(&r->pins, v->column, &v->column, r->diag);
+}
+
+/* Iterates over the chunks of the current series from r->from_ms on. */
+struct chunk_iterator {
+    size_t next_page;
+    const struct tide__page *page;
+    uint32_t next, end;
+};
+
+static enum tide_err chunks_begin(struct tide__summary_reader *r, int64_t from_ms, bool is_at_edge,
+                                  struct chunk_iterator *it)
+{
+    const struct tide__table_cursor *table = &r->pins.samples;
+    enum tide_err err = TIDE_OK;
+    size_t high;
+
+    r->from_ms = from_ms;
+    r->is_at_edge = is_at_edge;
+    *it = (struct chunk_iterator){.page = NULL};
+    if (!tide__pins_are_at(&r->pins, r->summary->series))
+        err = tide__pins_seek(&r->pins, r->summary->series, r->diag);
+    high = err == TIDE_OK ? table->group_count : 0;
+    TIDE_SEARCH(it->next_page, high, mid, table->group[mid].max_ms < from_ms);
+    return err;
+}
+
+/* Gets the next chunk, which the summary has promised. */
+static enum tide_err chunk_next(struct tide__summary_reader *r, struct chunk_iterator *it,
+                                struct view *v)
+{
+    const uint32_t index = r->summary->series - r->pins.first_series;
+
+    while (it->next >= it->end) {
+        const size_t at = it->next_page++;
+        uint32_t high;
+        enum tide_err err = at < r->pins.page_count
+                                ? tide__pins_page(&r->pins, at, r->summary->series, r->diag)
+                                : mismatch(r);
+
+        if (err != TIDE_OK)
+            return err;
+        it->page = r->pins.pages[at].page;
+        it->next = it->page->first_chunks[index];
+        it->end = high = it->page->first_chunks[index + 1];
+        if (r->pins.samples.group[at].min_ms < r->from_ms) {
+            TIDE_SEARCH(it->next, high, mid,
+                        err == TIDE_OK && (err = view_of(r, it->page, mid, v)) == TIDE_OK &&
+                            v->column->min_ms < r->from_ms);
+        }
+        if (err != TIDE_OK)
+            return err;
+    }
+    return view_of(r, it->page, it->next++, v);
+}
+
+static enum tide_err slice_decode(struct tide__summary_reader *r, int64_t from_ms, uint32_t state)
+{
+    const bool keeps_all = (state & r->decoded_flags) != 0;
+    struct chunk_iterator it;
+    struct view v;
+    enum tide_err err = chunks_begin(r, from_ms, !keeps_all, &it);
+
+    for (uint32_t left = state / TIDE__SLICE_SAMPLE; err == TIDE_OK && left > 0;) {
+        err = chunk_next(r, &it, &v);
+        if (err != TIDE_OK)
+            return err;
+        if (v.chunk->count > left)
+            return mismatch(r);
+        left -= v.chunk->count;
+        err = chunk_take(r, v, it.page->columns[v.chunk->column].ref, keeps_all);
+    }
+    return err;
+}
+
+/* Finds out whether the next edge lies before all samples of a slice, which has some. */
+static enum tide_err edge_precedes(struct tide__summary_reader *r, int64_t from_ms, bool *out)
+{
+    struct chunk_iterator it;
+    struct view v;
+    enum tide_err err;
+
+    *out = *r->edge < from_ms;
+    if (*out || *r->edge >= from_ms + r->slice_ms)
+        return TIDE_OK;
+    err = chunks_begin(r, from_ms, true, &it);
+    if (err == TIDE_OK)
+        err = chunk_next(r, &it, &v);
+    *out = err == TIDE_OK && *r->edge < v.column->min_ms;
+    return err;
+}
+
+/* The decoded summary of the current series. */
+struct slices {
+    int64_t from_ms;
+    uint32_t count;
+    double states[TIDE__SUMMARY_SLICES_MAX], results[TIDE__SUMMARY_SLICES_MAX];
+};
+
+/* Returns the slice with a time: 0 before the series, and their count from its last sample on. */
+static uint32_t slice_of(const struct tide__summary_reader *r, const struct slices *s,
+                         int64_t at_ms)
+{
+    if (at_ms >= r->summary->last_ms)
+        return s->count;
+    return at_ms <= s->from_ms ? 0 : (uint32_t)((at_ms - s->from_ms) / r->slice_ms);
+}
+
+/* Gets the first slice from `first` on that has to be decoded, or their count. */
+static enum tide_err decoded_find(struct tide__summary_reader *r, const struct slices *s,
+                                  uint32_t first, uint32_t *out)
+{
+    const uint32_t at_edge = slice_of(r, s, *r->edge);
+    uint32_t at = first;
+    bool precedes = false;
+    enum tide_err err = TIDE_OK;
+
+    if ((r->summary->state & r->decoded_flags) == 0 && at_edge > at)
+        at = at_edge;
+    while (at < s->count && (s->states[at] < TIDE__SLICE_SAMPLE ||
+                             (at < at_edge && ((uint32_t)s->states[at] & r->decoded_flags) == 0)))
+        at++;
+    if (at > first && at < s->count)
+        err = edge_precedes(r, s->from_ms + at * r->slice_ms, &precedes);
+    /* The sample before the edge is needed, too. */
+    while (precedes && at > first)
+        precedes = s->states[--at] < TIDE__SLICE_SAMPLE;
+    *out = at;
+    return err;
+}
+
+/* Returns the samples of some slices, or with `flags` only of those that have one of them. */
+static uint32_t samples_in(const double *states, uint32_t count, uint32_t flags)
+{
+    uint32_t samples = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const uint32_t state = (uint32_t)(int32_t)states[i];
+
+        samples += (flags == 0) | ((state & flags) != 0) ? state / TIDE__SLICE_SAMPLE : 0;
+    }
+    return samples;
+}
+
+static enum tide_err slices_take(struct tide__summary_reader *r)
+{
+    const struct tide__series_summary *summary = r->summary;
+    struct slices s;
+    enum tide_err err = TIDE_OK;
+
+    s.count = summary->slices;
+    s.from_ms = tide_floor_div(summary->first_ms, r->slice_ms) * r->slice_ms;
+    if ((summary->last_ms - s.from_ms) / r->slice_ms + 1 != s.count)
+        return mismatch(r);
+    tide__summary_decode(summary->states, s.count, s.states);
+    /* Reading all is faster then, because series share its work on timestamps. */
+    if ((summary->state & r->decoded_flags) != 0 &&
+        samples_in(s.states, s.count, r->decoded_flags) > summary->state / TIDE__SLICE_SAMPLE / 4)
+        return TIDE_OK;
+    if (r->reduces)
+        tide__summary_decode(summary->columns[r->column], s.count, s.results);
+    for (uint32_t at = slice_of(r, &s, r->mint_ms - 1), end;
+         err == TIDE_OK && at < s.count && s.from_ms + at * r->slice_ms <= r->maxt_ms;
+         at = end + 1) {
+        end = at;
+        if (s.states[at] < TIDE__SLICE_SAMPLE)
+            continue;
+        err = decoded_find(r, &s, at, &end);
+        /* An empty slice has the extremes of the one before it, which is among these. */
+        if (err == TIDE_OK && end > at)
+            err = slices_skip(r, samples_in(s.states + at, end - at, 0),
+                              r->reduces ? tide__summary_reduce(r->column, s.results + at, end - at)
+                                         : 0,
+                              at == 0, end == s.count);
+        if (err == TIDE_OK && end < s.count)
+            err = slice_decode(r, s.from_ms + end * r->slice_ms, (uint32_t)s.states[end]);
+    }
+    return err;
+}
+
+/* ---- Series ---- */
+
+static enum tide_err points_copy(const struct tide__summary_reader *r, struct tide_arena *arena,
+                                 struct tide_series_samples *out)
+{
+    const size_t count = r->count;
+    int64_t *times_ms = tide_arena_alloc(arena, count * sizeof(*r->points)), *omitted;
+    double *values;
+    uint32_t summarized = 0;
+
+    if (times_ms == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    omitted = times_ms + count;
+    values = (double *)(void *)(omitted + count);
+    for (size_t i = 0; i < count; i++) {
+        times_ms[i] = r->points[i].time_ms;
+        values[i] = r->points[i].value;
+        omitted[i] = r->points[i].omitted;
+        summarized += (uint32_t)omitted[i];
+        if (i > 0 && times_ms[i] <= times_ms[i - 1])
+            return mismatch(r);
+    }
+    if (summarized > 0)
+        *out =
+            (struct tide_series_samples){.times_ms = times_ms,
+                                         .values = values,
+                                         .count = count,
+                                         .omitted = omitted,
+                                         .no_nan = (r->summary->state & TIDE__SLICE_UNORDERED) == 0,
+                                         .summarized = summarized};
+    return TIDE_OK;
+}
+
+enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position, uint32_t series,
+                                 struct tide_arena *arena, struct tide_series_samples *out,
+                                 struct tide_diag *diag)
+{
+    const struct tide__series_summary *s;
+    enum tide_err err;
+
+    r->cursor.position = position;
+    err = tide__summary_find(&r->cursor, series, &s, diag);
+    if (err != TIDE_OK || s == NULL || (s->has_starts && r->needs_starts) ||
+        s->last_ms < r->mint_ms || s->first_ms > r->maxt_ms)
+        return err;
+    /* A series without extremes rises, so they are at the ends of runs. */
+    r->reduces = r->column < TIDE__SUMMARY_COLUMNS && s->columns[r->column].len > 0;
+    if (r->column == TIDE__SUMMARY_SUM && !r->reduces)
+        return TIDE_OK;
+    r->summary = s;
+    r->diag = diag;
+    r->count = r->skipped = 0;
+    r->edge = r->edges_ms + tide_search_times(r->edges_ms, r->edge_count, s->first_ms);
+    if (*r->edge >= s->last_ms && (s->state & r->decoded_flags) == 0)
+        err = slices_skip(r, s->state / TIDE__SLICE_SAMPLE, r->reduces ? s->totals[r->column] : 0,
+                          true, true);
+    else
+        err = slices_take(r);
+    return err == TIDE_OK && r->count > 0 ? points_copy(r, arena, out) : err;
+}
+
+/* ---- The reader ---- */
+
+/* Some times, which do not decrease. */
+struct times {
+    const int64_t *next, *end;
+};
+
+static struct times times_between(const int64_t *times_ms, size_t count, int64_t from_ms,
+                                  int64_t to_ms)
+{
+    return (struct times){times_ms + tide_search_steps(times_ms, count, from_ms),
+                          times_ms + tide_search_steps(times_ms, count, to_ms)};
+}
+
+/* Merges the edges of the windows and of the time range. Returns false if they are too many. */
+static bool edges_merge(struct tide__summary_reader *r, struct times a, struct times b)
+{
+    const struct tide_block_info *info = &r->set->block->info;
+    const size_t slices = (size_t)((r->maxt_ms - r->mint_ms) / r->slice_ms + 1);
+    int64_t slice_end_ms = INT64_MIN;
+
+    if (r->mint_ms > info->min_ms)
+        r->edges_ms[r->edge_count++] = r->mint_ms - 1;
+    while (a.next < a.end || b.next < b.end)
+        r->edges_ms[r->edge_count++] =
+            b.next == b.end || (a.next < a.end && *a.next < *b.next) ? *a.next++ : *b.next++;
+    if (r->maxt_ms < info->max_ms)
+        r->edges_ms[r->edge_count++] = r->maxt_ms;
+    r->edges_ms[r->edge_count] = INT64_MAX;
+    for (size_t i = 0; i < r->edge_count; i++) {
+        if (r->edges_ms[i] < slice_end_ms)
+            continue;
+        slice_end_ms = (tide_floor_div(r->edges_ms[i], r->slice_ms) + 1) * r->slice_ms;
+        r->edge_slices++;
+    }
+    return 2 * r->edge_slices <= slices && r->edge_count <= EDGES_PER_SLICE_MAX * slices;
+}
+
+static enum tide__summary_column column_for(enum tide_window_summary summary)
+{
+    switch (summary) {
+    case TIDE_WINDOW_MIN:
+        return TIDE__SUMMARY_MIN;
+    case TIDE_WINDOW_MAX:
+        return TIDE__SUMMARY_MAX;
+    case TIDE_WINDOW_SUM:
+        return TIDE__SUMMARY_SUM;
+    default:
+        return TIDE__SUMMARY_COLUMNS;
+    }
+}
+
+enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
+                                       const struct tide_window_edges *edges, int64_t mint_ms,
+                                       int64_t maxt_ms, uint64_t *used_bytes,
+                                       struct tide__summary_reader **out)
+{
+    struct tide_block *block = set->block;
+    struct tide__summary_reader *r;
+    struct times starts, ends;
+
+    *out = NULL;
+    mint_ms = tide_max_i64(tide_max_i64(mint_ms, block->info.min_ms), -TIDE__SUMMARY_TIME_MS_MAX);
+    maxt_ms = tide_min_i64(tide_min_i64(maxt_ms, block->info.max_ms), TIDE__SUMMARY_TIME_MS_MAX);
+    if (block->summaries == NULL || edges->summary == TIDE_WINDOW_SAMPLES || mint_ms > maxt_ms ||
+        maxt_ms - mint_ms < block->info.slice_ms ||
+        block->info.slice_ms > TIDE__SUMMARY_TIME_MS_MAX)
+        return TIDE_OK;
+    starts = times_between(edges->start_ms, edges->count, mint_ms, maxt_ms);
+    ends = times_between(edges->end_ms, edges->count, mint_ms, maxt_ms);
+    r = tide_mem_new(sizeof(*r) +
+                     (size_t)((starts.end - starts.next) + (ends.end - ends.next) + 3) *
+                         sizeof(*r->edges_ms));
+    if (r == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    r->set = set;
+    r->used_bytes = used_bytes;
+    r->slice_ms = block->info.slice_ms;
+    r->mint_ms = mint_ms;
+    r->maxt_ms = maxt_ms;
+    if (!edges_merge(r, starts, ends)) {
+        tide_mem_free(r);
+        return TIDE_OK;
+    }
+    r->column = column_for(edges->summary);
+    r->needs_starts = edges->summary == TIDE_WINDOW_RESETS_AND_STARTS;
+    r->decoded_flags = TIDE__SLICE_UNORDERED;
+    if (r->needs_starts || edges->summary == TIDE_WINDOW_RESETS)
+        r->decoded_flags |= TIDE__SLICE_FALLS;
+    r->cursor.table = (struct tide__table_cursor){.block = block, .root = block->summaries};
+    tide__pins_init(&r->pins, block);
+    r->pins.is_lazy = true;
+    /* The pages that are needed are not adjacent, so a disk gains nothing from read-ahead. */
+    if (tide_block_is_remote(block)) {
+        r->cursor.set = set;
+        r->pins.missed = read_ahead;
+        r->pins.context = r;
+    }
+    *out = r;
+    return TIDE_OK;
+}
+
+void tide__summary_reader_free(struct tide__summary_reader *r)
+{
+    if (r == NULL)
+        return;
+    tide__summary_cursor_release(&r->cursor);
+    tide__pins_deinit(&r->pins);
+    for (size_t i = 0; i < KEPT_COLUMNS; i++)
+        tide_mem_free(r->kept[i].times_ms);
+    tide_mem_free(r->points);
+    tide_mem_free(r);
+}
+
+uint64_t tide__summary_reader_bytes(const struct tide__summary_reader *r)
+{
+    if (r == NULL)
+        return 0;
+    return r->pins.bytes + r->capacity * sizeof(*r->points) + r->edge_count * sizeof(*r->edges_ms) +
+           (r->cursor.page == NULL ? 0 : r->cursor.page->base.memory_bytes);
+}

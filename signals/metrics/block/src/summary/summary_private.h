@@ -1,0 +1,135 @@
+/* Summaries say for each time slice of a long series what range functions need of it, so that only
+ * the slices at the edges of windows have to be decoded. Layout: docs/format/block.md. Source:
+ * Moerkotte, "Small Materialized Aggregates" (VLDB 1998). */
+#ifndef TIDE_BLOCK_SUMMARY_SUMMARY_PRIVATE_H
+#define TIDE_BLOCK_SUMMARY_SUMMARY_PRIVATE_H
+
+#include "query/read_private.h"
+
+/* A column has one value for each slice, and is encoded like a chunk. */
+#define TIDE__SUMMARY_SLICES_MAX TIDE_VALUES_MAX
+/* With these limits, no arithmetic on the times and counts of a summary overflows. */
+#define TIDE__SUMMARY_TIME_MS_MAX (INT64_C(1) << 61)
+#define TIDE__SUMMARY_SAMPLES_MAX (1u << 28)
+
+/* The state of a slice is its samples * TIDE__SLICE_SAMPLE, plus flags. A flag that is due to a
+ * pair of neighbouring samples is set in the slices of both. */
+enum {
+    TIDE__SLICE_FALLS = 1,     /* A value is less than the one before it. */
+    TIDE__SLICE_UNORDERED = 2, /* A value or its neighbour is NaN, a stale marker or -0. */
+    TIDE__SLICE_SAMPLE = 4
+};
+
+enum tide__summary_column {
+    TIDE__SUMMARY_MIN,
+    TIDE__SUMMARY_MAX,
+    TIDE__SUMMARY_SUM,
+    TIDE__SUMMARY_COLUMNS
+};
+/* In the contents of a summary, bit n says that it has column n, and this bit that the series has
+ * start timestamps. */
+#define TIDE__SUMMARY_HAS_STARTS (1u << TIDE__SUMMARY_COLUMNS)
+
+/* Returns the minimum, maximum or sum of at least one value. NaN makes the result meaningless. */
+double tide__summary_reduce(enum tide__summary_column column, const double *values, size_t count);
+
+/* ---- Pages (page.c) ---- */
+
+struct tide__series_summary {
+    uint32_t series;
+    uint32_t state; /* Of all slices together. */
+    uint32_t slices;
+    bool has_starts;
+    int64_t first_ms, last_ms;
+    double first, last;
+    double totals[TIDE__SUMMARY_COLUMNS];
+    struct tide_slice states, columns[TIDE__SUMMARY_COLUMNS]; /* Encoded. A column may be empty. */
+};
+
+struct tide__summary_page {
+    struct tide_cached_page base;
+    size_t count;
+    struct tide__series_summary summaries[];
+};
+extern const struct tide_page_type tide__summary_page_type;
+
+/* Decodes the states or a column of a summary. Cannot fail, because parsing has decoded them. */
+void tide__summary_decode(struct tide_slice encoded, uint32_t slices, double *out);
+
+/* Set table.block and table.root, which may be NULL, and zero the rest. One thread. */
+struct tide__summary_cursor {
+    struct tide__table_cursor table;
+    struct tide__summary_page *page; /* May be NULL. */
+    uint64_t offset;                 /* Of the page. */
+    size_t next;                     /* The index after the summary that was found last. */
+    /* If not NULL, pages are read together with those for this set from `position` on. */
+    const struct tide__block_set *set;
+    size_t position;
+};
+/* Gets the summary of a series, or NULL if it has none. It is valid until the next call. Errors:
+ * those of tide_page_load(). */
+TIDE_CHECK_RESULT enum tide_err tide__summary_find(struct tide__summary_cursor *cursor,
+                                                   uint32_t series,
+                                                   const struct tide__series_summary **out,
+                                                   struct tide_diag *diag);
+/* Releases all pages. The cursor can be used again. */
+void tide__summary_cursor_release(struct tide__summary_cursor *cursor);
+
+/* ---- Writing (write.c) ---- */
+
+struct tide__new_chunk;
+
+/* Zero it at first. One thread. */
+struct tide__summaries_writer {
+    struct tide__table_writer table;
+    struct tide__table_entry entry; /* Of the open page. */
+    struct tide_buf staged, body, page;
+    size_t page_count; /* Summaries in the open page, */
+    uint32_t series;   /* and the last of them. */
+    int64_t first_ms, last_ms;
+    uint64_t stored_bytes;
+};
+
+/* Computes the summaries of a group from its encoded chunks, which are sorted by series and time.
+ * So it does not matter whether they were encoded or copied. Errors: TIDE_ERR_NO_MEMORY;
+ * TIDE_ERR_CORRUPT, a chunk cannot be decoded. */
+TIDE_CHECK_RESULT enum tide_err tide__summaries_stage(struct tide__summaries_writer *w,
+                                                      uint32_t first_series,
+                                                      const struct tide__new_chunk *chunks,
+                                                      size_t count, struct tide_buf *content);
+/* Adds those of them for which the file has room, after the pages of the group were written.
+ * Errors: those of tide_page_writer_add(). */
+TIDE_CHECK_RESULT enum tide_err tide__summaries_commit(struct tide__summaries_writer *w,
+                                                       struct tide_page_writer *pages,
+                                                       struct tide_diag *diag);
+/* Writes the rest. *root borrows from the writer, and is empty if there are no summaries. */
+TIDE_CHECK_RESULT enum tide_err tide__summaries_finish(struct tide__summaries_writer *w,
+                                                       struct tide_page_writer *pages,
+                                                       struct tide_slice *root,
+                                                       struct tide_diag *diag);
+void tide__summaries_writer_deinit(struct tide__summaries_writer *w);
+
+/* ---- Reading (read.c). One thread. ---- */
+
+struct tide__summary_reader;
+
+/* Creates a reader for some windows and a time range. *out is NULL if summaries would not make
+ * reading faster. Borrows the set and used_bytes, to which it adds the encoded bytes that it uses.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
+                                                         const struct tide_window_edges *edges,
+                                                         int64_t mint_ms, int64_t maxt_ms,
+                                                         uint64_t *used_bytes,
+                                                         struct tide__summary_reader **out);
+void tide__summary_reader_free(struct tide__summary_reader *r); /* NULL is allowed. */
+/* Returns the memory of a reader and of the pages that it holds. NULL is allowed. */
+uint64_t tide__summary_reader_bytes(const struct tide__summary_reader *r);
+/* Reads the series at a position of the set into the arena, as tide_series_samples.summarized
+ * describes. Leaves *out as it is if the caller has to read the samples instead. Errors: those of
+ * tide_page_load(). */
+TIDE_CHECK_RESULT enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position,
+                                                   uint32_t series, struct tide_arena *arena,
+                                                   struct tide_series_samples *out,
+                                                   struct tide_diag *diag);
+
+#endif
