@@ -1,5 +1,6 @@
 #!/bin/sh
 # Builds the previous release from the history of this repository, once, and prints the path of its program.
+# With --packages, it prints a folder with its packages and its folder `helm`.
 # Exits with 77 if the history lacks its commit, as in a shallow clone or a source archive.
 set -eu
 cd "$(dirname "$0")/.."
@@ -8,19 +9,32 @@ version=0.1.0
 commit=8d756863ec6fcd76f6585be83dd779f7c8266d78
 folder=$PWD/build/tidemark-$version
 
-if [ ! -x "$folder/tidemark" ]; then
+build_tidemark() {
+    cmake --preset release -DTIDE_WEB=OFF >/dev/null
+    cmake --build --preset release --target tidemark -- --quiet
+    mv build/release/bin/tidemark "$folder"
+}
+
+build_packages() {
+    scripts/package.sh
+    mv helm build/packages
+    mv build/packages "$folder"
+}
+
+wanted=tidemark
+[ "${1:-}" != --packages ] || wanted=packages
+if [ ! -e "$folder/$wanted" ]; then
     if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
         echo "SKIPPED: the git history lacks commit $commit of Tidemark $version. Fetch it, or name the program in TIDEMARK_PREVIOUS." >&2
         exit 77
     fi
+    rm -rf "$folder/source"
     mkdir -p "$folder/source"
     git archive "$commit" | tar -x -C "$folder/source"
     (
         cd "$folder/source"
-        cmake --preset release -DTIDE_WEB=OFF >/dev/null
-        cmake --build --preset release --target tidemark -- --quiet >&2
+        "build_$wanted" >&2
     )
-    mv "$folder/source/build/release/bin/tidemark" "$folder/tidemark"
     rm -rf "$folder/source"
 fi
-echo "$folder/tidemark"
+echo "$folder/$wanted"

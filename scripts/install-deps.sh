@@ -10,7 +10,7 @@
 #   format       formatters and linters
 #   unit         what unit tests need
 #   system       what system tests need, such as a browser and an S3 server
-#   bootstrap    what makes and boots a bare Debian
+#   bootstrap    what makes and boots a bare Debian, and builds images
 #   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
 #   clients      virtual environments of Python
@@ -39,7 +39,7 @@ for group in "$@"; do
     format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
     unit) more="libcmocka-dev lld openssl" ;;
     system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind zsh fish" ;;
-    bootstrap) more="iproute2 mmdebstrap" ;;
+    bootstrap) more="buildah iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-dev" ;;
     clients) more="python3-venv" ;;

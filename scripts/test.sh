@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds and tests Tidemark. Works on a fresh Debian 12 machine, because it installs the packages that its steps need.
+# Builds and tests Tidemark. Works on a fresh Debian 12 or 13, because it installs the packages that its steps need.
 #
 #   scripts/test.sh [--changed[=COMMIT]] [STEP...]
 #
@@ -18,7 +18,8 @@
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
 #   coverage    the line coverage of each library by the tests of `unit` and `system`
 #   fleet       the web pages with incidents from a real Collector, 1,000 services, oauth2-proxy and the monitoring mixins
-#   systemd     the Debian package under a real systemd
+#   sources     the two commands of README.md on a bare Debian 12 and 13, and the Dockerfile
+#   systemd     the Debian package under a real systemd, and its upgrade from the previous release
 #   containers  the image in Docker and Podman, and the files of Docker Compose
 #   kubernetes  the Helm chart on a real Kubernetes
 #   seaweedfs   the tests of S3 with SeaweedFS
@@ -27,7 +28,7 @@
 #   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #
 # --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
-# TEST_SEED sets the seed of the random system tests. docs/testing.md lists the long modes.
+# TEST_SEED sets the seed of the random system tests. With TEST_NO_SKIP=1, a skipped step fails. docs/testing.md lists the long modes.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -104,7 +105,7 @@ run_tests() {
 run_or_skip() {
     code=0
     PYTHONPATH=$PWD/tests/support python3 "$@" || code=$?
-    [ "$code" -eq 77 ] || return "$code"
+    if [ "$code" -ne 77 ] || [ -n "${TEST_NO_SKIP:-}" ]; then return "$code"; fi
     skipped="$skipped $step"
 }
 
@@ -210,9 +211,14 @@ step_fleet() {
     run_or_skip tests/deploy/fleet.py
 }
 
+step_sources() {
+    say "Builds on bare systems"
+    run_or_skip tests/deploy/sources.py
+}
+
 step_systemd() {
     say "The Debian package under a real systemd"
-    run_or_skip tests/deploy/packages.py Systemd
+    run_or_skip tests/deploy/packages.py Systemd Upgrade
 }
 
 step_containers() {
@@ -293,7 +299,7 @@ for step in $steps; do
     asan) packages="$packages unit system quickstart" ;;
     coverage) packages="$packages unit system quickstart clang coverage" ;;
     system) packages="$packages unit system quickstart package" ;;
-    systemd | containers) packages="$packages package bootstrap" ;;
+    sources | systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes) packages="$packages kubernetes quickstart clients" ;;
     fleet) packages="$packages unit system quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;

@@ -20,6 +20,9 @@ import programs
 import sandbox
 import traces
 from debian import ROOT
+from log_lifecycle import admin
+from tidemark import Client
+from under_load import all_signals
 from waiting import eventually
 
 sys.path.append(str(ROOT / "tests/cluster"))
@@ -149,6 +152,34 @@ class Systemd(OnMachine):
         self.assertEqual((self.show("MainPID"), self.show("LoadState")), ("0", "not-found"))
         self.machine.run(documented("apt install "), timeout=SLOW_S)
         self.assert_stored("kept")
+
+
+class Upgrade(OnMachine):
+    @classmethod
+    def setUpClass(cls):
+        folder, cls.previous = programs.previous_packages()
+        shutil.copy(*folder.glob("*.deb"), base / "root/previous.deb")
+        cls.install("apt install ./previous.deb")
+        cls.machine.download(*documented("apt install ").split()[2:])
+
+    def test_upgrade_rollback_and_the_next_format_level(self):
+        client, upgrade = Client("127.0.0.1", 9009), documented("apt install ")
+        stages = [
+            ("true", False),
+            (upgrade, True),
+            ("apt install --allow-downgrades ./previous.deb", False),
+            (upgrade, True),
+            ("echo 'format_upgrade_delay: 0s' >>%s; systemctl restart tidemark" % CONFIG, True),
+        ]
+        with self.machine.sandbox.network(), all_signals(client, client, "load") as load:
+            for command, newer in stages:
+                self.machine.run(command, timeout=SLOW_S)
+                load.wait_for_progress()
+                version = client.get("/api/v1/status/buildinfo").json()["data"]
+                self.assertEqual(self.previous not in version.values(), newer, version)
+                admin(client, "compact?wait=true")  # So that each version reads blocks of the other.
+                load.wait_for_progress()
+            eventually(lambda: self.sh("journalctl --unit tidemark | grep 'raised the format level'"))
 
 
 class Container:

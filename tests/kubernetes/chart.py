@@ -60,15 +60,17 @@ kubernetes = None
 def setUpModule():
     global kubernetes
     version = re.search(r"(?m)^appVersion: (.*)", (ROOT / "helm/tidemark/Chart.yaml").read_text(encoding="utf-8"))[1]
-    kubernetes = Kubernetes(
-        os.environ["KUBERNETES_FOLDER"], "%s/tidemark-%s-image.tar" % (os.environ["PACKAGES"], version), nodes=4
-    )
+    releases = (os.environ["PACKAGES"], version), programs.previous_packages()
+    images = ["%s/tidemark-%s-image.tar" % release for release in releases]
+    kubernetes = Kubernetes(os.environ["KUBERNETES_FOLDER"], images, nodes=4)
     unittest.addModuleCleanup(kubernetes.close)
     kubernetes.start()
 
 
 class Installed(unittest.TestCase):
     """One release for all tests of a class. Each test leaves it in a sound state."""
+
+    sources = ROOT  # Of the chart that is installed.
 
     @classmethod
     def values(cls):
@@ -81,7 +83,7 @@ class Installed(unittest.TestCase):
         values = cls.values()
         cls.addClassCleanup(release.uninstall)
         try:
-            release.install(values)
+            release.install(values, cls.sources / "helm/tidemark")
         except AssertionError:
             print(release.describe())
             raise
@@ -161,6 +163,35 @@ class Defaults(Installed):
     def test_another_mode_or_name_is_refused(self):
         self.assert_refused({"mode": "single"}, "has the data")
         self.assert_refused({"fullnameOverride": "other"}, "has the data")
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class PreviousRelease(Installed):
+    @classmethod
+    def values(cls):
+        cls.sources, cls.previous = programs.previous_packages()
+        return {key: value for key, value in QUICK.items() if key != "scraper"}
+
+    def assert_runs(self, load, newer):
+        self.release.settle()
+        load.wait_for_progress()
+        images = {pod["spec"]["containers"][0]["image"] for pod in self.release.pods().values()}
+        self.assertEqual({not image.endswith(self.previous) for image in images}, {newer})
+
+    def test_upgrade_rollback_and_the_next_format_level(self):
+        release = self.release
+        with release.under_load() as load:
+            self.assert_runs(load, newer=False)
+            release.upgrade({})
+            self.assert_runs(load, newer=True)
+            release.helm("rollback", *WAIT)
+            self.assert_runs(load, newer=False)
+            release.upgrade({})
+            self.assert_runs(load, newer=True)
+            before = json.loads(release.cluster("status", "--json"))["format"]["level"]
+            release.cluster("set", "format_upgrade_delay=0s")
+            wait_until(lambda: json.loads(release.cluster("status", "--json"))["format"]["level"] > before)
+        release.cluster("digest")
 
 
 @unittest.skipIf(SOAK_SECONDS, "the soak runs")
@@ -570,6 +601,7 @@ def prepare():
     os.environ["PATH"] = "%s:%s" % (conda.install("kubernetes", *CONDA_PACKAGES), os.environ["PATH"])
     programs.go_program("prometheus-kubernetes")
     programs.python_with("sdks")
+    programs.previous_packages()
     folder = ROOT / "build/kubernetes"
     shutil.rmtree(folder, ignore_errors=True)
     if not os.environ.get("PACKAGES"):

@@ -113,12 +113,12 @@ def write_pause_image(path):
 
 
 class Kubernetes:
-    """Keeps all files and logs in `folder`. Each node has the image of the tar file `image`. Sets the environment for
+    """Keeps all files and logs in `folder`. Each node has the images of the tar files `images`. Sets the environment for
     kubectl and helm."""
 
-    def __init__(self, folder, image, nodes):
+    def __init__(self, folder, images, nodes):
         self.folder, self.servers, self.nodes = pathlib.Path(folder), [], {}
-        self.image, self.node_count = image, nodes
+        self.images, self.node_count = images, nodes
         for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
             del os.environ[name]
         os.environ.update(HOME=str(folder), KUBECONFIG=str(self.folder / "kubeconfig"))
@@ -129,7 +129,8 @@ class Kubernetes:
         write_pause_image(self.folder / "pause.tar")
         # containerd completes a short name as the kubelet does only in the format of `docker save`, which the file has,
         # too.
-        run("tar", "--delete", "--file", shutil.copy(self.image, self.folder / "image.tar"), "oci-layout", "index.json")
+        for image in self.images:
+            run("tar", "--delete", "--file", shutil.copy(image, self.folder), "oci-layout", "index.json")
         for number in range(1, self.node_count + 1):
             self.start_node(number)
         for name in self.nodes:
@@ -296,8 +297,8 @@ class Kubernetes:
             log=folder / "containerd.log",
         )
         self.wait_for(*node.words("ctr", "version"))
-        for image in ("pause.tar", "image.tar"):
-            run(*node.words("ctr", "--namespace=k8s.io", "images", "import", self.folder / image))
+        for image in self.folder.glob("*.tar"):
+            run(*node.words("ctr", "--namespace=k8s.io", "images", "import", image))
         node.start(
             "kubelet",
             "--config",

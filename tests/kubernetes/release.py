@@ -1,5 +1,4 @@
 """A release of the Helm chart, what an operator does with it, and a load of all three signals through its Services."""
-import contextlib
 import http.client
 import json
 import pathlib
@@ -7,12 +6,8 @@ import ssl
 import time
 
 from kubernetes import run
-from log_steps import LogWriter
-from seed import SEED
-from span_steps import SpanWriter
-from steps import Load, Watcher, time_ms
 from tidemark import Client
-from under_load import Retrying
+from under_load import all_signals
 from waiting import TIMEOUT_S, wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -79,8 +74,8 @@ class Release:
             ),
         )
 
-    def install(self, values):
-        self.helm("install", ROOT / "helm/tidemark", "--values=-", *WAIT, text=json.dumps(values))
+    def install(self, values, chart):
+        self.helm("install", chart, "--values=-", *WAIT, text=json.dumps(values))
 
     def upgrade(self, values, options=WAIT, check=True):
         return self.helm(
@@ -183,31 +178,6 @@ class Release:
         self.helm("uninstall", check=False)
         self.kubectl("delete", "pods,jobs", "--all", "--grace-period=1")
 
-    @contextlib.contextmanager
     def under_load(self):
-        """Writes samples, log lines and spans to a new tenant during the block, and counts the samples all the time.
-        Afterwards all that was acknowledged must be stored once. Yields the Load."""
         self.tenants += 1
-        tenant, distributors = "load%d" % self.tenants, lambda: [self.distributor]
-        with Load(
-            None, writers=2, series=50, samples_per_second=500, tenant=tenant, seed=SEED, nodes=distributors
-        ) as load, LogWriter(distributors, tenant, SEED, steps_per_second=5) as lines, SpanWriter(
-            distributors, tenant, SEED
-        ) as spans:
-            watcher = Watcher(lambda: [self.querier], load.writers, time_ms(10**7) / 1000, seed=SEED, pause_s=1)
-            watcher.start()
-            try:
-                yield load
-                load.wait_for_progress()
-                lines.wait_for_progress()
-                spans.finish()
-            finally:
-                watcher.stop()
-        print(
-            "\n%s; %d counts were right, %d failed, the longest took %.1f s"
-            % (load.figures(), watcher.asked, sum(watcher.unanswered.values()), watcher.longest)
-        )
-        print(
-            "stored once: %d samples, %d log lines, %d spans"
-            % tuple(writer.check(Retrying(self.querier)) for writer in (load, lines, spans))
-        )
+        return all_signals(self.distributor, self.querier, "load%d" % self.tenants)

@@ -1,4 +1,4 @@
-"""A bare Debian of this machine's release in a folder, and a machine that boots it with its own systemd. Needs root permissions."""
+"""A bare Debian in a folder, and a machine that boots it with its own systemd. Needs root permissions."""
 import pathlib
 import platform
 import shlex
@@ -10,10 +10,9 @@ from waiting import eventually
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 ENVIRONMENT = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
 
-# Runs as process 1 of the machine. /sys and /proc/sys are those of the sandbox, so systemd cannot change the settings
-# of the kernel, and there are no devices of disks or consoles. The arguments keep systemd from the control groups of
-# version 2, which the sandbox does not confine.
-BOOT = """
+# Makes a folder the root of a new mount namespace, without devices of disks or consoles. In a sandbox, /sys and
+# /proc/sys are the sandbox's, so systemd cannot change the settings of the kernel.
+ENTER = """
 mount --bind "$0" "$0"
 cd "$0"
 mount -t proc proc proc
@@ -23,17 +22,26 @@ mount -t tmpfs -o mode=755 dev dev
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev
 mount -t devpts -o X-mount.mkdir,newinstance,ptmxmode=666 pts dev/pts
 ln -s pts/ptmx dev/ptmx
+ln -s /proc/self/fd dev/fd
+ln -s fd/0 dev/stdin
+ln -s fd/1 dev/stdout
+ln -s fd/2 dev/stderr
+mkdir -m 1777 dev/shm
 pivot_root . mnt
 umount --lazy /mnt
+"""
+# The arguments keep systemd from the control groups of version 2, which the sandbox does not confine.
+BOOT = """
 mount --make-rshared /
 exec env -i container=sandbox /lib/systemd/systemd systemd.unified_cgroup_hierarchy=0 systemd.legacy_systemd_cgroup_controller=1
 """
 
 
-def bootstrap(folder, *packages):
-    """Returns the command that makes a Debian with apt, its lists, and these packages."""
+def bootstrap(folder, *packages, release=None):
+    """Returns the command that makes a Debian with apt, its lists, and these packages. The default release is this
+    machine's."""
     mirror = subprocess.check_output([ROOT / "scripts/debian-mirror.sh"], text=True).strip()
-    release = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    release = release or platform.freedesktop_os_release()["VERSION_CODENAME"]
     return [
         "mmdebstrap",
         "--quiet",
@@ -47,6 +55,12 @@ def bootstrap(folder, *packages):
     ]
 
 
+def run_online(root, script):
+    """Runs a shell script in the Debian of the folder `root`, with the network of this machine."""
+    namespaces = ["unshare", "--mount", "--pid", "--kill-child"]
+    subprocess.run([*namespaces, *ENVIRONMENT, "sh", "-ec", ENTER + script, root], stdin=subprocess.DEVNULL, check=True)
+
+
 class Machine:
     """Boots the Debian in the folder `root`, which needs the packages systemd-sysv and dbus. Its network has no route
     out."""
@@ -56,22 +70,7 @@ class Machine:
 
     def download(self, *arguments):
         """Fetches what `apt install` with these arguments will need. Relative paths are in /root."""
-        subprocess.run(
-            [
-                "chroot",
-                self.root,
-                *ENVIRONMENT,
-                "env",
-                "--chdir=/root",
-                "apt-get",
-                "install",
-                "-qq",
-                "--download-only",
-                *arguments,
-            ],
-            check=True,
-            stdout=subprocess.DEVNULL,
-        )
+        run_online(self.root, "cd; apt-get install -qq --download-only %s >/dev/null" % shlex.join(arguments))
 
     def boot(self):
         self.sandbox = Sandbox("debian", cpu_weight=4)
@@ -81,7 +80,7 @@ class Machine:
             "-c",
             'echo $$ >/run/machine.pid; exec unshare --mount --pid --fork sh -ec "$@"',
             "sh",
-            BOOT,
+            ENTER + BOOT,
             self.root,
             log=log,
         )

@@ -12,6 +12,7 @@ import re
 import shutil
 import subprocess
 import sys
+import unittest
 
 import conda
 
@@ -121,6 +122,16 @@ def node_programs(name):
         )
 
     return installed(name, (SOURCES / name).iterdir(), install) / "node_modules/.bin"
+
+
+def previous_packages():
+    """Returns the folder with the packages and the chart of the previous release, and its version."""
+    done = subprocess.run([ROOT / "scripts/build-previous.sh", "--packages"], stdout=subprocess.PIPE, text=True)
+    if done.returncode == 77:
+        raise unittest.SkipTest("the git history lacks the previous release")
+    done.check_returncode()
+    folder = pathlib.Path(done.stdout.strip())
+    return folder, folder.parent.name.removeprefix("tidemark-")
 
 
 if __name__ == "__main__":

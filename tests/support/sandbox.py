@@ -7,6 +7,7 @@ its owner ends in any way. Sandboxes can be nested.
 
 Needs root permissions, and control groups of version 1."""
 import contextlib
+import ctypes
 import functools
 import os
 import pathlib
@@ -115,6 +116,21 @@ class Sandbox:
                 subprocess.Popen(self.words(*command), stdin=subprocess.DEVNULL, stdout=file, stderr=file)
             )
         return self.started[-1]
+
+    @contextlib.contextmanager
+    def network(self):
+        """During the block, this thread and the threads that it starts are in the network of the sandbox."""
+
+        def enter(namespace):
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
+                raise OSError(ctypes.get_errno(), "cannot enter " + namespace.name)
+
+        with open("/proc/thread-self/ns/net", "rb") as own, open("/proc/%d/ns/net" % self.pid, "rb") as inner:
+            enter(inner)
+            try:
+                yield
+            finally:
+                enter(own)
 
     def close(self):
         """Kills all processes at once, like a power failure."""

@@ -3,6 +3,7 @@ was acknowledged must be stored once, and all replicas must be equal, bit for bi
 
 CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are
 skipped with a message."""
+import contextlib
 import os
 import random
 import time
@@ -15,7 +16,7 @@ from cluster import Cluster, mounts_allowed, namespaces_allowed
 from log_steps import LogWriter
 from seed import SEED
 from span_steps import SpanWriter
-from steps import START_MS, Load
+from steps import START_MS, Load, Watcher, time_ms
 from waiting import answered
 
 RATE = int(os.environ.get("CLUSTER_RATE", "10000"))
@@ -31,6 +32,35 @@ class Retrying:
 
     def get(self, *arguments, **params):
         return answered(lambda: self.node.get(*arguments, **params))
+
+
+@contextlib.contextmanager
+def all_signals(distributor, querier, tenant):
+    """Writes samples, log lines and spans to a new tenant during the block, and counts the samples all the time.
+    Afterwards all that was acknowledged must be stored once. Yields the Load."""
+    distributors = lambda: [distributor]
+    with Load(
+        None, writers=2, series=50, samples_per_second=500, tenant=tenant, seed=SEED, nodes=distributors
+    ) as load, LogWriter(distributors, tenant, SEED, steps_per_second=5) as lines, SpanWriter(
+        distributors, tenant, SEED
+    ) as spans:
+        watcher = Watcher(lambda: [querier], load.writers, time_ms(10**7) / 1000, seed=SEED, pause_s=1)
+        watcher.start()
+        try:
+            yield load
+            load.wait_for_progress()
+            lines.wait_for_progress()
+            spans.finish()
+        finally:
+            watcher.stop()
+    print(
+        "\n%s; %d counts were right, %d failed, the longest took %.1f s"
+        % (load.figures(), watcher.asked, sum(watcher.unanswered.values()), watcher.longest)
+    )
+    print(
+        "stored once: %d samples, %d log lines, %d spans"
+        % tuple(writer.check(Retrying(querier)) for writer in (load, lines, spans))
+    )
 
 
 class UnderLoad(unittest.TestCase):

@@ -1,0 +1,82 @@
+"""Builds the current commit on bare systems: by the two commands of README.md as a user with sudo, and by the
+Dockerfile. `scripts/test.sh sources` runs this, with the network of this machine. Exits with 77 if it is skipped."""
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import debian
+from debian import ROOT
+
+# A site may need its own certificate authorities to reach the archives of packages.
+AUTHORITIES = "usr/local/share/ca-certificates"
+NODE_AUTHORITIES = "NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt"
+
+
+def bare_system(folder, release, *packages):
+    subprocess.run(debian.bootstrap(folder, "mount", "passwd", *packages, release=release), check=True)
+    shutil.copytree("/" + AUTHORITIES, folder / AUTHORITIES, dirs_exist_ok=True)
+    (folder / "etc/dpkg/dpkg.cfg.d/tests").write_text("force-unsafe-io\n", encoding="ascii")
+    shutil.copy("/etc/hosts", folder / "etc")
+
+
+def clone(folder):
+    subprocess.run(["git", "clone", "--quiet", "--no-local", ROOT, folder], check=True)
+
+
+def prepare_user(root, release):
+    bare_system(root, release, "sudo")
+    (root / "etc/sudoers.d/user").write_text("user ALL=(ALL) NOPASSWD: ALL\n", encoding="ascii")
+    clone(root / "home/user")
+    debian.run_online(root, "useradd user; chown -R user: /home/user")
+
+
+def as_user(root, command):
+    debian.run_online(root, f"runuser --login user --command '{NODE_AUTHORITIES} {command}'")
+
+
+class Sources(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-sources-")))
+        self.root = self.folder / "root"
+
+    def two_commands(self, release):
+        prepare_user(self.root, release)
+        as_user(self.root, "scripts/quickstart.sh --once")
+        as_user(self.root, "scripts/test.sh")
+
+    def test_debian_12(self):
+        self.two_commands("bookworm")
+
+    def test_debian_13(self):
+        self.two_commands("trixie")
+
+    def buildah(self, *words):
+        storage = ["--root", self.folder / "images", "--runroot", self.folder / "run", "--storage-driver=vfs"]
+        command = ["env", "BUILDAH_ISOLATION=chroot", "unshare", "--mount", "buildah", *storage, *words]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout[-3000:] + done.stderr[-3000:])
+        return done.stdout.strip()
+
+    def test_dockerfile(self):
+        """The base image is made here, so that no registry is needed."""
+        bare_system(self.root, "bookworm")
+        base = self.buildah("from", "scratch")
+        self.buildah("copy", base, self.root, "/")
+        self.buildah("config", "--env", NODE_AUTHORITIES, base)
+        self.buildah("commit", base, "debian:12")
+        clone(self.folder / "source")
+        self.buildah("build", "--pull=never", "--tag=tidemark", self.folder / "source")
+        commit = subprocess.check_output(["git", "rev-parse", "--short=12", "HEAD"], cwd=self.folder / "source")
+        container = self.buildah("from", "--pull=never", "tidemark")
+        self.assertIn(f"(commit {commit.decode().strip()},", self.buildah("run", container, "tidemark", "version"))
+
+
+if __name__ == "__main__":
+    if os.geteuid() != 0:
+        print("SKIPPED, no bare system was tested: needs root permissions")
+        sys.exit(77)
+    unittest.main(verbosity=2)
