@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "node/node_private.h"
 #include "support_cluster.h"
 
 #include "tide/base/clock.h"
@@ -287,6 +288,11 @@ static void app_leadership(void *context, bool leads, uint64_t term, uint64_t le
 
     pthread_mutex_lock(&app->lock);
     assert_true(term >= app->term);
+    if (term > app->term && atomic_exchange(&app->loses_next_term, false)) {
+        struct tide__wal *wal = app->cluster->nodes[app->node]->wal;
+
+        tide__wal_fail(wal, tide__wal_generation(wal));
+    }
     app->leads = leads;
     app->term = term;
     app->leader = leader;

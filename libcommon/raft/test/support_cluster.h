@@ -22,6 +22,7 @@ struct cluster_app {
     bool leads;
     uint64_t term, leader;
     unsigned fetches, restores, fetch_failures_left;
+    atomic_bool loses_next_term; /* The log fails when the next term begins. */
     bool holds_fetch; /* The next fetch does not end: the test ends it with this ticket. */
     uint64_t held_ticket;
     uint64_t reads_below; /* Greater numbers are of a newer version; 0: it reads all. */

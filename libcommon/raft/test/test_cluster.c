@@ -388,6 +388,29 @@ static void test_cluster__stops_leading_while_its_log_is_broken(void **state)
     cluster_close(&cluster);
 }
 
+static void test_cluster__goes_on_when_a_new_term_is_not_stored(void **state)
+{
+    static struct cluster cluster;
+    uint32_t leader;
+
+    (void)state;
+    cluster_open(&cluster, 3, 3, 1);
+    write_all(&cluster, 0, 0, 5);
+    for (uint32_t node = 0; node < 3; node++) {
+        cluster_wait_count(&cluster, node, 0, 5);
+        atomic_store(&cluster.apps[node][0].loses_next_term, true);
+    }
+    leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
+    cluster_cut(&cluster, leader, true, true);
+    (void)cluster_leader(&cluster, 0, leader);
+    cluster_heal(&cluster);
+    write_all(&cluster, 0, 5, 5);
+    for (uint32_t node = 0; node < 3; node++)
+        cluster_wait_value(&cluster, node, 0, 9);
+    assert_same(&cluster, 0, all_nodes, 3, 0, 10);
+    cluster_close(&cluster);
+}
+
 static void test_cluster__a_full_disk_does_not_take_the_lead(void **state)
 {
     static struct cluster cluster;
@@ -745,6 +768,7 @@ int main(void)
         cmocka_unit_test(test_cluster__fetches_the_next_checkpoint_if_one_is_gone),
         cmocka_unit_test(test_cluster__one_replica_can_continue_alone),
         cmocka_unit_test(test_cluster__stops_leading_while_its_log_is_broken),
+        cmocka_unit_test(test_cluster__goes_on_when_a_new_term_is_not_stored),
         cmocka_unit_test(test_cluster__a_full_disk_does_not_take_the_lead),
         cmocka_unit_test(test_cluster__reads_see_what_was_acknowledged),
         cmocka_unit_test(test_cluster__loses_nothing_in_a_storm),

@@ -464,8 +464,12 @@ void tide__replica_after_step(struct tide_raft_group *group)
         group->elected_term = status.term;
         tide_metric_add(&elections_total, 1);
     }
+    /* The current term may not be stored yet. If the log fails, a leader of a lower term can
+     * follow, which those who know the higher one would ignore. */
     notify_leadership(group, status.state == TIDE__LEADER && group->applied_term == status.term,
-                      status.term, status.leader);
+                      group->applied_term > group->announced.term ? group->applied_term
+                                                                  : group->announced.term,
+                      status.leader);
     tide__quiesce_update(group, &status);
     tide__watchdog_observe(group, &status);
     if (group->heard_ms != 0 && group->applied >= group->heard_commit) {

@@ -83,7 +83,8 @@ struct tide_raft_app {
     void (*fetch)(void *context, uint64_t ticket, uint64_t from, uint64_t index,
                   struct tide_slice manifest);
     /* Called when leadership changes. leads is true once an entry of the new term has been applied.
-     * leader is the replica that leads, or 0 if unknown. May be NULL. */
+     * term is the highest of an applied entry, so it never falls. leader is the replica that leads,
+     * or 0 if unknown. May be NULL. */
     void (*leadership)(void *context, bool leads, uint64_t term, uint64_t leader);
     /* Called when the group quiesces, and when it wakes. In between nothing is
      * applied, and its term, its leader and its members stay the same. May be NULL. */
