@@ -57,7 +57,7 @@ static void test_metric_name__follows_each_strategy(void **state)
             if (cases[i].wanted[strategy] == NULL)
                 assert_non_null(fault);
             else
-                assert_string_equal(out.ptr, cases[i].wanted[strategy]);
+                assert_string_equal((const char *)out.ptr, cases[i].wanted[strategy]);
             tide_buf_deinit(&out);
         }
 }
@@ -87,7 +87,7 @@ static void test_label_name__escapes_each_character(void **state)
         if (cases[i][1] == NULL)
             assert_non_null(fault);
         else
-            assert_string_equal(out.ptr, cases[i][1]);
+            assert_string_equal((const char *)out.ptr, cases[i][1]);
         tide_buf_deinit(&out);
     }
 }

@@ -292,7 +292,7 @@ static void indexes_expect(struct file *file, bool has_them)
                      TIDE_OK);
     assert_int_equal(batch.groups != NULL && batch.groups[0] == 1, has_them);
     if (has_them)
-        assert_string_equal(batch.representatives->lines,
+        assert_string_equal((const char *)batch.representatives->lines,
                             "{\"a_b\":7,\"level\":\"warn\"}\nlevel=info\n");
     tide_logs_decoder_free(decoder);
     tide_page_unref(&page->base);

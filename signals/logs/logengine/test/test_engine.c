@@ -523,7 +523,7 @@ static void test_job__returns_nothing_of_a_missing_shard(void **state)
                                     .start_ns = T0,
                                     .step_ns = 30 * S,
                                     .step_count = 3};
-    int missing = 0;
+    static int missing; /* `limits` outlives this function. */
 
     (void)state;
     add_few();
@@ -614,7 +614,7 @@ static void expect_index(enum tide_err err, struct tide_logs_result *const *out,
     for (size_t i = 0; i < (*out)->text_count; i++)
         tide_buf_printf(&text, "%.*s;", TIDE_SLICE_ARGS((*out)->texts[i]));
     tide_buf_byte(&text, '\0');
-    assert_string_equal(text.ptr, expected);
+    assert_string_equal((const char *)text.ptr, expected);
     tide_buf_deinit(&text);
     tide_logs_result_free(*out);
 }

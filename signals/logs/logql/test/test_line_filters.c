@@ -131,7 +131,7 @@ static void test_prefilter__finds_the_literals(void **state)
             tide_buf_str(&got, l->sufficient ? "! " : " ");
         }
         tide_buf_byte(&got, '\0');
-        assert_string_equal(got.ptr, examples[i][1]);
+        assert_string_equal((const char *)got.ptr, examples[i][1]);
         tide_buf_deinit(&got);
     }
     tide_arena_free(arena);

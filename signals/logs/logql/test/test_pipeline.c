@@ -391,7 +391,7 @@ static void test_hints__promise_only_what_holds_for_stored_entries(void **state)
             tide_buf_printf(&got, ", %.*s=%.*s", TIDE_SLICE_ARGS(hints.pairs[k].name),
                             TIDE_SLICE_ARGS(hints.pairs[k].value));
         tide_buf_byte(&got, '\0');
-        assert_string_equal(got.ptr, examples[i][1]);
+        assert_string_equal((const char *)got.ptr, examples[i][1]);
         tide_buf_deinit(&got);
         running_end(&r);
     }
@@ -455,7 +455,7 @@ static void test_runner__keeps_to_the_limits_of_the_query(void **state)
     repeated_line("k7=first ", "k%zu=%zu ", 5000);
     assert_int_equal(
         run("{a=`b`} | logfmt | k4999=4999 | keep k7, k33, app | logfmt", &limits, &got), TIDE_END);
-    assert_string_equal(got.ptr, "k33=33 k7=first");
+    assert_string_equal((const char *)got.ptr, "k33=33 k7=first");
 
     repeated_line("", "{\"k%zu\":", 200);
     assert_int_equal(run("{a=`b`} | json", &limits, &got), TIDE_END);

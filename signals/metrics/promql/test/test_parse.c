@@ -25,7 +25,7 @@ static void expect_accepted(const struct accepted *cases, size_t count)
         tide_promql_print(parsed.query.root, &printed);
         tide_buf_byte(&printed, 0);
         assert_false(printed.failed);
-        assert_string_equal(printed.ptr,
+        assert_string_equal((const char *)printed.ptr,
                             cases[i].printed != NULL ? cases[i].printed : cases[i].query);
         tide_buf_deinit(&printed);
         parsed_free(&parsed);
@@ -291,7 +291,7 @@ static void test_parse__follows_precedence_and_associativity(void **state)
         assert_int_equal(parsed.err, TIDE_OK);
         bracket(parsed.query.root, &text);
         tide_buf_byte(&text, 0);
-        assert_string_equal(text.ptr, cases[i].printed);
+        assert_string_equal((const char *)text.ptr, cases[i].printed);
         tide_buf_deinit(&text);
         parsed_free(&parsed);
     }

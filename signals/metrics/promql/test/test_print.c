@@ -71,7 +71,7 @@ static void expect_format(const char *query, const char *wanted)
     assert_int_equal(parsed.err, TIDE_OK);
     tide_promql_format(parsed.query.root, &text);
     tide_buf_byte(&text, 0);
-    assert_string_equal(text.ptr, wanted);
+    assert_string_equal((const char *)text.ptr, wanted);
     tide_buf_deinit(&text);
     parsed_free(&parsed);
 }
