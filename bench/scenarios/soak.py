@@ -16,12 +16,14 @@ from harness.stores import Tidemark
 from tidemark import histogram, snappy, v1_series
 
 STORES, SUPPORTS = "cluster:nodes=3:shards=3", Tidemark
-PLOT = "minutes", ["heap, MiB", "file descriptors", "disk, MiB"], float
+PLOT = "minutes", ["heap, MiB", "file descriptors", "blocks, MiB", "disk, MiB"], float
 SETTINGS = {
     **{signal + "retention": "600s" for signal in ("", "logs.", "traces.")},
     "blocks.cache_size": "4MiB",
     "query.results_cache_size": "1MiB",
     "storage.checkpoint_threshold": "1MiB",
+    "span_metrics.remembered_spans": 20000,
+    "traces.head_memory_limit": "8MiB",  # The cache of the index of trace IDs is a share of it.
 }
 JSON = {"Content-Type": "application/json"}
 ROUND_S, WINDOW_S = 5, 300
@@ -71,12 +73,13 @@ def measure(bench, store, pods, periods, rounds):
             bench.expect(store, f"round {len(times) - 1}", counts(store, times[-1] + 1), [expected] * 3)
             metrics = store.metrics()
             heap = metrics['tide_allocator_bytes{state="allocated"}']
-            readings.append((heap / MIB, metrics["process_open_fds"], store.disk_bytes() / MIB))
+            disk = store.block_disk_bytes() / MIB, store.disk_bytes() / MIB
+            readings.append((heap / MIB, metrics["process_open_fds"], *disk))
             time.sleep(max(0, begun + (len(times) - 1) * bench.duration(ROUND_S) - time.monotonic()))
         store.compact()
         figures = [(time.monotonic() - begun) / 60, *map(statistics.median, zip(*readings))]
         for name, value in zip([PLOT[0], *PLOT[1]], figures):
-            bench.record(f"{store} {period + 1}", name, value)
+            bench.record(period + 1, name, value)
 
 
 def run(bench, pods=Size(50, 2), periods=Size(40, 2), rounds_per_period=Size(36, 1)):
