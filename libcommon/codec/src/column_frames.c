@@ -170,9 +170,10 @@ uint64_t *tide_frame_get_integers(struct tide_frame_reader *reader, size_t count
         return NULL;
     for (size_t i = 0; i < count && at / 8 <= bits.len; i++) {
         const unsigned symbol = symbols.ptr[i];
-        const bool is_literal = symbol < LITERAL_SYMBOLS;
-        const unsigned width = is_literal ? 0 : symbol / 4 - 2;
-        const uint64_t high = is_literal ? symbol : 4 + symbol % 4;
+        /* A mask, because the processor cannot predict which symbols are literals. */
+        const unsigned large = 0u - (symbol >= LITERAL_SYMBOLS);
+        const unsigned width = (symbol / 4 - 2) & large;
+        const uint64_t high = symbol - ((4 * width + 4) & large);
         uint64_t word;
 
         memcpy(&word, bits.ptr + at / 8, sizeof(word));
