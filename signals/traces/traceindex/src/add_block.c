@@ -251,6 +251,7 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
         named->retry_ms =
             tide_clock_mono_ms() + (err == TIDE_ERR_CORRUPT ? RETRY_CORRUPT_MS : RETRY_MS);
     }
+    pthread_cond_broadcast(&index->changed);
     pthread_mutex_unlock(&index->lock);
     if (is_news)
         tide_log(TIDE_LOG_WARN, "traces", "failed to index a block; it will be tried again",

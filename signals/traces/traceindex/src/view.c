@@ -79,9 +79,17 @@ static struct named_block *named_of(const struct block_set *set,
                                           : entry->name);
 }
 
+static bool needs_block(const struct tide_traces_catalog *catalog,
+                        const struct tide_block_entry *entry)
+{
+    return catalog->end_ns == 0 ||
+           tide_traces_block_is_near(entry, catalog->start_ns, catalog->end_ns);
+}
+
 /* Gives the listed blocks their numbers, or failures that are not due for a retry. Returns whether
- * each has one. */
-static bool resolve_locked(struct tide_traces_index_view *view, const struct block_set *set)
+ * each that is needed has one. */
+static bool resolve_locked(struct tide_traces_index_view *view,
+                           const struct tide_traces_catalog *catalog, const struct block_set *set)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     bool is_complete = true;
@@ -93,7 +101,8 @@ static bool resolve_locked(struct tide_traces_index_view *view, const struct blo
 
         block->number = named == NULL ? 0 : named->number;
         block->failure = named == NULL ? TIDE_OK : named->failure;
-        if (block->number == 0 && (block->failure == TIDE_OK || now_ms >= named->retry_ms))
+        if (block->number == 0 && needs_block(catalog, &block->entry) &&
+            (block->failure == TIDE_OK || now_ms >= named->retry_ms))
             is_complete = false;
     }
     return is_complete;
@@ -101,18 +110,27 @@ static bool resolve_locked(struct tide_traces_index_view *view, const struct blo
 
 /* ---- Updating ---- */
 
-/* Gets the set for this thread alone. */
-static enum tide_err set_take(struct tide_traces_index_view *view, uint32_t shard,
-                              struct tide_slice tenant, struct block_set **out)
+/* Gets the set for this thread alone. For a query, returns TIDE_END as soon as another thread has
+ * added the blocks that it needs. */
+static enum tide_err set_take(struct tide_traces_index_view *view,
+                              const struct tide_traces_catalog *catalog, struct tide_slice tenant,
+                              bool is_query, struct block_set **out)
 {
     struct tide_traces_index *index = view->index;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&index->lock);
     view->ticket = 0; /* It will list the catalog again. */
-    while (err == TIDE_OK && (*out = tide__set_locked(index, shard, tenant, true)) != NULL &&
-           (*out)->is_busy)
+    while (err == TIDE_OK &&
+           (*out = tide__set_locked(index, catalog->shard, tenant, true)) != NULL &&
+           (*out)->is_busy) {
+        if (is_query && resolve_locked(view, catalog, *out)) {
+            err = TIDE_END;
+            break;
+        }
+        view->ticket = 0;
         err = tide__index_wait_locked(index);
+    }
     if (err == TIDE_OK && *out == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
@@ -179,6 +197,14 @@ static enum tide_err retire_unlisted(struct tide_traces_index_view *view, struct
     return TIDE_OK;
 }
 
+static int newest_first(const void *a, const void *b)
+{
+    const int64_t x = ((const struct tide_indexed_block *)a)->entry.max_ms,
+                  y = ((const struct tide_indexed_block *)b)->entry.max_ms;
+
+    return (x < y) - (x > y);
+}
+
 /* Lists the catalog while it has the set, so that an older list never undoes a newer one. Unless
  * `more` is NULL, it takes only one turn, and sets *more if blocks may be left. */
 static enum tide_err update(struct tide_traces_index_view *view,
@@ -188,13 +214,15 @@ static enum tide_err update(struct tide_traces_index_view *view,
     struct tide_traces_index *index = view->index;
     struct block_set *set = NULL;
     uint64_t fragments = 0;
-    enum tide_err err = set_take(view, catalog->shard, tenant, &set);
+    enum tide_err err = set_take(view, catalog, tenant, more == NULL, &set);
 
     if (err != TIDE_OK)
-        return err;
+        return err == TIDE_END ? TIDE_OK : err;
     err = list(catalog, tenant, view);
     if (err == TIDE_OK)
         err = retire_unlisted(view, set, diag);
+    /* Most searches are for recent times. */
+    tide_sort(view->blocks, view->block_count, sizeof(*view->blocks), newest_first);
     for (size_t i = 0; err == TIDE_OK && i < view->block_count; i++) {
         const struct tide_block_entry *entry = &view->blocks[i].entry;
         const struct named_block *named = named_of(set, entry);
@@ -203,12 +231,14 @@ static enum tide_err update(struct tide_traces_index_view *view,
             *more = true;
             break;
         }
+        if (!needs_block(catalog, entry))
+            continue;
         fragments += named == NULL ? entry->series : 0;
         if (named == NULL || (named->number == 0 && tide_clock_mono_ms() >= named->retry_ms))
             err = tide__index_add_block(index, set, entry, diag);
     }
     pthread_mutex_lock(&index->lock);
-    (void)resolve_locked(view, set);
+    (void)resolve_locked(view, catalog, set);
     set_release_locked(index, set);
     pthread_mutex_unlock(&index->lock);
     return err;
@@ -243,7 +273,8 @@ enum tide_err tide_traces_index_view_open(struct tide_traces_index *index,
         return err == TIDE_ERR_UNAVAILABLE && !completes ? TIDE_OK : err;
     view->seed = tide__tenant_seed(index, tenant);
     pthread_mutex_lock(&index->lock);
-    is_complete = resolve_locked(view, tide__set_locked(index, catalog->shard, tenant, false));
+    is_complete =
+        resolve_locked(view, catalog, tide__set_locked(index, catalog->shard, tenant, false));
     pthread_mutex_unlock(&index->lock);
     if (completes && !is_complete)
         err = update(view, catalog, tenant, NULL, diag);

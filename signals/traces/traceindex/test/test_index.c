@@ -53,7 +53,7 @@ static void list(void *context, struct tide_slice tenant, const struct tide_cata
             sink->block(sink->context, &world.blocks[i].entry);
 }
 
-static const struct tide_traces_catalog catalog = {0, NULL, list};
+static const struct tide_traces_catalog catalog = {.list = list};
 
 static enum tide_err upload(const struct tide_flush *flush, const struct tide_block_entry *entry,
                             struct tide_diag *diag)
@@ -286,6 +286,21 @@ static void test_index__agrees_with_the_catalog_and_keeps_what_a_view_reads(void
     tide_traces_index_view_close(&old);
 }
 
+static void test_index__adds_no_block_for_a_search_that_is_far_from_it(void **state)
+{
+    const struct tide_traces_catalog later = {
+        .list = list, .start_ns = INT64_MAX - 1, .end_ns = INT64_MAX};
+    struct tide_traces_index_view view;
+
+    (void)state;
+    world.blocks[0].is_listed = true;
+    assert_int_equal(tide_traces_index_view_open(world.index, &later, TENANT,
+                                                 TIDE_TRACES_INDEX_COMPLETE, &view, NULL),
+                     TIDE_OK);
+    assert_int_equal(view.blocks[0].number, 0);
+    tide_traces_index_view_close(&view);
+}
+
 static void test_index__marks_no_trace_that_is_in_one_block(void **state)
 {
     struct tide_traces_index_view view;
@@ -466,6 +481,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(agrees_with_the_catalog_and_keeps_what_a_view_reads),
+        TEST(adds_no_block_for_a_search_that_is_far_from_it),
         TEST(marks_no_trace_that_is_in_one_block),
         TEST(exists_only_with_blocks_and_expires_with_them),
         TEST(has_separate_keys_for_each_tenant),

@@ -33,8 +33,9 @@ static enum tide_err update_shard(struct traces *traces, uint32_t shard)
     else if (*absent_ms == 0)
         *absent_ms = tide_clock_mono_ms();
     if (*absent_ms == 0 || tide_clock_mono_ms() - *absent_ms >= ABSENT_MS)
-        err = tide_traces_index_update(traces->index,
-                                       &(struct tide_traces_catalog){shard, &pinned, list}, NULL);
+        err = tide_traces_index_update(
+            traces->index,
+            &(struct tide_traces_catalog){.shard = shard, .context = &pinned, .list = list}, NULL);
     tide_pinned_release(&pinned);
     return err;
 }

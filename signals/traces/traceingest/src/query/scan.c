@@ -106,7 +106,8 @@ static enum tide_err add_block(struct scan *scan, const struct shard_view *shard
                                (struct part){bound_of(shard, place, min_ns, max_ns, max_ns), shard,
                                              place, 1});
     if (tide__view_hides(shard, place, min_ns, max_ns) == HIDDEN_ALL ||
-        !tide__block_is_near(&block->entry, scan->view.select.start_ns, scan->view.select.end_ns))
+        !tide_traces_block_is_near(&block->entry, scan->view.select.start_ns,
+                                   scan->view.select.end_ns))
         return TIDE_OK;
     return tide_block_failure(&block->entry, block->failure, "", scan->view.select.limits, diag);
 }

@@ -91,7 +91,7 @@ static enum tide_err read_trace(struct view *view, struct tide_trace_id id, stru
     for (size_t i = 0; err == TIDE_OK && i < catalog->block_count; i++) {
         const struct tide_block_entry *entry = &catalog->blocks[i].entry;
 
-        if (damages[i] != TIDE_OK && tide__block_is_near(entry, found->min_ns, found->max_ns))
+        if (damages[i] != TIDE_OK && tide_traces_block_is_near(entry, found->min_ns, found->max_ns))
             err = tide_block_failure(entry, damages[i], "", view->select.limits, diag);
     }
     tide__reader_free(reader);

@@ -60,7 +60,7 @@ static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index
 {
     const struct view *view = shard->view;
     const struct tide_traces_catalog catalog = {tide_pinned_shard(&view->pinned, shard->pin), shard,
-                                                list};
+                                                list, view->select.start_ns, view->select.end_ns};
     enum tide_err err = take_head(shard, use != TIDE_TRACES_INDEX_UNUSED);
 
     if (err == TIDE_OK)

@@ -54,17 +54,6 @@ static inline bool tide__is_damage(enum tide_err err)
     return err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_IO;
 }
 
-/* A block that cannot be indexed may have fragments of any trace. It fails only the reads that come
- * within a day of it, so that one damaged block does not stop all of them. */
-static inline bool tide__block_is_near(const struct tide_block_entry *entry, int64_t min_ns,
-                                       int64_t max_ns)
-{
-    const int64_t day_ms = 86400000;
-
-    return entry->max_ms >= tide_span_ms(min_ns) - day_ms &&
-           entry->min_ms <= tide_span_ms(max_ns) + day_ms;
-}
-
 /* ---- view.c ---- */
 
 /* Opens a view, which must be closed also after an error. Heads have their ids indexed unless the

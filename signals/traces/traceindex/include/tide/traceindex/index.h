@@ -31,6 +31,8 @@ struct tide_traces_catalog {
     void *context;
     /* Passes the present blocks and tombstones of traces of a tenant, or of all if it is empty. */
     void (*list)(void *context, struct tide_slice tenant, const struct tide_catalog_sink *sink);
+    /* A complete view needs only the blocks near this time range. Both 0: it needs all. */
+    int64_t start_ns, end_ns;
 };
 
 /* ---- Reading ---- */
@@ -65,6 +67,17 @@ enum tide_traces_index_use {
     TIDE_TRACES_INDEX_AS_IT_IS, /* Some blocks, or all, may have no number. */
     TIDE_TRACES_INDEX_COMPLETE, /* Adds missing blocks first. Each has a number or a failure. */
 };
+
+/* Returns whether a block is within a day of a time range. A block that is not in the index may
+ * have fragments of any trace, but only reads that come so near wait for it or fail with it. */
+static inline bool tide_traces_block_is_near(const struct tide_block_entry *entry, int64_t min_ns,
+                                             int64_t max_ns)
+{
+    const int64_t day_ms = 86400000;
+
+    return entry->max_ms >= tide_span_ms(min_ns) - day_ms &&
+           entry->min_ms <= tide_span_ms(max_ns) + day_ms;
+}
 
 /* Opens a view, which must be closed also after an error. The tenant is borrowed until then.
  * Errors: TIDE_ERR_NO_MEMORY, those of the waiter; for a complete view TIDE_ERR_UNAVAILABLE with
