@@ -584,6 +584,11 @@ class Tempo(Shared):
         self.refused(400, "blocked_queries", "search", q="{ .blocked = 1 }", tenant="small")
         self.refused(400, "max_total_query_length", "v2/search/tags", start=0, tenant="small")
 
+    def test_a_filter_finds_any_span_of_a_truncated_trace(self):
+        for number in (3, 7, 10):
+            query = '{ span.padding =~ "(%04d)+" }' % number
+            self.assertEqual(self.found(q=query, start=T0 // S - 3600, tenant="small"), ["%016x" % 0x2F])
+
     def test_queries_are_accounted_for(self):
         self.ok("search", q="{ .listed = 1 }", tenant="listed")
         wait_until(lambda: "{ .listed = 1 }" in tide.get("/api/v1/status/top_queries", tenant="listed").body.decode())

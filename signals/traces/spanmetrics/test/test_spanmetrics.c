@@ -385,7 +385,7 @@ static void send(struct span s)
         .trace_state = tide_slice_str(world.trace_state != NULL ? world.trace_state : ""),
         .kind = (uint8_t)s.kind,
         .status = s.is_error ? TIDE_SPAN_STATUS_ERROR : TIDE_SPAN_STATUS_UNSET};
-    const struct tide_trace trace = {id_of(s.trace), &span, 1, false};
+    const struct tide_trace trace = {.id = id_of(s.trace), .spans = &span, .span_count = 1};
     struct tide_span_arrival arrival;
     const uint32_t shard =
         tide_routing_shard(&world.routing, tide_tenant_hash(TENANT), key_of(s.trace));

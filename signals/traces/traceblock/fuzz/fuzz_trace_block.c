@@ -8,15 +8,39 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+/* Queries read chunks that were not checked, and other parts of them than the check does. */
+static void chunk_read(struct tide_traces_chunk chunk, const struct tide_attribute_test *test)
+{
+    const struct tide_span_condition condition = {.attributes = test, .attribute_count = 1};
+    struct tide_traces_decoder *decoder = tide_traces_decoder_new();
+    struct tide_trace trace;
+    bool any;
+    enum tide_err err = tide_traces_decoder_open(decoder, chunk, NULL);
+
+    tide_traces_decoder_set_keys(decoder, &test->key, 1);
+    if (err == TIDE_OK)
+        err = tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL);
+    if (err == TIDE_OK)
+        err = tide_traces_decoder_trace(decoder, 0, TIDE_SPAN_COLUMN_NAMED, &trace, NULL);
+    if (err == TIDE_OK)
+        err = tide_traces_decoder_trace(decoder, 0, TIDE_SPAN_COLUMNS_ALL | TIDE_SPAN_COLUMN_CODED,
+                                        &trace, NULL);
+    TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_CORRUPT);
+    tide_traces_decoder_free(decoder);
+}
+
 static enum tide_err chunk_search(void *context, const struct tide_traces_chunk_info *chunk)
 {
-    const struct tide_attribute attribute = {.key = TIDE_SLICE("db")};
+    const struct tide_attribute_test attribute = {
+        .key = TIDE_SLICE("db"), .has_range = true, .max = 1};
     const struct tide_span_condition condition = {
         .service = TIDE_SLICE("api"), .attributes = &attribute, .attribute_count = 1};
     struct tide_traces_chunk_pages pages = {.table = NULL};
     bool may_match;
     const enum tide_err err = tide_traces_chunk_load(context, chunk, true, &pages);
 
+    if (err == TIDE_OK)
+        chunk_read(pages.chunk, &attribute);
     tide_traces_chunk_release(&pages);
     /* The check reads only those pages of a filter that have items of the chunk. */
     if (tide_traces_chunk_may_match(context, chunk, &condition, &may_match) != TIDE_OK)

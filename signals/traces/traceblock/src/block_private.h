@@ -35,13 +35,21 @@ tide__traces_chunks_write(struct tide_page_writer *file,
 void tide__traces_chunk_describe(struct tide_traces_chunk_info *chunk,
                                  const struct tide_trace *trace);
 
-/* ---- Bloom filters (filter.c) ---- */
+/* ---- Bloom filters and ranges (filter.c) ---- */
 
-/* Adds the items of the chunk that the decoder has open. Errors: those of the decoder. */
+/* Adds the items of the chunk that the decoder has open. For a typed chunk, it also appends its
+ * ranges with their length. Errors: those of the decoder. */
 TIDE_CHECK_RESULT enum tide_err tide__traces_items_add(struct tide_traces_decoder *decoder,
-                                                       uint32_t chunk,
+                                                       const struct tide_traces_chunk_info *chunk,
                                                        struct tide_bloom_items *items,
+                                                       struct tide_buf *ranges,
                                                        struct tide_diag *diag);
+/* Gets the ranges of a typed chunk, borrowed from *page, which the caller releases also after an
+ * error. Errors: those of tide_page_load(). */
+TIDE_CHECK_RESULT enum tide_err
+tide__traces_ranges_load(const struct tide_block_index_reader *reader,
+                         const struct tide_traces_chunk_info *chunk, struct tide_cached_page **page,
+                         struct tide_slice *out);
 
 /* ---- The list of operations (operations.c) ---- */
 

@@ -1,12 +1,34 @@
-/* The values in the Bloom filters, and the test of a condition against them. */
+/* The values in the Bloom filters, the ranges of numbers, and the test of a condition against them.
+ */
 #include "block_private.h"
 
 #include "tide/base/mem.h"
 
-/* The seeds of the hashes. A string is hashed with the HASH_KEY of its key as the seed. */
+#include <math.h>
+
+/* The seeds of the hashes. A value is hashed with the HASH_KEY of its key as the seed. */
 enum { HASH_SERVICE = 1, HASH_NAME, HASH_KEY, HASH_KEY_OF_OTHER_TYPE };
 
 #define BITS_PER_VALUE 4u
+/* A chunk has ranges for so many keys, which bounds their share of its size. */
+#define RANGES_MAX 64u
+/* Longer arrays, such as embeddings, would fill the filter with elements that nobody searches. */
+#define ARRAY_BYTES_MAX 1024u
+
+/* The numbers that a key has in a chunk. */
+struct range {
+    uint64_t key; /* Its hash. */
+    double min, max;
+};
+
+static const struct tide_page_type ranges_page_type = {.name = "a page of ranges",
+                                                       .parse = tide_bytes_page_parse};
+
+static uint64_t number_hash(double number, uint64_t key)
+{
+    number += 0.0; /* -0 equals 0. */
+    return tide_hash64((struct tide_slice){(const uint8_t *)&number, sizeof(number)}, key);
+}
 
 struct tide_traces_filter {
     uint32_t bytes;
@@ -23,7 +45,10 @@ static uint64_t bit_of(const struct tide_traces_filter *filter, uint64_t hash, u
 struct collector {
     struct tide_bloom_items *items;
     uint32_t chunk;
+    bool is_typed; /* It collects numbers and the elements of arrays, too. */
     struct tide_traces_filter *filter;
+    struct range ranges[RANGES_MAX];
+    size_t range_count;
 };
 
 static enum tide_err hash_add(const struct collector *c, uint64_t hash)
@@ -45,36 +70,103 @@ static enum tide_err operation_add(void *context, const struct tide_span_operati
     return err == TIDE_OK ? hash_add(context, tide_hash64(operation->name, HASH_NAME)) : err;
 }
 
-static enum tide_err attributes_add(void *context, struct tide_slice attributes)
+static void range_extend(struct collector *c, uint64_t key, double number)
 {
-    struct tide_reader r = tide_reader(attributes);
-    struct tide_attribute a;
-    enum tide_err err = TIDE_OK;
+    for (struct range *range = c->ranges; range < c->ranges + c->range_count; range++)
+        if (range->key == key) {
+            range->min = number < range->min ? number : range->min;
+            range->max = number > range->max ? number : range->max;
+            return;
+        }
+    if (c->range_count < RANGES_MAX)
+        c->ranges[c->range_count++] = (struct range){key, number, number};
+}
 
-    while (err == TIDE_OK && tide_attribute_next(&r, &a)) {
-        const uint64_t key = tide_hash64(a.key, HASH_KEY);
+static enum tide_err scalar_add(struct collector *c, uint64_t key,
+                                const struct tide_attribute_value *value)
+{
+    const double number = tide_attribute_number(value);
 
-        err = hash_add(context, key);
-        if (err == TIDE_OK)
-            err = hash_add(context, a.value.type == TIDE_ATTRIBUTE_STRING
-                                        ? tide_hash64(a.value.bytes, key)
-                                        : tide_hash64(a.key, HASH_KEY_OF_OTHER_TYPE));
-    }
+    if (value->type == TIDE_ATTRIBUTE_STRING)
+        return hash_add(c, tide_hash64(value->bytes, key));
+    if (isnan(number))
+        return TIDE_OK;
+    range_extend(c, key, number);
+    return hash_add(c, number_hash(number, key));
+}
+
+static enum tide_err attribute_add(struct collector *c, const struct tide_attribute *a)
+{
+    const uint64_t key = tide_hash64(a->key, HASH_KEY);
+    struct tide_reader elements;
+    enum tide_err err = hash_add(c, key);
+
+    if (err != TIDE_OK)
+        return err;
+    if (!c->is_typed && a->value.type != TIDE_ATTRIBUTE_STRING)
+        return hash_add(c, tide_hash64(a->key, HASH_KEY_OF_OTHER_TYPE));
+    if (a->value.type != TIDE_ATTRIBUTE_ARRAY)
+        return scalar_add(c, key, &a->value);
+    if (a->value.bytes.len > ARRAY_BYTES_MAX)
+        return hash_add(c, tide_hash64(a->key, HASH_KEY_OF_OTHER_TYPE));
+    elements = tide_reader(a->value.bytes);
+    for (struct tide_attribute_value element;
+         err == TIDE_OK && tide_attribute_value_next(&elements, &element);)
+        err = scalar_add(c, key, &element);
     return err;
 }
 
-static enum tide_err collect(struct tide_traces_decoder *decoder, struct collector c,
-                             struct tide_diag *diag)
+static enum tide_err attributes_add(void *context, struct tide_slice attributes)
 {
-    const enum tide_err err = tide_traces_decoder_operations(decoder, operation_add, &c, diag);
+    struct tide_reader r = tide_reader(attributes);
+    enum tide_err err = TIDE_OK;
 
-    return err == TIDE_OK ? tide_traces_decoder_attributes(decoder, attributes_add, &c, diag) : err;
+    for (struct tide_attribute a; err == TIDE_OK && tide_attribute_next(&r, &a);)
+        err = attribute_add(context, &a);
+    return err;
 }
 
-enum tide_err tide__traces_items_add(struct tide_traces_decoder *decoder, uint32_t chunk,
-                                     struct tide_bloom_items *items, struct tide_diag *diag)
+static enum tide_err collect(struct tide_traces_decoder *decoder, struct collector *c,
+                             struct tide_diag *diag)
 {
-    return collect(decoder, (struct collector){items, chunk, NULL}, diag);
+    const enum tide_err err = tide_traces_decoder_operations(decoder, operation_add, c, diag);
+
+    return err == TIDE_OK ? tide_traces_decoder_attributes(decoder, attributes_add, c, diag) : err;
+}
+
+enum tide_err tide__traces_items_add(struct tide_traces_decoder *decoder,
+                                     const struct tide_traces_chunk_info *chunk,
+                                     struct tide_bloom_items *items, struct tide_buf *ranges,
+                                     struct tide_diag *diag)
+{
+    struct collector c = {.items = items, .chunk = chunk->number, .is_typed = chunk->is_typed};
+    const enum tide_err err = collect(decoder, &c, diag);
+
+    if (chunk->is_typed)
+        tide_buf_uvarint(ranges, c.range_count * 3 * sizeof(uint64_t));
+    for (size_t i = 0; i < c.range_count; i++) {
+        tide_buf_u64(ranges, c.ranges[i].key);
+        tide_buf_add(ranges, &c.ranges[i].min, sizeof(double));
+        tide_buf_add(ranges, &c.ranges[i].max, sizeof(double));
+    }
+    return err == TIDE_OK ? tide_buf_ok(ranges) : err;
+}
+
+enum tide_err tide__traces_ranges_load(const struct tide_block_index_reader *reader,
+                                       const struct tide_traces_chunk_info *chunk,
+                                       struct tide_cached_page **page, struct tide_slice *out)
+{
+    const enum tide_err err =
+        tide_page_load(reader->block, &ranges_page_type, chunk->ranges, page, reader->diag);
+    struct tide_reader r;
+
+    if (err != TIDE_OK)
+        return err;
+    r = tide_reader(((struct tide_bytes_page *)*page)->bytes);
+    (void)tide_get_slice(&r, chunk->ranges_start);
+    *out = tide_get_bytes(&r);
+    return r.failed ? tide_block_index_corrupt(reader, "the ranges of a chunk are invalid")
+                    : TIDE_OK;
 }
 
 enum tide_err tide_traces_filter_new(struct tide_traces_decoder *decoder, uint32_t bytes,
@@ -86,7 +178,7 @@ enum tide_err tide_traces_filter_new(struct tide_traces_decoder *decoder, uint32
     if (filter == NULL)
         return TIDE_ERR_NO_MEMORY;
     filter->bytes = bytes;
-    err = collect(decoder, (struct collector){NULL, 0, filter}, diag);
+    err = collect(decoder, &(struct collector){.is_typed = true, .filter = filter}, diag);
     if (err == TIDE_OK)
         *out = filter;
     else
@@ -115,35 +207,64 @@ static bool filter_has(const struct tide_traces_filter *filter, uint64_t hash)
     return true;
 }
 
-static bool may_have(struct test *t, struct tide_slice text, uint64_t seed)
+static bool may_have(struct test *t, uint64_t hash)
 {
     bool found = false;
 
     if (t->filter != NULL)
-        return filter_has(t->filter, tide_hash64(text, seed));
+        return filter_has(t->filter, hash);
     if (t->err == TIDE_OK)
-        t->err =
-            tide_bloom_test(t->reader, &t->chunk->filter,
-                            tide_bloom_item(tide_hash64(text, seed), t->chunk->number), &found);
+        t->err = tide_bloom_test(t->reader, &t->chunk->filter,
+                                 tide_bloom_item(hash, t->chunk->number), &found);
     return found;
 }
 
-static bool may_have_attribute(struct test *t, const struct tide_attribute *a)
+static bool may_be_in_range(struct test *t, struct range wanted)
 {
-    if (a->value.type != TIDE_ATTRIBUTE_STRING)
-        return may_have(t, a->key, HASH_KEY);
-    return may_have(t, a->value.bytes, tide_hash64(a->key, HASH_KEY)) ||
-           may_have(t, a->key, HASH_KEY_OF_OTHER_TYPE);
+    struct tide_cached_page *page = NULL;
+    struct tide_reader ranges = {.failed = false};
+    bool overlaps = true;
+
+    if (t->chunk != NULL && t->chunk->is_typed && t->err == TIDE_OK)
+        t->err = tide__traces_ranges_load(t->reader, t->chunk, &page, &ranges.rest);
+    while (ranges.rest.len > 0) {
+        struct range range = {.key = tide_get_u64(&ranges)};
+
+        tide_get_copy(&ranges, &range.min, sizeof(double));
+        tide_get_copy(&ranges, &range.max, sizeof(double));
+        if (range.key == wanted.key)
+            overlaps = range.min <= wanted.max && range.max >= wanted.min;
+    }
+    tide_page_unref(page);
+    return overlaps && t->err == TIDE_OK;
+}
+
+static bool may_have_attribute(struct test *t, const struct tide_attribute_test *a)
+{
+    const uint64_t key = tide_hash64(a->key, HASH_KEY);
+
+    if (!a->has_text && !a->has_range)
+        return may_have(t, key);
+    return (a->has_text && may_have(t, tide_hash64(a->text, key))) ||
+           (a->has_range && may_have(t, a->min == a->max ? number_hash(a->min, key) : key) &&
+            may_be_in_range(t, (struct range){key, a->min, a->max})) ||
+           may_have(t, tide_hash64(a->key, HASH_KEY_OF_OTHER_TYPE));
 }
 
 /* Attributes come first, because they exclude the most chunks. */
 static bool may_have_values(struct test *t, const struct tide_span_condition *condition)
 {
-    for (size_t i = 0; i < condition->attribute_count; i++)
-        if (!may_have_attribute(t, &condition->attributes[i]))
+    bool found = false;
+
+    for (size_t i = 0; i < condition->attribute_count; i++) {
+        found = found || may_have_attribute(t, &condition->attributes[i]);
+        if (!found && !condition->attributes[i].or_next)
             return false;
-    return (condition->name.len == 0 || may_have(t, condition->name, HASH_NAME)) &&
-           (condition->service.len == 0 || may_have(t, condition->service, HASH_SERVICE));
+        found = found && condition->attributes[i].or_next;
+    }
+    return (condition->name.len == 0 || may_have(t, tide_hash64(condition->name, HASH_NAME))) &&
+           (condition->service.len == 0 ||
+            may_have(t, tide_hash64(condition->service, HASH_SERVICE)));
 }
 
 bool tide_traces_filter_may_match(const struct tide_traces_filter *filter,

@@ -1,6 +1,7 @@
 /* Encodes and decodes the header of a block and its table of chunks, and loads chunks. */
 #include "block_private.h"
 
+#include "tide/base/arena.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/entry_header.h"
 
@@ -19,9 +20,15 @@ enum {
     COLUMN_BLOOM_OFFSET,
     COLUMN_BLOOM_BYTES,
     COLUMN_BLOOM_PAGES,
+    PLAIN_COLUMNS, /* Blocks without typed chunks end here. */
+    COLUMN_RESOURCES_OFFSET = PLAIN_COLUMNS,
+    COLUMN_RESOURCES_BYTES,
+    COLUMN_RANGES_OFFSET,
+    COLUMN_RANGES_BYTES,
+    COLUMN_RANGES_START,
     COLUMNS
 };
-enum { FLAG_ERROR = 1, FLAG_PIECE = 2 };
+enum { FLAG_ERROR = 1, FLAG_PIECE = 2, FLAG_TYPED = 4 };
 
 /* ---- The header ---- */
 
@@ -56,7 +63,7 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
 
     file->entry.signal = TIDE_SIGNAL_TRACES;
     block->chunk_count = tide_entry_header_read(&r, block->tenant, &file->entry);
-    block->chunks.columns_min = COLUMNS;
+    block->chunks.columns_min = PLAIN_COLUMNS;
     root = tide_get_bytes(&r);
     err = operation_pages_read(block, &r);
     if (err == TIDE_OK)
@@ -106,13 +113,19 @@ static void row_of(const struct tide_traces_chunk_info *c, uint64_t row[COLUMNS]
     row[COLUMN_MAX_NS] = (uint64_t)c->max_ns;
     row[COLUMN_LAST_FIRST_NS] = (uint64_t)c->last_first_ns;
     row[COLUMN_DURATION_NS] = (uint64_t)c->duration_max_ns;
-    row[COLUMN_FLAGS] = (c->has_error ? FLAG_ERROR : 0u) | (c->is_piece ? FLAG_PIECE : 0u);
+    row[COLUMN_FLAGS] = (c->has_error ? FLAG_ERROR : 0u) | (c->is_piece ? FLAG_PIECE : 0u) |
+                        (c->is_typed ? FLAG_TYPED : 0u);
     row[COLUMN_OFFSET] = c->table.offset;
     row[COLUMN_TABLE_BYTES] = c->table.bytes;
     row[COLUMN_COLUMNS_BYTES] = c->columns.bytes;
     row[COLUMN_BLOOM_OFFSET] = c->filter.first.offset;
     row[COLUMN_BLOOM_BYTES] = c->filter.first.bytes;
     row[COLUMN_BLOOM_PAGES] = c->filter.pages;
+    row[COLUMN_RESOURCES_OFFSET] = c->resources.offset;
+    row[COLUMN_RESOURCES_BYTES] = c->resources.bytes;
+    row[COLUMN_RANGES_OFFSET] = c->ranges.offset;
+    row[COLUMN_RANGES_BYTES] = c->ranges.bytes;
+    row[COLUMN_RANGES_START] = c->ranges_start;
 }
 
 static struct tide_traces_chunk_info chunk_of(const uint64_t row[COLUMNS])
@@ -128,6 +141,10 @@ static struct tide_traces_chunk_info chunk_of(const uint64_t row[COLUMNS])
         .duration_max_ns = (int64_t)row[COLUMN_DURATION_NS],
         .has_error = (row[COLUMN_FLAGS] & FLAG_ERROR) != 0,
         .is_piece = (row[COLUMN_FLAGS] & FLAG_PIECE) != 0,
+        .is_typed = (row[COLUMN_FLAGS] & FLAG_TYPED) != 0,
+        .resources = {row[COLUMN_RESOURCES_OFFSET], (uint32_t)row[COLUMN_RESOURCES_BYTES]},
+        .ranges = {row[COLUMN_RANGES_OFFSET], (uint32_t)row[COLUMN_RANGES_BYTES]},
+        .ranges_start = (uint32_t)row[COLUMN_RANGES_START],
         .table = {row[COLUMN_OFFSET], (uint32_t)row[COLUMN_TABLE_BYTES]},
         .columns = {row[COLUMN_OFFSET] + row[COLUMN_TABLE_BYTES],
                     (uint32_t)row[COLUMN_COLUMNS_BYTES]},
@@ -139,10 +156,13 @@ enum tide_err tide__traces_chunks_write(struct tide_page_writer *file,
                                         const struct tide_traces_chunk_info *chunks, size_t count,
                                         struct tide_buf *root, struct tide_diag *diag)
 {
-    struct tide_btree_writer tree = {.file = file, .columns = COLUMNS};
+    struct tide_btree_writer tree = {.file = file, .columns = PLAIN_COLUMNS};
     uint64_t row[COLUMNS] = {0};
     enum tide_err err = TIDE_OK;
 
+    for (size_t i = 0; i < count; i++)
+        if (chunks[i].is_typed)
+            tree.columns = COLUMNS;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         row_of(&chunks[i], row);
         err = tide_btree_add(&tree, row, (struct tide_slice){NULL, 0}, diag);
@@ -169,7 +189,8 @@ static enum tide_err chunk_read(struct tide_btree_cursor *cursor, uint32_t numbe
     if (err != TIDE_OK)
         return err;
     for (unsigned column = 0; column < COLUMNS; column++)
-        row[column] = tide_btree_get(cursor->leaf, column, index);
+        row[column] =
+            column < cursor->leaf->column_count ? tide_btree_get(cursor->leaf, column, index) : 0;
     *out = chunk_of(row);
     if (out->number != number || number >= tide_traces_block_chunk_count(block) ||
         out->bytes > TIDE_TRACES_CHUNK_BYTES_MAX ||
@@ -223,6 +244,39 @@ const struct tide_page_type tide_traces_table_page_type = {.name = "a table of t
 const struct tide_page_type tide_traces_columns_page_type = {.name = "a chunk of spans",
                                                              .parse = tide_bytes_page_parse};
 
+struct resources_page {
+    struct tide_cached_page base;
+    struct tide_arena *arena; /* Also has this structure. */
+    struct tide_traces_resources resources;
+};
+
+static enum tide_err resources_parse(struct tide_slice raw, struct tide_cached_page **out)
+{
+    struct tide_arena *arena = tide_arena_new_small();
+    struct resources_page *page =
+        arena == NULL ? NULL : tide_arena_new_array(arena, 1, sizeof(*page));
+    const enum tide_err err = page == NULL
+                                  ? TIDE_ERR_NO_MEMORY
+                                  : tide_traces_resources_read(raw, arena, &page->resources);
+
+    if (err != TIDE_OK) {
+        tide_arena_free(arena);
+        return err;
+    }
+    page->arena = arena;
+    page->base.memory_bytes = tide_arena_bytes(arena);
+    *out = &page->base;
+    return TIDE_OK;
+}
+
+static void resources_free(struct tide_cached_page *page)
+{
+    tide_arena_free(((struct resources_page *)page)->arena);
+}
+
+static const struct tide_page_type resources_page_type = {"a table of resources", resources_parse,
+                                                          resources_free};
+
 static enum tide_err page_load(const struct tide_block_index_reader *reader,
                                const struct tide_page_type *type, struct tide_extent extent,
                                struct tide_bytes_page **page, struct tide_slice *bytes)
@@ -255,6 +309,13 @@ enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reade
         table.max_ns != chunk->max_ns)
         return tide_diag_err(reader->diag, TIDE_ERR_CORRUPT,
                              "block: the table of chunk %u does not match it", chunk->number);
+    if (columns && chunk->is_typed) {
+        err = tide_page_load(reader->block, &resources_page_type, chunk->resources,
+                             &pages->resources, reader->diag);
+        if (err != TIDE_OK)
+            return err;
+        pages->chunk.resources = &((struct resources_page *)pages->resources)->resources;
+    }
     return columns ? page_load(reader, &tide_traces_columns_page_type, chunk->columns,
                                &pages->columns, &pages->chunk.columns)
                    : TIDE_OK;
@@ -264,6 +325,7 @@ void tide_traces_chunk_release(struct tide_traces_chunk_pages *pages)
 {
     tide_page_unref((struct tide_cached_page *)pages->table);
     tide_page_unref((struct tide_cached_page *)pages->columns);
+    tide_page_unref(pages->resources);
     *pages = (struct tide_traces_chunk_pages){.table = NULL};
 }
 

@@ -8,6 +8,7 @@ struct check {
     struct tide_traces_decoder *decoder;
     struct tide_traces_chunk_pages pages;
     struct tide_bloom_items items;
+    struct tide_buf ranges;
     struct tide_block_entry found; /* Its counts and times. */
     uint64_t end;                  /* Of the last chunk in the file. */
 };
@@ -41,12 +42,29 @@ static enum tide_err spans_verify(struct check *c, const struct tide_traces_chun
                                          "its row in the table");
 }
 
+/* Compares the stored ranges with c->ranges, and empties these. */
+static enum tide_err ranges_verify(struct check *c, const struct tide_traces_chunk_info *chunk)
+{
+    struct tide_reader found = tide_reader(tide_buf_view(&c->ranges));
+    struct tide_cached_page *page = NULL;
+    struct tide_slice stored;
+    enum tide_err err = tide__traces_ranges_load(&c->reader, chunk, &page, &stored);
+
+    if (err == TIDE_OK)
+        err = chunk_expect(c, chunk, tide_slice_eq(stored, tide_get_bytes(&found)), "its ranges");
+    tide_page_unref(page);
+    tide_buf_reset(&c->ranges);
+    return err;
+}
+
 static enum tide_err items_verify(struct check *c, const struct tide_traces_chunk_info *chunk)
 {
     bool found = true;
     enum tide_err err =
-        tide__traces_items_add(c->decoder, chunk->number, &c->items, c->reader.diag);
+        tide__traces_items_add(c->decoder, chunk, &c->items, &c->ranges, c->reader.diag);
 
+    if (err == TIDE_OK && chunk->is_typed)
+        err = ranges_verify(c, chunk);
     while (err == TIDE_OK && found && c->items.count > 0)
         err = tide_bloom_test(&c->reader, &chunk->filter, c->items.items[--c->items.count], &found);
     return err != TIDE_OK ? err : chunk_expect(c, chunk, found, "its Bloom filter");
@@ -103,6 +121,7 @@ enum tide_err tide__traces_content_verify(struct tide_blockfile *block, struct t
     tide_traces_chunk_release(&c->pages);
     tide_traces_decoder_free(c->decoder);
     tide_mem_free(c->items.items);
+    tide_buf_deinit(&c->ranges);
     tide_mem_free(c);
     return err;
 }

@@ -1,6 +1,7 @@
 #include "writer_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/entry_header.h"
 
@@ -8,8 +9,12 @@
  * single page. */
 #define FILTER_CHUNKS_MAX 256u
 #define FILTER_ITEMS_MAX ((size_t)1 << 18)
+/* A typed chunk ends at either limit. Its dictionaries need more rows to pay off than a plain chunk
+ * has, but a lookup by id decodes all of them. */
+#define TYPED_BYTES_TARGET ((size_t)8 << 20)
+#define TYPED_SPANS_TARGET 8192u
 
-_Static_assert(TIDE__TRACE_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX &&
+_Static_assert(TYPED_BYTES_TARGET + TIDE__TRACE_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX &&
                    3 * (TIDE_SPAN_BYTES_MAX + TIDE_SPAN_OVERHEAD_BYTES) <
                        TIDE_TRACES_CHUNK_BYTES_MAX,
                "a piece may not fit into a chunk");
@@ -22,7 +27,9 @@ struct tide__traces_writer {
     struct tide_traces_chunk_info *chunks;
     size_t chunk_count, chunk_capacity;
     struct tide_bloom_items items; /* Of the chunks from filtered_count on. */
+    struct tide_buf ranges;        /* Of the same chunks. */
     size_t filtered_count;
+    size_t resourced_count; /* The chunks whose table of resources is written. */
     struct tide__operations operations;
     struct tide_buf operation_pages;
 };
@@ -36,6 +43,7 @@ void tide__traces_writer_free(struct tide__traces_writer *w)
     tide_traces_decoder_free(w->decoder);
     tide_mem_free(w->chunks);
     tide_mem_free(w->items.items);
+    tide_buf_deinit(&w->ranges);
     tide__operations_deinit(&w->operations);
     tide_buf_deinit(&w->operation_pages);
     tide_mem_free(w);
@@ -71,7 +79,8 @@ enum tide_err tide__traces_writer_new(const struct tide_block_entry *entry, cons
 
 uint64_t tide__traces_writer_bytes(const struct tide__traces_writer *w)
 {
-    return tide_page_writer_bytes(w->file) + w->items.count * sizeof(uint16_t);
+    return tide_page_writer_bytes(w->file) + w->items.count * sizeof(uint16_t) +
+           tide_traces_encoder_resources_bytes(w->encoder);
 }
 
 /* ---- Cutting traces into chunks ---- */
@@ -90,14 +99,16 @@ static void shared_count(struct chunk_size *size, const void *address, size_t by
     *slot = address;
 }
 
-/* Counts spans, and returns how many of them keep the size within TIDE__TRACE_BYTES_MAX. */
+/* Counts spans, and returns how many of them add at most TIDE__TRACE_BYTES_MAX. */
 static size_t spans_count(struct chunk_size *size, const struct tide_span *spans, size_t count)
 {
+    const size_t bytes_max = size->bytes + TIDE__TRACE_BYTES_MAX;
+
     for (size_t i = 0; i < count; i++) {
         size->bytes += tide_span_bytes(&spans[i]);
         shared_count(size, spans[i].resource, tide_span_resource_bytes(spans[i].resource));
         shared_count(size, spans[i].scope, tide_span_scope_bytes(spans[i].scope));
-        if (size->bytes > TIDE__TRACE_BYTES_MAX)
+        if (size->bytes > bytes_max)
             return i;
     }
     return count;
@@ -108,13 +119,17 @@ static size_t spans_count(struct chunk_size *size, const struct tide_span *spans
 static size_t traces_that_fit(const struct tide__trace_queue *queue, size_t *bytes)
 {
     struct chunk_size size = {.bytes = 0};
-    size_t count = 0;
+    const size_t target =
+        tide_format() >= TIDE_FORMAT_0_2 ? TYPED_BYTES_TARGET : TIDE_TRACES_CHUNK_BYTES_TARGET;
+    size_t count = 0, span_count = 0;
 
-    for (; count < queue->count && size.bytes < TIDE_TRACES_CHUNK_BYTES_TARGET; count++) {
+    for (; count < queue->count && size.bytes < target && span_count < TYPED_SPANS_TARGET;
+         count++) {
         const struct tide_trace *trace = &queue->traces[count];
 
         if (spans_count(&size, trace->spans, trace->span_count) < trace->span_count)
             break;
+        span_count += trace->span_count;
     }
     *bytes += size.bytes;
     return count;
@@ -164,10 +179,34 @@ bool tide__traces_prefer_one_chunk(struct tide__trace_queue queue, size_t bytes)
 static enum tide_err filter_write(struct tide__traces_writer *w, struct tide_diag *diag)
 {
     struct tide_bloom_filter filter;
-    const enum tide_err err = tide_bloom_write(&w->items, w->file, &filter, diag);
+    struct tide_extent ranges = {0, 0};
+    enum tide_err err = tide_bloom_write(&w->items, w->file, &filter, diag);
 
-    for (; w->filtered_count < w->chunk_count; w->filtered_count++)
+    if (err == TIDE_OK && w->ranges.len > 0)
+        err = tide_page_writer_add(w->file, tide_buf_view(&w->ranges), &ranges, diag);
+    tide_buf_reset(&w->ranges);
+    for (; w->filtered_count < w->chunk_count; w->filtered_count++) {
         w->chunks[w->filtered_count].filter = filter;
+        w->chunks[w->filtered_count].ranges = ranges;
+    }
+    return err;
+}
+
+/* Writes the table of resources, if it has at least this size. */
+static enum tide_err resources_write(struct tide__traces_writer *w, size_t bytes_min,
+                                     struct tide_diag *diag)
+{
+    struct tide_extent extent = {0, 0};
+    struct tide_slice table;
+    enum tide_err err;
+
+    if (tide_traces_encoder_resources_bytes(w->encoder) < bytes_min)
+        return TIDE_OK;
+    err = tide_traces_encode_resources(w->encoder, &table);
+    if (err == TIDE_OK)
+        err = tide_page_writer_add_uncompressed(w->file, table, &extent, diag);
+    for (; w->resourced_count < w->chunk_count; w->resourced_count++)
+        w->chunks[w->resourced_count].resources = extent;
     return err;
 }
 
@@ -178,7 +217,8 @@ static enum tide_err values_add(struct tide__traces_writer *w, struct tide_trace
     enum tide_err err = tide_traces_decoder_open(w->decoder, chunk, diag);
 
     if (err == TIDE_OK)
-        err = tide__traces_items_add(w->decoder, (uint32_t)w->chunk_count - 1, &w->items, diag);
+        err = tide__traces_items_add(w->decoder, &w->chunks[w->chunk_count - 1], &w->items,
+                                     &w->ranges, diag);
     if (err == TIDE_OK)
         err =
             tide_traces_decoder_operations(w->decoder, tide__operations_add, &w->operations, diag);
@@ -187,7 +227,7 @@ static enum tide_err values_add(struct tide__traces_writer *w, struct tide_trace
     if (err == TIDE_OK && (w->chunk_count - w->filtered_count >= FILTER_CHUNKS_MAX ||
                            w->items.count >= FILTER_ITEMS_MAX))
         err = filter_write(w, diag);
-    return err;
+    return err == TIDE_OK ? resources_write(w, TIDE_TRACES_RESOURCES_BYTES_TARGET, diag) : err;
 }
 
 static void entry_extend(struct tide_block_entry *entry, const struct tide_traces_table *table)
@@ -200,6 +240,18 @@ static void entry_extend(struct tide_block_entry *entry, const struct tide_trace
     entry->max_ms = max_ms > entry->max_ms ? max_ms : entry->max_ms;
 }
 
+static enum tide_err chunk_encode(struct tide__traces_writer *w, const struct tide_trace *traces,
+                                  size_t count, struct tide_traces_chunk *out)
+{
+    size_t span_count = 0;
+
+    for (size_t i = 0; i < count; i++)
+        span_count += traces[i].span_count;
+    return tide_format() >= TIDE_FORMAT_0_2 && span_count <= TIDE_TRACES_TYPED_SPANS_MAX
+               ? tide_traces_encode_typed(w->encoder, traces, count, out)
+               : tide_traces_encode(w->encoder, traces, count, TIDE_FRAME_DENSE, out);
+}
+
 static enum tide_err chunk_write(struct tide__traces_writer *w, const struct tide_trace *traces,
                                  size_t count, bool is_piece, struct tide_diag *diag)
 {
@@ -210,7 +262,7 @@ static enum tide_err chunk_write(struct tide__traces_writer *w, const struct tid
         tide_mem_grow((void **)&w->chunks, &w->chunk_capacity, w->chunk_count + 1, sizeof(*info));
 
     if (err == TIDE_OK)
-        err = tide_traces_encode(w->encoder, traces, count, TIDE_FRAME_DENSE, &chunk);
+        err = chunk_encode(w, traces, count, &chunk);
     if (err != TIDE_OK)
         return err;
     (void)tide_traces_table_open(chunk.table, &table);
@@ -222,7 +274,9 @@ static enum tide_err chunk_write(struct tide__traces_writer *w, const struct tid
                                             .bytes = table.bytes,
                                             .min_ns = table.min_ns,
                                             .max_ns = table.max_ns,
-                                            .is_piece = is_piece};
+                                            .is_piece = is_piece,
+                                            .is_typed = chunk.resources != NULL,
+                                            .ranges_start = (uint32_t)w->ranges.len};
     for (size_t i = 0; i < count; i++)
         tide__traces_chunk_describe(info, &traces[i]);
     err = tide_page_writer_add(w->file, chunk.table, &info->table, diag);
@@ -260,6 +314,8 @@ enum tide_err tide__traces_writer_finish(struct tide__traces_writer *w,
 
     *out = w->entry;
     tide_entry_header_write(out, (uint32_t)w->chunk_count, &header);
+    if (err == TIDE_OK)
+        err = resources_write(w, 1, diag);
     if (err == TIDE_OK)
         err = tide__operations_write(&w->operations, w->file, &w->operation_pages, diag);
     if (err == TIDE_OK)

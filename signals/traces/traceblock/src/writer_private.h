@@ -7,8 +7,8 @@
 
 /* A larger trace is cut into pieces. */
 #define TIDE__TRACE_BYTES_MAX ((size_t)4 << 20)
-/* Each chunk stores its resources and scopes again. Traces are cut into chunks by time only while
- * these copies take at most this many times the size of the spans. */
+/* Each chunk may store its resources and scopes again. Traces are cut into chunks by time only
+ * while these copies take at most this many times the size of the spans. */
 #define TIDE__SHARED_FACTOR 4u
 
 struct tide__traces_writer;

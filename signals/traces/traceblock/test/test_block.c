@@ -1,6 +1,7 @@
 #include "support_blocks.h"
 #include "support_random.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/days.h"
 #include "tide/traceblock/sampling.h"
@@ -309,6 +310,45 @@ static void test_reshard__reads_only_the_keys_of_a_shared_block(void **state)
     test_blocks_assert(&out, &model);
 }
 
+static void test_flush__keeps_any_number_of_keys(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+
+    (void)state;
+    for (unsigned i = 0; i < 1000; i++) {
+        span_add(1 + i / 3, NOON + i, 5, 0);
+        model.spans[i].span.attributes = tide_slice_str(
+            tide_arena_printf(arena, "\4%04u\3\2\1k\1\3%03u\4%04u\2\1", i, i, i / 2));
+    }
+    model.spans[0].span.attributes =
+        TIDE_SLICE("\1k\3\x82\0"); /* A varint that is longer than it need be. */
+    flush_from(0, 1000);
+    test_blocks_assert(&in, &model);
+    tide_arena_free(arena);
+}
+
+static void test_merge__stores_a_resource_once(void **state)
+{
+    uint64_t noise[1000], seed = 7;
+    struct tide_span_resource resource = *plain_span(0, 0, 0).resource;
+    struct tide_compaction compaction;
+
+    (void)state;
+    for (size_t i = 0; i < 1000; i++)
+        noise[i] = random_next(&seed);
+    resource.schema_url = (struct tide_slice){(const uint8_t *)noise, sizeof(noise)};
+    for (unsigned i = 0; i < 20; i++) {
+        span_add(1 + i, NOON, 5, 0);
+        model.spans[i].span.resource = &resource;
+    }
+    flush_from(0, 20);
+    compaction = compaction_of(TIDE_COMPACTION_MERGE);
+    compaction.memory_bytes = 1024; /* A chunk for each trace. */
+    assert_int_equal(compact(&compaction), TIDE_OK);
+    test_blocks_assert(&out, &model);
+    assert_in_range(out.entries[0].bytes, sizeof(noise), 2 * sizeof(noise));
+}
+
 /* ---- Reading ---- */
 
 struct search {
@@ -342,10 +382,11 @@ static void test_may_match__skips_only_chunks_without_a_match(void **state)
 {
     struct search s = {.decoder = tide_traces_decoder_new()};
     struct tide_compaction compaction;
-    struct tide_attribute room[2];
+    struct tide_attribute_test room[2];
     uint64_t seed = 5;
 
     (void)state;
+    model.has_all_types = true;
     span_model_fill(&model, &seed, 700, 500, NOON, SECOND);
     flush_from(0, 700);
     compaction = compaction_of(TIDE_COMPACTION_MERGE);
@@ -401,14 +442,16 @@ static void test_operations__are_listed_from_several_pages(void **state)
 /* Other versions of zstd write other bytes, so only reading is tested. */
 static void test_golden__block_is_read(void **state)
 {
-    const char *path = "test/golden/block.bin";
+    const char *path =
+        tide_format() < TIDE_FORMAT_0_2 ? "test/golden/block.bin" : "test/golden/typed_block.bin";
     struct tide_buf bytes = {0};
     uint64_t seed = 6;
 
     (void)state;
+    model.has_all_types = tide_format() >= TIDE_FORMAT_0_2;
     span_model_fill(&model, &seed, 30, 4, NOON, SECOND);
     flush_from(0, 30);
-    if (getenv("TIDE_GOLDEN_MAKE") != NULL) {
+    if (getenv("TIDE_GOLDEN_MAKE") != NULL && model.has_all_types) {
         assert_int_equal(
             tide_file_read((const char *)in.entries[0].name.ptr, 1 << 20, &bytes, NULL), TIDE_OK);
         assert_int_equal(tide_file_save(path, tide_buf_view(&bytes), NULL), TIDE_OK);
@@ -592,6 +635,8 @@ int main(void)
         TEST(test_merge__joins_traces_in_order_of_their_start),
         TEST(test_merge__cuts_a_huge_trace_into_pieces_and_counts_duplicates),
         TEST(test_flush__divides_a_window_with_large_resources),
+        TEST(test_flush__keeps_any_number_of_keys),
+        TEST(test_merge__stores_a_resource_once),
         TEST(test_merge__names_a_corrupt_block),
         TEST(test_erase__applies_the_tombstones_of_a_block),
         TEST(test_reshard__sends_each_trace_to_its_shard),
@@ -605,5 +650,12 @@ int main(void)
         TEST(test_compact__survives_each_failed_allocation),
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const struct CMUnitTest plain_tests[] = {
+        TEST(test_flush__joins_fragments_and_cuts_at_days),
+        TEST(test_flush__divides_a_window_with_large_resources),
+        TEST(test_may_match__skips_only_chunks_without_a_match), TEST(test_golden__block_is_read)};
+    const int failed = cmocka_run_group_tests(plain_tests, NULL, NULL);
+
+    tide_format_set(TIDE_FORMAT_LAST);
+    return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }

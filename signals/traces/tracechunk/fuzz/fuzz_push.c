@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static bool spans_copy(struct tide_traces_decoder *decoder, const struct tide_traces_push *push,
                        struct tide_traces_builder *builder)
 {
-    const struct tide_attribute attribute = {.key = TIDE_SLICE("db")};
+    const struct tide_attribute_test attribute = {.key = TIDE_SLICE("db")};
     const struct tide_span_condition condition = {
         .duration_min_ns = 1, .attributes = &attribute, .attribute_count = 1};
     struct tide_trace trace;

@@ -27,6 +27,51 @@ enum { TIDE__PARENT_NONE, TIDE__PARENT_ID, TIDE__PARENT_ROW };
 /* The times of a fragment count in nanoseconds, microseconds or milliseconds. */
 enum { TIDE__UNIT_NS, TIDE__UNIT_US, TIDE__UNIT_MS };
 
+/* A typed chunk has at most this many columns of attributes. Column 0 has, for each span, all
+ * attributes that have no column of their own. */
+#define TIDE__COLUMNS_MAX 256u
+
+/* The prefix of a column is the packed key and type of its attributes. Column 0 has none. */
+static inline bool tide__prefix_is_of_integers(struct tide_slice prefix)
+{
+    return prefix.len > 0 && prefix.ptr[prefix.len - 1] == TIDE_ATTRIBUTE_INT;
+}
+
+/* ---- Which entry of a dictionary each row has (codes.c) ---- */
+
+/* The rows that have a value in a column of a typed chunk. */
+struct tide__rows {
+    const uint32_t *rows; /* Ascending. NULL: all. */
+    size_t count;
+    const uint32_t *groups; /* The group of each row of the chunk, from 1 to group_count. */
+    uint32_t group_count;
+};
+
+/* numbers has one item for each of these rows. Entries are numbered from 1 to entry_count, in the
+ * order of their first use. */
+void tide__codes_write(struct tide_frame_writer *writer, struct tide__rows rows,
+                       const uint32_t *numbers, uint32_t entry_count);
+/* Sets out[row] for each of these rows. Returns false if the reader has failed. */
+bool tide__codes_read(struct tide_frame_reader *reader, struct tide__rows rows,
+                      uint32_t entry_count, uint32_t *out);
+
+/* ---- Columns of attributes (attributes_write.c). A lack of memory makes the frame writer fail.
+ * ---- */
+
+struct tide__attributes_writer;
+
+struct tide__attributes_writer *tide__attributes_writer_new(struct tide_frame_writer *frames);
+void tide__attributes_writer_free(struct tide__attributes_writer *writer); /* NULL is allowed. */
+/* Adds the attributes of the next row, and returns their schema: a byte with the column of each. It
+ * is valid until the next call. */
+struct tide_slice tide__attributes_add(struct tide__attributes_writer *writer,
+                                       struct tide_slice attributes);
+void tide__attributes_write(struct tide__attributes_writer *writer, struct tide__rows all);
+
+/* ---- table.c ---- */
+
+/* Reads all rows of an open table into `out`, which may be NULL. Returns whether it is valid. */
+bool tide__traces_table_read(struct tide_traces_table table, struct tide_trace_fragment *out);
 /* Appends the table of traces whose distinct resources and scopes have the size shared_bytes. */
 void tide__traces_table_write(const struct tide_trace *traces, size_t count, size_t shared_bytes,
                               struct tide_buf *out);

@@ -11,6 +11,36 @@ struct tide__texts {
     uint32_t *rows; /* The number of each span's text. */
 };
 
+/* A column of attributes. Each text is a packed attribute, or in column 0 several. A plain chunk
+ * has only that column. */
+struct tide__column {
+    struct tide_slice key, prefix;
+    struct tide_slice encoded; /* What is not decoded yet. */
+    struct tide__texts values; /* Each array is NULL until it is decoded. */
+};
+
+/* The attributes of rows, put together again. */
+struct tide__projection {
+    bool is_ready;
+    bool has_column[TIDE__COLUMNS_MAX];
+    const struct tide__texts *only; /* If one column has the results as they are. */
+    struct tide_slice *rows;        /* Otherwise the results so far; a NULL ptr for the others. */
+    size_t bytes;                   /* Of these. */
+};
+
+struct tide__attributes {
+    struct tide__column *columns;
+    uint32_t count;
+    size_t text_bytes; /* Of the columns that are decoded. */
+    struct tide_slice encoded_schemas;
+    struct tide__texts schemas; /* Its `rows` are by group, and NULL until they are decoded. */
+    const struct tide_slice *keys;
+    size_t key_count;
+    struct tide__projection all, named;
+    struct tide_coded_attributes coded; /* Zeroed until it is needed. */
+};
+
+/* In a typed chunk it stands for a group, and has one of the resources of its service. */
 struct tide__operation {
     struct tide_slice name;
     uint32_t resource, scope;
@@ -27,15 +57,19 @@ struct tide_traces_decoder {
     unsigned decoded; /* A bit for each section. */
 
     struct tide__texts columns[TIDE__TEXT_SECTIONS];
+    struct tide__attributes attributes;
+    const struct tide_traces_resources *resource_table; /* NULL: the chunk is plain. */
+    uint32_t *row_resources;
     /* These three are indexed from 1, like texts. */
     struct tide__operation *operations;
-    struct tide_span_resource *resources;
+    const struct tide_span_resource **resources;
     struct tide_span_scope *scopes;
     uint32_t resource_count, scope_count;
     const int64_t *starts_ns, *durations_ns;
     const uint8_t *ids; /* Eight bytes for each span. */
     uint64_t *parents;
-    uint32_t *candidates; /* Room for the rows of a match; NULL before the first. */
+    bool *marks;    /* Room for a match, three for each row; NULL before the first. */
+    uint32_t epoch; /* Counts the chunks. */
 
     struct tide_span *spans; /* Of the last trace. On the heap. */
     size_t span_capacity;
@@ -46,5 +80,31 @@ bool tide__section_decode(struct tide_traces_decoder *decoder, enum tide__sectio
 /* Returns the error of the reader, and describes it. */
 enum tide_err tide__decoder_result(const struct tide_traces_decoder *decoder,
                                    struct tide_diag *diag);
+
+/* Reads a dictionary from the current section. Returns false if the reader has failed. */
+bool tide__dictionary_read(struct tide_traces_decoder *decoder, struct tide__texts *out);
+/* Does the same, and then reads which text each group has into out->rows. */
+bool tide__group_texts_read(struct tide_traces_decoder *decoder, struct tide__texts *out);
+
+/* ---- attributes_read.c. Those with a result return false if the reader has failed. ---- */
+
+/* Lists the columns of attributes. For a plain chunk, its texts have been read. */
+void tide__attributes_open(struct tide_traces_decoder *decoder);
+/* These decode values.texts, and all of `values`, unless that is done. */
+bool tide__column_texts(struct tide_traces_decoder *decoder, struct tide__column *column);
+bool tide__column_rows(struct tide_traces_decoder *decoder, struct tide__column *column);
+/* Returns NULL if column 0 has attributes, or if the reader has failed. */
+const struct tide_coded_attributes *tide__attributes_coded(struct tide_traces_decoder *decoder);
+/* Sets all attributes, or only the named ones, in the spans of `count` rows. */
+void tide__attributes_get(struct tide_traces_decoder *decoder, bool all, size_t first_row,
+                          size_t count, struct tide_span *spans);
+
+/* ---- values.c. A place has distinct fields, which are numbered from 1. Not for TIDE_PLACE_SPAN.
+ * ---- */
+
+/* Decodes a place, and returns the number of its fields; 0 if the reader has failed. */
+uint32_t tide__place_count(struct tide_traces_decoder *decoder, enum tide_attribute_place place);
+struct tide_slice tide__place_field(const struct tide_traces_decoder *decoder,
+                                    enum tide_attribute_place place, uint32_t number);
 
 #endif

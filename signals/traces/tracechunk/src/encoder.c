@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/binary.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/dictionary.h"
 
@@ -24,11 +25,32 @@ struct shared_column {
     } recent[256];
 };
 
+/* What the spans of a group have in common, besides their service. Both count from 0. */
+struct group {
+    uint32_t operation, schema;
+};
+
+/* What only a typed chunk needs. */
+struct typed {
+    struct tide__attributes_writer *attributes; /* NULL: the chunk is plain. */
+    struct tide_dictionary schemas, services, groups;
+    uint32_t *row_groups, *row_resources; /* In the writer's arena. */
+};
+
+/* The resources of the typed chunks so far. */
+struct resource_table {
+    struct tide_dictionary texts;
+    struct tide_traces_resources unpacked;
+    size_t capacity, bytes;
+};
+
 struct tide_traces_encoder {
     struct tide_frame_writer writer;
     struct tide_buf table, scratch;
     struct text_column columns[TIDE__TEXT_SECTIONS];
     struct shared_column resources, scopes;
+    struct typed typed;
+    struct resource_table resource_table;
 
     /* The chunk that is being encoded. */
     const struct tide_trace *traces, *traces_end;
@@ -47,6 +69,8 @@ struct tide_traces_encoder *tide_traces_encoder_new(void)
     for (unsigned i = 0; i < TIDE__TEXT_SECTIONS; i++)
         e->columns[i].texts.seed = seed;
     e->resources.texts.seed = e->scopes.texts.seed = seed;
+    e->typed.schemas.seed = e->typed.services.seed = e->typed.groups.seed =
+        e->resource_table.texts.seed = seed;
     return e;
 }
 
@@ -57,6 +81,8 @@ void tide_traces_encoder_free(struct tide_traces_encoder *e)
     for (unsigned i = 0; i < TIDE__TEXT_SECTIONS; i++)
         tide_buf_deinit(&e->columns[i].codes);
     tide_frame_writer_deinit(&e->writer);
+    tide_dictionary_deinit(&e->resource_table.texts);
+    tide_mem_free(e->resource_table.unpacked.items);
     tide_buf_deinit(&e->table);
     tide_buf_deinit(&e->scratch);
     tide_mem_free(e);
@@ -123,15 +149,41 @@ static uint32_t shared_number(struct tide_traces_encoder *e, const struct tide_s
     return column->recent[slot].number;
 }
 
+/* Adds the attributes of a span to a typed chunk, and notes its group and its resource. */
+static void group_add(struct tide_traces_encoder *e, const struct tide_span *span,
+                      struct tide_slice operation, uint32_t resource)
+{
+    struct typed *typed = &e->typed;
+    const struct tide_slice schema = tide__attributes_add(typed->attributes, span->attributes);
+    const struct group group = {
+        text_index(e, &e->columns[TIDE__OPERATIONS].texts,
+                   (struct tide_label){operation, span->name}),
+        text_index(e, &typed->schemas, (struct tide_label){.value = schema})};
+    const uint32_t service =
+        text_index(e, &typed->services, (struct tide_label){.value = span->resource->service});
+
+    typed->row_groups[e->span_count] =
+        1 + text_index(e, &typed->groups,
+                       (struct tide_label){TIDE_MAP_KEY(group), TIDE_MAP_KEY(service)});
+    typed->row_resources[e->span_count] = resource;
+}
+
 static void texts_add(struct tide_traces_encoder *e, const struct tide_span *span)
 {
     const struct tide_slice none = {NULL, 0};
-    const uint32_t numbers[] = {shared_number(e, span, false), shared_number(e, span, true)};
+    const bool is_typed = e->typed.attributes != NULL;
+    const uint32_t resource = shared_number(e, span, false);
+    const uint32_t numbers[] = {is_typed ? 1 : resource, shared_number(e, span, true)};
     uint8_t operation[2 + sizeof(numbers)] = {span->kind, span->status};
 
     memcpy(operation + 2, numbers, sizeof(numbers));
-    text_add(e, TIDE__OPERATIONS, (struct tide_slice){operation, sizeof(operation)}, span->name);
-    text_add(e, TIDE__ATTRIBUTES, none, span->attributes);
+    if (is_typed) {
+        group_add(e, span, (struct tide_slice){operation, sizeof(operation)}, resource);
+    } else {
+        text_add(e, TIDE__OPERATIONS, (struct tide_slice){operation, sizeof(operation)},
+                 span->name);
+        text_add(e, TIDE__ATTRIBUTES, none, span->attributes);
+    }
     text_add(e, TIDE__EVENTS, none, span->events);
     text_add(e, TIDE__LINKS, none, span->links);
     tide__rest_pack(&e->scratch, span);
@@ -166,6 +218,77 @@ static void texts_write(struct tide_traces_encoder *e, enum tide__section sectio
         dictionary_write(e, &e->resources.texts);
         dictionary_write(e, &e->scopes.texts);
     }
+}
+
+/* ---- The sections that differ in a typed chunk ---- */
+
+static struct tide__rows all_rows(const struct tide_traces_encoder *e)
+{
+    return (struct tide__rows){NULL, e->span_count, e->typed.row_groups,
+                               (uint32_t)e->typed.groups.count};
+}
+
+/* Writes the schemas or the operations, and then which one each group has. */
+static void group_field_write(struct tide_traces_encoder *e, bool is_schema)
+{
+    const struct tide_dictionary *groups = &e->typed.groups;
+    uint64_t *indexes = tide_frame_writer_array(&e->writer, groups->count, sizeof(*indexes));
+
+    if (indexes == NULL)
+        return;
+    for (size_t i = 0; i < groups->count; i++) {
+        struct group group;
+
+        memcpy(&group, groups->entries[i].pair.name.ptr, sizeof(group));
+        indexes[i] = is_schema ? group.schema : group.operation;
+    }
+    dictionary_write(e, is_schema ? &e->typed.schemas : &e->columns[TIDE__OPERATIONS].texts);
+    tide_frame_put_integers(&e->writer, indexes, groups->count);
+}
+
+/* Returns the index of a packed resource in the table. */
+static uint32_t resource_index(struct tide_traces_encoder *e, struct tide_label text)
+{
+    struct resource_table *table = &e->resource_table;
+    struct tide_traces_resources *unpacked = &table->unpacked;
+    const uint32_t index = text_index(e, &table->texts, text);
+
+    if (tide_mem_grow((void **)&unpacked->items, &table->capacity, index + 1,
+                      sizeof(*unpacked->items)) != TIDE_OK)
+        e->writer.out.failed = true;
+    if (!e->writer.out.failed && index == unpacked->count) {
+        (void)tide__resource_unpack(table->texts.entries[index].pair.value,
+                                    &unpacked->items[unpacked->count++]);
+        table->bytes += tide_span_resource_bytes(&unpacked->items[index]);
+    }
+    return index;
+}
+
+static void groups_write(struct tide_traces_encoder *e)
+{
+    const struct tide_dictionary *resources = &e->resources.texts;
+    uint64_t *integers = tide_frame_writer_array(&e->writer, e->span_count, sizeof(*integers));
+
+    if (integers == NULL)
+        return;
+    for (uint32_t row = 0, known = 0; row < e->span_count; row++) {
+        integers[row] = e->typed.row_groups[row] > known ? 0 : e->typed.row_groups[row];
+        known += integers[row] == 0;
+    }
+    tide_frame_put_integers(&e->writer, integers, e->span_count);
+    for (size_t i = 0; i < resources->count; i++)
+        integers[i] = resource_index(e, resources->entries[i].pair);
+    tide_buf_uvarint(&e->writer.out, resources->count);
+    tide_frame_put_integers(&e->writer, integers, resources->count);
+    tide__codes_write(&e->writer, all_rows(e), e->typed.row_resources, (uint32_t)resources->count);
+    dictionary_write(e, &e->scopes.texts);
+    group_field_write(e, false);
+}
+
+static void attributes_write(struct tide_traces_encoder *e)
+{
+    tide__attributes_write(e->typed.attributes, all_rows(e));
+    group_field_write(e, true);
 }
 
 /* ---- Times ---- */
@@ -295,6 +418,10 @@ static enum tide_err sections_write(struct tide_traces_encoder *e)
             times_write(e);
         else if (section == TIDE__IDS)
             ids_write(e);
+        else if (section == TIDE__OPERATIONS && e->typed.attributes != NULL)
+            groups_write(e);
+        else if (section == TIDE__ATTRIBUTES && e->typed.attributes != NULL)
+            attributes_write(e);
         else
             texts_write(e, section);
         lengths[section] = (uint32_t)(out->len - start);
@@ -319,6 +446,11 @@ static void encoder_reset(struct tide_traces_encoder *e)
     }
     shared_column_reset(&e->resources);
     shared_column_reset(&e->scopes);
+    tide__attributes_writer_free(e->typed.attributes);
+    e->typed.attributes = NULL;
+    tide_dictionary_deinit(&e->typed.schemas);
+    tide_dictionary_deinit(&e->typed.services);
+    tide_dictionary_deinit(&e->typed.groups);
     tide_buf_reset(&e->scratch);
     tide_arena_reuse(e->writer.arena);
     e->span_count = e->span_bytes = e->shared_bytes = 0;
@@ -350,6 +482,45 @@ enum tide_err tide_traces_encode(struct tide_traces_encoder *e, const struct tid
     }
     encoder_reset(e);
     if (err == TIDE_OK)
-        *out = (struct tide_traces_chunk){tide_buf_view(&e->table), tide_buf_view(&e->writer.out)};
+        *out = (struct tide_traces_chunk){tide_buf_view(&e->table), tide_buf_view(&e->writer.out),
+                                          NULL};
     return err;
+}
+
+enum tide_err tide_traces_encode_typed(struct tide_traces_encoder *e,
+                                       const struct tide_trace *traces, size_t count,
+                                       struct tide_traces_chunk *out)
+{
+    struct typed *typed = &e->typed;
+    size_t span_count = 0;
+    enum tide_err err;
+
+    for (size_t i = 0; i < count; i++)
+        span_count += traces[i].span_count;
+    TIDE_ASSERT(span_count <= TIDE_TRACES_TYPED_SPANS_MAX);
+    typed->row_groups = tide_arena_new_array(e->writer.arena, 2 * span_count, sizeof(uint32_t));
+    if (typed->row_groups == NULL ||
+        (typed->attributes = tide__attributes_writer_new(&e->writer)) == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    typed->row_resources = typed->row_groups + span_count;
+    err = tide_traces_encode(e, traces, count, TIDE_FRAME_DENSE, out);
+    if (err == TIDE_OK)
+        out->resources = &e->resource_table.unpacked;
+    return err;
+}
+
+size_t tide_traces_encoder_resources_bytes(const struct tide_traces_encoder *e)
+{
+    return e->resource_table.bytes;
+}
+
+enum tide_err tide_traces_encode_resources(struct tide_traces_encoder *e, struct tide_slice *out)
+{
+    tide_buf_reset(&e->writer.out);
+    dictionary_write(e, &e->resource_table.texts);
+    tide_dictionary_deinit(&e->resource_table.texts);
+    e->resource_table.unpacked.count = e->resource_table.bytes = 0;
+    encoder_reset(e);
+    *out = tide_buf_view(&e->writer.out);
+    return tide_buf_ok(&e->writer.out);
 }

@@ -24,6 +24,27 @@ bool tide__resource_unpack(struct tide_slice packed, struct tide_span_resource *
     return tide_get_end(&r) == TIDE_OK;
 }
 
+enum tide_err tide_traces_resources_read(struct tide_slice bytes, struct tide_arena *arena,
+                                         struct tide_traces_resources *out)
+{
+    const size_t bytes_max = TIDE_TRACES_RESOURCES_BYTES_TARGET + TIDE_TRACES_CHUNK_BYTES_MAX;
+    struct tide_frame_reader reader = {.section = tide_reader(bytes), .arena = arena};
+    struct tide_reader texts;
+
+    out->count =
+        (size_t)tide_get_uvarint_max(&reader.section, bytes_max / TIDE_SPAN_OVERHEAD_BYTES);
+    out->items = tide_frame_reader_array(&reader, out->count, sizeof(*out->items));
+    texts = tide_reader(tide_frame_get(&reader, bytes_max));
+    for (size_t i = 0; reader.err == TIDE_OK && i < out->count; i++)
+        (void)tide_frame_expect(&reader,
+                                tide__resource_unpack(tide_get_bytes(&texts), &out->items[i]));
+    (void)tide_frame_expect(&reader,
+                            tide_get_end(&texts) == TIDE_OK && reader.section.rest.len == 0);
+    reader.arena = NULL;
+    tide_frame_reader_deinit(&reader);
+    return reader.err;
+}
+
 void tide__scope_pack(struct tide_buf *out, const struct tide_span_scope *scope)
 {
     tide_buf_bytes(out, scope->name);

@@ -99,7 +99,7 @@ enum tide_err tide_traces_push_read(struct tide_slice push, struct tide_traces_p
         out->span_metrics.extrapolates = tide_get_kind(&r, 1) != 0;
         out->span_metrics.dimensions = tide_get_bytes(&r);
     }
-    out->chunk.table = tide_get_bytes(&r);
+    out->chunk = (struct tide_traces_chunk){.table = tide_get_bytes(&r)};
     out->chunk.columns = r.rest;
     if (!tide_traces_table_open(out->chunk.table, &out->table))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the table of a push of traces is invalid");

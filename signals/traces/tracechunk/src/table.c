@@ -84,16 +84,15 @@ bool tide_traces_table_next(struct tide_traces_table *table, struct tide_trace_f
     return !r->failed;
 }
 
-bool tide_traces_table_is_valid(struct tide_slice bytes)
+bool tide__traces_table_read(struct tide_traces_table table, struct tide_trace_fragment *out)
 {
-    struct tide_traces_table table;
     struct tide_trace_fragment fragment;
     uint64_t count = 0, span_count = 0, span_bytes = 0;
     int64_t max_ns = 0;
 
-    if (!tide_traces_table_open(bytes, &table))
-        return false;
     while (tide_traces_table_next(&table, &fragment)) {
+        if (out != NULL && count < table.fragment_count)
+            out[count] = fragment;
         if (count++ == 0 && fragment.min_ns != table.min_ns)
             return false;
         span_count += fragment.span_count;
@@ -102,4 +101,11 @@ bool tide_traces_table_is_valid(struct tide_slice bytes)
     }
     return !table.rows.failed && count == table.fragment_count && span_count == table.span_count &&
            span_bytes + table.shared_bytes == table.bytes && max_ns == table.max_ns;
+}
+
+bool tide_traces_table_is_valid(struct tide_slice bytes)
+{
+    struct tide_traces_table table;
+
+    return tide_traces_table_open(bytes, &table) && tide__traces_table_read(table, NULL);
 }

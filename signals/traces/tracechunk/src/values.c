@@ -1,227 +1,52 @@
-/* Visits the distinct values of a chunk, for conditions, Bloom filters and checks. */
+/* Visits the distinct values of a chunk, for Bloom filters and checks. */
 #include "decoder_private.h"
-
-#include "tide/base/arena.h"
 
 #include <stdlib.h>
 
-/* The places of attributes: three columns, and then resources and scopes. */
-enum { RESOURCES = TIDE__LINKS + 1, SCOPES, PLACES };
+_Static_assert((int)TIDE_PLACE_EVENTS == TIDE__EVENTS && (int)TIDE_PLACE_LINKS == TIDE__LINKS,
+               "these places are sections");
 
-/* Returns the number of the last text of a place, whose section is decoded. */
-static uint32_t text_count(const struct tide_traces_decoder *d, unsigned place)
+uint32_t tide__place_count(struct tide_traces_decoder *d, enum tide_attribute_place place)
 {
-    return place == RESOURCES ? d->resource_count
-           : place == SCOPES  ? d->scope_count
-                              : d->columns[place].count;
+    if (!tide__section_decode(d, place < TIDE_PLACE_RESOURCE ? (enum tide__section)place
+                                                             : TIDE__OPERATIONS))
+        return 0;
+    return place == TIDE_PLACE_RESOURCE ? d->resource_count
+           : place == TIDE_PLACE_SCOPE  ? d->scope_count
+                                        : d->columns[place].count;
 }
 
-static bool place_decode(struct tide_traces_decoder *d, unsigned place)
+struct tide_slice tide__place_field(const struct tide_traces_decoder *d,
+                                    enum tide_attribute_place place, uint32_t number)
 {
-    return tide__section_decode(d, place < RESOURCES ? place : TIDE__OPERATIONS);
-}
-
-static struct tide_reader lists_open(const struct tide_traces_decoder *d, unsigned place,
-                                     uint32_t number)
-{
-    return tide_reader(place == RESOURCES ? d->resources[number].attributes
-                       : place == SCOPES  ? d->scopes[number].attributes
-                                          : d->columns[place].texts[number]);
-}
-
-/* Gets the next list of attributes of a text. Each event and each link has one. */
-static bool list_next(unsigned place, struct tide_reader *text, struct tide_slice *out)
-{
-    struct tide_span_link link;
-
-    if (text->rest.len == 0)
-        return false;
-    if (place == TIDE__EVENTS) {
-        /* Spans with different starts share this text, so the time is not checked here. */
-        (void)tide_get_varint(text);
-        (void)tide_get_bytes(text);
-        *out = tide_get_bytes(text);
-        (void)tide_get_uvarint(text);
-    } else if (place != TIDE__LINKS) {
-        *out = tide_get_slice(text, text->rest.len);
-    } else {
-        (void)tide_span_link_next(text, &link);
-        *out = link.attributes;
-    }
-    return !text->failed;
+    return place == TIDE_PLACE_RESOURCE ? d->resources[number]->attributes
+           : place == TIDE_PLACE_SCOPE  ? d->scopes[number].attributes
+                                        : d->columns[place].texts[number];
 }
 
 enum tide_err tide_traces_decoder_attributes(struct tide_traces_decoder *d,
                                              enum tide_err (*visit)(void *, struct tide_slice),
                                              void *context, struct tide_diag *diag)
 {
-    for (unsigned place = 0; place < PLACES && place_decode(d, place); place++)
-        for (uint32_t number = 1; number <= text_count(d, place); number++) {
-            struct tide_reader text = lists_open(d, place, number);
+    struct tide__attributes *a = &d->attributes;
+    enum tide_err err = TIDE_OK;
+
+    if (!tide__section_decode(d, TIDE__ATTRIBUTES))
+        return tide__decoder_result(d, diag);
+    for (uint32_t i = 0; i < a->count && tide__column_texts(d, &a->columns[i]); i++)
+        for (uint32_t number = 1; err == TIDE_OK && number <= a->columns[i].values.count; number++)
+            err = visit(context, a->columns[i].values.texts[number]);
+    for (unsigned place = TIDE_PLACE_EVENTS; place < TIDE_PLACES; place++)
+        for (uint32_t number = 1; err == TIDE_OK && number <= tide__place_count(d, place);
+             number++) {
+            struct tide_reader field = tide_reader(tide__place_field(d, place, number));
             struct tide_slice list;
 
-            while (list_next(place, &text, &list)) {
-                const enum tide_err err = visit(context, list);
-
-                if (err != TIDE_OK)
-                    return err;
-            }
-            (void)tide_frame_expect(&d->reader, !text.failed);
+            while (err == TIDE_OK && tide_attribute_list_next(place, &field, &list))
+                err = visit(context, list);
+            (void)tide_frame_expect(&d->reader, !field.failed);
         }
-    return tide__decoder_result(d, diag);
-}
-
-/* ---- Conditions ---- */
-
-/* The spans that have satisfied all tests so far. */
-struct candidates {
-    uint32_t *rows;
-    size_t count;
-};
-
-static bool text_has(const struct tide_traces_decoder *d, unsigned place, uint32_t number,
-                     const struct tide_attribute *wanted)
-{
-    struct tide_reader text = lists_open(d, place, number);
-    struct tide_slice list;
-
-    while (list_next(place, &text, &list)) {
-        struct tide_reader r = tide_reader(list);
-        struct tide_attribute found;
-
-        while (tide_attribute_next(&r, &found))
-            if (tide_slice_eq(found.key, wanted->key) &&
-                (wanted->value.type != TIDE_ATTRIBUTE_STRING ||
-                 found.value.type != TIDE_ATTRIBUTE_STRING ||
-                 tide_slice_eq(found.value.bytes, wanted->value.bytes)))
-                return true;
-    }
-    return false;
-}
-
-static uint32_t text_number(const struct tide_traces_decoder *d, unsigned place, uint32_t row)
-{
-    const struct tide__operation *operation =
-        &d->operations[d->columns[TIDE__OPERATIONS].rows[row]];
-
-    return place == RESOURCES ? operation->resource
-           : place == SCOPES  ? operation->scope
-                              : d->columns[place].rows[row];
-}
-
-/* Moves the candidates from `first` on that have an attribute in a place to the front. Returns the
- * index of the first other one. */
-static size_t place_test(struct tide_traces_decoder *d, unsigned place,
-                         const struct tide_attribute *wanted, struct candidates *c, size_t first)
-{
-    enum { UNKNOWN, NO, YES };
-    const size_t count = (size_t)text_count(d, place) + 1;
-    const void *mark = tide_arena_mark(d->reader.arena);
-    uint8_t *answers = tide_frame_reader_array(&d->reader, count, 1);
-
-    if (answers == NULL)
-        return first;
-    memset(answers, UNKNOWN, count);
-    for (size_t i = first; i < c->count; i++) {
-        const uint32_t row = c->rows[i], number = text_number(d, place, row);
-
-        if (answers[number] == UNKNOWN)
-            answers[number] = text_has(d, place, number, wanted) ? YES : NO;
-        if (answers[number] == YES) {
-            c->rows[i] = c->rows[first];
-            c->rows[first++] = row;
-        }
-    }
-    tide_arena_rewind(d->reader.arena, mark);
-    return first;
-}
-
-static void attribute_test(struct tide_traces_decoder *d, const struct tide_attribute *wanted,
-                           struct candidates *c)
-{
-    /* Resources and scopes come first, because they are decoded already. */
-    static const unsigned places[] = {RESOURCES, SCOPES, TIDE__ATTRIBUTES, TIDE__EVENTS,
-                                      TIDE__LINKS};
-    size_t found = 0;
-
-    for (unsigned i = 0; i < PLACES && found < c->count && place_decode(d, places[i]); i++)
-        found = place_test(d, places[i], wanted, c, found);
-    c->count = found;
-}
-
-static void operations_test(struct tide_traces_decoder *d,
-                            const struct tide_span_condition *condition, struct candidates *c)
-{
-    const struct tide__texts *column = &d->columns[TIDE__OPERATIONS];
-    const void *mark = tide_arena_mark(d->reader.arena);
-    bool *fits = tide_frame_reader_array(&d->reader, column->count + 1, sizeof(*fits));
-
-    if (fits == NULL)
-        return;
-    for (uint32_t i = 1; i <= column->count; i++) {
-        const struct tide__operation *operation = &d->operations[i];
-
-        fits[i] = (!condition->is_error || operation->status == TIDE_SPAN_STATUS_ERROR) &&
-                  (condition->name.len == 0 || tide_slice_eq(condition->name, operation->name)) &&
-                  (condition->service.len == 0 ||
-                   tide_slice_eq(condition->service, d->resources[operation->resource].service));
-    }
-    for (uint32_t row = 0; row < d->table.span_count; row++) {
-        c->rows[c->count] = row;
-        c->count += fits[column->rows[row]];
-    }
-    tide_arena_rewind(d->reader.arena, mark);
-}
-
-static void durations_test(struct tide_traces_decoder *d, int64_t min_ns, struct candidates *c)
-{
-    size_t kept = 0;
-
-    if (c->count == 0 || min_ns <= 0 || !tide__section_decode(d, TIDE__TIMES))
-        return;
-    for (size_t i = 0; i < c->count; i++)
-        if (d->durations_ns[c->rows[i]] >= min_ns)
-            c->rows[kept++] = c->rows[i];
-    c->count = kept;
-}
-
-/* Returns the fragment that has a row. */
-static size_t fragment_of(const struct tide_traces_decoder *d, uint32_t row)
-{
-    size_t first = 0, end = d->table.fragment_count;
-
-    while (end - first > 1) {
-        const size_t middle = first + (end - first) / 2;
-
-        *(d->first_rows[middle] <= row ? &first : &end) = middle;
-    }
-    return first;
-}
-
-enum tide_err tide_traces_decoder_match(struct tide_traces_decoder *d,
-                                        const struct tide_span_condition *condition, bool *matches,
-                                        bool *any, struct tide_diag *diag)
-{
-    struct candidates c = {NULL, 0};
-
-    if (d->candidates == NULL)
-        d->candidates = tide_frame_reader_array(&d->reader, d->table.span_count, sizeof(*c.rows));
-    if (d->candidates == NULL || !tide__section_decode(d, TIDE__OPERATIONS))
-        return tide__decoder_result(d, diag);
-    c.rows = d->candidates;
-    operations_test(d, condition, &c);
-    durations_test(d, condition->duration_min_ns, &c);
-    for (size_t i = 0; i < condition->attribute_count; i++)
-        attribute_test(d, &condition->attributes[i], &c);
-    *any = c.count > 0;
-    if (matches != NULL)
-        memset(matches, 0, d->table.fragment_count * sizeof(*matches));
-    for (size_t i = 0, fragment = 0; matches != NULL && i < c.count; i++) {
-        if (c.rows[i] < d->first_rows[fragment] || c.rows[i] >= d->first_rows[fragment + 1])
-            fragment = fragment_of(d, c.rows[i]);
-        matches[fragment] = true;
-    }
-    return tide__decoder_result(d, diag);
+    return err == TIDE_OK ? tide__decoder_result(d, diag) : err;
 }
 
 /* ---- Checking ---- */
@@ -238,8 +63,8 @@ static bool shared_are_valid(const struct tide_traces_decoder *d)
     bool is_valid = true;
 
     for (uint32_t i = 1; i <= d->resource_count; i++) {
-        bytes += tide_span_resource_bytes(&d->resources[i]);
-        is_valid &= size_is_valid(tide_span_resource_bytes(&d->resources[i]));
+        bytes += tide_span_resource_bytes(d->resources[i]);
+        is_valid &= size_is_valid(tide_span_resource_bytes(d->resources[i]));
     }
     for (uint32_t i = 1; i <= d->scope_count; i++) {
         bytes += tide_span_scope_bytes(&d->scopes[i]);

@@ -2,6 +2,7 @@
 
 #include "support_random.h"
 
+#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -58,6 +59,34 @@ static struct tide_slice keep(struct span_model *model, struct tide_buf *bytes)
     return copy;
 }
 
+/* Appends a value of any type. At the depth 0, an array is empty. */
+static void any_value_pack(uint64_t *seed, unsigned depth, struct tide_buf *out)
+{
+    static const int64_t integers[] = {0,   1,         2,         -3,
+                                       300, INT64_MIN, INT64_MAX, (INT64_C(1) << 53) + 1};
+    static const double numbers[] = {-0.0,   1,         2.5,         300,
+                                     0x1p53, 0x1p-1070, (double)NAN, (double)INFINITY};
+    struct tide_attribute_value value = {
+        .type = (enum tide_attribute_type)random_below(seed, TIDE_ATTRIBUTE_BYTES + 1)};
+    struct tide_buf elements = {0};
+
+    if (value.type == TIDE_ATTRIBUTE_BOOL) {
+        value.boolean = random_below(seed, 2) == 0;
+    } else if (value.type == TIDE_ATTRIBUTE_INT) {
+        value.integer = integers[random_below(seed, 8)];
+    } else if (value.type == TIDE_ATTRIBUTE_DOUBLE) {
+        value.number = numbers[random_below(seed, 8)];
+    } else if (value.type == TIDE_ATTRIBUTE_ARRAY && depth > 0) {
+        for (size_t n = random_below(seed, 20) == 0 ? 300 : random_below(seed, 4); n > 0; n--)
+            any_value_pack(seed, 0, &elements);
+        value.bytes = tide_buf_view(&elements);
+    } else if (value.type == TIDE_ATTRIBUTE_STRING || value.type == TIDE_ATTRIBUTE_BYTES) {
+        value.bytes = random_word(seed);
+    }
+    tide_attribute_value_pack(out, &value);
+    tide_buf_deinit(&elements);
+}
+
 /* One in `rarity` results is not empty. */
 static struct tide_slice random_attributes(struct span_model *model, uint64_t *seed, size_t rarity)
 {
@@ -67,6 +96,10 @@ static struct tide_slice random_attributes(struct span_model *model, uint64_t *s
         const struct tide_attribute attribute = random_attribute(seed);
 
         tide_attribute_pack(&packed, attribute.key, &attribute.value);
+        if (model->has_all_types) {
+            tide_buf_bytes(&packed, random_word(seed));
+            any_value_pack(seed, 1, &packed);
+        }
     }
     return keep(model, &packed);
 }
@@ -245,13 +278,21 @@ void span_model_push(const struct span_model *model, size_t first, size_t count,
 
 /* ---- Conditions ---- */
 
-struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribute room[2])
+struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribute_test room[2])
 {
     struct tide_span_condition condition = {.attributes = room};
 
-    room[0] = random_attribute(seed);
-    room[1] = random_attribute(seed);
     condition.attribute_count = random_below(seed, 3);
+    for (size_t i = 0; i < condition.attribute_count; i++) {
+        room[i] = (struct tide_attribute_test){.key = random_word(seed)};
+        room[i].text = random_word(seed);
+        room[i].has_text = random_below(seed, 2) == 0;
+        room[i].has_range = random_below(seed, 3) != 0;
+        room[i].min = (double)random_below(seed, 3);
+        room[i].max = room[i].min + (double)random_below(seed, 2);
+        room[i].ignored_places = 1u << random_below(seed, TIDE_PLACES + 1);
+        room[i].or_next = i + 1 < condition.attribute_count && random_below(seed, 2) == 0;
+    }
     condition.is_error = random_below(seed, 4) == 0;
     if (random_below(seed, 3) == 0)
         condition.service = random_word(seed);
@@ -260,46 +301,4 @@ struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribut
     if (random_below(seed, 3) == 0)
         condition.duration_min_ns = (int64_t)random_below(seed, 1100) * 1000000;
     return condition;
-}
-
-static bool list_has(struct tide_slice attributes, const struct tide_attribute *wanted)
-{
-    struct tide_reader r = tide_reader(attributes);
-    struct tide_attribute a;
-
-    while (tide_attribute_next(&r, &a)) {
-        const bool are_strings =
-            a.value.type == TIDE_ATTRIBUTE_STRING && wanted->value.type == TIDE_ATTRIBUTE_STRING;
-
-        if (tide_slice_eq(a.key, wanted->key) &&
-            !(are_strings && !tide_slice_eq(a.value.bytes, wanted->value.bytes)))
-            return true;
-    }
-    return false;
-}
-
-static bool span_has(const struct tide_span *span, const struct tide_attribute *wanted)
-{
-    struct tide_reader events = tide_reader(span->events), links = tide_reader(span->links);
-    struct tide_span_event event;
-    struct tide_span_link link;
-    bool has = list_has(span->attributes, wanted) || list_has(span->resource->attributes, wanted) ||
-               list_has(span->scope->attributes, wanted);
-
-    while (tide_span_event_next(&events, span->start_ns, &event))
-        has |= list_has(event.attributes, wanted);
-    while (tide_span_link_next(&links, &link))
-        has |= list_has(link.attributes, wanted);
-    return has;
-}
-
-bool span_satisfies(const struct tide_span *span, const struct tide_span_condition *c)
-{
-    for (size_t i = 0; i < c->attribute_count; i++)
-        if (!span_has(span, &c->attributes[i]))
-            return false;
-    return (c->service.len == 0 || tide_slice_eq(c->service, span->resource->service)) &&
-           (c->name.len == 0 || tide_slice_eq(c->name, span->name)) &&
-           span->duration_ns >= c->duration_min_ns &&
-           (!c->is_error || span->status == TIDE_SPAN_STATUS_ERROR);
 }

@@ -13,6 +13,7 @@ struct model_span {
 struct span_model {
     struct model_span *spans;
     size_t count, capacity;
+    bool has_all_types;       /* Set by the caller. Golden files have only strings and integers. */
     struct tide_arena *arena; /* Has the texts of random spans. */
 };
 
@@ -37,7 +38,6 @@ void span_model_push(const struct span_model *model, size_t first, size_t count,
 /* Returns a span of the service "api" with nothing but these fields. */
 struct tide_span plain_span(uint64_t id, int64_t start_ns, int64_t duration_ns);
 /* Returns a condition that some random spans satisfy. It borrows `room`. */
-struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribute room[2]);
-bool span_satisfies(const struct tide_span *span, const struct tide_span_condition *condition);
+struct tide_span_condition random_condition(uint64_t *seed, struct tide_attribute_test room[2]);
 
 #endif

@@ -157,7 +157,7 @@ static void test_match__agrees_with_the_spans(void **state)
     span_model_fill(&model, &seed, 150, 40, START_NS, 10000000000);
     assert_int_equal(model_encode(), TIDE_OK);
     for (unsigned round = 0; round < 500; round++) {
-        struct tide_attribute room[2];
+        struct tide_attribute_test room[2];
         const struct tide_span_condition condition = random_condition(&seed, room);
         bool matches[40], any, expects_any = false;
 
@@ -169,7 +169,7 @@ static void test_match__agrees_with_the_spans(void **state)
             bool expected = false;
 
             for (size_t j = 0; j < trace.span_count; j++)
-                expected |= span_satisfies(&trace.spans[j], &condition);
+                expected |= tide_span_condition_holds(&condition, &trace.spans[j]);
             assert_int_equal(matches[i], expected);
             expects_any |= expected;
         }

@@ -5,9 +5,14 @@
 
 #include "engine_private.h"
 
+#include <math.h>
+
 /* The last label of a row of a histogram or a quantile: its key and type, and then a double. */
 #define TIDE__BUCKET_PREFIX "\x08__bucket\x04"
 #define TIDE__BUCKET_BYTES (sizeof(TIDE__BUCKET_PREFIX) - 1 + 8)
+/* The evaluator checks the deadline by the number of spans, so longer labels need their own check.
+ */
+#define TIDE__LONG_LABELS_BYTES 4096u
 
 /* The spans of a row in one step. */
 struct tide__traces_cell {
@@ -18,8 +23,7 @@ struct tide__traces_cell {
 struct tide__traces_row {
     struct tide_map_node node; /* Its key is its labels. */
     struct tide__traces_cell *cells;
-    uint64_t count;                 /* Of all cells. */
-    struct tide__traces_row *total; /* For a value of compare(): the row of its attribute. */
+    uint64_t count;       /* On the querier: of all cells. */
     uint32_t value_count; /* For a total of compare(): the rows with values of its attribute. */
     size_t series;        /* On the querier: the index of the first series that is made from it. */
 };
@@ -68,7 +72,94 @@ static inline int tide__bucket_resolution(const struct tide__traces_rows *rows)
     return rows->function == TIDE_TRACEQL_QUANTILE && rows->request->fine_quantiles ? 8 : 1;
 }
 
+static inline bool tide__has_buckets(enum tide_traceql_function function)
+{
+    return function == TIDE_TRACEQL_QUANTILE || function == TIDE_TRACEQL_HISTOGRAM;
+}
+
+static inline bool tide__has_values(enum tide_traceql_function function)
+{
+    return function >= TIDE_TRACEQL_MIN && function <= TIDE_TRACEQL_AVG;
+}
+
+/* -0 is below 0. With fmin() and fmax(), the order of the spans and the processor would decide. */
+static inline bool tide__is_below(double a, double b)
+{
+    return a < b || (a == b && signbit(a));
+}
+
+static inline void tide__row_merge(const struct tide__traces_rows *rows,
+                                   struct tide__traces_row *row, size_t step,
+                                   struct tide__traces_cell more)
+{
+    struct tide__traces_cell *cell = &row->cells[step];
+
+    if (!tide__has_values(rows->function) || cell->count == 0)
+        cell->value = more.value;
+    else if (rows->function == TIDE_TRACEQL_MIN)
+        cell->value = tide__is_below(more.value, cell->value) ? more.value : cell->value;
+    else if (rows->function == TIDE_TRACEQL_MAX)
+        cell->value = tide__is_below(cell->value, more.value) ? more.value : cell->value;
+    else
+        cell->value += more.value;
+    cell->count += more.count;
+}
+
+/* Returns one of 2^bits slots of a cache, by Fibonacci hashing. */
+static inline size_t tide__cache_slot(uint64_t key, unsigned bits)
+{
+    return (size_t)(key * UINT64_C(0x9e3779b97f4a7c15) >> (64 - bits));
+}
+
+/* Returns the length of a slot. The request wants exemplars. */
+static inline int64_t tide__slot_ns(const struct tide__traces_request *request)
+{
+    return (request->end_ns - request->start_ns - 1) / request->limit + 1;
+}
+
+static inline void tide__slot_offer(struct tide__traces_slot *slot, struct tide__traces_slot offer)
+{
+    const uint64_t identity[] = {offer.trace_id.hi, offer.trace_id.lo, offer.span_id,
+                                 (uint64_t)offer.start_ns};
+
+    offer.hash = tide_hash64(TIDE_MAP_KEY(identity), 0);
+    if (slot->row == NULL || offer.hash < slot->hash)
+        *slot = offer;
+}
+
+/* ---- metrics_compare.c. Errors: those of tide__traces_row_of(). ---- */
+
+/* What one thread counts for compare(). */
+struct tide__comparison;
+
+/* Allocates it in the worker's memory. Returns NULL, and sets *err, on a failure. */
+struct tide__comparison *tide__comparison_new(const struct tide_traceql_node *metric,
+                                              struct tide__traces_worker *worker,
+                                              const struct tide__traces_rows *rows,
+                                              enum tide_err *err);
+/* Borrows the worker's trace. `generation` is above 0, and changes whenever its epoch has ended. */
+TIDE_CHECK_RESULT enum tide_err tide__comparison_load(struct tide__comparison *comparison,
+                                                      const struct tide_trace *trace,
+                                                      uint64_t generation);
+/* Counts the fields of one of its spans. `count` is as in a cell. */
+TIDE_CHECK_RESULT enum tide_err tide__comparison_add(struct tide__comparison *comparison,
+                                                     uint32_t index, size_t step, uint64_t count);
+/* Completes the rows unless `err` is an error, and frees what is on the heap. NULL is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide__comparison_end(struct tide__comparison *comparison,
+                                                     enum tide_err err);
+
 /* ---- metrics_rows.c ---- */
+
+void tide__traces_pack_label(struct tide_buf *out, const struct tide_traceql_field *field,
+                             struct tide_traceql_value value);
+/* Finds or adds a row. Returns NULL, and sets *err, on a failure: TIDE_ERR_LIMIT,
+ * TIDE_ERR_NO_MEMORY, those of tide_query_check(). */
+struct tide__traces_row *tide__traces_row_of(const struct tide__traces_rows *rows,
+                                             struct tide_slice labels, enum tide_err *err);
+/* Sends all rows and exemplars. `record` is a buffer for reuse. Errors: those of the sink. */
+TIDE_CHECK_RESULT enum tide_err tide__traces_rows_send(const struct tide__traces_rows *rows,
+                                                       struct tide_buf *record,
+                                                       struct tide_record_sink sink);
 
 /* Implements tide_record_sink for a struct tide__traces_rows. Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */

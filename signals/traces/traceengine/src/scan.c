@@ -122,7 +122,8 @@ enum tide_err tide__traces_scan(struct tide__traces_job *job, struct tide__trace
     enum tide_err err = TIDE_OK;
 
     if (consumer.query != NULL)
-        err = tide_traceql_hints(consumer.query, job->memory.arena, &job->select.hints, &id);
+        err = tide_traceql_hints(consumer.query, job->shared->limits, job->memory.arena,
+                                 &job->select.hints, &id);
     job->select.hints.columns |= consumer.columns;
     if (err != TIDE_OK || job->select.start_ns >= job->select.end_ns)
         return err;

@@ -193,14 +193,16 @@ static enum tide_err collect_values(struct collector *collector,
     const struct tide_traceql_node exists = {.op = TIDE_TRACEQL_EXISTS, .left = &field};
     const struct tide_traceql_node filter = {.op = TIDE_TRACEQL_FILTER, .left = &exists};
     const struct tide_traceql_node both = {
-        .op = TIDE_TRACEQL_PIPE, .left = consumer.query, .right = &filter};
+        .op = TIDE_TRACEQL_PIPE,
+        .left = consumer.query,
+        .right = &filter,
+        .columns = consumer.query->columns | tide_traceql_sources[collector->field.source].column};
     struct tide_slice service;
 
     if (is_indexed(&collector->field, consumer.query, &service))
         return source->operations(source->context, &job->select, service, take_operation, collector,
                                   job->shared->diag);
-    consumer.columns =
-        consumer.query->columns | tide_traceql_sources[collector->field.source].column;
+    consumer.columns = 0;
     consumer.query = &both;
     return tide__traces_scan(job, consumer);
 }

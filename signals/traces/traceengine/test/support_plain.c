@@ -261,7 +261,8 @@ const struct tide_trace *plain_traces(struct tide_arena *arena)
             random_span(arena, &traces[t].spans[i], i, &spans[i]);
         }
         link_spans(&traces[t]);
-        out[t] = (struct tide_trace){{0, (uint64_t)t + 1}, spans, (size_t)traces[t].count, false};
+        out[t] = (struct tide_trace){
+            .id = {0, (uint64_t)t + 1}, .spans = spans, .span_count = (size_t)traces[t].count};
     }
     return out;
 }

@@ -2,6 +2,8 @@
 
 #include "support_spans.h"
 
+#include "tide/base/assert.h"
+
 #include <stdlib.h>
 
 /* Its memory is not Tidemark's, so that tests of failed allocations see only the engine. */
@@ -26,7 +28,9 @@ static enum tide_err pass(const struct tide_traces_select *select, struct tide_t
         trace.span_count = select->per_trace.spans_max;
     for (size_t i = 0; i < trace.span_count; i++) {
         spans[i] = trace.spans[i];
-        spans[i].attributes = columns & TIDE_SPAN_COLUMN_ATTRIBUTES ? spans[i].attributes : none;
+        spans[i].attributes = columns & (TIDE_SPAN_COLUMN_ATTRIBUTES | TIDE_SPAN_COLUMN_NAMED)
+                                  ? spans[i].attributes
+                                  : none;
         spans[i].events = columns & TIDE_SPAN_COLUMN_EVENTS ? spans[i].events : none;
         spans[i].links = columns & TIDE_SPAN_COLUMN_LINKS ? spans[i].links : none;
         spans[i].status_message = columns & TIDE_SPAN_COLUMN_REST ? spans[i].status_message : none;
@@ -47,7 +51,7 @@ static bool is_selected(const struct tide_traces_select *select, const struct ti
     for (size_t k = 0; is_found && k < select->hints.condition_count; k++) {
         is_found = false;
         for (size_t i = 0; i < trace->span_count && !is_found; i++)
-            is_found = span_satisfies(&trace->spans[i], &select->hints.conditions[k]);
+            is_found = tide_span_condition_holds(&select->hints.conditions[k], &trace->spans[i]);
     }
     return is_found;
 }
@@ -66,6 +70,46 @@ static enum tide_err next(void *state, struct tide_traces_part *out, struct tide
     return TIDE_OK;
 }
 
+static void scratch_free(void *decoder)
+{
+    tide_traces_decoder_free(decoder);
+}
+
+static enum tide_err read_chunk(const struct scan *scan, size_t first, void **decoder,
+                                tide_trace_sink sink, void *context)
+{
+    const struct fake_traces *fake = scan->fake;
+    const struct tide_traces_hints *hints = &scan->select->hints;
+    const size_t count =
+        fake->count - first < fake->part_size ? fake->count - first : fake->part_size;
+    struct tide_traces_encoder *encoder = tide_traces_encoder_new();
+    struct tide_trace traces[64], trace;
+    struct tide_traces_chunk chunk;
+    bool matches[64], is_skipped[64] = {false}, any;
+    enum tide_err err;
+
+    *decoder = *decoder != NULL ? *decoder : tide_traces_decoder_new();
+    for (size_t i = 0; i < 64; i++)
+        traces[i] = fake->traces[i < count ? first + count - 1 - i : first];
+    err = fake->storage == FAKE_TYPED_CHUNKS
+              ? tide_traces_encode_typed(encoder, traces, count, &chunk)
+              : tide_traces_encode(encoder, traces, count, TIDE_FRAME_FAST, &chunk);
+    TIDE_ASSERT(err == TIDE_OK);
+    err = tide_traces_decoder_open(*decoder, chunk, NULL);
+    tide_traces_decoder_set_keys(*decoder, hints->keys, hints->key_count);
+    for (size_t k = 0; err == TIDE_OK && k < hints->condition_count; k++) {
+        err = tide_traces_decoder_match(*decoder, &hints->conditions[k], matches, &any, NULL);
+        for (size_t i = 0; err == TIDE_OK && i < count; i++)
+            is_skipped[i] |= !matches[i];
+    }
+    for (size_t i = count; err == TIDE_OK && i-- > 0;)
+        if (!is_skipped[i] &&
+            (err = tide_traces_decoder_trace(*decoder, i, hints->columns, &trace, NULL)) == TIDE_OK)
+            err = sink(context, &trace);
+    tide_traces_encoder_free(encoder);
+    return err;
+}
+
 static enum tide_err read_part(void *state, struct tide_traces_part *part, void **scratch,
                                tide_trace_sink sink, void *context, struct tide_diag *diag)
 {
@@ -74,10 +118,13 @@ static enum tide_err read_part(void *state, struct tide_traces_part *part, void 
     const size_t first = (size_t)((const struct tide_trace *)part->state - fake->traces);
     enum tide_err err = TIDE_OK;
 
-    (void)scratch;
     (void)diag;
+    if (sink != NULL && fake->storage >= FAKE_PLAIN_CHUNKS)
+        return read_chunk(scan, first, scratch, sink, context);
     for (size_t i = first + fake->part_size; sink != NULL && err == TIDE_OK && i-- > first;)
-        if (i < fake->count && is_selected(scan->select, &fake->traces[i]))
+        if (i < fake->count && fake->storage == FAKE_UNHINTED)
+            err = sink(context, &fake->traces[i]);
+        else if (i < fake->count && is_selected(scan->select, &fake->traces[i]))
             err = pass(scan->select, fake->traces[i], sink, context);
     return err;
 }
@@ -91,7 +138,7 @@ static enum tide_err open_scan(void *context, const struct tide_traces_select *s
     if (scan == NULL)
         return TIDE_ERR_NO_MEMORY;
     *scan = (struct scan){context, select, 0};
-    *out = (struct tide_traces_scan){scan, next, read_part, free, free};
+    *out = (struct tide_traces_scan){scan, next, read_part, scratch_free, free};
     return TIDE_OK;
 }
 
@@ -136,5 +183,5 @@ void fake_init(struct fake_traces *fake, const struct tide_trace *traces, size_t
                size_t part_size)
 {
     *fake = (struct fake_traces){
-        {fake, open_scan, lookup, operations, key_of}, traces, count, part_size};
+        {fake, open_scan, lookup, operations, key_of}, traces, count, part_size, FAKE_HINTED};
 }

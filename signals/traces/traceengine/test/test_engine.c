@@ -7,10 +7,12 @@
 #include <cmocka.h>
 
 #include "support_plain.h"
+#include "support_shortcuts.h"
 #include "support_source.h"
 
 #include "job_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/traceengine/read_ops.h"
 
@@ -73,8 +75,9 @@ static struct tide_span span_of(uint64_t id, uint64_t parent, int64_t start_ms, 
 static int set_up(void **state)
 {
     static struct tide_span spans[6];
-    static const struct tide_trace traces[] = {
-        {{0, 3}, spans, 1, false}, {{0, 2}, spans + 1, 2, false}, {{0, 1}, spans + 3, 3, false}};
+    static const struct tide_trace traces[] = {{.id = {0, 3}, .spans = spans, .span_count = 1},
+                                               {.id = {0, 2}, .spans = spans + 1, .span_count = 2},
+                                               {.id = {0, 1}, .spans = spans + 3, .span_count = 3}};
     struct tide_buf events = {0};
 
     (void)state;
@@ -440,7 +443,7 @@ static void test_lookup__returns_a_trace_of_any_size(void **state)
 {
     const size_t count = 6000; /* Several chunks. */
     struct tide_span *spans = tide_arena_new_array(arena, count, sizeof(*spans));
-    const struct tide_trace large = {{0, 7}, spans, count, false};
+    const struct tide_trace large = {.id = {0, 7}, .spans = spans, .span_count = count};
 
     (void)state;
     assert_string_equal(lookup(2), "");
@@ -586,7 +589,7 @@ static void test_query__is_canceled_within_a_trace_with_large_values(void **stat
 {
     char text[5000] = "";
     struct tide_span spans[2];
-    const struct tide_trace trace = {{0, 7}, spans, 2, false};
+    const struct tide_trace trace = {.id = {0, 7}, .spans = spans, .span_count = 2};
 
     (void)state;
     memset(text, 'x', sizeof(text) - 1);
@@ -733,6 +736,18 @@ static void test_query__survives_each_failed_allocation(void **state)
     tide_test_mem_fail_in_arenas(false);
 }
 
+static void test_shortcuts__do_not_change_results(void **state)
+{
+    unsigned found = 0;
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_LAST);
+    for (uint64_t seed = 1; seed <= 30; seed++)
+        found += shortcuts_check(seed, 15);
+    tide_format_set(TIDE_FORMAT_FIRST);
+    assert_in_range(found, 200, 430);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -747,6 +762,7 @@ int main(void)
         TEST(test_tags__are_scoped_filtered_and_bounded),
         TEST(test_metrics__compute_each_function),
         TEST(test_metrics__apply_operators_and_have_exemplars),
+        TEST(test_shortcuts__do_not_change_results),
         TEST(test_query__keeps_to_its_limits),
         TEST(test_query__is_canceled_within_a_trace_with_large_values),
         TEST(test_read_ops__serve_a_request),

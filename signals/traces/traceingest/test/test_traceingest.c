@@ -12,6 +12,7 @@
 #include "support_spans.h"
 #include "traceingest_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/signal/push_group.h"
 
@@ -260,7 +261,7 @@ static void expect_scan(const struct tide_traces_select *select)
 
             is_selected |= span->start_ns >= select->start_ns && span->start_ns < select->end_ns;
             for (size_t k = 0; k < select->hints.condition_count; k++)
-                met |= (unsigned)span_satisfies(span, &select->hints.conditions[k]) << k;
+                met |= (unsigned)tide_span_condition_holds(&select->hints.conditions[k], span) << k;
         }
         if (!is_selected || met + 1 == 1u << select->hints.condition_count)
             assert_int_equal(result.seen[n], is_selected);
@@ -322,7 +323,7 @@ static void expect_random_queries(void)
     for (unsigned round = 0; round < 4; round++) {
         struct tide_traces_select select = select_all();
         struct tide_span_condition conditions[2];
-        struct tide_attribute room[2][2];
+        struct tide_attribute_test room[2][2];
 
         conditions[0] = random_condition(&store.seed, room[0]);
         conditions[1] = random_condition(&store.seed, room[1]);
@@ -357,6 +358,7 @@ static void random_step(void)
         else
             push(first);
     } else if (choice < 17) {
+        tide_format_set(choice == 13 ? TIDE_FORMAT_FIRST : TIDE_FORMAT_LAST);
         flush();
     } else if (choice < 19) {
         delete_spans(tide_span_ms(at_ns), tide_span_ms(at_ns + random_ns(HOUR_NS)));
@@ -377,6 +379,7 @@ static void test_traceingest__agrees_with_a_list_of_spans(void **state)
         random_step();
         expect_random_queries();
     }
+    tide_format_set(TIDE_FORMAT_LAST);
     delete_spans(0, INT64_MAX);
     assert_int_equal(expect_operations(TIDE_SLICE("")), 0);
     flush();
@@ -404,7 +407,7 @@ static void test_traceingest__joins_fragments_that_meet_different_conditions(voi
 
         conditions[0].name = tide_slice_str(names[i % 4]);
         conditions[1].name = tide_slice_str(names[i / 4 % 4]);
-        select.hints = (struct tide_traces_hints){0, conditions, 2};
+        select.hints = (struct tide_traces_hints){.conditions = conditions, .condition_count = 2};
         select.start_ns = START_NS + i / 16 * HOUR_NS;
         select.end_ns = select.start_ns + 1;
         assert_int_equal(scan(&select, SIZE_MAX).count, 1);
@@ -586,5 +589,6 @@ int main(void)
         TEST(is_split_at_a_key),
     };
 
+    tide_format_set(TIDE_FORMAT_LAST);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -60,8 +60,22 @@ bool tide_attribute_value_next(struct tide_reader *values, struct tide_attribute
 
 bool tide_attribute_next(struct tide_reader *attributes, struct tide_attribute *out)
 {
-    if (attributes->rest.len == 0)
+    const uint8_t *at = attributes->rest.ptr;
+    const size_t len = attributes->rest.len;
+
+    if (len == 0)
         return false;
+    /* Most attributes are short strings, and many loops do little more than read them. */
+    if (at[0] < 0x80 && at[0] + 3u <= len && at[at[0] + 1] == TIDE_ATTRIBUTE_STRING) {
+        const size_t start = at[0] + 3u, bytes = at[start - 1];
+
+        if (bytes < 0x80 && start + bytes <= len) {
+            *out = (struct tide_attribute){{at + 1, at[0]},
+                                           {TIDE_ATTRIBUTE_STRING, .bytes = {at + start, bytes}}};
+            attributes->rest = (struct tide_slice){at + start + bytes, len - start - bytes};
+            return true;
+        }
+    }
     out->key = tide_get_bytes(attributes);
     return read_value(attributes, &out->value);
 }

@@ -41,12 +41,14 @@ struct tide__spans {
     size_t count;
 };
 
+#define TIDE__WORK_PER_CHECK 100000u
+
 /* Counts work in units of about 10 ns, and checks the deadline from time to time. Returns false
  * after an error. */
 static inline bool tide__traceql_work(struct tide_traceql_evaluator *evaluator, uint64_t units)
 {
     evaluator->work += units;
-    if (evaluator->work > 100000 && evaluator->err == TIDE_OK) {
+    if (evaluator->work > TIDE__WORK_PER_CHECK && evaluator->err == TIDE_OK) {
         evaluator->work = 0;
         evaluator->err = tide_query_check(evaluator->memory.limits);
     }
@@ -59,6 +61,11 @@ static inline bool tide__traceql_work(struct tide_traceql_evaluator *evaluator, 
 struct tide_traceql_value tide__traceql_span_value(struct tide_traceql_evaluator *evaluator,
                                                    const struct tide_traceql_node *node,
                                                    uint32_t span);
+
+/* Returns whether a tag, or a comparison of a field with a literal, is true for a value of its
+ * attribute. Also returns true if it could not finish. Threads: any. */
+bool tide__traceql_accepts(const struct tide_traceql_node *node, struct tide_query_limits *limits,
+                           struct tide_traceql_value value);
 
 /* ---- tree.c ---- */
 

@@ -1,38 +1,153 @@
 /* Derives conditions that every matching trace satisfies. Leaving one out is always correct. */
-#include "tide/traceql/ast.h"
+#include "evaluator_private.h"
+
+#include <math.h>
 
 /* A source checks each of them for each part that it may skip. */
 #define CONDITIONS_MAX 8u
-#define ATTRIBUTES_MAX 8u
+#define ATTRIBUTES_MAX 16u
+/* A query with more keys reads all attributes. */
+#define KEYS_MAX 16u
+
+/* The context of a test's function. */
+struct predicate {
+    const struct tide_traceql_node *node;
+    struct tide_query_limits *limits;
+};
 
 struct hints {
     struct tide_span_condition conditions[CONDITIONS_MAX];
-    struct tide_attribute attributes[CONDITIONS_MAX][ATTRIBUTES_MAX];
+    struct tide_attribute_test attributes[CONDITIONS_MAX][ATTRIBUTES_MAX];
+    struct predicate predicates[CONDITIONS_MAX][ATTRIBUTES_MAX];
     size_t count;
     struct tide_trace_id id;
+    struct tide_query_limits *limits;
+    struct tide_slice keys[KEYS_MAX];
+    size_t key_count, filter_count;
+    bool needs_all_keys;
+    bool needs_whole_trace; /* The value of a field depends on other spans. */
 };
 
-/* The span has an attribute. `equal` is the value that it must have, or nil. */
-static void need_attribute(struct hints *hints, const struct tide_traceql_field *field,
-                           struct tide_traceql_value equal)
-{
-    struct tide_span_condition *condition = &hints->conditions[hints->count];
-    struct tide_attribute attribute = {.key = field->key};
+/* ---- Attributes ---- */
 
-    if (tide_traceql_is_service(field) && equal.type == TIDE_TRACEQL_STRING)
-        condition->service = equal.bytes;
-    /* A resource without this attribute has a name all the same. */
-    if (tide_slice_eq(field->key, TIDE_SLICE("service.name")) ||
-        condition->attribute_count == ATTRIBUTES_MAX)
-        return;
-    if (equal.type == TIDE_TRACEQL_STRING)
-        attribute.value =
-            (struct tide_attribute_value){TIDE_ATTRIBUTE_STRING, .bytes = equal.bytes};
-    hints->attributes[hints->count][condition->attribute_count++] = attribute;
+static bool accepts(const void *context, const struct tide_attribute_value *value)
+{
+    const struct predicate *predicate = context;
+
+    return tide__traceql_accepts(predicate->node, predicate->limits, tide_traceql_value_of(value));
 }
 
-/* Adds `operand op other`. */
-static void need_operand(struct hints *hints, const struct tide_traceql_node *operand,
+/* Says which values can have the text of a Jaeger tag. An array is also shown as JSON. */
+static void bound_by_tag(struct tide_attribute_test *test, struct tide_slice text)
+{
+    struct tide_traceql_value keyword;
+    double number = 0;
+
+    if (tide_traceql_keyword(text, &keyword) && keyword.type == TIDE_TRACEQL_BOOL) {
+        test->has_range = true;
+        number = (double)keyword.integer;
+    } else {
+        test->has_range = tide_number_parse(text, &number);
+    }
+    test->text = text;
+    test->min = test->max = number;
+    test->has_text = !isnan(number) && !tide_slice_starts(text, TIDE_SLICE("["));
+    test->has_range &= test->has_text;
+}
+
+/* Says which values can make a comparison with a literal true. */
+static void bound_by_literal(struct tide_attribute_test *test, enum tide_traceql_op op,
+                             bool is_field_left, struct tide_traceql_value literal)
+{
+    const bool is_below = (op == TIDE_TRACEQL_LT || op == TIDE_TRACEQL_LE) == is_field_left;
+
+    if (literal.type == TIDE_TRACEQL_STRING) {
+        test->has_text = op == TIDE_TRACEQL_EQ;
+        test->text = literal.bytes;
+    } else if (literal.type == TIDE_TRACEQL_BOOL || tide_traceql_is_numeric(literal.type)) {
+        const double number =
+            literal.type == TIDE_TRACEQL_FLOAT ? literal.number : (double)literal.integer;
+
+        test->has_range = tide_traceql_is_comparison(op) && op != TIDE_TRACEQL_NE;
+        test->min = op != TIDE_TRACEQL_EQ && is_below ? -(double)INFINITY : number;
+        test->max = op != TIDE_TRACEQL_EQ && !is_below ? (double)INFINITY : number;
+    }
+}
+
+/* Adds an alternative for a node that is true only if `operand` is an attribute of the span.
+ * `other` is what it is compared with, or NULL. Returns whether it was added. */
+static bool add_test(struct hints *hints, const struct tide_traceql_node *node,
+                     const struct tide_traceql_node *operand, const struct tide_traceql_node *other)
+{
+    static const unsigned places[] = {[TIDE_TRACEQL_UNSCOPED] =
+                                          1u << TIDE_PLACE_SPAN | 1u << TIDE_PLACE_RESOURCE,
+                                      [TIDE_TRACEQL_RESOURCE] = 1u << TIDE_PLACE_RESOURCE,
+                                      [TIDE_TRACEQL_SPAN] = 1u << TIDE_PLACE_SPAN,
+                                      [TIDE_TRACEQL_EVENT] = 1u << TIDE_PLACE_EVENTS,
+                                      [TIDE_TRACEQL_LINK] = 1u << TIDE_PLACE_LINKS,
+                                      [TIDE_TRACEQL_INSTRUMENTATION] = 1u << TIDE_PLACE_SCOPE};
+    const struct tide_traceql_field *field = &operand->field;
+    const bool is_tag = node->op == TIDE_TRACEQL_TAG;
+    const bool has_literal = other != NULL && other->op == TIDE_TRACEQL_LITERAL;
+    size_t *count = &hints->conditions[hints->count].attribute_count;
+    struct tide_attribute_test *test;
+
+    if ((!is_tag && operand->op != TIDE_TRACEQL_FIELD) ||
+        !tide_traceql_is_attribute(field->source) || *count == ATTRIBUTES_MAX)
+        return false;
+    /* A resource without this attribute has a name all the same. */
+    if (tide_slice_eq(field->key, TIDE_SLICE("service.name")) &&
+        (!has_literal ||
+         tide__traceql_accepts(node, hints->limits,
+                               tide_traceql_string(tide_span_service(TIDE_SLICE(""))))))
+        return false;
+    hints->predicates[hints->count][*count] = (struct predicate){node, hints->limits};
+    test = &hints->attributes[hints->count][*count];
+    *test = (struct tide_attribute_test){
+        .key = field->key,
+        .accepts = is_tag || has_literal ? accepts : NULL,
+        .context = &hints->predicates[hints->count][*count],
+        .ignored_places =
+            is_tag && field->source != TIDE_TRACEQL_RESOURCE ? 0 : ~places[field->source],
+        .or_next = true};
+    if (is_tag)
+        bound_by_tag(test, node->value.bytes);
+    else if (has_literal)
+        bound_by_literal(test, node->op, operand == node->left, other->value);
+    ++*count;
+    return true;
+}
+
+/* Adds tests of which one holds if an expression is true. Returns false, and adds none, if it finds
+ * no such tests. */
+static bool add_alternatives(struct hints *hints, const struct tide_traceql_node *node)
+{
+    size_t *count = &hints->conditions[hints->count].attribute_count;
+    const size_t before = *count;
+
+    switch (node->op) {
+    case TIDE_TRACEQL_OR:
+        if (!add_alternatives(hints, node->left) || !add_alternatives(hints, node->right))
+            *count = before;
+        return *count > before;
+    case TIDE_TRACEQL_AND:
+        return add_alternatives(hints, node->left) || add_alternatives(hints, node->right);
+    case TIDE_TRACEQL_TAG:
+    case TIDE_TRACEQL_FIELD:
+        return add_test(hints, node, node, NULL);
+    case TIDE_TRACEQL_EXISTS:
+        return add_test(hints, node, node->left, NULL);
+    default:
+        return node->op >= TIDE_TRACEQL_EQ && node->op <= TIDE_TRACEQL_NOT_MATCH &&
+               (add_test(hints, node, node->left, node->right) ||
+                add_test(hints, node, node->right, node->left));
+    }
+}
+
+/* ---- Conditions ---- */
+
+/* Adds `operand op other` if a condition has a member for it, and returns whether it has. */
+static bool need_operand(struct hints *hints, const struct tide_traceql_node *operand,
                          const struct tide_traceql_node *other, bool is_equal, bool is_at_least)
 {
     const struct tide_traceql_value nil = {0};
@@ -43,9 +158,9 @@ static void need_operand(struct hints *hints, const struct tide_traceql_node *op
     struct tide_trace_id id;
 
     if (operand->op != TIDE_TRACEQL_FIELD)
-        return;
-    if (tide_traceql_is_attribute(source))
-        need_attribute(hints, &operand->field, is_equal ? value : nil);
+        return false;
+    if (tide_traceql_is_service(&operand->field) && is_string)
+        condition->service = value.bytes;
     else if (source == TIDE_TRACEQL_SPAN_NAME && is_string)
         condition->name = value.bytes;
     else if (source == TIDE_TRACEQL_TRACE_ID && is_string && tide_trace_id_parse(value.bytes, &id))
@@ -56,6 +171,9 @@ static void need_operand(struct hints *hints, const struct tide_traceql_node *op
              (value.type == TIDE_TRACEQL_DURATION || value.type == TIDE_TRACEQL_INT) &&
              value.integer > condition->duration_min_ns)
         condition->duration_min_ns = value.integer;
+    else
+        return false;
+    return true;
 }
 
 /* Adds what a span needs for an expression to be true. */
@@ -66,16 +184,17 @@ static void need_true(struct hints *hints, const struct tide_traceql_node *node)
     if (op == TIDE_TRACEQL_AND) {
         need_true(hints, node->left);
         need_true(hints, node->right);
-    } else if (op == TIDE_TRACEQL_TAG) {
-        need_attribute(hints, &node->field, node->value);
-    } else if (op == TIDE_TRACEQL_FIELD || op == TIDE_TRACEQL_EXISTS) {
-        need_operand(hints, op == TIDE_TRACEQL_FIELD ? node : node->left, node, false, false);
-    } else if (op >= TIDE_TRACEQL_EQ && op <= TIDE_TRACEQL_NOT_MATCH) {
-        need_operand(hints, node->left, node->right, op == TIDE_TRACEQL_EQ,
-                     op == TIDE_TRACEQL_GT || op == TIDE_TRACEQL_GE);
-        need_operand(hints, node->right, node->left, op == TIDE_TRACEQL_EQ,
-                     op == TIDE_TRACEQL_LT || op == TIDE_TRACEQL_LE);
+        return;
     }
+    if (tide_traceql_is_comparison(op) &&
+        (need_operand(hints, node->left, node->right, op == TIDE_TRACEQL_EQ,
+                      op == TIDE_TRACEQL_GT || op == TIDE_TRACEQL_GE) ||
+         need_operand(hints, node->right, node->left, op == TIDE_TRACEQL_EQ,
+                      op == TIDE_TRACEQL_LT || op == TIDE_TRACEQL_LE)))
+        return;
+    if (add_alternatives(hints, node))
+        hints->attributes[hints->count][hints->conditions[hints->count].attribute_count - 1]
+            .or_next = false;
 }
 
 static void need_filter(struct hints *hints, const struct tide_traceql_node *filter)
@@ -114,15 +233,62 @@ static void need_spans(struct hints *hints, const struct tide_traceql_node *node
     }
 }
 
-enum tide_err tide_traceql_hints(const struct tide_traceql_node *node, struct tide_arena *arena,
+/* ---- What a query reads ---- */
+
+static void note_field(struct hints *hints, const struct tide_traceql_field *field)
+{
+    hints->needs_whole_trace |= field->source >= TIDE_TRACEQL_SPAN_CHILD_COUNT &&
+                                field->source <= TIDE_TRACEQL_TRACE_ROOT_SERVICE;
+    if (tide_traceql_sources[field->source].column != TIDE_SPAN_COLUMN_ATTRIBUTES)
+        return;
+    for (size_t i = 0; i < hints->key_count; i++)
+        if (tide_slice_eq(hints->keys[i], field->key))
+            return;
+    if (hints->key_count == KEYS_MAX)
+        hints->needs_all_keys = true;
+    else
+        hints->keys[hints->key_count++] = field->key;
+}
+
+static void note_fields(struct hints *hints, const struct tide_traceql_node *node)
+{
+    if (node == NULL)
+        return;
+    hints->filter_count += node->op == TIDE_TRACEQL_FILTER;
+    /* A stage before the filter sees the other spans. */
+    hints->needs_whole_trace |=
+        node->op == TIDE_TRACEQL_PIPE && node->right->op == TIDE_TRACEQL_FILTER;
+    if (node->op == TIDE_TRACEQL_FIELD || node->op == TIDE_TRACEQL_TAG)
+        note_field(hints, &node->field);
+    for (size_t i = 0; i < node->field_count; i++)
+        note_field(hints, &node->fields[i]);
+    note_fields(hints, node->left);
+    note_fields(hints, node->right);
+}
+
+enum tide_err tide_traceql_hints(const struct tide_traceql_node *node,
+                                 struct tide_query_limits *limits, struct tide_arena *arena,
                                  struct tide_traces_hints *out, struct tide_trace_id *id)
 {
     struct hints *hints = tide_arena_new_array(arena, 1, sizeof(*hints));
 
     if (hints == NULL)
         return TIDE_ERR_NO_MEMORY;
+    hints->limits = limits;
     need_spans(hints, node);
-    *out = (struct tide_traces_hints){node->columns, hints->conditions, hints->count};
+    note_fields(hints, node);
+    *out = (struct tide_traces_hints){.columns = node->columns,
+                                      .conditions = hints->conditions,
+                                      .condition_count = hints->count,
+                                      .keys = hints->keys,
+                                      .key_count = hints->key_count,
+                                      .ignores_other_spans = hints->count == 1 &&
+                                                             hints->filter_count == 1 &&
+                                                             !hints->needs_whole_trace};
+    if (!hints->needs_all_keys && (out->columns & TIDE_SPAN_COLUMN_ATTRIBUTES) != 0)
+        out->columns ^= node->op == TIDE_TRACEQL_METRIC && node->function == TIDE_TRACEQL_COMPARE
+                            ? TIDE_SPAN_COLUMN_CODED
+                            : TIDE_SPAN_COLUMN_ATTRIBUTES | TIDE_SPAN_COLUMN_NAMED;
     *id = hints->id;
     return TIDE_OK;
 }

@@ -251,8 +251,8 @@ void tide_traceql_field_values(struct tide_traceql_evaluator *evaluator,
     }
 }
 
-static bool visit(struct tide_slice attributes, enum tide_traceql_source source,
-                  tide_traceql_visitor visitor, void *context)
+bool tide_traceql_visit(struct tide_slice attributes, enum tide_traceql_source source,
+                        tide_traceql_visitor visitor, void *context)
 {
     struct tide_reader in = tide_reader(attributes);
 
@@ -278,16 +278,18 @@ void tide_traceql_attributes(struct tide_traceql_evaluator *evaluator, unsigned 
     bool more = tide__traceql_work(evaluator, bytes / WORK_BYTES);
 
     if (more && sources & 1u << TIDE_TRACEQL_SPAN)
-        more = visit(stored->attributes, TIDE_TRACEQL_SPAN, visitor, context);
+        more = tide_traceql_visit(stored->attributes, TIDE_TRACEQL_SPAN, visitor, context);
     if (more && sources & 1u << TIDE_TRACEQL_RESOURCE)
-        more = visit(stored->resource->attributes, TIDE_TRACEQL_RESOURCE, visitor, context);
+        more = tide_traceql_visit(stored->resource->attributes, TIDE_TRACEQL_RESOURCE, visitor,
+                                  context);
     if (more && sources & 1u << TIDE_TRACEQL_INSTRUMENTATION)
-        more = visit(stored->scope->attributes, TIDE_TRACEQL_INSTRUMENTATION, visitor, context);
+        more = tide_traceql_visit(stored->scope->attributes, TIDE_TRACEQL_INSTRUMENTATION, visitor,
+                                  context);
     while (more && sources & 1u << TIDE_TRACEQL_EVENT &&
            tide_span_event_next(&events, stored->start_ns, &event))
-        more = visit(event.attributes, TIDE_TRACEQL_EVENT, visitor, context);
+        more = tide_traceql_visit(event.attributes, TIDE_TRACEQL_EVENT, visitor, context);
     while (more && sources & 1u << TIDE_TRACEQL_LINK && tide_span_link_next(&links, &link))
-        more = visit(link.attributes, TIDE_TRACEQL_LINK, visitor, context);
+        more = tide_traceql_visit(link.attributes, TIDE_TRACEQL_LINK, visitor, context);
 }
 
 /* ---- Jaeger's tags ---- */
@@ -392,6 +394,22 @@ static bool compare(const struct cursor *at, const struct tide_traceql_node *nod
             return !needs_all;
     }
     return needs_all;
+}
+
+bool tide__traceql_accepts(const struct tide_traceql_node *node, struct tide_query_limits *limits,
+                           struct tide_traceql_value value)
+{
+    /* Work does not add up between calls, so the deadline is checked after less of it. */
+    struct tide_traceql_evaluator evaluator = {
+        .memory.limits = limits, .work = TIDE__WORK_PER_CHECK - TIDE__WORK_PER_CHECK / 50};
+    const struct cursor at = {.evaluator = &evaluator};
+    struct tag_search search = {.tag = node};
+
+    if (node->op == TIDE_TRACEQL_TAG)
+        return !find_tag(&search, &node->field, value) || search.has_failed;
+    return (node->left->op == TIDE_TRACEQL_FIELD ? compare(&at, node, value, node->right->value)
+                                                 : compare(&at, node, node->left->value, value)) ||
+           evaluator.err != TIDE_OK;
 }
 
 static struct tide_traceql_value value_of(const struct cursor *at,

@@ -166,7 +166,8 @@ static void test_evaluate__follows_the_rules_for_values(void **state)
     span.attributes = tide_buf_view(&attributes);
     span.links = tide_buf_view(&links);
     for (size_t i = 0; i < COUNT(holding); i++)
-        if (spans_of(holding[i], &(struct tide_trace){{1, 2}, &span, 1, false},
+        if (spans_of(holding[i],
+                     &(struct tide_trace){.id = {1, 2}, .spans = &span, .span_count = 1},
                      &(struct tide_query_limits){0}) != 1)
             fail_msg("%s does not hold", holding[i]);
     tide_buf_deinit(&attributes);
@@ -184,7 +185,7 @@ static void test_evaluate__takes_large_traces_of_any_shape(void **state)
                  {"{} !~ {}", {N, 1, N, 2}},
                  {"by(span:id) | {} !< {}", {N, N, N, N - 1}}};
     struct tide_span *spans = tide_mem_array(N, sizeof(*spans));
-    const struct tide_trace trace = {{0, 1}, spans, N, false};
+    const struct tide_trace trace = {.id = {0, 1}, .spans = spans, .span_count = N};
     struct tide_query_limits limits = {0};
 
     (void)state;

@@ -107,7 +107,7 @@ static enum tide_err build(struct reader *reader, const struct reference *refere
 static enum tide_err join_batch(struct reader *reader, const struct reference *references,
                                 size_t count)
 {
-    const unsigned columns = reader->select->hints.columns;
+    const unsigned columns = reader->select->hints.columns & ~(unsigned)TIDE_SPAN_COLUMN_CODED;
     const struct tide_trace *traces = NULL;
     size_t trace_count;
     bool has_duplicates;
@@ -115,7 +115,7 @@ static enum tide_err join_batch(struct reader *reader, const struct reference *r
         build(reader, references, count, columns, &traces, &trace_count, &has_duplicates);
 
     /* Spans that look equal may differ in the other columns. */
-    if (err == TIDE_OK && has_duplicates && columns != TIDE_SPAN_COLUMNS_ALL) {
+    if (err == TIDE_OK && has_duplicates && (~columns & TIDE_SPAN_COLUMNS_ALL) != 0) {
         tide_traces_builder_reset(reader->builder);
         err = build(reader, references, count, TIDE_SPAN_COLUMNS_ALL, &traces, &trace_count,
                     &has_duplicates);

@@ -138,23 +138,65 @@ enum tide_err tide__plan_push(struct reader *reader, uint32_t record)
     return err;
 }
 
-static enum tide_err plan_fragment(struct reader *reader,
-                                   const struct tide_trace_fragment *fragment, bool may_match)
+/* Plans a trace that has other fragments. Sets *is_whole if it has none. */
+static enum tide_err plan_fragment(struct reader *reader, struct tide_trace_id id, bool *is_whole)
 {
     const struct cursor *cursor = &reader->cursor;
-    struct adding adding = adding_begin(reader, fragment->id, tide__place_order(cursor->place));
+    struct adding adding = adding_begin(reader, id, tide__place_order(cursor->place));
     enum tide_err err = add_pushes(&adding);
 
     if (err != TIDE_OK)
         return adding_end(&adding, err);
     if (cursor->info.is_piece ||
-        tide_traces_index_is_split(&reader->shard->catalog, &reader->split_traces, fragment->id))
-        err = add_chunks(&adding, reader->diag);
-    else if (reader->reference_count > adding.first || (may_match && overlaps(reader, fragment)))
-        err = add_place(&adding, cursor->place);
-    else
-        err = TIDE_END;
-    return adding_end(&adding, err);
+        tide_traces_index_is_split(&reader->shard->catalog, &reader->split_traces, id))
+        return adding_end(&adding, add_chunks(&adding, reader->diag));
+    *is_whole = reader->reference_count == adding.first;
+    return *is_whole ? TIDE_OK : adding_end(&adding, add_place(&adding, cursor->place));
+}
+
+/* Returns whether a trace is within the limits, whichever resources and scopes of its chunk it has.
+ */
+static bool is_small(const struct reader *reader, const struct tide_trace_fragment *trace,
+                     uint64_t shared_bytes)
+{
+    return trace->span_count <= reader->select->per_trace.spans_max &&
+           trace->bytes + trace->span_count * shared_bytes / SHARED_DIVISOR <=
+               reader->select->per_trace.bytes_max;
+}
+
+/* Plans the traces of the cursor's chunk, and passes on those that are whole and match. */
+static enum tide_err plan_fragments(struct reader *reader, bool has_matches)
+{
+    struct tide_traces_table table;
+    struct tide_trace_fragment fragment;
+    size_t count;
+    const struct tide_trace_fragment *decoded =
+        reader->cursor.is_decoding ? tide_traces_decoder_fragments(reader->decoder, &count) : NULL;
+    enum tide_err err = tide__cursor_table(reader, &table);
+
+    if (err != TIDE_OK)
+        return tide__cursor_failure(reader, err);
+    for (uint32_t i = 0; err == TIDE_OK && i < table.fragment_count; i++) {
+        struct tide_trace trace;
+        bool is_whole = false;
+
+        if (decoded != NULL)
+            fragment = decoded[i];
+        else if (!tide_traces_table_next(&table, &fragment))
+            break;
+        if (owns(reader->shard, reader->cursor.place.block, fragment.id))
+            err = plan_fragment(reader, fragment.id, &is_whole);
+        if (!is_whole || !has_matches || !reader->matches[i] || !overlaps(reader, &fragment))
+            continue;
+        err = tide__cursor_spans(reader, i, reader->select->hints.columns, &trace);
+        if (err != TIDE_OK)
+            return tide__cursor_failure(reader, err);
+        if (tide__reader_selects(reader, &trace))
+            err = is_small(reader, &fragment, table.shared_bytes)
+                      ? reader->sink(reader->sink_context, &trace)
+                      : tide__reader_emit(reader, trace);
+    }
+    return err;
 }
 
 /* A chunk that cannot meet the conditions still counts for those of its traces that have other
@@ -163,8 +205,6 @@ static enum tide_err plan_fragment(struct reader *reader,
 enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
 {
     const struct shard_view *shard = reader->shard;
-    struct tide_traces_table table;
-    struct tide_trace_fragment fragment;
     bool may_match = true;
     enum tide_err err = tide_traces_index_split_traces(&shard->catalog, place.block, place.number,
                                                        &reader->split_traces, reader->diag);
@@ -174,17 +214,15 @@ enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
     err = tide__cursor_move(reader, place);
     for (size_t i = 0; err == TIDE_OK && may_match && i < reader->condition_count; i++)
         err = tide__cursor_may_match(reader, i, &may_match);
-    if (err == TIDE_OK && !may_match && reader->split_traces.len == 0 &&
-        !reader->cursor.info.is_piece && !shard->skips_pushes)
-        return TIDE_OK;
-    if (err == TIDE_OK)
-        err = tide__cursor_table(reader, &table);
+    may_match = may_match && !reader->cursor.info.is_piece; /* A piece is never whole. */
+    if (err == TIDE_OK && may_match)
+        err = tide__cursor_match(reader, 0, reader->condition_count, &may_match);
     if (err != TIDE_OK)
         return tide__cursor_failure(reader, err);
-    while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
-        if (owns(shard, place.block, fragment.id))
-            err = plan_fragment(reader, &fragment, may_match);
-    return err;
+    return may_match || reader->split_traces.len > 0 || reader->cursor.info.is_piece ||
+                   shard->skips_pushes
+               ? plan_fragments(reader, may_match)
+               : TIDE_OK;
 }
 
 /* ---- Lookups ---- */

@@ -125,7 +125,7 @@ enum tide_err tide__cursor_move(struct reader *reader, struct place place)
 
 static enum tide_err load(struct cursor *cursor, bool columns)
 {
-    return cursor->place.block == IN_HEAD
+    return cursor->place.block == IN_HEAD || cursor->is_decoding
                ? TIDE_OK
                : tide_traces_chunk_load(&cursor->block, &cursor->info, columns, &cursor->pages);
 }
@@ -150,6 +150,8 @@ enum tide_err tide__cursor_decode(struct reader *reader)
     err = load(cursor, true);
     if (err == TIDE_OK)
         err = tide_traces_decoder_open(reader->decoder, cursor->pages.chunk, &cursor->cause);
+    tide_traces_decoder_set_keys(reader->decoder, reader->select->hints.keys,
+                                 reader->select->hints.key_count);
     cursor->is_decoding = err == TIDE_OK;
     return err;
 }
@@ -190,11 +192,34 @@ enum tide_err tide__cursor_may_match(struct reader *reader, size_t condition, bo
                : tide_traces_chunk_may_match(&cursor->block, &cursor->info, wanted, out);
 }
 
+enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end, bool *any)
+{
+    size_t count = 0;
+    enum tide_err err = tide__cursor_decode(reader);
+
+    if (err == TIDE_OK) {
+        (void)tide_traces_decoder_fragments(reader->decoder, &count);
+        err = tide_mem_grow((void **)&reader->matches, &reader->match_capacity, 2 * count,
+                            sizeof(*reader->matches));
+    }
+    *any = err == TIDE_OK;
+    if (*any)
+        memset(reader->matches, true, count);
+    for (; *any && err == TIDE_OK && first < end; first++) {
+        err = tide_traces_decoder_match(reader->decoder, &reader->select->hints.conditions[first],
+                                        reader->matches + count, any, &reader->cursor.cause);
+        for (size_t i = 0; err == TIDE_OK && i < count; i++)
+            reader->matches[i] &= reader->matches[count + i];
+    }
+    return err;
+}
+
 enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsigned columns,
                                  struct tide_trace *out)
 {
     struct cursor *cursor = &reader->cursor;
     size_t count = 0;
+    struct tide_trace complete;
     bool has_deletions;
     enum tide_err err = tide__cursor_decode(reader);
 
@@ -211,13 +236,14 @@ enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsig
      * their duplicates in other fragments. */
     memcpy(reader->visible, out->spans, out->span_count * sizeof(*out->spans));
     has_deletions = tide__view_may_delete(reader->shard, cursor->place, out);
+    complete = *out;
     if (has_deletions)
-        err = tide_traces_decoder_trace(reader->decoder, fragment, TIDE_SPAN_COLUMNS_ALL, out,
+        err = tide_traces_decoder_trace(reader->decoder, fragment, TIDE_SPAN_COLUMNS_ALL, &complete,
                                         &cursor->cause);
     for (size_t i = 0; err == TIDE_OK && i < out->span_count; i++)
-        if (out->spans[i].start_ns >= reader->shard->view->oldest_ns &&
+        if (complete.spans[i].start_ns >= reader->shard->view->oldest_ns &&
             !(has_deletions &&
-              tide__view_deletes(reader->shard, cursor->place, out->id, &out->spans[i])))
+              tide__view_deletes(reader->shard, cursor->place, out->id, &complete.spans[i])))
             reader->visible[count++] = reader->visible[i];
     out->spans = reader->visible;
     out->span_count = count;
@@ -249,8 +275,7 @@ size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide
         const size_t shared =
             tide_span_resource_bytes(span->resource) + tide_span_scope_bytes(span->scope);
 
-        /* These are stored once, but queries compare and encode them for each span. */
-        bytes += tide_span_bytes(span) + shared / 64;
+        bytes += tide_span_bytes(span) + shared / SHARED_DIVISOR;
         if (bytes > reader->select->per_trace.bytes_max)
             break;
     }
@@ -259,24 +284,27 @@ size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide
 
 enum tide_err tide__reader_skip_early(struct reader *reader, struct tide_trace *trace)
 {
-    size_t first = 1, end = trace->span_count, count;
+    const struct tide_traces_hints *hints = &reader->select->hints;
+    size_t first = 1, end = trace->span_count, count = 1;
 
     trace->is_truncated =
         trace->is_truncated || tide__reader_spans_allowed(reader, trace) < trace->span_count;
     if (!trace->is_truncated)
         return TIDE_OK;
     TIDE_SEARCH(first, end, middle, trace->spans[middle].start_ns < reader->select->start_ns);
-    if (first == 1)
+    if (first == 1 && !hints->ignores_other_spans)
         return TIDE_OK;
-    count = trace->span_count - first;
     /* If the spans are in this array already, it has room and does not move. */
-    if (tide_mem_grow((void **)&reader->visible, &reader->visible_capacity, 1 + count,
-                      sizeof(*reader->visible)) != TIDE_OK)
+    if (tide_mem_grow((void **)&reader->visible, &reader->visible_capacity,
+                      1 + trace->span_count - first, sizeof(*reader->visible)) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     memmove(reader->visible, trace->spans, sizeof(*trace->spans));
-    memmove(reader->visible + 1, trace->spans + first, count * sizeof(*trace->spans));
+    for (size_t i = first; i < trace->span_count; i++)
+        if (!hints->ignores_other_spans ||
+            tide_span_condition_holds(hints->conditions, &trace->spans[i]))
+            reader->visible[count++] = trace->spans[i];
     trace->spans = reader->visible;
-    trace->span_count = 1 + count;
+    trace->span_count = count;
     return TIDE_OK;
 }
 

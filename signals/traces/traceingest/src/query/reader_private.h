@@ -1,6 +1,7 @@
 /* Reads whole traces of a view, in three steps:
  *
- * 1. plan.c lists the traces, and for each the places that may have its fragments.
+ * 1. plan.c lists the traces, and for each the places that may have its fragments. Most traces of a
+ * block have only one, and are passed on at once.
  * 2. visit.c goes to each place once. It finds the fragments, drops traces that another part owns
  * or that fail a condition, and passes on those with a single fragment.
  * 3. join.c joins the others, some MiB at a time.
@@ -17,6 +18,9 @@
 
 /* Further conditions of the hints are ignored. */
 #define CONDITIONS_MAX 32u
+/* Resources and scopes are stored once, but queries compare and encode them for each span. So each
+ * span counts this part of them towards the size of its trace. */
+#define SHARED_DIVISOR 64u
 
 struct planned_trace {
     uint64_t owner;       /* The order of the place at which it was found. */
@@ -99,6 +103,10 @@ TIDE_CHECK_RESULT enum tide_err tide__cursor_table(struct reader *reader,
 TIDE_CHECK_RESULT enum tide_err tide__cursor_decode(struct reader *reader);
 TIDE_CHECK_RESULT enum tide_err tide__cursor_may_match(struct reader *reader, size_t condition,
                                                        bool *out);
+/* Tests the conditions from `first` to before `end`. Unless *any is false, reader->matches then
+ * says which fragments meet all of them. */
+TIDE_CHECK_RESULT enum tide_err tide__cursor_match(struct reader *reader, size_t first, size_t end,
+                                                   bool *any);
 /* Gets the visible spans of a fragment, which may be none. They are valid until the next call. */
 TIDE_CHECK_RESULT enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment,
                                                    unsigned columns, struct tide_trace *out);
@@ -109,7 +117,8 @@ bool tide__reader_selects(const struct reader *reader, const struct tide_trace *
 /* Returns how many of the first spans are within the limits. That is at least one. */
 size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide_trace *trace);
 /* Sets is_truncated if a trace exceeds the limits. A truncated trace then loses its spans before
- * the time range, except the first, by which searches order it. The rest may be in reader->visible.
+ * the time range and those that the query ignores, except the first, by which searches order it.
+ * The rest may be in reader->visible.
  */
 TIDE_CHECK_RESULT enum tide_err tide__reader_skip_early(struct reader *reader,
                                                         struct tide_trace *trace);

@@ -115,6 +115,7 @@ static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_trace
     select.start_ns = 0;
     select.end_ns = INT64_MAX;
     select.hints.condition_count = 0;
+    select.hints.ignores_other_spans = false;
     err = tide__view_open(ingester, &select, TIDE_TRACES_INDEX_AS_IT_IS, &view, diag);
     if (err == TIDE_OK && view.pinned.count > 0)
         err = read_trace(&view, id, &(struct found){sink, context, 0, INT64_MAX}, diag);

@@ -66,18 +66,7 @@ static enum tide_err test_condition(struct reader *reader, size_t condition, siz
     if (any)
         err = tide__cursor_may_match(reader, condition, &any);
     if (any && err == TIDE_OK)
-        err = tide__cursor_decode(reader);
-    if (any && err == TIDE_OK) {
-        size_t fragment_count;
-
-        (void)tide_traces_decoder_fragments(reader->decoder, &fragment_count);
-        err = tide_mem_grow((void **)&reader->matches, &reader->match_capacity, fragment_count,
-                            sizeof(*reader->matches));
-    }
-    if (any && err == TIDE_OK)
-        err =
-            tide_traces_decoder_match(reader->decoder, &reader->select->hints.conditions[condition],
-                                      reader->matches, &any, &reader->cursor.cause);
+        err = tide__cursor_match(reader, condition, condition + 1, &any);
     for (size_t i = 0; err == TIDE_OK && i < found_count; i++) {
         struct planned_trace *trace = &reader->traces[reader->found[i]->trace];
 

@@ -39,7 +39,11 @@ struct tide_traces_chunk_info {
     int64_t duration_max_ns;
     bool has_error;
     bool is_piece; /* Its only trace may have more spans in the chunks before and after it. */
+    bool is_typed;
     struct tide_extent table, columns;
+    /* For a typed chunk: two pages that it shares with others, and its place in the second. */
+    struct tide_extent resources, ranges;
+    uint32_t ranges_start;
     struct tide_bloom_filter filter;
 };
 
@@ -54,8 +58,8 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_block_chunks(
     enum tide_err (*visit)(void *context, const struct tide_traces_chunk_info *), void *context);
 
 /* Gets whether a chunk may have a span that satisfies a condition. It does not read the chunk, but
- * a page of the Bloom filter for the service, the name and each attribute. Many chunks share these
- * pages. */
+ * a page of the Bloom filter for the service, the name and each attribute, and a page with ranges
+ * of numbers. Many chunks share these pages. */
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_chunk_may_match(const struct tide_block_index_reader *reader,
                             const struct tide_traces_chunk_info *chunk,
@@ -78,11 +82,12 @@ bool tide_traces_filter_may_match(const struct tide_traces_filter *filter,
 struct tide_traces_chunk_pages {
     struct tide_traces_chunk chunk; /* Borrows from the pages. */
     struct tide_bytes_page *table, *columns;
+    struct tide_cached_page *resources;
 };
 
 /* Releases what *pages had, and loads the table of a chunk, for tide_traces_table_open(). It takes
- * about 25 bytes for each trace, and has been checked. With `columns`, it loads those too, for
- * tide_traces_decoder_open(). */
+ * about 25 bytes for each trace, and has been checked. With `columns`, it loads those and its
+ * resources too, for tide_traces_decoder_open(). */
 TIDE_CHECK_RESULT enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reader,
                                                        const struct tide_traces_chunk_info *chunk,
                                                        bool columns,

@@ -4,8 +4,12 @@
  * A fragment is the spans of one trace in a chunk. They are in the order of tide_span_compare(),
  * without duplicates. The fragments of a chunk are ordered by the start of their first span.
  *
+ * A plain chunk is complete in itself, and is quick to write. A typed chunk, for blocks, has a
+ * column for each attribute, and shares a table of resources with other chunks.
+ *
  * Threads: one at a time for each encoder and decoder. Reuse them, because each has a context of
- * zstd. A decoder holds less than the size of the open chunk as a rule, and six times at worst. */
+ * zstd. A decoder holds less than the size of the open chunk as a rule, and six times at worst,
+ * plus up to 1 KiB for each span of a typed chunk. */
 #ifndef TIDE_TRACECHUNK_CHUNK_H
 #define TIDE_TRACECHUNK_CHUNK_H
 
@@ -16,8 +20,10 @@
  * scopes. It is about the memory that they take when they are decoded. ---- */
 
 #define TIDE_SPAN_OVERHEAD_BYTES 192u
-/* Chunks of blocks have about this size: at most 5,500 spans. */
+/* Plain chunks of blocks have about this size: at most 5,500 spans. */
 #define TIDE_TRACES_CHUNK_BYTES_TARGET ((size_t)1 << 20)
+/* No typed chunk has more spans. This bounds the memory of its columns. */
+#define TIDE_TRACES_TYPED_SPANS_MAX 32768u
 /* No chunk is larger. This bounds the memory that a decoder spends on bytes from outside. */
 #define TIDE_TRACES_CHUNK_BYTES_MAX ((size_t)16 << 20)
 
@@ -45,10 +51,20 @@ static inline uint8_t tide_address_slot(const void *address)
     return (uint8_t)((uint64_t)(uintptr_t)address * UINT64_C(0x9e3779b97f4a7c15) >> 56);
 }
 
+/* The resources of consecutive typed chunks. */
+struct tide_traces_resources {
+    struct tide_span_resource *items;
+    size_t count;
+};
+/* End a table when it has this size: that of some 3,500 pods, which the default cache of pages
+ * still keeps. */
+#define TIDE_TRACES_RESOURCES_BYTES_TARGET ((size_t)3 << 20)
+
 /* An encoded chunk, borrowed. It has no checksum. */
 struct tide_traces_chunk {
     struct tide_slice table; /* Lists the fragments. It is not compressed. */
     struct tide_slice columns;
+    const struct tide_traces_resources *resources; /* NULL: the chunk is plain. */
 };
 
 /* ---- The table. These functions do not allocate. ---- */
@@ -94,6 +110,23 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_encode(struct tide_traces_encoder *e
                                                    enum tide_frame_compression compression,
                                                    struct tide_traces_chunk *out);
 
+/* Does the same for a typed chunk, which has at most TIDE_TRACES_TYPED_SPANS_MAX spans. It adds new
+ * resources to a table in the encoder. After an error, only freeing is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_encode_typed(struct tide_traces_encoder *encoder,
+                                                         const struct tide_trace *traces,
+                                                         size_t count,
+                                                         struct tide_traces_chunk *out);
+/* Returns the size of that table; 0 if it is empty. */
+size_t tide_traces_encoder_resources_bytes(const struct tide_traces_encoder *encoder);
+/* Encodes that table, and begins a new one. *out is borrowed until the next call of the encoder.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_encode_resources(struct tide_traces_encoder *encoder,
+                                                             struct tide_slice *out);
+/* Decodes a table into an arena. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_resources_read(struct tide_slice bytes,
+                                                           struct tide_arena *arena,
+                                                           struct tide_traces_resources *out);
+
 /* ---- Reading. A column is decoded when it is first needed. Errors with diag: TIDE_ERR_CORRUPT.
  * Without diag: TIDE_ERR_NO_MEMORY. After an error, only opening a chunk is allowed. ---- */
 
@@ -108,6 +141,10 @@ size_t tide_traces_decoder_bytes(const struct tide_traces_decoder *decoder);
 TIDE_CHECK_RESULT enum tide_err tide_traces_decoder_open(struct tide_traces_decoder *decoder,
                                                          struct tide_traces_chunk chunk,
                                                          struct tide_diag *diag);
+/* Borrows the keys for TIDE_SPAN_COLUMN_NAMED. Call it after each opening, before spans are read.
+ */
+void tide_traces_decoder_set_keys(struct tide_traces_decoder *decoder,
+                                  const struct tide_slice *keys, size_t count);
 /* Returns the fragments of the open chunk, borrowed until the next one is opened. */
 const struct tide_trace_fragment *
 tide_traces_decoder_fragments(const struct tide_traces_decoder *decoder, size_t *count);

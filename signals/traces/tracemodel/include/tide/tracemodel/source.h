@@ -5,7 +5,7 @@
 #define TIDE_TRACEMODEL_SOURCE_H
 
 #include "tide/signal/query_limits.h"
-#include "tide/tracemodel/span.h"
+#include "tide/tracemodel/condition.h"
 
 /* Parts of a span that a query may do without. Ids, times, name, kind, status, resource and scope
  * are always read. */
@@ -15,18 +15,12 @@ enum tide_span_column {
     TIDE_SPAN_COLUMN_LINKS = 4,
     TIDE_SPAN_COLUMN_REST = 8, /* Status message, trace state, flags and dropped counts. */
     TIDE_SPAN_COLUMNS_ALL = 15,
-};
-
-/* Conditions that all hold for one span. A zeroed one holds for every span. */
-struct tide_span_condition {
-    struct tide_slice service, name; /* Empty: any. */
-    int64_t duration_min_ns;         /* Inclusive. */
-    bool is_error;
-    /* For each of these, the span, its resource or scope, or one of its events or links has an
-     * attribute with the key. If its value is a string here, that attribute is this string, or is
-     * not a string. Other values say nothing. */
-    const struct tide_attribute *attributes;
-    size_t attribute_count;
+    /* Of the attributes of the span, those with the keys of the hints. TIDE_SPAN_COLUMN_ATTRIBUTES
+       includes them. */
+    TIDE_SPAN_COLUMN_NAMED = 16,
+    /* With TIDE_SPAN_COLUMN_ATTRIBUTES: they may be in tide_trace.coded instead. Its spans then
+       have only the named ones. */
+    TIDE_SPAN_COLUMN_CODED = 32,
 };
 
 /* What a query needs. A reader may use it to skip work, and may also ignore it: the query applies
@@ -36,6 +30,11 @@ struct tide_traces_hints {
     /* Each trace of the result has a span for each of these conditions. */
     const struct tide_span_condition *conditions;
     size_t condition_count;
+    const struct tide_slice *keys; /* For TIDE_SPAN_COLUMN_NAMED. */
+    size_t key_count;
+    /* There is one condition, and the query looks at no other spans. A trace that must be truncated
+     * loses these first. */
+    bool ignores_other_spans;
 };
 
 /* A trace with more spans, or with more bytes in its spans, is truncated. */

@@ -88,6 +88,7 @@ struct tide_span {
     uint32_t dropped_attributes, dropped_events, dropped_links;
     uint8_t kind;   /* enum tide_span_kind */
     uint8_t status; /* enum tide_span_status */
+    uint32_t row; /* Its index in tide_trace.coded, if there is that. It is no part of the span. */
 };
 
 /* An adjusted count of 1. Counts have a fixed point, so that their sums are exact in any order. */
@@ -128,11 +129,25 @@ bool tide_span_link_next(struct tide_reader *links, struct tide_span_link *out);
  * duplicates. */
 int tide_span_compare(const struct tide_span *a, const struct tide_span *b);
 
+/* The attributes of many spans, as numbers of a dictionary. */
+struct tide_coded_attributes {
+    const struct tide_slice *texts; /* One packed attribute each, or empty. */
+    size_t text_count;
+    const uint32_t *numbers; /* Indexes of texts. */
+    const uint32_t
+        *starts; /* The numbers of a span are those from starts[row] to before starts[row + 1]. */
+};
+
 struct tide_trace {
     struct tide_trace_id id;
     const struct tide_span *spans; /* In the order of tide_span_compare(), without duplicates. */
     size_t span_count;             /* Above 0. */
     bool is_truncated;             /* More spans are stored than a limit allows to be read. */
+    /* Unless it is 0: in consecutive traces of one thread with the same epoch, texts, resources and
+     * scopes with equal addresses and lengths are equal. So results can be cached by address. */
+    uint32_t epoch;
+    /* NULL, unless a query has allowed it (source.h). It is the same throughout an epoch. */
+    const struct tide_coded_attributes *coded;
 };
 
 /* Receives a trace, which is borrowed during the call. An error ends the read. */

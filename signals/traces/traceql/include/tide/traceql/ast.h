@@ -198,8 +198,10 @@ struct tide_traceql_value tide_traceql_apply(enum tide_traceql_op op, struct tid
                                              struct tide_traceql_value b);
 
 /* Finds what a source may skip for span sets or a TIDE_TRACEQL_METRIC. The hints are in arena, and
- * borrow from the tree. *id is the only trace that can match, or 0. Errors: TIDE_ERR_NO_MEMORY. */
+ * borrow the tree and the limits. *id is the only trace that can match, or 0. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_traceql_hints(const struct tide_traceql_node *node,
+                                                   struct tide_query_limits *limits,
                                                    struct tide_arena *arena,
                                                    struct tide_traces_hints *out,
                                                    struct tide_trace_id *id);

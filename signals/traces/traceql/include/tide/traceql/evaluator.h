@@ -62,6 +62,9 @@ typedef bool (*tide_traceql_visitor)(void *context, const struct tide_traceql_fi
 void tide_traceql_field_values(struct tide_traceql_evaluator *evaluator,
                                const struct tide_traceql_field *field, uint32_t span,
                                tide_traceql_visitor visitor, void *context);
+/* Passes packed attributes as fields of a source. Returns false if the visitor has. */
+bool tide_traceql_visit(struct tide_slice attributes, enum tide_traceql_source source,
+                        tide_traceql_visitor visitor, void *context);
 /* Passes all attributes of a span that have one of the sources in a set of 1 << source. */
 void tide_traceql_attributes(struct tide_traceql_evaluator *evaluator, unsigned sources,
                              uint32_t span, tide_traceql_visitor visitor, void *context);
