@@ -1,5 +1,6 @@
 #include "tide/loadgen/fleet.h"
 
+#include "replay_private.h"
 #include "tide/base/text.h"
 #include "tide/loadgen/recording.h"
 
@@ -134,8 +135,6 @@ static const struct shape shapes[] = {
 static const char *const target_labels[] = {"cluster",   "env", "instance", "job",
                                             "namespace", "pod", "replica",  "service"};
 #define TARGET_LABEL_COUNT (sizeof(target_labels) / sizeof(target_labels[0]))
-#define LABEL_CLUSTER 0
-#define LABEL_REPLICA 6
 
 /* ---- The fleet ---- */
 
@@ -169,6 +168,8 @@ void tide_fleet_record(struct tide_fleet *fleet, const struct tide_recording *re
 
 uint32_t tide_fleet_target_count(const struct tide_fleet *fleet)
 {
+    if (fleet->replay != NULL)
+        return tide__replay_target_count(fleet);
     return (fleet->series_count + fleet->shape_count - 1) / fleet->shape_count;
 }
 
@@ -176,25 +177,40 @@ uint32_t tide_fleet_series_of(const struct tide_fleet *fleet, uint32_t target)
 {
     uint32_t left = fleet->series_count - target * fleet->shape_count;
 
+    if (fleet->replay != NULL)
+        return tide__replay_series_of(fleet, target);
     return left < fleet->shape_count ? left : fleet->shape_count;
 }
 
-/* Returns a pseudorandom number for a position. This is the last step of splitmix64. */
-static uint64_t mix(uint64_t a, uint64_t b)
+uint32_t tide_fleet_example(const struct tide_fleet *fleet, uint32_t job, uint64_t choice)
 {
-    uint64_t z = a + (b + 1) * 0x9e3779b97f4a7c15ULL;
+    const uint32_t complete = fleet->series_count / fleet->shape_count;
 
-    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9ULL;
-    z = (z ^ (z >> 27)) * 0x94d049bb133111ebULL;
-    return z ^ (z >> 31);
+    if (fleet->replay != NULL)
+        return tide__replay_example(fleet, job, choice);
+    return complete == 0 ? 0 : (uint32_t)(choice % complete);
+}
+
+uint32_t tide_fleet_locate(const struct tide_fleet *fleet, uint32_t i,
+                           struct tide_fleet_target *out)
+{
+    struct tide_fleet up_to = *fleet;
+
+    up_to.series_count = i + 1;
+    tide_fleet_target_init(fleet, tide_fleet_target_count(&up_to) - 1, 0, out);
+    return tide_fleet_series_of(&up_to, out->index) - 1;
 }
 
 uint32_t tide_fleet_generation(const struct tide_fleet *fleet, uint32_t target, uint32_t scrape)
 {
     double each = fleet->churn_per_hour * (double)fleet->interval_ms / 3600000.0;
     double phase = (double)(mix(fleet->seed ^ 0xc4u, target) >> 40) / (double)(1 << 24);
+    const uint64_t number = (uint64_t)scrape + fleet->scrapes_before;
+    const bool is_rolled_out = fleet->rollout_scrapes > 0 &&
+                               number >= fleet->rollout_scrape + mix(fleet->seed ^ 0x7011, target) %
+                                                                     fleet->rollout_scrapes;
 
-    return (uint32_t)(phase + each * ((double)scrape + fleet->scrapes_before));
+    return (uint32_t)(phase + each * (double)number) + is_rolled_out;
 }
 
 void tide_fleet_target_init(const struct tide_fleet *fleet, uint32_t target, uint32_t generation,
@@ -229,7 +245,11 @@ void tide_fleet_target_init(const struct tide_fleet *fleet, uint32_t target, uin
     snprintf(out->text[4], sizeof(out->text[4]), "team-%s", word);
     snprintf(out->text[5], sizeof(out->text[5]), "%s-%08x-%u", name, (unsigned)(pod & 0xffffffffU),
              instance);
-    snprintf(out->text[LABEL_REPLICA], sizeof(out->text[LABEL_REPLICA]), "%u", target);
+    if (fleet->replay != NULL) /* It may have no other label that changes. */
+        snprintf(out->text[LABEL_REPLICA], sizeof(out->text[LABEL_REPLICA]), "%u-%u", target,
+                 generation);
+    else
+        snprintf(out->text[LABEL_REPLICA], sizeof(out->text[LABEL_REPLICA]), "%u", target);
     snprintf(out->text[7], sizeof(out->text[7]), "%s", name);
 }
 
@@ -264,6 +284,8 @@ size_t tide_fleet_labels(const struct tide_fleet_target *target, uint32_t k,
     const struct shape *shape;
     size_t count = 0;
 
+    if (target->fleet->replay != NULL)
+        return tide__replay_labels(target, k, pairs);
     if (target->fleet->recording != NULL) {
         struct tide_labels labels = tide_recording_labels(target->fleet->recording, k);
 
@@ -277,12 +299,39 @@ size_t tide_fleet_labels(const struct tide_fleet_target *target, uint32_t k,
     return merge_labels(target, own, count, false, pairs);
 }
 
+struct tide_slice tide_fleet_metric(const struct tide_fleet_target *target, uint32_t k)
+{
+    const struct tide_fleet *fleet = target->fleet;
+
+    if (fleet->replay != NULL)
+        return tide__replay_metric(target, k);
+    if (fleet->recording != NULL)
+        return tide_labels_get(tide_recording_labels(fleet->recording, k),
+                               TIDE_SLICE(TIDE_LABEL_METRIC));
+    return tide_slice_str(shapes[fleet->shapes[k]].name);
+}
+
+void tide_fleet_print_matchers(const struct tide_fleet_target *target, struct tide_buf *out)
+{
+    tide_buf_printf(out, "cluster=\"%s\",", target->text[LABEL_CLUSTER]);
+    if (target->fleet->replay != NULL)
+        tide_buf_printf(out, "replica=~\"%u-.*\"", target->index);
+    else if (target->fleet->recording != NULL)
+        tide_buf_printf(out, "replica=\"%u\"", target->index);
+    else
+        tide_buf_printf(out, "service=\"%s\",pod=~\"%s-.*-%u\"", target->text[7], target->text[7],
+                        target->index / target->fleet->service_count);
+}
+
+int64_t tide_fleet_offset_ms(const struct tide_fleet *fleet, uint32_t target)
+{
+    return (int64_t)(mix(fleet->seed ^ 0x5c4a9e, target) % (uint64_t)fleet->interval_ms);
+}
+
 int64_t tide_fleet_time_ms(const struct tide_fleet *fleet, uint32_t target, uint32_t scrape)
 {
-    int64_t offset = (int64_t)(mix(fleet->seed ^ 0x5c4a9e, target) % (uint64_t)fleet->interval_ms);
-
     return fleet->start_ms + ((int64_t)scrape + fleet->scrapes_before) * fleet->interval_ms +
-           offset;
+           tide_fleet_offset_ms(fleet, target);
 }
 
 /* ---- Values ---- */
@@ -368,6 +417,8 @@ double tide_fleet_value(const struct tide_fleet_target *target, uint32_t k, uint
     const struct tide_fleet *fleet = target->fleet;
     const uint32_t scrape = scrape_number + fleet->scrapes_before;
 
+    if (fleet->replay != NULL)
+        return tide__replay_value(target, k, scrape_number);
     if (fleet->recording != NULL) /* Each instance is at another place of the recording. */
         return tide_recording_value(fleet->recording, k, scrape + target->index * 7ull);
     return shape_value(target, &shapes[fleet->shapes[k]], scrape,

@@ -101,10 +101,10 @@ static void put_buckets(struct tide_buf *out, uint32_t delta_field, uint32_t cou
     tide_buf_deinit(&packed);
 }
 
-/* Appends the fields of a Histogram record. A count of 0 is not omitted, because the field
+/* A count of 0 is not omitted, because the field
  * distinguishes integers from floats. */
-static void put_histogram(struct tide_buf *out, int64_t ts_ms, const struct tide_histogram *h,
-                          bool integers)
+void tide_write_encode_histogram_fields(struct tide_buf *out, int64_t ts_ms,
+                                        const struct tide_histogram *h, bool integers)
 {
     struct tide_buf custom = {0};
 
@@ -229,7 +229,7 @@ void tide_write_encode_histogram(struct tide_buf *out, int64_t ts_ms,
 {
     const size_t record = tide_protobuf_begin(out, 4);
 
-    put_histogram(out, ts_ms, histogram, false);
+    tide_write_encode_histogram_fields(out, ts_ms, histogram, false);
     tide_protobuf_end(out, record);
 }
 
@@ -257,7 +257,8 @@ void tide_write_encode_histogram_run(struct tide_buf *body, struct tide_slice la
     for (size_t i = 0; i < histograms->count; i++) {
         const size_t record = tide_protobuf_begin(body, 4);
 
-        put_histogram(body, histograms->times_ms[i], &histograms->items[i], histograms->integers);
+        tide_write_encode_histogram_fields(body, histograms->times_ms[i], &histograms->items[i],
+                                           histograms->integers);
         tide_protobuf_end(body, record);
     }
     tide_protobuf_end(body, series);

@@ -20,6 +20,10 @@ void tide_write_encode_floats(struct tide_buf *out, const int64_t *times_ms, con
 /* Does the same for one native histogram with float counts. */
 void tide_write_encode_histogram(struct tide_buf *out, int64_t ts_ms,
                                  const struct tide_histogram *histogram);
+/* Appends the fields of a Histogram, which are the same in version 2.0. For `integers`, see
+ * tide_write_histograms. */
+void tide_write_encode_histogram_fields(struct tide_buf *out, int64_t ts_ms,
+                                        const struct tide_histogram *h, bool integers);
 /* Appends one TimeSeries. */
 void tide_write_encode_series(struct tide_buf *body, struct tide_labels labels,
                               const struct tide_sample *samples, size_t sample_count,
