@@ -4,17 +4,48 @@ import html.parser
 import http.server
 import json
 import os
+import re
 import signal
 import subprocess
 import tempfile
 import threading
 import time
 import unittest
+import urllib.parse
 
 from tidemark import PROGRAM, Tidemark
 
 # Steps of a second, so that the test is short. What is measured does not matter here.
-SHORT = ("--interval", "1s", "--step", "1s", "--series", "2k", "--write-p99", "0s", "--query-p99", "0s", "--lag", "5m")
+PATIENT = ("--write-p99", "0s", "--query-p99", "0s", "--lag", "5m", "--connections", "2")
+SHORT = ("--interval", "1s", "--step", "1s", "--fill", "2m", "--series", "2k", *PATIENT)
+PROFILE = """format: 1
+churn_per_hour: 0
+rule_files: [rules.yml]
+dashboards: [dashboard.json]
+jobs:
+  - targets: 3
+    interval: 1s
+    labels: {instance: {values: 3, bytes: 14}, job: {values: 1, bytes: 4}}
+    metrics:
+      - {name: cpu_total, kind: counter, series: 6, changes: 0.5, step: 2, decimals: 2,
+         labels: {cpu: {values: 4, bytes: 1}, mode: {values: 3, bytes: 5}}}
+      - {name: latency, kind: native_histogram, changes: 1, step: 40, buckets: 12}
+      - {name: size_bucket, kind: bucket, series: 4, changes: 1, step: 9, labels: {le: {values: 4, bytes: 3}}}
+  - targets: 1
+    tenant: 1
+    interval: 2s
+    metrics:
+      - {name: depth, kind: gauge, series: 3, changes: 1, step: 5, labels: {cluster: {values: 3, bytes: 8}}}
+"""
+RULES = """groups:
+  - name: a
+    rules:
+      - {record: a, expr: 'sum(rate(cpu_total{job="node",mode!="idle"}[1m]))'}
+      - {alert: b, expr: 'unknown > 1'}
+"""
+PANELS = [
+    {"targets": [{"expr": 'avg_over_time(depth{replica=~"${pod:regex}"}[$__rate_interval])'}, {"expr": "a |= b"}]}
+]
 
 
 def bench(*arguments, **options):
@@ -58,19 +89,22 @@ class Forgetful(http.server.BaseHTTPRequestHandler):
 
 
 class Proxy(http.server.BaseHTTPRequestHandler):
-    """Passes requests on to server.tide. For range queries, it first calls server.fault, which may return a response."""
+    """Passes requests on to server.tide. server.fault gets the path, the body and a function that does so, and
+    returns the response."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
     reply, log_message = Forgetful.reply, Forgetful.log_message
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
-        response = self.server.fault() if "query_range" in self.path else None
-        if response is None:
+
+        def forward():
             reply = self.server.tide.request(self.command, self.path, body, dict(self.headers))
-            response = reply.status, reply.body
+            return reply.status, reply.body
+
         with contextlib.suppress(OSError):
-            self.reply(*response)
+            self.reply(*self.server.fault(self.path, body, forward))
 
     do_POST = do_GET
 
@@ -121,21 +155,142 @@ class Bench(unittest.TestCase):
         self.addCleanup(server.shutdown)
         return server
 
-    def test_failed_empty_and_unanswered_queries_break_an_objective(self):
-        ended = threading.Event()
+    def proxy(self):
+        server = self.serve(Proxy)
+        server.tide = self.enterContext(Tidemark())
+        return server
+
+    def run_small(self, port, *options, status=0):
+        """Returns the output and the saved run."""
+        done = bench(
+            "http://127.0.0.1:%d" % port,
+            *SHORT,
+            "--fill",
+            "30s",
+            "--queries",
+            "20",
+            "--save",
+            self.path("a.json"),
+            *options,
+        )
+        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
+        return done.stdout, self.read("a.json")
+
+    def test_failed_empty_wrong_and_missing_answers_break_an_objective(self):
+        ended, queried = threading.Event(), threading.Event()
         self.addCleanup(ended.set)
-        proxy = self.serve(Proxy)
-        with Tidemark() as proxy.tide:
-            for proxy.fault, limit, objective, words in (
-                (lambda: (422, b'{"error":"too much"}'), "0", "query_failures", "too much"),
-                (lambda: (200, b'{"data":{"result":[]}}'), "0", "query_failures", "is empty"),
-                (lambda: ended.wait() and (503, b""), "500ms", "query_p99_s", "one query of 100"),
-            ):
-                # The series grow slowly, so the run goes on until a step has met such a query.
-                options = ("--series", "200", "--grow", "1.01", "--queries", "20", "--query-p99", limit)
-                done = bench("http://127.0.0.1:%d" % proxy.server_port, *SHORT, *options, "--save", self.path("a.json"))
-                self.assertEqual(self.read("a.json")["broke"]["objective"], objective, done.stdout)
-                self.assertIn(words, done.stdout)
+
+        def graphs(respond):
+            return lambda path, body, forward: respond() if "range" in path and b"nocache" not in body else forward()
+
+        def raise_values(path, _, forward):
+            status, body = forward()
+            return status, re.sub(rb',"(\d+)', lambda n: b',"1' + n[1], body) if "range" in path else body
+
+        def stall_writes(path, body, forward):
+            if "range" in path:
+                queried.set()
+            if "write" in path and queried.is_set():
+                ended.wait()
+            return forward()
+
+        proxy = self.proxy()
+        for seed, (proxy.fault, more, objective, words) in enumerate(
+            (
+                (graphs(lambda: (422, b'{"error":"too much"}')), (), "query_failures", "too much"),
+                (graphs(lambda: (200, b'{"data": {"result": []}}')), (), "query_failures", "is empty"),
+                (
+                    graphs(lambda: ended.wait() and (503, b"")),
+                    ("--query-p99", "500ms"),
+                    "query_p99_s",
+                    "one query of 100",
+                ),
+                (raise_values, (), "wrong_answers", "instead of"),
+                (stall_writes, ("--lag", "2s", "--step", "1m"), "lag_s", "newest readable"),
+            )
+        ):
+            # The series grow slowly, so the run goes on until a step has met such a query.
+            options = ("--series", "200", "--grow", "1.01", "--series-max", "240", "--seed", str(seed), *more)
+            text, saved = self.run_small(proxy.server_port, *options, status=3 * (objective == "wrong_answers"))
+            self.assertEqual(saved["broke"]["objective"], objective, text)
+            self.assertIn(words, text)
+
+    def test_the_limit_is_narrowed_to_a_tenth(self):
+        proxy = self.proxy()
+        limited = "limits: {max_global_series_per_user: 1000}\n"
+
+        def reset(path, _, forward):
+            if path != "/reset":
+                return forward()
+            proxy.tide = self.enterContext(Tidemark(config=limited))
+            return 200, b""
+
+        proxy.fault = reset
+        command = "curl -s http://127.0.0.1:%d/reset" % proxy.server_port
+        text, saved = self.run_small(
+            proxy.server_port, "--series", "500", "--grow", "3", "--step", "200ms", "--reset", command
+        )
+        held, broke = saved["steps"][saved["broke"]["step"] - 1 :][:2]
+        self.assertTrue(700 < held["series"] < broke["series"] <= 1.1 * held["series"] < 1400, text)
+        self.assertEqual((held["broke"], held["flushed"], saved["broke"]["resource"]), (None, True, "limits"))
+        self.assertIn("The limit is between", text)
+
+    def test_a_profile_gives_the_same_series_by_each_protocol(self):
+        for name, text in ("p.yml", PROFILE), ("rules.yml", RULES), ("dashboard.json", json.dumps({"panels": PANELS})):
+            with open(self.path(name), "w", encoding="utf-8") as file:
+                file.write(text)
+        tide, first_samples = self.enterContext(Tidemark()), []
+
+        def series(tenant, query):
+            path = "/api/v1/query?" + urllib.parse.urlencode({"query": query})
+            return tide.request("GET", path, None, {"X-Scope-OrgID": tenant}).json()["data"]["result"]
+
+        for protocol in "rw1", "rw2", "otlp":
+            options = "--multiple 2 --series-max 1 --queries 40 --step 500ms --fill 30s --seed 1".split()
+            options += ["--profile", self.path("p.yml"), "--generator", PROGRAM]
+            options += ["--protocol", protocol, "--tenant", protocol]
+            done = bench("http://127.0.0.1:%d" % tide.port, *PATIENT, *options)
+            self.assertIn("That is 2 times the profile", done.stdout, done.stderr)
+            self.assertRegex(done.stdout, "2 queries.* 1 without series.* 1 that are no PromQL")
+            self.assertNotIn("had no result", done.stdout)
+            found = series(protocol, '{replica!=""}[1h]') + series(protocol + "-1", '{replica!=""}[1h]')
+            self.assertEqual(len(found), 2 * (3 * 12 + 4))
+            first_samples.append(
+                [(s["metric"], [v for _, v in (s.get("values") or s["histograms"])[:10]]) for s in found]
+            )
+        self.assertEqual(first_samples[1:], first_samples[:2])
+        for name, count, size in ("instance", 6, 14), ("job", 1, 4), ("cpu", 4, 1), ("mode", 3, 5):
+            self.assertEqual([len(v) for v in {s["metric"].get(name) for s in found} if v], [size] * count)
+        metrics = {s["metric"]["__name__"]: s.get("values") or s["histograms"] for s in found}
+        self.assertEqual(len(metrics["latency"][0][1]["buckets"]), 12)
+        self.assertEqual(len({value for _, value in metrics["cpu_total"][:21]}), 11)
+        self.assertEqual([round(metrics[name][1][0] - metrics[name][0][0]) for name in ("latency", "depth")], [1, 2])
+
+    def test_the_recovery_from_incidents_is_measured(self):
+        proxy, refuses_until = self.proxy(), float("inf")
+
+        def refuse(path, _, forward):
+            nonlocal refuses_until
+            if "query" in path and refuses_until == float("inf"):  # The senders are back.
+                refuses_until = time.monotonic() + 1.5
+            return (503, b"out of memory") if "write" in path and time.monotonic() < refuses_until else forward()
+
+        proxy.fault = refuse
+        options = "--series 184 --churn 0 --fill 0 --catch-up 1m --rollout 1s --step 1500ms".split()
+        _, saved = self.run_small(proxy.server_port, *options, "--seed", "1")
+        self.assertEqual([incident["kind"] for incident in saved["incidents"]], ["catch-up", "rollout"])
+        self.assertGreater(saved["incidents"][0]["recovered_s"], 1.4)
+        counts = sorted(int(s["value"][1]) for s in proxy.tide.query("count_over_time(up[1h])", time.time()))
+        self.assertEqual((len(counts), counts[2] >= 59), (4, True))
+        self.assertIn("After a rollout of 1s", Page(bench("report", self.path("a.json")).stdout).text)
+        refuses_until += 1000
+        text, _ = self.run_small(proxy.server_port, *options, "--recovery", "1s", "--seed", "2", status=3)
+        self.assertIn("did not recover", text)
+
+    def test_a_generator_that_fails_ends_the_run(self):
+        done = bench("http://127.0.0.1:%d" % self.serve(Forgetful).server_port, *SHORT, "--generator", "false")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("the generator `false` has ended", done.stderr)
 
     def test_a_run_counts_what_is_there_and_makes_a_report(self):
         with Tidemark() as tide:
@@ -350,6 +505,8 @@ class Bench(unittest.TestCase):
             (("http://127.0.0.1:1",), 1, "127.0.0.1"),
             (("report",), 2, "files"),
             (("report", self.path("x.json")), 1, "profile"),
+            (("http://x", "--multiple", "2"), 2, "--profile"),
+            (("http://x", "--rollout", "1s"), 2, "intervals"),
             (("load",), 2, "--url"),
             (("http://x", "--history", "1m"), 2, "intervals"),
             (("http://x", "--lifetime", "1s"), 2, "live"),

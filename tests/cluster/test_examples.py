@@ -26,7 +26,7 @@ NOT_RUN = {
     r"docker compose ": "needs Docker, in which tests/deploy/packages.py runs it",
     r"scripts/(quickstart|cluster)\.sh": "is a test of its own in tests/CMakeLists.txt",
     r"scripts/(test|build)\.sh|.*\bctest |TIDEMARK=|python3 tests/": "builds or runs the tests, of which this is one",
-    r"(python3 )?bench/|tidemark bench (load|.* --(overload|history)) ": "is a benchmark that needs a quiet machine for minutes",
+    r"(python3 )?bench/|tidemark bench (load|.* --(overload|history|catch-up|multiple|reset)) ": "is a benchmark that needs a quiet machine for minutes",
     r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
     r"helm |kubectl |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; tests/kubernetes tests the chart",
     r"receivers:|exporters:": "is the Collector's, which tests/clients runs with it",
@@ -41,7 +41,7 @@ NOT_RUN = {
 }
 # These commands would take minutes. The options are appended.
 SHORTER = {
-    r"tidemark bench http": "--series 1k --series-max 1k --interval 1s --step 1s --write-p99 0 --query-p99 0 --lag 0",
+    r"tidemark bench http": "--series 1k --series-max 1k --interval 1s --step 1s --fill 1m --write-p99 0 --query-p99 0 --lag 0",
     r"tidemark capacity --from ": "--watch 2s",
 }
 # The top-level keys by which a YAML example is recognised, and the command that checks it. All others are

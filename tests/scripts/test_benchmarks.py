@@ -91,7 +91,7 @@ class Benchmarks(unittest.TestCase):
         self.assertIn("s3: cold, reads, lowest ratio", columns["predicted"])
 
     def test_max_load(self):
-        flags = "--flags=--series-max 500 --interval 1s --step 1s --write-p99 0 --query-p99 0 --lag 0"
+        flags = "--flags=--series-max 500 --interval 1s --step 1s --fill 1m --write-p99 0 --query-p99 0 --lag 0"
         self.figures("max_load --store tidemark --out", self.folder, flags)
         self.assertIn("</html>", (self.folder / "report.html").read_text())
         path = self.folder / "tidemark.json"

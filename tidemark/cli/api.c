@@ -107,3 +107,26 @@ double api_value(const struct api *api)
     json_decref(root);
     return value;
 }
+
+bool api_is_empty(const struct api *api)
+{
+    const char *at = strstr((const char *)api->answer.ptr, "\"result\"");
+
+    if (at == NULL)
+        return true;
+    at += strlen("\"result\"");
+    return at[strspn(at, " \t\r\n:[")] == ']';
+}
+
+double api_metric(const struct api *api, const char *name)
+{
+    size_t len = strlen(name);
+
+    for (const char *line = (const char *)api->answer.ptr; line != NULL;
+         line = strchr(line, '\n')) {
+        line += *line == '\n';
+        if (strncmp(line, name, len) == 0 && line[len] == ' ')
+            return strtod(line + len, NULL);
+    }
+    return NAN;
+}

@@ -41,5 +41,9 @@ TIDE_CHECK_RESULT enum tide_err api_query(struct api *api, const char *query,
 /* Returns the value of the only series in the response to an instant query; NAN if there is
  * none. */
 double api_value(const struct api *api);
+/* Returns whether the response to a query has no series. */
+bool api_is_empty(const struct api *api);
+/* Returns the value of a metric without labels in a page of metrics; NAN if it is not there. */
+double api_metric(const struct api *api, const char *name);
 
 #endif

@@ -70,6 +70,11 @@ static void read_environment(struct tide_http_client_config *config)
     }
 }
 
+void http_client_set_tenant(struct http_client *client, const char *tenant)
+{
+    snprintf(client->tenant_header, sizeof(client->tenant_header), "X-Scope-OrgID: %s", tenant);
+}
+
 enum tide_err http_client_new(const struct http_client_options *options, struct http_client **out,
                               struct tide_diag *diag)
 {
@@ -87,8 +92,7 @@ enum tide_err http_client_new(const struct http_client_options *options, struct 
         return TIDE_ERR_NO_MEMORY;
     client->options = *options;
     if (options->tenant != NULL)
-        snprintf(client->tenant_header, sizeof(client->tenant_header), "X-Scope-OrgID: %s",
-                 options->tenant);
+        http_client_set_tenant(client, options->tenant);
     client->arena = tide_arena_new(0);
     err = client->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_http_client_new(&client->http);
     if (err == TIDE_OK && !options->is_anonymous && options->login != NULL)
@@ -192,17 +196,23 @@ static enum tide_err check_canceled(void *context, bool has_progressed)
     return canceled != NULL && atomic_load(canceled) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
+static const char *const body_headers[][3] = {
+    [HTTP_BODY_SAMPLES] = {"Content-Type: application/x-protobuf", "Content-Encoding: snappy"},
+    [HTTP_BODY_SAMPLES_2] =
+        {"Content-Type: application/x-protobuf;proto=io.prometheus.write.v2.Request",
+         "Content-Encoding: snappy", "X-Prometheus-Remote-Write-Version: 2.0.0"},
+    [HTTP_BODY_PROTOBUF] = {"Content-Type: application/x-protobuf"},
+    [HTTP_BODY_FILE] = {"Content-Type: application/octet-stream"},
+};
+
 static enum tide_err send_request(struct http_client *client, const char *method, const char *path,
                                   struct tide_slice body, const struct http_sink *sink,
                                   struct http_answer *out, struct tide_diag *diag)
 {
     const struct http_client_options *options = &client->options;
-    const char *const headers[] = {
-        client->tenant_header, options->header,
-        options->body == HTTP_BODY_FILE      ? "Content-Type: application/octet-stream"
-        : options->body == HTTP_BODY_SAMPLES ? "Content-Type: application/x-protobuf"
-                                             : NULL,
-        options->body == HTTP_BODY_SAMPLES ? "Content-Encoding: snappy" : NULL};
+    const char *const *format = body_headers[options->body];
+    const char *const headers[] = {client->tenant_header, options->header, format[0], format[1],
+                                   format[2]};
     struct tide_http_client_request request = {.method = method,
                                                .headers = headers,
                                                .header_count = sizeof(headers) / sizeof(headers[0]),

@@ -11,9 +11,11 @@ struct http_client;
 
 /* The format of the bodies of requests. */
 enum http_body {
-    HTTP_BODY_SAMPLES, /* Protocol Buffers, compressed with Snappy. */
-    HTTP_BODY_FORM,    /* HTML forms. */
-    HTTP_BODY_FILE     /* Bytes of a file. */
+    HTTP_BODY_SAMPLES,   /* Protocol Buffers, compressed with Snappy. */
+    HTTP_BODY_SAMPLES_2, /* The same, for remote write 2.0. */
+    HTTP_BODY_PROTOBUF,  /* Not compressed. */
+    HTTP_BODY_FORM,      /* HTML forms. */
+    HTTP_BODY_FILE       /* Bytes of a file. */
 };
 
 struct http_client_options {
@@ -43,6 +45,8 @@ struct http_client_options {
 TIDE_CHECK_RESULT enum tide_err http_client_new(const struct http_client_options *options,
                                                 struct http_client **out, struct tide_diag *diag);
 void http_client_free(struct http_client *client); /* NULL is allowed. */
+/* Copies the tenant of further requests, which has at most 200 bytes. */
+void http_client_set_tenant(struct http_client *client, const char *tenant);
 
 /* Gets the body of a successful response piece by piece. */
 struct http_sink {

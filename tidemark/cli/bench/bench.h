@@ -7,6 +7,9 @@
 
 #include <jansson.h>
 
+/* Prometheus, Mimir and Tidemark keep the samples of up to this time in memory. */
+#define BENCH_HEAD_MS 10800000
+
 /* Sends a fixed number of samples. */
 int bench_load(int argc, char **argv);
 /* Writes a history of logs, and measures queries over it. */
@@ -18,6 +21,10 @@ int bench_report(int argc, char **argv);
 
 /* Appends a sentence of plain text that says which loads the run of a profile has not tried. */
 void report_untried(const json_t *profile, struct tide_buf *out);
+/* Appends sentences about the range of the limit, and of the figures in the last step that held. */
+void report_spread(const json_t *profile, struct tide_buf *out);
+/* Appends sentences about an item of `incidents`. */
+void report_incident(const json_t *incident, struct tide_buf *out);
 
 /* Appends that page. profiles: a list of them. `wanted` is the number of series that the reader
  * is interested in, or 0: then one is chosen that distinguishes the stores.

@@ -82,9 +82,10 @@ static void *work(void *context)
     struct probe *p = context;
     bool go_on = true;
 
-    for (uint64_t number = 1; go_on; number++) {
+    while (go_on) {
         const int64_t start_ms = tide_clock_mono_ms();
         const int64_t ts_ms = tide_clock_wall_ms();
+        const uint64_t number = (uint64_t)ts_ms / 100; /* Above those of an earlier probe. */
 
         set_waiting(p, start_ms);
         while (go_on && !write_sample(p, ts_ms, number))

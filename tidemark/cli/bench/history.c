@@ -16,6 +16,7 @@
 #define GRAPH_STEPS 720
 /* The window of rate() has at least this many scrapes, like Grafana's $__rate_interval. */
 #define WINDOW_SCRAPES 4
+#define TICK_MS 200
 #define REPETITIONS 2
 /* The history ends this long ago, so that a store keeps none of it in memory for being recent. */
 #define ENDED_MS (4 * INT64_C(3600000))
@@ -48,6 +49,16 @@ static uint32_t scrapes_at_once(const struct run_options *o)
     return (uint32_t)fmax(1, most);
 }
 
+static struct sender_options history_options(const struct run_options *o)
+{
+    struct sender_options options = run_sender_options(o, &o->fleet);
+
+    options.scrape_count = (uint32_t)(o->history_ms / o->fleet.interval_ms);
+    options.scrapes_at_once = scrapes_at_once(o);
+    options.on_time = false;
+    return options;
+}
+
 /* Returns the number of series that the sender creates. */
 static double count_series(const struct sender_options *o)
 {
@@ -69,19 +80,37 @@ static double count_series(const struct sender_options *o)
 static enum tide_err write_samples(struct run *run, const struct sender_options *options,
                                    json_t *history, bool *whole, struct tide_diag *diag)
 {
-    struct written written;
-    const enum tide_err err = run_write_past(run, options, run->start_ms, 0, &written, diag);
+    const uint64_t samples = (uint64_t)options->scrape_count * options->fleet.series_count;
+    struct sender *sender = NULL;
+    struct sender_stats sent;
+    bool finished;
+    enum tide_err err = sender_new(options, &sender, diag);
 
     if (err != TIDE_OK)
         return err;
-    json_object_set_new(history, "write_s", json_real(written.seconds));
-    json_object_set_new(history, "samples", json_integer((json_int_t)written.sent.samples));
-    *whole = written.sent.samples == (uint64_t)options->scrape_count * options->fleet.series_count;
-    if (written.sent.failures > 0) {
-        fprintf(run->out, "The store did not take the history: %s\n", written.failure);
-        json_object_set_new(history, "failure", json_string(written.failure));
+    sender_go(sender, run->start_ms, 0);
+    do {
+        finished = sender_wait(sender, TICK_MS);
+        sender_stats(sender, &sent);
+        if (isatty(STDERR_FILENO))
+            fprintf(stderr, "\r\033[Kwriting: %.0f %%",
+                    100 * (double)sent.samples / (double)samples);
+    } while (!finished && sent.failures == 0 && !atomic_load(run->interrupted));
+    if (isatty(STDERR_FILENO))
+        fputs("\r\033[K", stderr);
+    err = sender_stop(sender, !finished);
+    sender_stats(sender, &sent);
+    set_figure(history, "write_s", sender_seconds(sender));
+    set_figure(history, "samples", (double)sent.samples);
+    sender_free(sender);
+    run->samples = sent.samples;
+    run->counted = sent.counted;
+    *whole = sent.samples == samples;
+    if (sent.failures > 0) {
+        fprintf(run->out, "The store did not take the history: %s\n", sent.failure);
+        json_object_set_new(history, "failure", json_string(sent.failure));
     }
-    return TIDE_OK;
+    return err;
 }
 
 /* Lets a Tidemark flush and compact everything, and notes the size of its blocks. Other stores have
@@ -92,7 +121,7 @@ static void compact(struct run *run, json_t *history)
     struct tide_diag cause = {{0}};
     struct api api = {0};
 
-    if (strcmp(run->options->store.name, "tidemark") != 0)
+    if (strcmp(run->options->store.kind->name, "tidemark") != 0)
         return;
     client.timeout_ms = COMPACT_TIMEOUT_MS;
     client.canceled = run->interrupted;
@@ -127,9 +156,7 @@ static void compact(struct run *run, json_t *history)
 static struct tide_slice find_metric(const struct tide_fleet_target *target, const char *suffix)
 {
     for (uint32_t k = tide_fleet_series_of(target->fleet, target->index); k-- > 0;) {
-        struct tide_label pairs[TIDE_FLEET_LABELS_MAX];
-        const struct tide_labels labels = {pairs, tide_fleet_labels(target, k, pairs)};
-        const struct tide_slice name = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
+        const struct tide_slice name = tide_fleet_metric(target, k);
 
         if (tide_slice_ends(name, tide_slice_str(suffix)))
             return name;
@@ -161,7 +188,7 @@ static bool make_query(const struct run *run, const struct long_query *query, st
                     ceil(query->is_graph ? fmax(step_s, WINDOW_SCRAPES * interval_s) : history_s),
                     query->after);
     tide_buf_byte(text, '\0');
-    return metric.len > 0;
+    return metric.len > 0 && !(query->one_service && run->fleet.replay != NULL);
 }
 
 /* Sends a query without the cache of results. An empty result is an error, because it would be fast
@@ -173,7 +200,7 @@ static enum tide_err time_query(struct api *api, const char *text, const struct 
     const enum tide_err err = api_query(api, text, range, true, diag);
 
     *seconds = (double)(tide_clock_mono_ns() - start_ns) / 1e9;
-    if (err == TIDE_OK && strstr((const char *)api->answer.ptr, "\"metric\"") == NULL)
+    if (err == TIDE_OK && api_is_empty(api))
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the result is empty");
     return err;
 }
@@ -217,6 +244,8 @@ static enum tide_err measure_queries(struct run *run, json_t *history, struct ti
     client.timeout_ms = QUERY_TIMEOUT_MS;
     client.canceled = run->interrupted;
     err = api_open(&client, store->query_prefix, &api, diag);
+    if (err == TIDE_OK)
+        store_use_tenant(api.client, &client, tide_fleet_tenant(&run->fleet, 0));
     fprintf(run->out, "\n%-28s %10s %10s\n", "query over all of it", "first", "repeated");
     processes_mark(run->processes);
     for (size_t i = 0; err == TIDE_OK && i < sizeof(long_queries) / sizeof(long_queries[0]); i++) {
@@ -238,33 +267,10 @@ static enum tide_err measure_queries(struct run *run, json_t *history, struct ti
 
 /* ---- The run ---- */
 
-/* A store that cannot count the history has failed a long query, which is a result of the run. */
-static void check_samples(struct run *run)
-{
-    struct tide_diag cause = {{0}};
-    uint64_t missing = 0;
-    char text[32];
-
-    if (run_check(run, &missing, &cause) != TIDE_OK)
-        fprintf(run->out, "\nThe samples could not be counted: %s\n", cause.text);
-    else if (missing > 0)
-        fprintf(run->out, "\nOf the acknowledged samples that were counted, %s are missing.\n",
-                number_text((double)missing, text));
-}
-
 enum tide_err history_run(struct run *run, struct tide_diag *diag)
 {
     const struct run_options *o = run->options;
-    const struct sender_options options = {
-        .fleet = run->fleet,
-        .scrape_count = (uint32_t)(o->history_ms / run->fleet.interval_ms),
-        .scrapes_at_once = scrapes_at_once(o),
-        .samples_per_request = o->samples_per_request,
-        .connections = o->connections,
-        .client = o->store.client,
-        .path = o->store.write_path,
-        .retry_for_ms = 300000,
-    };
+    const struct sender_options options = history_options(o);
     const double series = count_series(&options);
     json_t *history =
         json_pack("{s:f,s:I,s:f,s:f,s:f,s:[]}", "range_s", (double)o->history_ms / 1000, "series",
@@ -289,6 +295,6 @@ enum tide_err history_run(struct run *run, struct tide_diag *diag)
     json_object_set_new(history, "processes", processes_json(run->processes));
     /* This also waits for stores that show new samples only after some seconds. */
     if (!atomic_load(run->interrupted))
-        check_samples(run);
+        run_print_check(run);
     return measure_queries(run, history, diag);
 }

@@ -103,7 +103,6 @@ int bench_load(int argc, char **argv)
     struct tide_diag diag = {{0}};
     struct sender *sender = NULL;
     struct timespec cpu[2];
-    char failure[256];
     double seconds;
     enum tide_err err;
 
@@ -116,14 +115,13 @@ int bench_load(int argc, char **argv)
         return 2;
     }
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu[0]);
-    sender_go(sender, a.start_ms);
+    sender_go(sender, a.start_ms, 0);
     while (!sender_wait(sender, 60000))
         continue;
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu[1]);
     seconds = sender_seconds(sender);
     err = sender_stop(sender, false);
     sender_stats(sender, &stats);
-    sender_failure(sender, failure);
     sender_free(sender);
     printf("{\"bench\":\"load\",\"series\":%u,\"scrapes\":%u,\"connections\":%u,"
            "\"start_ms\":%lld,\"requests\":%llu,\"samples_acked\":%llu,\"bytes\":%llu,"
@@ -139,6 +137,6 @@ int bench_load(int argc, char **argv)
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark bench load: %s\n", tide_err_text(err));
     if (stats.failures > 0)
-        fprintf(stderr, "tidemark bench load: first failure: %s\n", failure);
+        fprintf(stderr, "tidemark bench load: first failure: %s\n", stats.failure);
     return err == TIDE_OK && stats.failures == 0 ? 0 : 1;
 }

@@ -1,4 +1,4 @@
-#include "run.h"
+#include "traffic.h"
 
 #include "tide/base/clock.h"
 
@@ -16,6 +16,30 @@
 /* Then it has recovered, if the objectives do not say more. */
 #define RECOVERED_MS 1000
 
+/* Sends the fleet for a time, with `crowd` times the connections, whatever the objectives say. */
+static enum tide_err run_load(struct run *run, int64_t for_ms, uint32_t crowd, bool on_time,
+                              struct load *out, struct tide_diag *diag)
+{
+    struct sender_options options = run_sender_options(run->options, &run->fleet);
+    struct traffic traffic;
+    struct meter meter;
+    enum tide_err err;
+
+    options.connections *= crowd;
+    options.on_time = on_time;
+    traffic_start(run, &options, 0, &traffic, diag);
+    traffic_probe(&traffic);
+    traffic_query(&traffic);
+    meter_begin(&meter, &traffic);
+    while (meter.load.seconds * 1000 < (double)for_ms &&
+           traffic_tick(&traffic, "measuring", &meter))
+        continue;
+    *out = meter.load;
+    err = traffic_stop(&traffic);
+    run->fleet.scrapes_before = run->next_scrape;
+    return err;
+}
+
 /* Lets the fleet produce that many samples a second. */
 static void set_rate(struct run *run, double samples_per_s)
 {
@@ -24,22 +48,18 @@ static void set_rate(struct run *run, double samples_per_s)
 
 static enum tide_err find_capacity(struct run *run, double *out, struct tide_diag *diag)
 {
-    struct load load = {.connections = run->options->connections,
-                        .measure_ms = CAPACITY_MS,
-                        .unthrottled = true,
-                        .endures = true};
+    struct load load;
     enum tide_err err;
     char text[32];
 
     run->fleet.interval_ms = 1;
-    err = run_load(run, &load, diag);
-    json_decref(load.processes);
+    err = run_load(run, CAPACITY_MS, 1, false, &load, diag);
     if (err != TIDE_OK)
         return err;
     *out = (double)load.sent.samples / load.seconds;
     if (*out < 1)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the store takes no samples: %s",
-                             load.failure);
+                             load.sent.failure);
     fprintf(run->out, "It takes %s samples/s.\n", number_text(*out, text));
     return TIDE_OK;
 }
@@ -57,19 +77,16 @@ struct pressure {
 static enum tide_err press(struct run *run, struct pressure *out, struct tide_diag *diag)
 {
     for (int half = 0; half < 2 && !atomic_load(run->interrupted); half++) {
-        struct load load = {.connections = run->options->connections * CROWD,
-                            .measure_ms = run->options->overload_ms / 2,
-                            .endures = true};
-        enum tide_err err = run_load(run, &load, diag);
+        struct load load;
+        enum tide_err err = run_load(run, run->options->overload_ms / 2, CROWD, true, &load, diag);
 
-        json_decref(load.processes);
         if (err != TIDE_OK)
             return err;
         out->seconds += load.seconds;
         out->samples += (double)load.sent.samples;
         out->retries += load.sent.retries;
         out->lost_samples += load.sent.lost_samples;
-        out->rss_bytes_max[half] = load.used.rss_bytes_max;
+        out->rss_bytes_max[half] = load.memory_bytes;
     }
     return TIDE_OK;
 }
@@ -86,12 +103,9 @@ static enum tide_err recover(struct run *run, double *out, struct tide_diag *dia
     while (isnan(*out) && tide_clock_mono_ms() - start_ms < RECOVERY_MAX_MS &&
            !atomic_load(run->interrupted)) {
         const int64_t now_ms = tide_clock_mono_ms();
-        struct load load = {.connections = run->options->connections,
-                            .measure_ms = RECOVERY_STEP_MS,
-                            .endures = true};
-        enum tide_err err = run_load(run, &load, diag);
+        struct load load;
+        enum tide_err err = run_load(run, RECOVERY_STEP_MS, 1, true, &load, diag);
 
-        json_decref(load.processes);
         if (err != TIDE_OK)
             return err;
         if (load.sent.requests > 0 && load.sent.retries == 0 &&

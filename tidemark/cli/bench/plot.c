@@ -128,7 +128,7 @@ static void draw_line(const struct plot_line *line, const struct scale *s, const
 
         if (isnan(line->y[i]))
             continue;
-        if (i == line->bad)
+        if (i >= line->bad)
             tide_buf_printf(out, "<path class=bad d='M%.1f %.1fl10 10m0 -10l-10 10'>", x - 5,
                             y - 5);
         else
@@ -138,7 +138,7 @@ static void draw_line(const struct plot_line *line, const struct scale *s, const
         tide_buf_str(out, ", ");
         short_number(out, line->x[i]);
         tide_buf_printf(out, " series: %.3g %s</title></%s>", line->y[i], unit,
-                        i == line->bad ? "path" : "circle");
+                        i >= line->bad ? "path" : "circle");
     }
     tide_buf_str(out, "</g>");
 }

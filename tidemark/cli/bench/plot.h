@@ -12,7 +12,7 @@ struct plot_line {
     double x[PLOT_POINTS_MAX];
     double y[PLOT_POINTS_MAX]; /* NAN: there is no point. */
     size_t count;
-    size_t bad; /* The point at which the run broke is marked; SIZE_MAX: none is. */
+    size_t bad; /* Points from this one on are marked as broken; SIZE_MAX: none is. */
 };
 
 struct plot {

@@ -13,7 +13,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define READ_EACH_MS 1000
+/* /proc is cheap enough to see the peak before a process is killed. */
+#define READ_PROC_MS 100
+#define READ_METRICS_MS 1000
 
 struct process {
     struct tide_slice role;
@@ -26,13 +28,15 @@ struct process {
     double cpu_s, cpu_s_before;
     int64_t read_ns, read_ns_before;
     double rss_bytes, rss_bytes_max;
+    double memory_bytes, memory_bytes_max; /* The maximum is that since processes_read(). */
+    bool has_ended;
 };
 
 struct processes {
     struct process items[OPTION_TEXTS_MAX];
     size_t count;
     pthread_t thread;
-    bool started;
+    bool started, reads_metrics;
 
     pthread_mutex_t lock; /* Guards the figures of all items, and stop. Not held during I/O. */
     pthread_cond_t changed;
@@ -42,59 +46,53 @@ struct processes {
 
 /* ---- Figures of one process ---- */
 
-/* Finds the value of a metric without labels in a page of metrics. NAN if it is not there. */
-static double metric_value(const char *page, const char *name)
+/* Reads the beginning of a file; "" if that fails. */
+static void read_text(const char *path, char text[1024])
 {
-    size_t len = strlen(name);
+    FILE *file = fopen(path, "r");
 
-    for (const char *line = page; line != NULL; line = strchr(line, '\n')) {
-        line += *line == '\n';
-        if (strncmp(line, name, len) == 0 && line[len] == ' ')
-            return strtod(line + len, NULL);
-    }
-    return NAN;
+    text[file == NULL ? 0 : fread(text, 1, 1023, file)] = '\0';
+    if (file != NULL)
+        (void)fclose(file);
 }
 
-static void read_proc(long pid, double *cpu_s, double *rss_bytes)
+/* Returns false if the process has ended. */
+static bool read_proc(long pid, double *cpu_s, double *rss_bytes, double *mapped_bytes)
 {
-    char path[64];
-    char text[1024];
-    unsigned long user = 0;
-    unsigned long system = 0;
-    long pages = 0;
+    char path[64], text[1024];
+    unsigned long user, system, pages, mapped;
     const char *fields;
-    size_t len;
-    FILE *file;
 
+    (void)snprintf(path, sizeof(path), "/proc/%ld/statm", pid);
+    read_text(path, text);
+    if (sscanf(text, "%*u %lu %lu", &pages, &mapped) != 2 || pages == 0)
+        return false;
     (void)snprintf(path, sizeof(path), "/proc/%ld/stat", pid);
-    file = fopen(path, "r");
-    if (file == NULL)
-        return;
-    len = fread(text, 1, sizeof(text) - 1, file);
-    (void)fclose(file);
-    text[len] = '\0';
+    read_text(path, text);
     fields = strrchr(text, ')'); /* The name of the program may have blanks. */
-    if (fields == NULL || sscanf(fields + 1,
-                                 " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %*d %*d %*d "
-                                 "%*d %*d %*d %*u %*u %ld",
-                                 &user, &system, &pages) != 3)
-        return;
+    if (fields == NULL || sscanf(fields + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu",
+                                 &user, &system) != 2)
+        return false;
     *cpu_s = (double)(user + system) / (double)sysconf(_SC_CLK_TCK);
     *rss_bytes = (double)pages * (double)sysconf(_SC_PAGESIZE);
+    *mapped_bytes = (double)mapped * (double)sysconf(_SC_PAGESIZE);
+    return true;
 }
 
 static void read_process(struct processes *all, struct process *p)
 {
     double cpu_s = NAN;
-    double rss_bytes = NAN;
+    double rss_bytes = NAN, mapped_bytes = 0;
+    bool is_alive = true;
 
     if (p->pid > 0) {
-        read_proc(p->pid, &cpu_s, &rss_bytes);
+        is_alive = read_proc(p->pid, &cpu_s, &rss_bytes, &mapped_bytes);
     } else if (api_get(&p->api, p->path, NULL) == TIDE_OK && p->api.answer.ptr != NULL) {
-        cpu_s = metric_value((const char *)p->api.answer.ptr, "process_cpu_seconds_total");
-        rss_bytes = metric_value((const char *)p->api.answer.ptr, "process_resident_memory_bytes");
+        cpu_s = api_metric(&p->api, "process_cpu_seconds_total");
+        rss_bytes = api_metric(&p->api, "process_resident_memory_bytes");
     }
     pthread_mutex_lock(&all->lock);
+    p->has_ended = p->has_ended || !is_alive;
     if (!isnan(cpu_s)) {
         p->cpu_s = cpu_s;
         p->read_ns = tide_clock_mono_ns();
@@ -104,6 +102,8 @@ static void read_process(struct processes *all, struct process *p)
         }
     }
     if (!isnan(rss_bytes)) {
+        p->memory_bytes = rss_bytes - mapped_bytes;
+        p->memory_bytes_max = fmax(p->memory_bytes_max, p->memory_bytes);
         p->rss_bytes = rss_bytes;
         p->rss_bytes_max = fmax(p->rss_bytes_max, rss_bytes);
     }
@@ -120,7 +120,8 @@ static void *work(void *context)
             read_process(all, &all->items[i]);
         pthread_mutex_lock(&all->lock);
         if (!all->stop)
-            (void)tide_cond_wait_ms(&all->changed, &all->lock, READ_EACH_MS);
+            (void)tide_cond_wait_ms(&all->changed, &all->lock,
+                                    all->reads_metrics ? READ_METRICS_MS : READ_PROC_MS);
         stop = all->stop;
         pthread_mutex_unlock(&all->lock);
     }
@@ -146,18 +147,29 @@ static enum tide_err add_process(struct processes *all, const char *source,
 {
     struct process *p = &all->items[all->count];
     struct http_client_options page = *client;
+    char text[1024];
     int64_t pid;
 
     page.url = split(source, &p->role);
     page.retry_for_ms = 0;
     p->path = "";
     p->cpu_s = p->cpu_s_before = p->rss_bytes = p->rss_bytes_max = NAN;
+    p->memory_bytes = p->memory_bytes_max = NAN;
     all->count++;
-    if (tide_number_parse_i64(tide_slice_str(page.url), &pid) && pid > 0) {
-        p->pid = (long)pid;
-        return TIDE_OK;
+    if (strstr(page.url, "://") != NULL) {
+        all->reads_metrics = true;
+        return api_open(&page, "", &p->api, diag);
     }
-    return api_open(&page, "", &p->api, diag);
+    if (!tide_number_parse_i64(tide_slice_str(page.url), &pid)) {
+        read_text(page.url, text);
+        pid = strtol(text, NULL, 10);
+    }
+    p->pid = (long)pid;
+    (void)snprintf(text, sizeof(text), "/proc/%ld", p->pid);
+    return access(text, F_OK) == 0
+               ? TIDE_OK
+               : tide_diag_err(diag, TIDE_ERR_INVALID, "--process: %s names no running process",
+                               page.url);
 }
 
 static enum tide_err add_data_dir(struct processes *all, const char *text, struct tide_diag *diag)
@@ -262,6 +274,23 @@ struct processes_sum processes_sum(struct processes *all)
         sum.cpu_s += cpu_since_mark(all, p);
         sum.rss_bytes += p->rss_bytes;
         sum.rss_bytes_max += p->rss_bytes_max;
+    }
+    pthread_mutex_unlock(&all->lock);
+    return sum;
+}
+
+struct processes_reading processes_read(struct processes *all)
+{
+    struct processes_reading sum = {0};
+
+    pthread_mutex_lock(&all->lock);
+    for (size_t i = 0; i < all->count; i++) {
+        struct process *p = &all->items[i];
+
+        sum.cpu_s += p->cpu_s;
+        sum.memory_bytes += p->memory_bytes_max;
+        sum.has_ended = sum.has_ended || p->has_ended;
+        p->memory_bytes_max = p->memory_bytes;
     }
     pthread_mutex_unlock(&all->lock);
     return sum;

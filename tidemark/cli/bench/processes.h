@@ -9,18 +9,28 @@
 
 struct processes;
 
-/* sources    "ROLE=PID" or "ROLE=URL" of a page of metrics; without "ROLE=" the role is "all".
- *            If there are none, the metrics of the store itself are read.
+/* sources    "ROLE=PID", "ROLE=FILE" with a PID, or "ROLE=URL" of a page of metrics; without
+ *            "ROLE=" the role is "all". If there are none, the store's own metrics are read.
  * data_dirs  "ROLE=DIR" or "DIR".
  * client     How to reach the store. Borrowed, as all texts are.
  *
- * Starts a thread that reads everything but the disk space once a second.
+ * Starts a thread that reads everything but the disk space at least once a second.
  * Errors, with diag: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err processes_new(const struct option_texts *sources,
                                               const struct option_texts *data_dirs,
                                               const struct http_client_options *client,
                                               struct processes **out, struct tide_diag *diag);
 void processes_free(struct processes *processes); /* NULL is allowed. */
+
+/* All processes together. Unknown figures are NAN. */
+struct processes_reading {
+    double cpu_s; /* Since they started. */
+    /* The peak since the last reading. With a PID it leaves out mapped files, whose pages the
+     * kernel can drop. */
+    double memory_bytes;
+    bool has_ended; /* One that has a PID. */
+};
+struct processes_reading processes_read(struct processes *processes);
 
 /* Begins a measurement. */
 void processes_mark(struct processes *processes);

@@ -2,35 +2,41 @@
 #ifndef TIDE_TIDEMARK_BENCH_QUERY_LOAD_H
 #define TIDE_TIDEMARK_BENCH_QUERY_LOAD_H
 
-#include "latency.h"
+#include "query_set.h"
+#include "sender.h"
 #include "store.h"
-#include "tide/loadgen/fleet.h"
 
 struct query_load_stats {
-    uint64_t queries;    /* With their latencies, also of those that failed. */
-    uint64_t failures;   /* Errors, and empty results where series must be found. */
-    double waiting_s;    /* For how long the oldest unanswered query has been due. */
-    char failure[256];   /* The last one. */
-    double samples_read; /* Calculated from what the queries select. */
+    uint64_t queries;  /* With their latencies, also of those that failed. */
+    uint64_t checks;   /* Further queries, whose answers are known, */
+    uint64_t wrong;    /* and those that got another one. */
+    uint64_t failures; /* Errors, and empty results where series must be found. */
+    uint64_t empty;   /* Other empty results, and joins that the generated labels make ambiguous. */
+    double waiting_s; /* For how long the oldest unanswered query has been due. */
+    char failure[256], mistake[256]; /* The last failure and the last wrong answer. */
     struct latencies latencies;
 };
 void query_load_stats_since(struct query_load_stats *stats, const struct query_load_stats *earlier);
 
+/* All pointers are borrowed. */
+struct query_load_options {
+    const struct store *store;
+    const struct sender_options *writes; /* With the start_ms of their fleet. */
+    const struct query_set *queries;
+    double per_second;
+    int64_t filled_ms;      /* How far back the series have samples, */
+    uint32_t filled_series; /* and of how many that is certain. */
+};
+
 struct query_load;
 
-/* Starts threads that send so many queries a second over the series of the fleet. Their kinds take
- * turns. The load is open-loop: latencies count from when a query was due, and none is left out.
- *
- * store, fleet  Borrowed. The number of series, and what belongs to it, may be changed with
- *               query_load_set_fleet(). */
-TIDE_CHECK_RESULT enum tide_err query_load_new(const struct store *store,
-                                               const struct tide_fleet *fleet, double per_second,
+/* Starts threads that send the queries, and checks between them. The load is open-loop:
+ * latencies count from when a query was due, and none is left out. */
+TIDE_CHECK_RESULT enum tide_err query_load_new(const struct query_load_options *options,
                                                struct query_load **out, struct tide_diag *diag);
 void query_load_free(struct query_load *query_load); /* NULL is allowed. */
-/* Begins a step, without the backlog of the last one. filled_ms: how far back its series have
- * samples already. */
-void query_load_set_fleet(struct query_load *query_load, const struct tide_fleet *fleet,
-                          int64_t filled_ms);
+/* Says that the first so many scrapes of the writes must be readable. Checks read only these. */
+void query_load_expect(struct query_load *query_load, uint32_t scrapes);
 void query_load_stats(struct query_load *query_load, struct query_load_stats *out);
 
 #endif

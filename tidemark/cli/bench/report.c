@@ -94,11 +94,15 @@ static double sum_of(const json_t *step, const char *key)
 
 static double memory_gb(const json_t *step)
 {
-    return sum_of(step, "rss_bytes_max") / 1e9;
+    const double bytes = number(step, "memory_bytes"); /* 0.1.0 did not save it. */
+
+    return (isnan(bytes) ? sum_of(step, "rss_bytes_max") : bytes) / 1e9;
 }
 
 static double cores(const json_t *step)
 {
+    if (json_is_false(json_object_get(step, "filled")))
+        return NAN;
     return sum_of(step, "cpu_s") / number(step, "seconds");
 }
 
@@ -137,6 +141,12 @@ static double value_at(const struct entry *e, figure *of, double series)
     return before_y;
 }
 
+/* Returns the largest step that kept all objectives, or NULL. */
+static const json_t *last_held(const struct entry *e)
+{
+    return json_array_get(e->steps, (e->broke == SIZE_MAX ? e->step_count : e->broke) - 1);
+}
+
 static enum tide_err read_entry(const json_t *profile, struct entry *out, struct tide_diag *diag)
 {
     const json_t *broke = json_object_get(profile, "broke");
@@ -159,8 +169,7 @@ static enum tide_err read_entry(const json_t *profile, struct entry *out, struct
     /* A step that this tool could not send says nothing about the store. */
     if (json_is_object(step) && !json_is_true(json_object_get(step, "tool_is_limit")))
         out->failed = number(step, "series");
-    step =
-        json_array_get(out->steps, out->broke == SIZE_MAX ? out->step_count - 1 : out->broke - 1);
+    step = last_held(out);
     out->held = json_is_object(step) ? number(step, "series") : 0;
     return isnan(out->held) ? tide_diag_err(diag, TIDE_ERR_INVALID, "a step has no series")
                             : TIDE_OK;
@@ -182,7 +191,15 @@ void report_untried(const json_t *profile, struct tide_buf *out)
     const json_t *steps = json_object_get(profile, "steps");
     const json_t *last = json_array_get(steps, json_array_size(steps) - 1);
     const json_t *history = json_object_get(profile, "history");
+    struct entry e;
 
+    if (read_entry(profile, &e, NULL) == TIDE_OK && e.held > 0) {
+        if (!json_is_true(json_object_get(last_held(&e), "flushed")))
+            tide_buf_str(out, "a flush during a step; ");
+        if (!(number(last_held(&e), "fill_s") >= 0.9 * BENCH_HEAD_MS / 1000))
+            tide_buf_str(out, "three hours of samples in memory (--fill, --reset); ");
+        tide_buf_str(out, "incidents (--rollout, --catch-up); ");
+    }
     if (last != NULL) {
         tide_buf_str(out, "more than ");
         short_number(out, number(last, "series"));
@@ -470,7 +487,7 @@ static void put_plots(struct tide_buf *out, const struct entry *entries, size_t 
                       double wanted)
 {
     tide_buf_str(out, "<h2>How they got there</h2>\n<p class=note>Each point is a step of the run; "
-                      "a cross is the one at which an objective broke.");
+                      "a cross is one at which an objective broke.");
     for (size_t i = 0; i < count; i++) {
         if (entries[i].step_count == 0)
             continue;
@@ -483,6 +500,93 @@ static void put_plots(struct tide_buf *out, const struct entry *entries, size_t 
     put_plot(out, entries, count, wanted, "Slowest 1 % of writes", "s", write_s, "write_p99_s");
     put_plot(out, entries, count, wanted, "Slowest 1 % of queries", "s", query_s, "query_p99_s");
     tide_buf_str(out, "</div>\n");
+}
+
+/* ---- Spread and incidents ---- */
+
+static void put_range(struct tide_buf *out, const json_t *step, const char *key, const char *name,
+                      double scale, const char *unit)
+{
+    const json_t *range = json_object_get(json_object_get(step, "spread"), key);
+
+    if (range != NULL)
+        tide_buf_printf(out, "; %s %.3g to %.3g%s", name,
+                        json_number_value(json_array_get(range, 0)) * scale,
+                        json_number_value(json_array_get(range, 1)) * scale, unit);
+}
+
+void report_spread(const json_t *profile, struct tide_buf *out)
+{
+    const json_t *step;
+    struct entry e;
+
+    if (read_entry(profile, &e, NULL) != TIDE_OK || !json_object_get(last_held(&e), "spread"))
+        return;
+    step = last_held(&e);
+    if (isfinite(e.failed)) {
+        tide_buf_str(out, "The limit is between ");
+        short_number(out, e.held);
+        tide_buf_str(out, " and ");
+        short_number(out, e.failed);
+        tide_buf_str(out, " series. ");
+    }
+    tide_buf_printf(out, "In the %.0f s of the last step that held, %.0f answers were checked",
+                    number(step, "seconds"), number(step, "checked_answers"));
+    if (number(step, "empty_results") > 0)
+        tide_buf_printf(out, "; %.0f of %.0f queries had no result", number(step, "empty_results"),
+                        number(step, "queries"));
+    put_range(out, step, "write_p99_s", "the p99 of writes was", 1, " s");
+    put_range(out, step, "query_p99_s", "the p99 of queries", 1, " s");
+    put_range(out, step, "memory_bytes", "memory", 1e-9, " GB");
+    put_range(out, step, "cores", "processors", 1, "");
+    tide_buf_byte(out, '.');
+}
+
+void report_incident(const json_t *incident, struct tide_buf *out)
+{
+    tide_buf_printf(out, "After a %s of ", text(incident, "kind"));
+    put_duration(out, number(incident, "duration_s"));
+    tide_buf_str(out, " with ");
+    short_number(out, number(incident, "series"));
+    if (isnan(number(incident, "recovered_s")))
+        tide_buf_printf(out, " series, it did not recover: %s", text(incident, "why"));
+    else
+        tide_buf_printf(out, " series, recovery took %.1f s.", number(incident, "recovered_s"));
+    tide_buf_printf(
+        out,
+        " Objectives were broken for %.1f s, %.0f writes were retried, and the p99 of queries was ",
+        number(incident, "broken_s"), number(incident, "retries"));
+    put_seconds(out, number(incident, "query_p99_s"));
+    tide_buf_str(out, ". Memory was ");
+    put_memory(out, number(incident, "memory_bytes_before") / 1e9);
+    tide_buf_str(out, " before, and at most ");
+    put_memory(out, number(incident, "memory_bytes") / 1e9);
+    tide_buf_byte(out, '.');
+}
+
+static void put_details(struct tide_buf *out, const json_t *profile)
+{
+    const json_t *incidents = json_object_get(profile, "incidents");
+    struct tide_buf plain = {0};
+
+    report_spread(profile, &plain);
+    for (size_t i = 0; i < json_array_size(incidents); i++) {
+        report_incident(json_array_get(incidents, i), &plain);
+        tide_buf_byte(&plain, ' ');
+    }
+    if (incidents != NULL && number(json_object_get(profile, "check"), "missing") > 0)
+        tide_buf_str(&plain, "Acknowledged samples are missing.");
+    tide_buf_byte(&plain, '\0');
+    if (plain.failed) {
+        out->failed = true;
+    } else if (plain.len > 1) {
+        tide_buf_str(out, "<p><span class=name>");
+        html_text(out, text(json_object_get(profile, "target"), "label"));
+        tide_buf_str(out, "</span>: ");
+        html_text(out, (const char *)plain.ptr);
+        tide_buf_str(out, "</p>\n");
+    }
+    tide_buf_deinit(&plain);
 }
 
 /* ---- Overload ---- */
@@ -625,12 +729,10 @@ static void put_footer(struct tide_buf *out, const struct entry *e)
     html_text(out, text(e->profile, "made"));
     if (json_is_object(step))
         tide_buf_printf(out, "; each series had a sample every %g s", number(step, "interval_s"));
-    tide_buf_str(out, "; the series were those of a ");
+    tide_buf_str(out, "; workload: ");
     html_text(out, text(fleet, "kind"));
-    tide_buf_printf(out,
-                    " fleet of %.0f services. Runs compare only if they were made on the same "
-                    "machine with the same settings.</footer>\n",
-                    number(fleet, "services"));
+    tide_buf_str(out, ". Runs compare only if they were made on the same machine with the same "
+                      "settings.</footer>\n");
 }
 
 enum tide_err report_write(const json_t *profiles, double wanted, struct tide_buf *out,
@@ -673,6 +775,8 @@ enum tide_err report_write(const json_t *profiles, double wanted, struct tide_bu
         put_table(out, entries, count, best, wanted);
         put_plots(out, entries, count, wanted);
     }
+    for (size_t i = 0; i < count; i++)
+        put_details(out, entries[i].profile);
     for (size_t i = 0; i < count; i++)
         put_history(out, entries[i].profile);
     put_overload(out, entries, count);

@@ -1,11 +1,11 @@
-/* A run against one store: its settings, its helpers, and the measurement of one load. */
+/* A run against one store: its settings, and what its modes share. */
 #ifndef TIDEMARK_BENCH_RUN_H
 #define TIDEMARK_BENCH_RUN_H
 
-#include "freshness_probe.h"
+#include "generators.h"
 #include "processes.h"
-#include "query_load.h"
-#include "sender.h"
+#include "query_set.h"
+#include "store.h"
 
 #include <stdio.h>
 
@@ -22,15 +22,23 @@ struct run_options {
     struct tide_fleet fleet; /* Its series are those of the first step. */
     const char *label;
     bool is_here; /* The store runs on this machine. */
-    struct option_texts processes, data_dirs;
+    struct option_texts processes, data_dirs, generators;
+    json_t *arguments; /* The command line, for other generators. */
+    const char *reset; /* A shell command that gives an empty store, or NULL. */
+    struct query_set queries;
     struct objectives objectives;
     uint32_t series_max;
     double grow; /* How many times the series of the step before a step has. */
     int64_t step_ms;
     uint32_t fill_scrapes; /* Of the recent past, which the new series of a step get before it. */
+    int64_t fill_time_ms;  /* They are spread over at least this time. */
     int64_t overload_ms;
+    int64_t rollout_ms, catch_up_ms; /* 0, or at least an interval. */
+    int64_t recovery_ms_max;
     int64_t history_ms; /* 0, or from 2 to INT32_MAX intervals. */
     double queries_per_second;
+    enum tide_request_protocol protocol;
+    const char *protocol_name;
     uint32_t connections;
     uint32_t samples_per_request;
 };
@@ -41,56 +49,34 @@ struct run {
     FILE *out; /* For people. */
     struct tide_fleet fleet;
     struct processes *processes;
-    struct probe *probe;
-    struct query_load *query_load;
+    struct generators *generators;
     json_t *profile;
+
+    /* What the store has got since it was reset. */
     int64_t start_ms;
-    uint64_t samples; /* Acknowledged in the whole run, */
+    uint32_t sent_targets, next_scrape;
+    uint64_t samples; /* Acknowledged, */
     uint64_t counted; /* and those that a query can count: see sender_stats. */
 };
 
-/* A load, and what was measured under it. */
-struct load {
-    uint32_t connections;
-    int64_t filled_ms;  /* How far back the series have samples before it. */
-    int64_t warmup_ms;  /* Goes before the measurement. */
-    int64_t measure_ms; /* It ends earlier if the lag or the memory is over its limit. */
-    bool unthrottled;   /* Scrapes are sent as fast as they go, and not at their times. */
-    bool endures;       /* Limits do not end it. */
-
-    double seconds;
-    struct sender_stats sent;
-    struct query_load_stats asked;
-    double lag_s;
-    double tool_cpu_s;
-    double others_cpu_s; /* Used by other programs on this machine. 0 if the store is elsewhere. */
-    struct processes_sum used;
-    json_t *processes; /* Owned by the caller. */
-    char failure[256]; /* Error of the first refused write; "" if none was. */
-};
-
-/* Sends the samples of run->fleet, and advances it behind them. Errors: those of sender_new(). */
-TIDE_CHECK_RESULT enum tide_err run_load(struct run *run, struct load *load,
-                                         struct tide_diag *diag);
-/* What run_write_past() has written. */
-struct written {
-    struct sender_stats sent;
-    double seconds;
-    char failure[256]; /* Error of the first refused write; "" if none was. */
-};
-/* Sends the scrapes from start_ms on as fast as the store takes them. Stops at the first request
- * that is refused, and if the store needs more than memory_bytes_max, unless that is 0. Errors:
- * those of sender_new(). */
-TIDE_CHECK_RESULT enum tide_err run_write_past(struct run *run,
-                                               const struct sender_options *options,
-                                               int64_t start_ms, uint64_t memory_bytes_max,
-                                               struct written *out, struct tide_diag *diag);
+/* Returns the options for sending each scrape of a fleet at its time, without end. */
+struct sender_options run_sender_options(const struct run_options *options,
+                                         const struct tide_fleet *fleet);
+/* Runs options->reset, and waits until the store answers a query. Errors, with diag:
+ * TIDE_ERR_UNAVAILABLE, and those of processes_new(). */
+TIDE_CHECK_RESULT enum tide_err run_reset(struct run *run, struct tide_diag *diag);
 /* Counts with a query how many acknowledged samples are missing, and waits for late ones. Puts the
- * result into the profile as `check`. Errors, with diag: the query does not work. */
+ * result into the profile as `check`, unless that reports a loss already. Errors, with diag: the
+ * query does not work. */
 TIDE_CHECK_RESULT enum tide_err run_check(struct run *run, uint64_t *missing,
                                           struct tide_diag *diag);
+/* Does the same, and prints a loss or an error. */
+void run_print_check(struct run *run);
 
-/* Raises the load step by step until an objective breaks, and reports which one. */
+/* Measures the recovery from a catch-up and a rollout. Puts the results into the profile as
+ * `incidents`. */
+TIDE_CHECK_RESULT enum tide_err incidents_run(struct run *run, struct tide_diag *diag);
+/* Raises the load until an objective breaks, narrows the limit, and reports its cause. */
 TIDE_CHECK_RESULT enum tide_err ramp(struct run *run, struct tide_diag *diag);
 /* Sends twice as much as the store can take, then little, and watches whether it recovers. */
 TIDE_CHECK_RESULT enum tide_err overload(struct run *run, struct tide_diag *diag);
@@ -105,6 +91,8 @@ TIDE_CHECK_RESULT enum tide_err run_all(const struct run_options *options,
                                         const atomic_bool *interrupted, FILE *out, json_t **profile,
                                         struct tide_diag *diag);
 
+/* Sets a member of an object, unless the value is not finite or the object is none. */
+void set_figure(json_t *object, const char *key, double value);
 /* Writes 1234567 as "1,234,567" and returns text. */
 const char *number_text(double number, char text[32]);
 

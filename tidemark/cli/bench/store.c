@@ -4,23 +4,27 @@
 
 #include <stdio.h>
 
-struct kind {
-    const char *name;
-    const char *metric;  /* Only this kind of store has it. */
-    const char *version; /* The label with its version. */
-    const char *write_path;
-    const char *query_prefix;
-};
-
 /* Others may expose Prometheus' metric, too, so it is the last one. Programs in Go have a label
  * `goversion` before `version`. */
-static const struct kind kinds[] = {
-    {"tidemark", "tide_build_info{", "version=\"", "/api/v1/write", ""},
-    {"victoriametrics", "vm_app_version{", "short_version=\"", "/api/v1/write", ""},
-    {"mimir", "mimir_build_info{", ",version=\"", "/api/v1/push", "/prometheus"},
-    {"cortex", "cortex_build_info{", ",version=\"", "/api/v1/push", "/prometheus"},
-    {"prometheus", "prometheus_build_info{", ",version=\"", "/api/v1/write", ""},
+static const struct store_kind kinds[] = {
+    {"tidemark", "tide_build_info{", "version=\"", "/api/v1/write", "/otlp/v1/metrics", "",
+     .flush_paths = {"/api/v1/admin/compact?wait=true"}, .has_tenants = true,
+     .takes_old_samples = true},
+    /* By default, it hides the last 30 s. */
+    {"victoriametrics", "vm_app_version{", "short_version=\"", "/api/v1/write",
+     "/opentelemetry/v1/metrics", "",
+     .flush_paths = {"/internal/force_flush", "/internal/force_merge"}, .visible_after_ms = 35000,
+     .takes_old_samples = true},
+    {"mimir", "mimir_build_info{", ",version=\"", "/api/v1/push", "/otlp/v1/metrics", "/prometheus",
+     .has_tenants = true, .flush_counter = "cortex_ingester_tsdb_compactions_total",
+     .visible_after_ms = 2000},
+    {"cortex", "cortex_build_info{", ",version=\"", "/api/v1/push", "/api/v1/otlp/v1/metrics",
+     "/prometheus", .has_tenants = true, .flush_counter = "cortex_ingester_tsdb_compactions_total"},
+    {"prometheus", "prometheus_build_info{", ",version=\"", "/api/v1/write",
+     "/api/v1/otlp/v1/metrics", "", .flush_counter = "prometheus_tsdb_compactions_total"},
 };
+static const struct store_kind unknown = {
+    "unknown", NULL, NULL, "/api/v1/write", "/v1/metrics", "", .visible_after_ms = 35000};
 
 /* Copies the value of a label behind `at`, if it stands in the same line. */
 static void copy_version(const char *at, const char *label, char *out, size_t size)
@@ -36,7 +40,7 @@ static void copy_version(const char *at, const char *label, char *out, size_t si
 
 enum tide_err store_find(struct store *store, struct tide_diag *diag)
 {
-    const struct kind *kind = NULL;
+    const struct store_kind *kind = &unknown;
     struct api api = {0};
     struct tide_diag cause = {""};
     enum tide_err err = api_open(&store->client, "", &api, &cause);
@@ -48,7 +52,7 @@ enum tide_err store_find(struct store *store, struct tide_diag *diag)
     else if (err != TIDE_OK)
         tide_diag_set(diag, "%s", cause.text);
     else if (api.answer.ptr != NULL)
-        for (size_t i = 0; kind == NULL && i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        for (size_t i = 0; kind == &unknown && i < sizeof(kinds) / sizeof(kinds[0]); i++) {
             const char *line = strstr((const char *)api.answer.ptr, kinds[i].metric);
 
             if (line == NULL)
@@ -56,13 +60,26 @@ enum tide_err store_find(struct store *store, struct tide_diag *diag)
             kind = &kinds[i];
             copy_version(line, kind->version, store->version, sizeof(store->version));
         }
-    store->name = kind == NULL ? "unknown" : kind->name;
+    store->kind = kind;
     if (store->write_path == NULL)
-        store->write_path = kind == NULL ? "/api/v1/write" : kind->write_path;
-    store->query_prefix = kind == NULL || store->query_url != NULL ? "" : kind->query_prefix;
+        store->write_path = kind->write_path;
+    if (store->otlp_path == NULL)
+        store->otlp_path = kind->otlp_path;
+    store->query_prefix = store->query_url != NULL ? "" : kind->query_prefix;
     store->reader = store->client;
     if (store->query_url != NULL)
         store->reader.url = store->query_url;
     api_close(&api);
     return err;
+}
+
+void store_use_tenant(struct http_client *client, const struct http_client_options *options,
+                      uint32_t tenant)
+{
+    char name[200];
+
+    if (options->tenant == NULL)
+        return;
+    (void)snprintf(name, sizeof(name), "%s-%u", options->tenant, tenant);
+    http_client_set_tenant(client, tenant == 0 ? options->tenant : name);
 }
