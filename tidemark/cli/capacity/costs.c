@@ -200,8 +200,10 @@ enum tide_err costs_fit(const json_t *profile, struct capacity_model *model,
                              "it is the profile of a %.40s, and not of a Tidemark", name);
     json_array_foreach(steps, i, step)
     {
-        /* CPU times are longer when other programs need the processors, too. */
-        if (!json_is_true(json_object_get(step, "disturbed")))
+        /* CPU times are longer when other programs need the processors, too. A step that broke an
+         * objective is no steady state. */
+        if (!json_is_true(json_object_get(step, "disturbed")) &&
+            !json_is_string(json_object_get(step, "broke")))
             compare_step(step, model, &sum);
     }
     compare_history(json_object_get(profile, "history"), model, &sum);
