@@ -59,36 +59,40 @@ struct line {
     double intercept; /* The value at at_ms. */
 };
 
-/* Fits a line to at least two samples by least squares. x is the time in seconds since at_ms. */
-static struct line regression(const int64_t *times_ms, const double *values, size_t count,
-                              int64_t at_ms)
+static struct tide__regression_sums regression_sums(const int64_t *times_ms, const double *values,
+                                                    size_t count, int64_t at_ms)
 {
-    struct tide__kahan x = {0};
-    struct tide__kahan y = {0};
-    struct tide__kahan xy = {0};
-    struct tide__kahan xx = {0};
-    bool is_constant = true;
-    double n = (double)count;
-    double sum_x, sum_y, slope;
+    struct tide__kahan x = {0}, y = {0}, xy = {0}, xx = {0};
 
     for (size_t i = 0; i < count; i++) {
         double seconds = (double)(times_ms[i] - at_ms) / 1e3;
 
-        if (i > 0 && values[i] != values[0])
-            is_constant = false;
         tide__kahan_add(&x, seconds);
         tide__kahan_add(&y, values[i]);
         tide__kahan_add(&xy, seconds * values[i]);
         tide__kahan_add(&xx, seconds * seconds);
     }
-    if (is_constant && isinf(values[0]))
-        return (struct line){NAN, NAN};
-    if (is_constant)
-        return (struct line){0, values[0]};
-    sum_x = x.sum + x.lost;
-    sum_y = y.sum + y.lost;
-    slope = (xy.sum + xy.lost - sum_x * sum_y / n) / (xx.sum + xx.lost - sum_x * sum_x / n);
-    return (struct line){slope, sum_y / n - slope * sum_x / n};
+    return (struct tide__regression_sums){x.sum + x.lost, y.sum + y.lost, xy.sum + xy.lost,
+                                          xx.sum + xx.lost};
+}
+
+/* Fits a line to at least two samples by least squares. x is the time in seconds since at_ms. */
+static struct line regression(const int64_t *times_ms, const double *values, size_t count,
+                              int64_t at_ms)
+{
+    const double n = (double)count;
+    struct tide__regression_sums sums;
+    size_t equal = 1;
+    double slope;
+
+    while (equal < count && values[equal] == values[0])
+        equal++;
+    if (equal == count)
+        return isinf(values[0]) ? (struct line){NAN, NAN} : (struct line){0, values[0]};
+    if (!tide__regression_sums_avx2(times_ms, values, count, at_ms, &sums))
+        sums = regression_sums(times_ms, values, count, at_ms);
+    slope = (sums.xy - sums.x * sums.y / n) / (sums.xx - sums.x * sums.x / n);
+    return (struct line){slope, sums.y / n - slope * sums.x / n};
 }
 
 void tide__fn_deriv(const struct tide__range_args *args)

@@ -96,6 +96,15 @@ bool tide__windows_reduce_avx2(enum tide__reduction reduction, const struct tide
 double tide__window_variance(const double *values, size_t count);
 bool tide__windows_variance_avx2(const struct tide__windows *w, const double *values, double *out);
 
+/* The compensated sums for a linear regression: x is a time in seconds, and y a value. */
+struct tide__regression_sums {
+    double x, y, xy, xx;
+};
+/* Computes them with times since at_ms. Returns false if the processor has no AVX2, or if a sum is
+ * not finite. */
+bool tide__regression_sums_avx2(const int64_t *times_ms, const double *values, size_t count,
+                                int64_t at_ms, struct tide__regression_sums *out);
+
 /* These equal Go's math.Min and math.Max: NaN wins over everything except the infinity that the
  * function looks for, and -0 is less than 0. */
 static inline double tide__go_min(double a, double b)

@@ -301,6 +301,32 @@ TARGET static void variance_avx2(const struct tide__windows *w, const double *va
     variance_steps(w, values, s, w->step_count, out);
 }
 
+/* Here the lanes are the four sums of one window, so that instant queries gain as well. */
+TARGET static bool regression_avx2(const int64_t *times_ms, const double *values, size_t count,
+                                   int64_t at_ms, struct tide__regression_sums *out)
+{
+    const __m256d one = _mm256_set1_pd(1);
+    struct lanes k = {_mm256_setzero_pd(), _mm256_setzero_pd()};
+    double sums[LANES];
+
+    for (size_t i = 0; i < count; i++) {
+        const __m256d x = _mm256_set1_pd((double)(times_ms[i] - at_ms) / 1e3);
+
+        /* (x, y, y, x) * (1, 1, x, x) */
+        k = add(k, _mm256_mul_pd(_mm256_blend_pd(x, _mm256_broadcast_sd(values + i), 6),
+                                 _mm256_blend_pd(one, x, 12)));
+    }
+    _mm256_storeu_pd(sums, _mm256_add_pd(k.sum, k.lost));
+    *out = (struct tide__regression_sums){sums[0], sums[1], sums[2], sums[3]};
+    return isfinite(out->y) && isfinite(out->xy);
+}
+
+bool tide__regression_sums_avx2(const int64_t *times_ms, const double *values, size_t count,
+                                int64_t at_ms, struct tide__regression_sums *out)
+{
+    return __builtin_cpu_supports("avx2") && regression_avx2(times_ms, values, count, at_ms, out);
+}
+
 bool tide__windows_variance_avx2(const struct tide__windows *w, const double *values, double *out)
 {
     if (!__builtin_cpu_supports("avx2"))
@@ -319,6 +345,17 @@ bool tide__windows_reduce_avx2(enum tide__reduction reduction, const struct tide
 }
 
 #else
+
+bool tide__regression_sums_avx2(const int64_t *times_ms, const double *values, size_t count,
+                                int64_t at_ms, struct tide__regression_sums *out)
+{
+    (void)times_ms;
+    (void)values;
+    (void)count;
+    (void)at_ms;
+    (void)out;
+    return false;
+}
 
 bool tide__windows_reduce_avx2(enum tide__reduction reduction, const struct tide__windows *w,
                                const double *values, double *out)
