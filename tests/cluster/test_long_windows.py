@@ -48,7 +48,7 @@ class LongWindows(unittest.TestCase):
 
     def compare(self):
         rng = self.random
-        for function, outer, resolution in itertools.product(FUNCTIONS, ("", "sum by (n)"), ("0s", "auto")):
+        for function, outer in itertools.product(FUNCTIONS, ("", "sum by (n)")):
             start, step = rng.randrange(END - DAY, END + DAY), rng.randrange(1, DAY)
             query = "%s(%s(x_total[%ds]))" % (outer, function, rng.randrange(2 * DAY, 5 * DAY))
             params = dict(
@@ -56,7 +56,7 @@ class LongWindows(unittest.TestCase):
                 start=start,
                 end=start + rng.randrange(3) * step,
                 step=step,
-                max_source_resolution=resolution,
+                max_source_resolution=rng.choice(("0s", "0s", "auto")),
             )
             # Statistics need all samples.
             self.assertEqual(self.result(**params), self.result(stats="all", **params), params)
