@@ -221,6 +221,11 @@ enum tide_err tide__summary_find(struct tide__summary_cursor *cursor, uint32_t s
         if (at == page->count || page->summaries[at].series != series)
             return TIDE_OK;
     }
+    if (at + 2 < page->count) { /* A query reads the pages of many blocks in turn. */
+        __builtin_prefetch(page->summaries[at + 1].states.ptr);
+        __builtin_prefetch(&page->summaries[at + 2]);
+        __builtin_prefetch(&page->summaries[at + 2].states);
+    }
     cursor->next = at + 1;
     *out = &page->summaries[at];
     return TIDE_OK;

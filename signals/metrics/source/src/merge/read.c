@@ -65,6 +65,7 @@ struct reader {
     double *room;
     int64_t *times_room;
     size_t room_count, room_used;
+    bool was_summarized;   /* The last series was, so the next one will hardly need the room. */
     uint64_t inputs_bytes; /* Memory of the inputs' batches. */
     struct tide__merge_memo *memo;
     struct tide__fragments fragments;      /* The samples of one series, by input. */
@@ -659,7 +660,7 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
     rd->read_end = 0; /* Stays so after a failure. */
     rd->room = NULL;
     rd->room_used = 0;
-    if (run == 1 && rd->mean_samples > 0)
+    if (run == 1 && rd->mean_samples > 0 && !rd->was_summarized)
         err = room_make(rd, arena);
     if (err != TIDE_OK)
         return err;
@@ -718,6 +719,7 @@ static enum tide_err run_take(struct reader *rd, size_t first, struct tide_batch
     }
     for (size_t i = 0; err == TIDE_OK && !rd->overlaps && i < batch->count; i++)
         err = series_read(rd, first + i, batch->arena, &batch->series[i]);
+    rd->was_summarized = batch->series[batch->count - 1].summarized > 0;
     return err;
 }
 
