@@ -186,7 +186,7 @@ def write_long_series(tide):
     """Writes series that get summaries, on the day of the indexed lines."""
     rng, times = random.Random(1), range(INDEXED_START, INDEXED_START + 20 * HOUR, 15)
     for shape, value in {
-        "counter": lambda t: float((t - INDEXED_START) % 50_000 * 9 + rng.randrange(99)),
+        "counter": lambda t: float((t - INDEXED_START) % 50_000 * 10**6 + rng.randrange(10**7)),
         "gauge": lambda t: STALE_BITS if t == times[2000] else float(rng.randrange(10**6)),
     }.items():
         body = v1_series({"__name__": "long_total", "shape": shape}, [(t * 1000, value(t)) for t in times])
