@@ -147,7 +147,8 @@ def node_families(count):
         ("node_md_disks_required", each(exporters, device="md0"), 0),
         ("aggregator_.*|apiserver_(client|request_terminations)_.*", api, None),
         ("windows_cpu_.*", each(windows, core="0 1 2 3", mode="idle user privileged"), None),
-        ("windows_(logical|memory|os)_.*|(node)?:windows_node.*", windows, None),
+        ("windows_(logical|memory|os)_.*|node:windows_node_.*", windows, None),
+        ("node:windows_node:sum|:windows_node_.*", windows[:1], None),  # Totals of the cluster.
         ("kube_node_spec_unschedulable", nodes, 0),
         ("kube_node_status_condition", each(nodes, condition="Ready", status="true"), 1),
         ("kube_node_status_(allocatable|capacity)", each(nodes, resource="cpu memory pods"), 110),
