@@ -12,12 +12,14 @@ from tidemark import Tidemark
 T0 = (int(time.time()) // 86400 - 1) * 86400 * S
 RANGE = {"start": T0, "end": T0 + 700 * S}
 ALL, PARSED = '{app!=""}', '{app!=""} | json | logfmt | drop __error__, __error_details__'
+VOLUME = "sum by (app, detected_level) (count_over_time(%s[1h]))" % ALL
 QUERIES = (
     ALL + ' |= "ser-123"',
     ALL + ' |~ "(?i)USER-77.|absent"',
     PARSED + ' | user="user-55"',
     PARSED + ' | app="json" | zone="east"',
     "sum by (detected_level) (count_over_time(%s[1m]))" % ALL,
+    "sum by (app) (count_over_time(%s | ms > 150 [1m]))" % PARSED,
     "sum by (app) (bytes_over_time(%s[7s]))" % ALL,
     'sum by (app, status) (count_over_time(%s | level="error" [90s]))' % PARSED,
     "sum by (zone) (bytes_rate(%s | status >= 404 [1m]))" % PARSED,
@@ -60,6 +62,9 @@ class Search(unittest.TestCase):
         reply = self.tide.request("POST", path, headers={"X-Scope-OrgID": tenant})
         self.assertIn(reply.status, (200, 204), reply)
 
+    def whole_range(self, tenant, query):
+        return logs.get(self.tide, "query", tenant, query=query, time=RANGE["end"])["result"]
+
     def ask(self, tenant, query):
         return logs.get(self.tide, "query_range", tenant, query=query, step=40, nocache=1, **RANGE)["result"]
 
@@ -68,6 +73,14 @@ class Search(unittest.TestCase):
             expected = self.ask("heads", query)
             self.assertTrue(expected, query)
             self.assertEqual(self.ask("blocks", query), expected, query)
+        for query in (VOLUME, "sum by (zone, status) (count_over_time(%s [1h]))" % PARSED):
+            self.assertEqual(self.whole_range("blocks", query), self.whole_range("heads", query), query)
+        for step in (40, 700):
+            found, expected = (
+                logs.get(self.tide, "patterns", tenant, query=ALL, step=step, **RANGE) for tenant in ("blocks", "heads")
+            )
+            self.assertTrue(expected)
+            self.assertEqual(found, expected)
 
     def test_blocks_and_heads_agree_also_with_deletions_and_duplicates(self):
         self.push("heads", streams())
@@ -84,6 +97,19 @@ class Search(unittest.TestCase):
         for stages in ('|~ "(?i)timeout"', '| json | user="user-3000"', '|= "panic" or "fatal"'):
             self.assertEqual(self.ask("blocks", ALL + stages), [])
             self.assertEqual(self.tide.metrics()["tide_logs_query_lines_total"], 0, stages)
+
+    def test_a_query_reads_only_the_pages_that_it_needs(self):
+        self.ask("blocks", '{app="none"}')  # Opens the blocks.
+        # The ids take 96,000 bytes, and the rest of the lines half as much. Earlier pages stay in the cache.
+        for query, bytes_max in (
+            (VOLUME, 7000),  # The directories, with 255 names each.
+            ("sum by (status) (count_over_time(%s [1h]))" % PARSED, 45000),
+            ('sum(count_over_time(%s |= "0123456789ab" [1h]))' % ALL, 125000),
+        ):
+            before = self.tide.metrics()["tide_block_read_bytes_total"]
+            self.whole_range("blocks", query)
+            self.assertLess(self.tide.metrics()["tide_block_read_bytes_total"] - before, bytes_max, query)
+            self.assertEqual(self.tide.metrics()["tide_logs_query_bytes_total"], 0, query)
 
 
 if __name__ == "__main__":

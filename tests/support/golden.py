@@ -251,6 +251,11 @@ def requests():
                 'sum by (user) (sum_over_time({app="indexed"} | logfmt | size != "" | unwrap size [15m]))',
             )
         ),
+        get(
+            "/loki/api/v1/query",
+            query='sum by (detected_level) (count_over_time({app="indexed"} [2h]))',
+            time=INDEXED_START + HOUR,
+        ),
         *("/tempo/api/v2/traces/%032x" % (t << 96 | t) for t in range(START, END, HOUR // 2)),
         *(
             get("/tempo/api/search", q=query, limit=100)

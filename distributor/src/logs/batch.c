@@ -424,7 +424,7 @@ bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct ti
     enum tide__client_error error = check_entry(batch, time_ns, line.len + pairs_bytes(pairs));
 
     if (error == TIDE__CLIENT_ERROR_COUNT && batch->discovery.levels) {
-        set_pair(pairs, TIDE_SLICE(TIDE__LOGS_LEVEL),
+        set_pair(pairs, TIDE_SLICE(TIDE_LOGS_LEVEL),
                  tide__logs_level(batch->stream->level, labels_of(pairs), line));
     }
     if (error == TIDE__CLIENT_ERROR_COUNT)

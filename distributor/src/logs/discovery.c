@@ -298,7 +298,7 @@ static struct tide_slice level_of_severity(struct tide_slice text)
 struct tide_slice tide__logs_level(struct tide_slice stream_level, struct tide_labels metadata,
                                    struct tide_slice line)
 {
-    struct tide_slice level = tide_labels_get(metadata, TIDE_SLICE(TIDE__LOGS_LEVEL));
+    struct tide_slice level = tide_labels_get(metadata, TIDE_SLICE(TIDE_LOGS_LEVEL));
 
     if (level.len > 0)
         return normalized(level);

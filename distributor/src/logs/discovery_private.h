@@ -4,10 +4,8 @@
 #ifndef TIDE_DISTRIBUTOR_LOGS_DISCOVERY_PRIVATE_H
 #define TIDE_DISTRIBUTOR_LOGS_DISCOVERY_PRIVATE_H
 
-#include "tide/labels/labels.h"
+#include "tide/logmodel/entry.h"
 
-/* The name of the structured metadata that has the level. */
-#define TIDE__LOGS_LEVEL "detected_level"
 /* No level is longer, so that an entry grows by little. */
 #define TIDE__LOGS_LEVEL_BYTES_MAX 64u
 

@@ -35,7 +35,7 @@ TIDE_HISTOGRAM_SECONDS(
 
 /* An entry must be within TIDE_LOGS_ENTRY_BYTES_MAX also with its level and event id. */
 #define ENTRY_BYTES_MAX                                                                            \
-    (TIDE_LOGS_ENTRY_BYTES_MAX - sizeof(TIDE__LOGS_LEVEL) - TIDE__LOGS_LEVEL_BYTES_MAX - 1 -       \
+    (TIDE_LOGS_ENTRY_BYTES_MAX - sizeof(TIDE_LOGS_LEVEL) - TIDE__LOGS_LEVEL_BYTES_MAX - 1 -        \
      TIDE__LOGS_EVENT_ID_BYTES_MAX)
 
 static struct tide__bulk_limits limits_of(const struct tide_tenant_limits *own)

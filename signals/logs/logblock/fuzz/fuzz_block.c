@@ -12,7 +12,10 @@ static enum tide_err chunk_read(struct tide_block_labels *reader,
                                 const struct tide_logs_chunk_info *chunk)
 {
     struct tide_logs_runs_page *runs = NULL;
-    struct tide_bytes_page *page = NULL;
+    struct tide_logs_chunk_pages pages = {.reader = &reader->reader, .chunk = chunk};
+    struct tide_logs_decoder *decoder = tide_logs_decoder_new();
+    struct tide_logs_batch batch;
+    size_t run_count = 0;
     enum tide_err err = tide_logs_runs_load(&reader->reader, chunk, &runs);
 
     for (size_t i = 0; err == TIDE_OK && i < runs->count; i++) {
@@ -24,9 +27,15 @@ static enum tide_err chunk_read(struct tide_block_labels *reader,
         err = tide_logs_stream_read(reader, run->stream, &labels, &key);
     }
     if (err == TIDE_OK)
-        err = tide_logs_chunk_load(&reader->reader, chunk, &page);
+        err = tide_logs_chunk_open(&pages, decoder, NULL);
+    if (err == TIDE_OK)
+        (void)tide_logs_decoder_runs(decoder, &run_count);
+    if (run_count > 0)
+        err = tide_logs_decoder_batch(decoder, 0, (struct tide_labels){NULL, 0}, 0, INT64_MAX,
+                                      &batch, NULL);
     tide_page_unref((struct tide_cached_page *)runs);
-    tide_page_unref((struct tide_cached_page *)page);
+    tide_logs_chunk_close(&pages);
+    tide_logs_decoder_free(decoder);
     return err;
 }
 

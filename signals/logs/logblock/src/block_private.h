@@ -30,6 +30,8 @@ static inline bool tide__logs_ranges_intersect(const struct tide_ranges *ranges,
 /* Orders streams by service_name, so that those of a service share chunks, and then by all labels.
  */
 int tide__logs_stream_cmp(struct tide_labels a, struct tide_labels b);
+/* Compares only their service_name. */
+int tide__logs_service_cmp(struct tide_labels a, struct tide_labels b);
 
 /* Does what tide_logs_block_verify() does after it has checked the checksums. */
 TIDE_CHECK_RESULT enum tide_err tide__logs_content_verify(struct tide_blockfile *block,

@@ -20,16 +20,22 @@ enum {
     COLUMN_FILTER_OFFSET,
     COLUMN_FILTER_BYTES,
     COLUMN_FILTER_PAGES,
-    COLUMN_TEXT_INDEX, /* Only in blocks that have such an index. */
-    COLUMNS
+    COLUMN_TEXT_INDEX, /* From here on, only in blocks that need them. */
+    COLUMN_SECOND_FRAME_BYTES,
+    COLUMNS = COLUMN_SECOND_FRAME_BYTES + TIDE_LOGS_PAGES - 1
 };
 
 /* ---- Streams ---- */
 
+int tide__logs_service_cmp(struct tide_labels a, struct tide_labels b)
+{
+    return tide_slice_cmp(tide_labels_get(a, TIDE_SLICE(LEADING_NAME)),
+                          tide_labels_get(b, TIDE_SLICE(LEADING_NAME)));
+}
+
 int tide__logs_stream_cmp(struct tide_labels a, struct tide_labels b)
 {
-    const int order = tide_slice_cmp(tide_labels_get(a, TIDE_SLICE(LEADING_NAME)),
-                                     tide_labels_get(b, TIDE_SLICE(LEADING_NAME)));
+    const int order = tide__logs_service_cmp(a, b);
 
     return order != 0 ? order : tide_labels_cmp(a, b);
 }
@@ -105,25 +111,28 @@ enum tide_err tide__logs_chunks_write(struct tide_page_writer *file,
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < count; i++)
-        if (chunks[i].text_index != TIDE_LOGS_INDEX_NONE)
+        if (chunks[i].text_index != TIDE_LOGS_INDEX_NONE ||
+            chunks[i].frame_bytes[TIDE_LOGS_PAGE_TIMES] > 0)
             tree.columns = COLUMNS;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const struct tide_logs_chunk_info *c = &chunks[i];
-        const uint64_t values[COLUMNS] = {[TIDE_BTREE_COLUMN_KEY] = i,
-                                          [COLUMN_BYTES] = c->bytes,
-                                          [COLUMN_MIN_NS] = (uint64_t)c->min_ns,
-                                          [COLUMN_LENGTH_NS] = (uint64_t)(c->max_ns - c->min_ns),
-                                          [COLUMN_FIRST_STREAM] = c->streams.first,
-                                          [COLUMN_END_STREAM] = c->streams.end,
-                                          [COLUMN_CHUNK_OFFSET] = c->chunk.offset,
-                                          [COLUMN_CHUNK_BYTES] = c->chunk.bytes,
-                                          [COLUMN_RUNS_OFFSET] = c->runs.offset,
-                                          [COLUMN_RUNS_BYTES] = c->runs.bytes,
-                                          [COLUMN_FILTER_OFFSET] = c->filter.first.offset,
-                                          [COLUMN_FILTER_BYTES] = c->filter.first.bytes,
-                                          [COLUMN_FILTER_PAGES] = c->filter.pages,
-                                          [COLUMN_TEXT_INDEX] = c->text_index};
+        uint64_t values[COLUMNS] = {[TIDE_BTREE_COLUMN_KEY] = i,
+                                    [COLUMN_BYTES] = c->bytes,
+                                    [COLUMN_MIN_NS] = (uint64_t)c->min_ns,
+                                    [COLUMN_LENGTH_NS] = (uint64_t)(c->max_ns - c->min_ns),
+                                    [COLUMN_FIRST_STREAM] = c->streams.first,
+                                    [COLUMN_END_STREAM] = c->streams.end,
+                                    [COLUMN_CHUNK_OFFSET] = c->offset,
+                                    [COLUMN_CHUNK_BYTES] = c->frame_bytes[0],
+                                    [COLUMN_RUNS_OFFSET] = c->runs.offset,
+                                    [COLUMN_RUNS_BYTES] = c->runs.bytes,
+                                    [COLUMN_FILTER_OFFSET] = c->filter.first.offset,
+                                    [COLUMN_FILTER_BYTES] = c->filter.first.bytes,
+                                    [COLUMN_FILTER_PAGES] = c->filter.pages,
+                                    [COLUMN_TEXT_INDEX] = c->text_index};
 
+        for (size_t page = 1; page < TIDE_LOGS_PAGES; page++)
+            values[COLUMN_SECOND_FRAME_BYTES + page - 1] = c->frame_bytes[page];
         err = tide_btree_add(&tree, values, (struct tide_slice){NULL, 0}, diag);
     }
     if (err == TIDE_OK)
@@ -143,17 +152,22 @@ static enum tide_err chunk_read(struct tide_btree_cursor *cursor, uint32_t numbe
     if (err != TIDE_OK)
         return err;
     for (unsigned i = 0; i < COLUMNS; i++)
-        v[i] = i < cursor->leaf->column_count ? tide_btree_get(cursor->leaf, i, row) : 0;
+        v[i] = i < COLUMN_TEXT_INDEX || cursor->leaf->column_count >= COLUMNS
+                   ? tide_btree_get(cursor->leaf, i, row)
+                   : 0;
     *out = (struct tide_logs_chunk_info){
         .number = number,
         .bytes = (uint32_t)v[COLUMN_BYTES],
         .min_ns = (int64_t)v[COLUMN_MIN_NS],
         .max_ns = (int64_t)(v[COLUMN_MIN_NS] + v[COLUMN_LENGTH_NS]),
         .streams = {(uint32_t)v[COLUMN_FIRST_STREAM], (uint32_t)v[COLUMN_END_STREAM]},
-        .chunk = {v[COLUMN_CHUNK_OFFSET], (uint32_t)v[COLUMN_CHUNK_BYTES]},
+        .offset = v[COLUMN_CHUNK_OFFSET],
+        .frame_bytes = {(uint32_t)v[COLUMN_CHUNK_BYTES]},
         .runs = {v[COLUMN_RUNS_OFFSET], (uint32_t)v[COLUMN_RUNS_BYTES]},
         .filter = {{v[COLUMN_FILTER_OFFSET], (uint32_t)v[COLUMN_FILTER_BYTES]},
                    (uint32_t)v[COLUMN_FILTER_PAGES]}};
+    for (size_t page = 1; page < TIDE_LOGS_PAGES; page++)
+        out->frame_bytes[page] = (uint32_t)v[COLUMN_SECOND_FRAME_BYTES + page - 1];
     if (v[COLUMN_TEXT_INDEX] <= TIDE_LOGS_INDEX_WORDS) /* A later kind of index is not used. */
         out->text_index = (enum tide_logs_text_index)v[COLUMN_TEXT_INDEX];
     if (out->bytes > TIDE_LOGS_CHUNK_BYTES_MAX || out->min_ns < 0 || out->max_ns < out->min_ns ||
@@ -271,22 +285,4 @@ enum tide_err tide_logs_runs_load(const struct tide_block_index_reader *reader,
     }
     *out = page;
     return TIDE_OK;
-}
-
-/* ---- Chunks ---- */
-
-const struct tide_page_type tide_logs_chunk_page_type = {.name = "a chunk",
-                                                         .parse = tide_bytes_page_parse};
-
-enum tide_err tide_logs_chunk_load(const struct tide_block_index_reader *reader,
-                                   const struct tide_logs_chunk_info *chunk,
-                                   struct tide_bytes_page **out)
-{
-    struct tide_cached_page *page;
-    const enum tide_err err = tide_page_load(reader->block, &tide_logs_chunk_page_type,
-                                             chunk->chunk, &page, reader->diag);
-
-    if (err == TIDE_OK)
-        *out = (struct tide_bytes_page *)page;
-    return err;
 }

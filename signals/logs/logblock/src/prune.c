@@ -165,6 +165,8 @@ static void require_word(struct pruner *p, struct tide_slice word, bool is_whole
         if (c[i].may_have_needle && !c[i].has_word)
             c[i].terms =
                 is_term && chunks[i].text_index == TIDE_LOGS_INDEX_WORDS ? longer : longer | same;
+        if (word.ptr[0] >= 0x80)
+            c[i].terms = c[i].terms != 0;
     }
     for (size_t at = 0; at < word.len; at += 1 + word.len / (WORD_TRIGRAMS_MAX + 1))
         if (tide__logs_trigram_hash(word, at) != 0)

@@ -18,7 +18,9 @@ struct tide_slice tide__logs_word_next(struct tide_slice *rest);
 bool tide__logs_is_fraction(struct tide_slice word);
 uint64_t tide__logs_word_hash(struct tide_slice word);
 /* Returns the hash of the trigram at an offset of a word, or 0 if there is none. Its term is this
- * hash XOR the length class of the word. */
+ * hash XOR the length class of an ASCII word. Other words have none: each search with (?i)k looks
+ * for the Kelvin sign, and 60 lookups of this one trigram would give a false positive in 3 % of the
+ * chunks. */
 uint64_t tide__logs_trigram_hash(struct tide_slice word, size_t at);
 /* Returns a number below 64 that never falls as the length rises. */
 unsigned tide__logs_length_class(size_t len);

@@ -69,17 +69,17 @@ static enum tide_err chunk_verify(void *context, const struct tide_logs_chunk_in
     struct check *c = context;
     const struct tide_block_index_reader *reader = &c->streams.reader;
     struct tide_logs_runs_page *runs = NULL;
-    struct tide_bytes_page *page = NULL;
+    struct tide_logs_chunk_pages pages = {.reader = reader, .chunk = chunk};
     size_t count = 0;
     enum tide_logs_text_index level = chunk->text_index;
-    enum tide_err err = chunk->chunk.offset < c->end ? mismatch(c, chunk, "its place in the file")
-                                                     : tide_logs_runs_load(reader, chunk, &runs);
+    enum tide_err err = chunk->offset < c->end ? mismatch(c, chunk, "its place in the file")
+                                               : tide_logs_runs_load(reader, chunk, &runs);
 
-    c->end = chunk->chunk.offset + chunk->chunk.bytes;
+    c->end = chunk->offset;
+    for (size_t i = 0; i < TIDE_LOGS_PAGES; i++)
+        c->end += chunk->frame_bytes[i];
     if (err == TIDE_OK)
-        err = tide_logs_chunk_load(reader, chunk, &page);
-    if (err == TIDE_OK)
-        err = tide_logs_decoder_open(c->decoder, page->bytes, NULL, reader->diag);
+        err = tide_logs_chunk_open(&pages, c->decoder, NULL);
     if (err == TIDE_OK) {
         (void)tide_logs_decoder_runs(c->decoder, &count);
         if (count != runs->count)
@@ -91,7 +91,7 @@ static enum tide_err chunk_verify(void *context, const struct tide_logs_chunk_in
         err = tide__logs_terms_add(&c->terms, chunk->number, c->decoder, TIDE__LOGS_TERMS_MAX,
                                    &level, reader->diag);
     tide_page_unref((struct tide_cached_page *)runs);
-    tide_page_unref((struct tide_cached_page *)page);
+    tide_logs_chunk_close(&pages);
     return err == TIDE_OK ? filter_verify(c, chunk) : err;
 }
 

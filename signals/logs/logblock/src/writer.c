@@ -16,8 +16,10 @@
 #define FILTER_PART 8u
 /* A pair that all chunks have takes this many items of a single page of their filter. */
 #define FILTER_CHUNKS_MAX 256u
-/* A smaller chunk is read about as fast as the pages of a filter. */
+/* A smaller chunk is read about as fast as the pages of a filter, or as one page of its own. */
 #define INDEXED_CHUNK_BYTES_MIN ((size_t)32 << 10)
+/* A chunk of this size ends with its service, because most queries select few services. */
+#define SERVICE_CHUNK_BYTES_MIN (TIDE_LOGS_CHUNK_BYTES_TARGET / 4)
 /* A chunk gets a term for so many of its stored bytes, or of its size if that gives more. A term
  * takes two bytes. */
 #define STORED_BYTES_PER_TERM 4u
@@ -150,9 +152,9 @@ static enum tide_err filter_write(struct tide_logs_writer *w, struct tide_diag *
     return err;
 }
 
-/* Writes a chunk. Its runs follow, and then chunk_end(). */
-static enum tide_err chunk_begin(struct tide_logs_writer *w, struct tide_slice bytes,
-                                 size_t run_count, struct tide_diag *diag)
+/* Begins the chunk in w->encoded. Its runs follow, then chunk_write() and chunk_end(). */
+static enum tide_err chunk_begin(struct tide_logs_writer *w, size_t run_count,
+                                 struct tide_diag *diag)
 {
     struct tide_logs_chunk_info *chunk;
 
@@ -165,7 +167,7 @@ static enum tide_err chunk_begin(struct tide_logs_writer *w, struct tide_slice b
     *chunk = (struct tide_logs_chunk_info){.number = (uint32_t)w->chunk_count, .min_ns = INT64_MAX};
     tide_buf_uvarint(&w->runs.buf, w->streams.ended_count);
     tide_buf_uvarint(&w->runs.buf, run_count);
-    return tide_page_writer_add_uncompressed(w->file, bytes, &chunk->chunk, diag);
+    return TIDE_OK;
 }
 
 static enum tide_err run_add(struct tide_logs_writer *w, struct tide__logs_stream *stream,
@@ -186,11 +188,12 @@ static enum tide_err run_add(struct tide_logs_writer *w, struct tide__logs_strea
     return tide_spill_put(w->streams.spill, &w->runs, diag);
 }
 
-/* Adds the terms of the current chunk, after its runs. */
-static enum tide_err text_index(struct tide_logs_writer *w, struct tide_slice encoded,
-                                struct tide_diag *diag)
+/* Adds the terms of the current chunk, and divides it into pages, unless it is small. */
+static enum tide_err chunk_index(struct tide_logs_writer *w, size_t page_ends[TIDE_LOGS_PAGES],
+                                 struct tide_diag *diag)
 {
     struct tide_logs_chunk_info *chunk = &w->chunks[w->chunk_count];
+    const struct tide_slice encoded = tide_buf_view(&w->encoded);
     size_t terms_max = encoded.len / STORED_BYTES_PER_TERM;
     struct tide_logs_decoder *decoder;
     enum tide_err err;
@@ -209,7 +212,29 @@ static enum tide_err text_index(struct tide_logs_writer *w, struct tide_slice en
     if (err == TIDE_OK)
         err = tide__logs_terms_add(&w->terms, chunk->number, decoder, terms_max, &chunk->text_index,
                                    diag);
+    if (err == TIDE_OK)
+        tide_logs_decoder_pages(decoder, page_ends);
     tide_logs_decoder_free(decoder);
+    return err;
+}
+
+static enum tide_err chunk_write(struct tide_logs_writer *w, struct tide_diag *diag)
+{
+    struct tide_logs_chunk_info *chunk = &w->chunks[w->chunk_count];
+    size_t ends[TIDE_LOGS_PAGES] = {w->encoded.len};
+    enum tide_err err = chunk_index(w, ends, diag);
+
+    for (size_t i = 0, at = 0; err == TIDE_OK && i < TIDE_LOGS_PAGES; i++) {
+        struct tide_extent frame = {0, 0};
+
+        if (ends[i] <= at)
+            continue;
+        err = tide_page_writer_add_uncompressed(
+            w->file, (struct tide_slice){w->encoded.ptr + at, ends[i] - at}, &frame, diag);
+        chunk->offset = i == 0 ? frame.offset : chunk->offset;
+        chunk->frame_bytes[i] = frame.bytes;
+        at = ends[i];
+    }
     return err;
 }
 
@@ -240,13 +265,13 @@ static enum tide_err builder_write(struct tide_logs_writer *w, struct tide_diag 
     runs = tide_logs_builder_runs(w->builder, &count);
     TIDE_ASSERT(count == w->slot_count);
     TIDE_ASSERT(count <= TIDE__CHUNK_RUNS_MAX); /* builder_is_full() keeps the limit of readers. */
-    err = chunk_begin(w, tide_buf_view(&w->encoded), count, diag);
+    err = chunk_begin(w, count, diag);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = run_add(w, w->slots[i].stream,
                       (struct tide_logs_block_run){runs[i], w->slots[i].sequence}, diag);
     w->slot_count = 0;
     if (err == TIDE_OK)
-        err = text_index(w, tide_buf_view(&w->encoded), diag);
+        err = chunk_write(w, diag);
     return err == TIDE_OK ? chunk_end(w, diag) : err;
 }
 
@@ -287,12 +312,17 @@ static enum tide_err piece_build(struct tide_logs_writer *w, struct tide__logs_s
 
 /* Returns whether the builder is written before it gets a piece. `left` counts the bytes of both,
  * and of the following pieces. They are divided evenly, so that the last chunk is not small. */
-static bool builder_is_full(const struct tide_logs_writer *w, const struct piece *piece,
+static bool builder_is_full(const struct tide_logs_writer *w,
+                            const struct tide__logs_stream *stream, const struct piece *piece,
                             size_t left)
 {
     const size_t bytes = tide_logs_builder_bytes(w->builder);
     const size_t chunks = (left + TIDE_LOGS_CHUNK_BYTES_TARGET / 2) / TIDE_LOGS_CHUNK_BYTES_TARGET;
 
+    if (bytes >= SERVICE_CHUNK_BYTES_MIN && left - bytes >= SERVICE_CHUNK_BYTES_MIN &&
+        w->slots[w->slot_count - 1].stream != stream &&
+        tide__logs_service_cmp(w->slots[w->slot_count - 1].stream->labels, stream->labels) != 0)
+        return true;
     return w->slot_count == TIDE__CHUNK_RUNS_MAX ||
            bytes + piece->bytes > TIDE_LOGS_CHUNK_BYTES_MAX ||
            (bytes > 0 && chunks > 1 && bytes + piece->bytes / 2 > left / chunks);
@@ -315,7 +345,7 @@ static enum tide_err segment_write(struct tide_logs_writer *w, struct tide_diag 
 
         for (uint32_t n = stream->first_piece; err == TIDE_OK && n != 0;
              n = w->pieces[n - 1].next) {
-            if (builder_is_full(w, &w->pieces[n - 1], left)) {
+            if (builder_is_full(w, stream, &w->pieces[n - 1], left)) {
                 left -= tide_logs_builder_bytes(w->builder);
                 err = builder_write(w, diag);
             }
@@ -432,7 +462,6 @@ enum tide_err tide_logs_writer_copy(struct tide_logs_writer *w,
 {
     static const struct tide_logs_hints metadata_only = {.needs_all_metadata = true};
     struct tide_logs_runs_page *runs = NULL;
-    struct tide_bytes_page *page = NULL;
     size_t count = 0;
     enum tide_err err;
 
@@ -440,21 +469,21 @@ enum tide_err tide_logs_writer_copy(struct tide_logs_writer *w,
         return TIDE_ERR_NO_MEMORY;
     err = tide_logs_runs_load(from, chunk, &runs);
     if (err == TIDE_OK)
-        err = tide_logs_chunk_load(from, chunk, &page);
+        err = tide_logs_chunk_read(from, chunk, &w->encoded);
     if (err == TIDE_OK)
-        err = tide_logs_decoder_open(w->decoder, page->bytes, &metadata_only, from->diag);
+        err = tide_logs_decoder_open(w->decoder, tide_buf_view(&w->encoded), &metadata_only,
+                                     from->diag);
     if (err == TIDE_OK) {
         (void)tide_logs_decoder_runs(w->decoder, &count);
         err = count == runs->count
-                  ? chunk_begin(w, page->bytes, count, from->diag)
+                  ? chunk_begin(w, count, from->diag)
                   : tide_block_index_corrupt(from, "a chunk has other runs than its list");
     }
     if (err == TIDE_OK)
         err = runs_copy(w, from, runs);
     if (err == TIDE_OK)
-        err = text_index(w, page->bytes, from->diag);
+        err = chunk_write(w, from->diag);
     tide_page_unref((struct tide_cached_page *)runs);
-    tide_page_unref((struct tide_cached_page *)page);
     if (err == TIDE_OK)
         err = chunk_end(w, from->diag);
     return err == TIDE_OK ? memory_bound(w, from->diag) : err;

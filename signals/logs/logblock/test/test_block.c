@@ -277,16 +277,17 @@ static void indexes_expect(struct file *file, bool has_them)
     struct tide_logs_decoder *decoder = tide_logs_decoder_new();
     struct tide_block_index_reader reader = {NULL, NULL, NULL};
     struct tide_logs_chunk_info chunk;
-    struct tide_bytes_page *page;
+    struct tide_logs_chunk_pages pages = {.reader = &reader, .chunk = &chunk};
+    struct tide_buf encoded = {0};
     struct tide_logs_batch batch;
 
     assert_int_equal(block_open(file, NULL, &reader.block, NULL), TIDE_OK);
     assert_int_equal(tide_logs_block_verify(reader.block, NULL), TIDE_OK);
     assert_int_equal(chunks_with(reader.block, "user-18", &chunk), !has_them);
     assert_int_equal(chunks_with(reader.block, "imeOu", &chunk), 1);
-    assert_int_equal(tide_logs_chunk_load(&reader, &chunk, &page), TIDE_OK);
-    assert_int_equal(page->bytes.ptr[0], 1 + has_them);
-    assert_int_equal(tide_logs_decoder_open(decoder, page->bytes, &hints, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_chunk_read(&reader, &chunk, &encoded), TIDE_OK);
+    assert_int_equal(encoded.ptr[0], 1 + has_them);
+    assert_int_equal(tide_logs_chunk_open(&pages, decoder, &hints), TIDE_OK);
     assert_int_equal(tide_logs_decoder_batch(decoder, 1, (struct tide_labels){NULL, 0}, 0,
                                              INT64_MAX, &batch, NULL),
                      TIDE_OK);
@@ -295,7 +296,10 @@ static void indexes_expect(struct file *file, bool has_them)
         assert_string_equal((const char *)batch.representatives->lines,
                             "{\"a_b\":7,\"level\":\"warn\"}\nlevel=info\n");
     tide_logs_decoder_free(decoder);
-    tide_page_unref(&page->base);
+    assert_int_equal(chunk.frame_bytes[TIDE_LOGS_PAGE_TEXT] > 0, has_them);
+    assert_null(pages.loaded[TIDE_LOGS_PAGE_TEXT]);
+    tide_logs_chunk_close(&pages);
+    tide_buf_deinit(&encoded);
     tide_blockfile_unref(reader.block);
     tide_buf_deinit(&file->bytes);
 }

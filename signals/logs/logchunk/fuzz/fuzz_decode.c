@@ -3,6 +3,7 @@
  * as a hostile peer would. */
 #include "tide/logchunk/push.h"
 
+#include "counts_private.h"
 #include "fields_private.h"
 #include "metadata_private.h"
 #include "prefilter_private.h"
@@ -56,8 +57,10 @@ static bool read_groups(struct tide__logs_input *input, struct tide__logs_decode
 {
     const struct tide_slice names[] = {TIDE_SLICE("a_b"), TIDE_SLICE("detected_level"),
                                        TIDE_SLICE("level")};
-    const struct tide_logs_hints hints = {
-        .metadata_names = names, .metadata_name_count = 3, .parsers = TIDE_LOGS_JSON};
+    const struct tide_logs_hints hints = {.metadata_names = names,
+                                          .metadata_name_count = 3,
+                                          .thresholds = (const double[]){5, 5, 5},
+                                          .parsers = TIDE_LOGS_JSON};
     struct tide__logs_directory *directory = &input->directory;
     struct tide__logs_groups groups = {.is_tried = false};
 
@@ -70,6 +73,27 @@ static bool read_groups(struct tide__logs_input *input, struct tide__logs_decode
             TIDE_ASSERT(tide__logs_metadata_is_valid(
                 tide_logs_batch_entry(&groups.representatives, groups.numbers[i]).metadata));
         }
+    return input->reader.err == TIDE_OK;
+}
+
+static bool read_counts(struct tide__logs_input *input, struct tide__logs_decoded *lines)
+{
+    struct tide__logs_levels levels = {.counts = NULL};
+    struct tide__logs_groups groups = {.is_tried = false};
+    struct tide__logs_counter counter = {.count = 0};
+
+    if (input->directory.run_count == 0)
+        return true;
+    if (tide__logs_levels_read(input, &(struct tide_logs_hints){.allows_groups = true}, &levels) &&
+        tide__logs_counter_begin(input, &counter))
+        tide__logs_counter_add_levels(&counter, 0, &levels, input->directory.run_count - 1);
+    for (size_t i = 0; i < counter.count; i++)
+        TIDE_ASSERT(tide__logs_metadata_is_valid(
+            tide_logs_batch_entry(&levels.representatives, counter.groups[i]).metadata));
+    if (tide__logs_groups_of_templates(input, lines, &groups))
+        for (size_t i = 0; i < lines->column->count; i++)
+            TIDE_ASSERT(tide_logs_line_bytes(&groups.representatives, groups.numbers[i]) <=
+                        tide__logs_value(lines, i).len);
     return input->reader.err == TIDE_OK;
 }
 
@@ -93,7 +117,8 @@ static void read_chunk(struct tide__logs_input *input)
         if (!read_column(input, &directory->metadata[i], columns[i]))
             return;
     }
-    if (!read_groups(input, metadata) || directory->metadata_count == 0 ||
+    if (!read_counts(input, &lines) || !read_groups(input, metadata) ||
+        directory->metadata_count == 0 ||
         !tide__logs_metadata_pack(input, columns, directory->metadata_count, &packed))
         return;
     for (size_t i = 0; i < directory->lines.count; i++)

@@ -1,5 +1,6 @@
 #include "builder_private.h"
 
+#include "counts_private.h"
 #include "fields_private.h"
 #include "metadata_private.h"
 #include "times_private.h"
@@ -236,6 +237,7 @@ static void write_sections(struct tide_logs_builder *builder,
     tide__logs_metadata_write(writer, &values, directory);
     if (writer->compression != TIDE_FRAME_DENSE || tide_format() < TIDE_FORMAT_0_2)
         return;
+    tide__logs_levels_write(writer, texts, directory);
     for (size_t i = 0; i < count; i++)
         texts[i] = (struct tide_slice){builder->text.ptr + builder->rows[i].offset,
                                        builder->rows[i].line_bytes};

@@ -1,5 +1,6 @@
 #include "column_private.h"
 
+#include "prefilter_private.h"
 #include "template_private.h"
 #include "times_private.h"
 
@@ -58,6 +59,7 @@ static void write_templates(struct tide_frame_writer *writer,
                             const struct tide__logs_templates *templates,
                             struct tide__logs_column *out)
 {
+    out->id_part_digits = tide__logs_id_part_digits(templates->text);
     tide_buf_uvarint(&writer->out, templates->count);
     tide_frame_put_integers(writer, templates->lengths, templates->count);
     /* As bytes, so that zstd finds the sequences in which a program writes its messages. */

@@ -2,6 +2,7 @@
  * decoded columns. */
 #include "tide/logchunk/chunk.h"
 
+#include "counts_private.h"
 #include "fields_private.h"
 #include "metadata_private.h"
 #include "prefilter_private.h"
@@ -26,6 +27,9 @@ struct tide_logs_decoder {
     bool has_packed;
     struct tide__logs_packed packed;
     struct tide__logs_groups groups;
+    struct tide__logs_levels levels;
+    struct tide__logs_counter counter;
+    uint64_t opened; /* The number of chunks so far, for the sequences of representatives. */
 };
 
 struct tide_logs_decoder *tide_logs_decoder_new(void)
@@ -62,7 +66,7 @@ static enum tide_err result(const struct tide_logs_decoder *decoder, const char 
 
     if (input->reader.err == TIDE_ERR_CORRUPT)
         tide_diag_set(input->diag, "a log chunk of %zu bytes is damaged in its %s",
-                      input->chunk.len, part);
+                      input->chunk.len + input->pager.bytes, part);
     return input->reader.err;
 }
 
@@ -92,12 +96,24 @@ static bool read_directory(struct tide_logs_decoder *decoder)
 enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder, struct tide_slice chunk,
                                      const struct tide_logs_hints *hints, struct tide_diag *diag)
 {
+    return tide_logs_decoder_open_paged(decoder, chunk, (struct tide_logs_pager){.bytes = 0}, hints,
+                                        diag);
+}
+
+enum tide_err tide_logs_decoder_open_paged(struct tide_logs_decoder *decoder,
+                                           struct tide_slice first_page,
+                                           struct tide_logs_pager pager,
+                                           const struct tide_logs_hints *hints,
+                                           struct tide_diag *diag)
+{
     const struct tide_frame_reader reader = {.arena = decoder->input.reader.arena,
                                              .zstd = decoder->input.reader.zstd};
 
     tide_arena_reset(reader.arena);
-    *decoder = (struct tide_logs_decoder){.input = {.reader = reader, .chunk = chunk, .diag = diag},
-                                          .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
+    *decoder = (struct tide_logs_decoder){
+        .input = {.reader = reader, .chunk = first_page, .pager = pager, .diag = diag},
+        .opened = decoder->opened + 1,
+        .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
     if (decoder->hints.pair_count > PAIRS_MAX)
         decoder->hints.pair_count = PAIRS_MAX;
     if (decoder->hints.substring_count > SUBSTRINGS_MAX)
@@ -112,6 +128,106 @@ const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decode
 {
     *count = decoder->input.directory.run_count;
     return decoder->input.directory.runs;
+}
+
+void tide_logs_decoder_pages(const struct tide_logs_decoder *decoder, size_t ends[TIDE_LOGS_PAGES])
+{
+    const struct tide__logs_input *input = &decoder->input;
+    const struct tide__logs_section *lines = input->directory.lines.sections;
+    const struct tide__logs_section *syntaxes = &input->directory.syntaxes;
+    const size_t start = input->sections_offset, end = input->chunk.len + input->pager.bytes;
+
+    ends[TIDE_LOGS_PAGE_DIRECTORY] = start;
+    ends[TIDE_LOGS_PAGE_TIMES] = start + lines[TIDE__LOGS_IDS].offset;
+    ends[TIDE_LOGS_PAGE_IDS] = start + lines[TIDE__LOGS_TEXT].offset;
+    ends[TIDE_LOGS_PAGE_TEXT] =
+        start + lines[TIDE__LOGS_VARIABLES].offset + lines[TIDE__LOGS_VARIABLES].len;
+    ends[TIDE_LOGS_PAGE_METADATA] = syntaxes->len > 0 ? start + syntaxes->offset : end;
+    ends[TIDE_LOGS_PAGE_FIELDS] = end;
+}
+
+/* ---- Groups and counts ---- */
+
+/* Returns whether groups can stand for a range of entries; false, too, if the reader has failed. */
+static bool read_groups(struct tide_logs_decoder *decoder, size_t first, size_t end)
+{
+    const struct tide_logs_hints *hints = &decoder->hints;
+    struct tide__logs_groups *groups = &decoder->groups;
+    const bool is_grouped =
+        hints->allows_templates
+            ? tide__logs_groups_of_templates(&decoder->input, &decoder->lines, groups)
+            : hints->allows_groups && tide__logs_groups_read(&decoder->input, hints,
+                                                             decoder->metadata, first, end, groups);
+
+    groups->representatives.sequence = 2 * decoder->opened;
+    return is_grouped;
+}
+
+static bool count_groups(struct tide_logs_decoder *decoder, int64_t time_ns, size_t first,
+                         size_t end)
+{
+    return tide__logs_counter_add_groups(&decoder->input, &decoder->counter, time_ns,
+                                         decoder->groups.numbers + first, end - first,
+                                         decoder->groups.representatives.count);
+}
+
+/* Counts a range of entries by step and group. */
+static void count_steps(struct tide_logs_decoder *decoder, size_t first, size_t end)
+{
+    const int64_t *times_ns = decoder->input.times_ns;
+
+    for (bool ok = tide__logs_counter_begin(&decoder->input, &decoder->counter);
+         ok && first < end;) {
+        const int64_t end_ns = decoder->hints.step_end_ns(decoder->hints.steps, times_ns[first]);
+        size_t next = first + 1, high = end;
+
+        TIDE_SEARCH(next, high, mid, times_ns[mid] < end_ns);
+        ok = count_groups(decoder, times_ns[first], first, next);
+        first = next;
+    }
+}
+
+static enum tide_err counted_batch(const struct tide_logs_decoder *decoder,
+                                   struct tide_labels stream,
+                                   const struct tide_logs_batch *representatives,
+                                   struct tide_logs_batch *out)
+{
+    const struct tide__logs_counter *rows = &decoder->counter;
+
+    *out = (struct tide_logs_batch){.stream = stream,
+                                    .count = rows->count,
+                                    .times_ns = rows->times_ns,
+                                    .groups = rows->groups,
+                                    .representatives = representatives,
+                                    .counts = rows->counts};
+    return result(decoder, "columns or counts");
+}
+
+enum tide_err tide_logs_decoder_whole_run(struct tide_logs_decoder *decoder, size_t run_index,
+                                          struct tide_labels stream, int64_t min_ns, int64_t max_ns,
+                                          struct tide_logs_batch *out, struct tide_diag *diag)
+{
+    struct tide__logs_input *input = &decoder->input;
+    const struct tide_logs_hints *hints = &decoder->hints;
+    size_t first, end;
+
+    TIDE_ASSERT(run_index < input->directory.run_count);
+    input->diag = diag;
+    first = decoder->run_rows[run_index];
+    end = first + input->directory.runs[run_index].count;
+    if (hints->step_end_ns != NULL && max_ns < hints->step_end_ns(hints->steps, min_ns) &&
+        tide__logs_counter_begin(input, &decoder->counter)) {
+        if (tide__logs_levels_read(input, hints, &decoder->levels)) {
+            decoder->levels.representatives.sequence = 2 * decoder->opened + 1;
+            tide__logs_counter_add_levels(&decoder->counter, min_ns, &decoder->levels, run_index);
+            return counted_batch(decoder, stream, &decoder->levels.representatives, out);
+        }
+        if (read_groups(decoder, first, end) && count_groups(decoder, min_ns, first, end))
+            return counted_batch(decoder, stream, &decoder->groups.representatives, out);
+    }
+    return input->reader.err != TIDE_OK
+               ? result(decoder, "columns or counts")
+               : tide_logs_decoder_batch(decoder, run_index, stream, min_ns, max_ns, out, diag);
 }
 
 /* ---- Batches ---- */
@@ -219,11 +335,13 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     if (first == end)
         return TIDE_OK;
 
-    is_grouped = decoder->hints.allows_groups &&
-                 tide__logs_groups_read(input, &decoder->hints, decoder->metadata, first, end,
-                                        &decoder->groups);
+    is_grouped = read_groups(decoder, first, end);
     if (input->reader.err != TIDE_OK)
-        return result(decoder, "fields or metadata");
+        return result(decoder, "columns");
+    if (is_grouped && decoder->hints.step_end_ns != NULL) {
+        count_steps(decoder, first, end);
+        return counted_batch(decoder, stream, &decoder->groups.representatives, out);
+    }
     if (decoder->hints.needs_lines && !is_grouped
             ? !tide__logs_column_read(input, &decoder->lines)
             : !tide__logs_column_read_lengths(input, &decoder->lines))

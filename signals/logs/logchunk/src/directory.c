@@ -42,6 +42,8 @@ static void put_fields(struct tide_buf *out, const struct tide__logs_directory *
         tide_buf_bytes(out, directory->fields[i].name);
         put_section(out, &directory->fields[i].section);
     }
+    tide_buf_byte(out, directory->lines.id_part_digits);
+    tide_buf_bytes(out, directory->levels);
 }
 
 enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *directory,
@@ -86,10 +88,15 @@ enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *director
 /* Returns bytes of the chunk, or an empty slice if the reader has failed. */
 static struct tide_slice fetch(struct tide__logs_input *input, size_t offset, size_t len)
 {
-    const struct tide_slice chunk = input->chunk;
+    struct tide_slice chunk = input->chunk;
 
-    if (!tide_frame_expect(&input->reader, offset <= chunk.len && len <= chunk.len - offset) ||
-        len == 0)
+    if (!tide_frame_expect(&input->reader, true) || len == 0)
+        return (struct tide_slice){NULL, 0};
+    if (offset >= chunk.len && offset - chunk.len < input->pager.bytes) {
+        input->reader.err = input->pager.read(input->pager.context, offset - chunk.len, &chunk);
+        offset = 0;
+    }
+    if (!tide_frame_expect(&input->reader, offset <= chunk.len && len <= chunk.len - offset))
         return (struct tide_slice){NULL, 0};
     return (struct tide_slice){chunk.ptr + offset, len};
 }
@@ -149,6 +156,7 @@ static void get_column(struct tide_reader *from, size_t *offset, struct tide__lo
 {
     out->bytes = (uint32_t)tide_get_uvarint_max(from, TIDE_LOGS_CHUNK_BYTES_MAX);
     out->has_templates = tide_get_kind(from, 1) != 0;
+    out->id_part_digits = 0;
     for (size_t i = 0; i < TIDE__LOGS_PARTS; i++)
         get_section(from, offset, &out->sections[i]);
 }
@@ -190,6 +198,10 @@ static void get_fields(struct tide_frame_reader *reader, size_t *offset,
             from, (size_t)tide_get_uvarint_max(from, TIDE__LOGS_FIELD_NAME_BYTES_MAX));
         get_section(from, offset, &out->fields[i].section);
     }
+    if (from->rest.len > 0) {
+        out->lines.id_part_digits = tide_get_byte(from);
+        out->levels = tide_get_bytes(from);
+    }
 }
 
 bool tide__logs_directory_read(struct tide__logs_input *input)
@@ -225,5 +237,6 @@ bool tide__logs_directory_read(struct tide__logs_input *input)
     if (input->chunk.ptr[0] > VERSION_WITHOUT_FIELDS)
         get_fields(reader, &offset, out);
     return tide_frame_expect(reader, size <= TIDE_LOGS_CHUNK_BYTES_MAX && from->rest.len == 0 &&
-                                         input->sections_offset + offset == input->chunk.len);
+                                         input->sections_offset + offset ==
+                                             input->chunk.len + input->pager.bytes);
 }

@@ -34,6 +34,8 @@ struct tide__logs_column {
     struct tide_slice name; /* Empty for the lines and for packed metadata. */
     uint32_t count, bytes;  /* Of the values. */
     bool has_templates;
+    /* A run of this many hexadecimal digits with a letter occurs only in ids. 0: it is unknown. */
+    uint8_t id_part_digits;
     struct tide__logs_section sections[TIDE__LOGS_PARTS];
 };
 
@@ -54,6 +56,7 @@ struct tide__logs_directory {
     struct tide__logs_field *fields;
     size_t field_count;
     bool has_all_fields;
+    struct tide_slice levels; /* Their counts (counts_private.h). May be empty. */
 };
 
 /* Returns the section of all that was written since `start`. */
@@ -67,7 +70,8 @@ TIDE_CHECK_RESULT enum tide_err tide__logs_chunk_write(const struct tide__logs_d
 /* A chunk that is being read. */
 struct tide__logs_input {
     struct tide_frame_reader reader;
-    struct tide_slice chunk;
+    struct tide_slice chunk; /* Without the pages of the pager. */
+    struct tide_logs_pager pager;
     size_t sections_offset;
     struct tide_diag *diag; /* Of the current call. */
     struct tide__logs_directory directory;

@@ -13,7 +13,6 @@
 /* The syntax of a line is this bit, and each tide_logs_parser that may find other fields in it than
  * the columns have, or a mistake. */
 #define TIDE__LOGS_IS_OBJECT 4u
-#define TIDE__LOGS_SYNTAX_MAX 7u
 
 /* ---- fields_scan.c ---- */
 
@@ -36,8 +35,9 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
 
 struct tide__logs_groups {
     bool is_tried;
-    const uint16_t *syntaxes; /* By entry. NULL if the hints have no parser. */
-    const uint16_t *numbers;  /* By entry. NULL if the entries cannot be grouped. */
+    const uint8_t *syntaxes; /* By entry. NULL if they are all the same. */
+    uint8_t syntax;          /* That one. 0 if the hints have no parser. */
+    const uint16_t *numbers; /* By entry. NULL if the entries cannot be grouped. */
     struct tide_logs_batch representatives;
 };
 
@@ -47,5 +47,11 @@ struct tide__logs_groups {
 bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_logs_hints *hints,
                             struct tide__logs_decoded *metadata, size_t first, size_t end,
                             struct tide__logs_groups *groups);
+
+/* Groups the entries by the templates of their lines, as tide_logs_hints.allows_templates says,
+ * unless that was tried. Returns false if there are no groups, or if the reader has failed. */
+bool tide__logs_groups_of_templates(struct tide__logs_input *input,
+                                    struct tide__logs_decoded *lines,
+                                    struct tide__logs_groups *groups);
 
 #endif

@@ -7,7 +7,7 @@
 /* Fewer lines are parsed about as fast as their groups. */
 #define LINES_MIN 128u
 /* A column pays only if its values repeat. */
-#define LINES_PER_VALUE_MIN 8u
+#define LINES_PER_VALUE_MIN 3u
 /* Bounds the memory for many short lines with many names. */
 #define CODES_MAX ((size_t)2 << 20)
 /* The columns take at most this part of the other sections, or of the lines if that is more. */

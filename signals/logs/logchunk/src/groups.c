@@ -1,16 +1,24 @@
 /* Groups the entries of a chunk by their codes in some dictionary columns: those of fields, and the
- * templates of metadata that has no variables. */
+ * templates of metadata that has no variables. Or groups them by the templates of their lines. */
 #include "fields_private.h"
 
 #include "metadata_private.h"
 #include "template_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/ascii.h"
+#include "tide/labels/symbols.h"
 
-/* Queries that need more labels seldom have few groups. */
-#define NAMES_MAX 8u
+#include <math.h>
+
+/* With more groups, running the pipeline for each of them saves little. */
+#define GROUPS_MAX 2048u
+/* Integers of so many digits are exact as doubles. */
+#define EXACT_DIGITS_MAX 15u
 /* Bounds the table of all groups with all values of the next dictionary. */
 #define COMBINATIONS_MAX ((size_t)1 << 18)
+
+static const int64_t no_times[GROUPS_MAX];
 
 struct dictionary {
     struct tide_slice name;
@@ -25,10 +33,10 @@ struct grouper {
     struct tide__logs_input *input;
     struct tide_frame_reader *reader;
     size_t entries;
-    struct dictionary dictionaries[2 * NAMES_MAX]; /* Sorted by name. */
+    struct dictionary dictionaries[2 * TIDE_LOGS_GROUP_NAMES_MAX]; /* Sorted by name. */
     size_t dictionary_count;
-    uint16_t *numbers;                     /* The group of each entry. */
-    uint32_t firsts[TIDE_LOGS_GROUPS_MAX]; /* The first entry of each group. */
+    uint16_t *numbers;           /* The group of each entry. */
+    uint32_t firsts[GROUPS_MAX]; /* The first entry of each group. */
     size_t group_count;
 };
 
@@ -52,7 +60,7 @@ static bool refine(struct grouper *g, const uint16_t *codes, size_t code_max)
             return tide_frame_expect(g->reader, false);
         number = &refined[g->numbers[i] * (code_max + 1) + codes[i]];
         if (*number == UINT16_MAX) {
-            if (g->group_count == TIDE_LOGS_GROUPS_MAX)
+            if (g->group_count == GROUPS_MAX)
                 return false;
             g->firsts[g->group_count] = (uint32_t)i;
             *number = (uint16_t)g->group_count++;
@@ -64,7 +72,7 @@ static bool refine(struct grouper *g, const uint16_t *codes, size_t code_max)
 }
 
 /* Reads the codes at the end of a section. Returns NULL if the reader has failed. */
-static const uint16_t *read_codes(struct grouper *g, size_t code_max)
+static uint16_t *read_codes(struct grouper *g, size_t code_max)
 {
     const size_t entries = g->entries;
     uint16_t *codes = tide_frame_reader_array(g->reader, entries, sizeof(*codes));
@@ -79,11 +87,52 @@ static const uint16_t *read_codes(struct grouper *g, size_t code_max)
     return tide__logs_section_close(g->input) ? codes : NULL;
 }
 
-static bool add_field(struct grouper *g, struct tide_slice name)
+/* Returns the value of a field that is a short decimal without a sign, or else NaN. */
+static double number_of(struct tide_slice text)
+{
+    size_t fraction_digits = 0;
+    uint64_t digits = 0;
+
+    if (text.len > 2 && text.ptr[0] == '"')
+        text = (struct tide_slice){text.ptr + 1, text.len - 2};
+    if (text.len == 0 || text.len > EXACT_DIGITS_MAX)
+        return NAN;
+    for (size_t i = 0; i < text.len; i++) {
+        if (tide_is_digit(text.ptr[i]))
+            digits = 10 * digits + (uint64_t)(text.ptr[i] - '0');
+        else if (text.ptr[i] == '.' && fraction_digits == 0 && i > 0 && i + 1 < text.len)
+            fraction_digits = text.len - i - 1;
+        else
+            return NAN;
+    }
+    return (double)digits / (double)tide__logs_powers_of_ten[fraction_digits];
+}
+
+/* Gives one code to all numbers below a threshold, and one to all above it. */
+static void merge_numbers(const struct dictionary *d, double threshold, uint16_t *codes,
+                          size_t entries)
+{
+    uint16_t merged[TIDE__LOGS_FIELD_VALUES_MAX + 1] = {0}, sides[2] = {0, 0};
+
+    for (size_t code = 1; code <= d->count; code++) {
+        const double number = number_of(d->values[code - 1]);
+        uint16_t *side = &sides[number > threshold];
+
+        merged[code] = (uint16_t)code;
+        if (islessgreater(number, threshold))
+            merged[code] = *side = *side == 0 ? (uint16_t)code : *side;
+    }
+    for (size_t i = 0; i < entries; i++)
+        if (codes[i] <= d->count) /* refine() reports the others. */
+            codes[i] = merged[codes[i]];
+}
+
+static bool add_field(struct grouper *g, struct tide_slice name, double threshold)
 {
     const struct tide__logs_directory *directory = &g->input->directory;
     struct dictionary d = {.name = name};
     struct tide_reader values;
+    uint16_t *codes;
     size_t i = 0;
 
     while (i < directory->field_count && !tide_slice_eq(directory->fields[i].name, name))
@@ -96,13 +145,15 @@ static bool add_field(struct grouper *g, struct tide_slice name)
     d.count = (size_t)tide_get_uvarint_max(&g->reader->section, TIDE__LOGS_FIELD_VALUES_MAX);
     values =
         tide_reader(tide_frame_get(g->reader, d.count * (TIDE__LOGS_FIELD_VALUE_BYTES_MAX + 2)));
-    d.codes = read_codes(g, d.count);
+    d.codes = codes = read_codes(g, d.count);
     d.values = tide_frame_reader_array(g->reader, d.count, sizeof(*d.values));
     if (d.codes == NULL || d.values == NULL)
         return false;
     for (size_t k = 0; k < d.count; k++)
         d.values[k] = tide_get_slice(
             &values, (size_t)tide_get_uvarint_max(&values, TIDE__LOGS_FIELD_VALUE_BYTES_MAX));
+    if (!isnan(threshold))
+        merge_numbers(&d, threshold, codes, g->entries);
     g->dictionaries[g->dictionary_count++] = d;
     return tide_frame_expect(g->reader, tide_get_end(&values) == TIDE_OK) &&
            refine(g, d.codes, d.count);
@@ -146,6 +197,29 @@ static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,
     return refine(g, codes, d.count);
 }
 
+/* Makes the first groups: the objects, and the other lines. */
+static bool add_syntaxes(struct grouper *g, struct tide__logs_groups *out)
+{
+    struct tide_slice syntaxes;
+
+    if (!tide__logs_section_open(g->input, &g->input->directory.syntaxes))
+        return false;
+    syntaxes = tide_frame_get(g->reader, g->entries);
+    if (!tide_frame_expect(g->reader, syntaxes.len == g->entries && syntaxes.len > 0) ||
+        !tide__logs_section_close(g->input))
+        return false;
+    out->syntax = syntaxes.ptr[0];
+    if (memcmp(syntaxes.ptr, syntaxes.ptr + 1, syntaxes.len - 1) == 0)
+        return true;
+    out->syntaxes = syntaxes.ptr;
+    for (size_t i = syntaxes.len; i-- > 0;) {
+        g->numbers[i] = ((syntaxes.ptr[i] ^ out->syntax) & TIDE__LOGS_IS_OBJECT) != 0;
+        g->firsts[g->numbers[i]] = (uint32_t)i;
+    }
+    g->group_count += g->firsts[1] > 0;
+    return true;
+}
+
 /* ---- Representatives ---- */
 
 /* Appends the line and the metadata of an entry, with only what the dictionaries have. */
@@ -187,10 +261,9 @@ static const uint8_t *keep(struct tide_frame_reader *reader, struct tide_buf *bu
     return copy;
 }
 
-static bool print_groups(const struct grouper *g, const uint16_t *syntaxes,
-                         struct tide_logs_batch *out)
+static bool print_groups(const struct grouper *g, struct tide__logs_groups *groups)
 {
-    static const int64_t no_times[TIDE_LOGS_GROUPS_MAX];
+    struct tide_logs_batch *out = &groups->representatives;
     uint32_t *line_offsets =
         tide_frame_reader_array(g->reader, g->group_count + 1, sizeof(uint32_t));
     uint32_t *metadata_offsets =
@@ -201,9 +274,10 @@ static bool print_groups(const struct grouper *g, const uint16_t *syntaxes,
         return false;
     line_offsets[0] = metadata_offsets[0] = 0;
     for (size_t i = 0; i < g->group_count; i++) {
-        print_entry(g, g->firsts[i],
-                    syntaxes != NULL && (syntaxes[g->firsts[i]] & TIDE__LOGS_IS_OBJECT) != 0,
-                    &lines, &metadata);
+        const uint8_t syntax =
+            groups->syntaxes == NULL ? groups->syntax : groups->syntaxes[g->firsts[i]];
+
+        print_entry(g, g->firsts[i], (syntax & TIDE__LOGS_IS_OBJECT) != 0, &lines, &metadata);
         line_offsets[i + 1] = (uint32_t)lines.len;
         metadata_offsets[i + 1] = (uint32_t)metadata.len;
     }
@@ -224,25 +298,22 @@ static void group(struct tide__logs_input *input, const struct tide_logs_hints *
                         .entries = input->directory.lines.count,
                         .group_count = 1};
 
-    if (hints->metadata_name_count > NAMES_MAX ||
+    if (hints->metadata_name_count > TIDE_LOGS_GROUP_NAMES_MAX ||
         (hints->parsers != 0 && input->directory.syntaxes.len == 0))
         return;
     g.numbers = tide_frame_reader_array(g.reader, g.entries, sizeof(*g.numbers));
     if (g.numbers == NULL)
         return;
     memset(g.numbers, 0, g.entries * sizeof(*g.numbers));
-    if (hints->parsers != 0) {
-        out->syntaxes = tide__logs_section_open(input, &input->directory.syntaxes)
-                            ? read_codes(&g, TIDE__LOGS_SYNTAX_MAX)
-                            : NULL;
-        if (out->syntaxes == NULL || !refine(&g, out->syntaxes, TIDE__LOGS_SYNTAX_MAX))
-            return;
-    }
+    if (hints->parsers != 0 && !add_syntaxes(&g, out))
+        return;
     for (size_t i = 0; i < hints->metadata_name_count; i++)
-        if ((hints->parsers != 0 && !add_field(&g, hints->metadata_names[i])) ||
+        if ((hints->parsers != 0 &&
+             !add_field(&g, hints->metadata_names[i],
+                        hints->thresholds == NULL ? (double)NAN : hints->thresholds[i])) ||
             !add_metadata(&g, metadata, hints->metadata_names[i]))
             return;
-    if (print_groups(&g, out->syntaxes, &out->representatives))
+    if (print_groups(&g, out))
         out->numbers = g.numbers;
 }
 
@@ -259,5 +330,68 @@ bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_lo
         return false;
     for (size_t i = first; groups->syntaxes != NULL && i < end; i++)
         syntaxes |= groups->syntaxes[i];
-    return (syntaxes & hints->parsers) == 0;
+    return ((groups->syntaxes == NULL ? groups->syntax : syntaxes) & hints->parsers) == 0;
+}
+
+/* ---- Templates of lines ---- */
+
+/* Copies a template with one 0 for each run of digits and variables. Returns the new length. */
+static size_t mask_numbers(const uint8_t *template, size_t len, uint8_t *to)
+{
+    size_t kept = 0;
+    unsigned was_digit = 0;
+
+    for (size_t i = 0; i < len; i++) {
+        const uint8_t c = template[i];
+        const unsigned is_digit = ((uint8_t)(c - '0') <= 9) | (c >= TIDE__LOGS_FILLER);
+
+        to[kept] = (uint8_t)(c ^ ((c ^ (unsigned)'0') & -is_digit));
+        kept += 1 - (is_digit & was_digit);
+        was_digit = is_digit;
+    }
+    return kept;
+}
+
+static void group_templates(struct tide_frame_reader *reader,
+                            const struct tide__logs_decoded *lines, struct tide__logs_groups *out)
+{
+    const uint32_t *from = lines->template_offsets;
+    const size_t count = lines->template_count;
+    uint8_t *text = tide_frame_reader_array(reader, from[count], 1);
+    uint32_t *offsets = tide_frame_reader_array(reader, GROUPS_MAX + 1, sizeof(*offsets));
+    uint32_t *groups = tide_frame_reader_array(reader, count, sizeof(*groups));
+    uint16_t *numbers = tide_frame_reader_array(reader, lines->column->count, sizeof(*numbers));
+    struct tide_symbols masked = {.count = 0};
+    size_t done = 0;
+
+    if (text == NULL || offsets == NULL || groups == NULL || numbers == NULL)
+        return;
+    offsets[0] = 0;
+    for (; done < count && masked.count < GROUPS_MAX && reader->err == TIDE_OK; done++) {
+        uint8_t *to = text + offsets[masked.count];
+        const size_t len =
+            mask_numbers(lines->templates + from[done], from[done + 1] - from[done], to);
+
+        offsets[masked.count + 1] = offsets[masked.count] + (uint32_t)len;
+        reader->err = tide_symbols_add(&masked, (struct tide_slice){to, len}, &groups[done]);
+    }
+    if (done == count && reader->err == TIDE_OK) {
+        for (size_t i = 0; i < lines->column->count; i++)
+            numbers[i] = (uint16_t)groups[lines->template_numbers[i]];
+        out->numbers = numbers;
+        out->representatives = (struct tide_logs_batch){
+            .count = masked.count, .times_ns = no_times, .lines = text, .line_offsets = offsets};
+    }
+    tide_symbols_deinit(&masked);
+}
+
+bool tide__logs_groups_of_templates(struct tide__logs_input *input,
+                                    struct tide__logs_decoded *lines,
+                                    struct tide__logs_groups *groups)
+{
+    if (!groups->is_tried && lines->column->has_templates &&
+        tide__logs_column_read_templates(input, lines))
+        group_templates(&input->reader, lines, groups);
+    groups->is_tried = true;
+    return groups->numbers != NULL;
 }

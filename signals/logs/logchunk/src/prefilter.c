@@ -10,13 +10,43 @@
 /* Only so much of a text is compared at each position, which keeps the worst case linear. */
 #define COMPARED_BYTES_MAX 32u
 
+/* Fewer digits are in the ids of most chunks by chance. */
+#define ID_PART_DIGITS_MIN 6u
+
+/* Variables that are no ids have neither letters nor hexadecimal neighbours. So a run with a letter
+ * is an id, or it is whole in a template. */
+uint8_t tide__logs_id_part_digits(struct tide_slice templates)
+{
+    size_t digits = ID_PART_DIGITS_MIN;
+
+    for (size_t at = 0; at < templates.len;) {
+        uint64_t hex = 0, starts;
+        size_t len = 0;
+
+        for (unsigned i = 0; i < 64; i += VECTOR_BYTES)
+            hex |= vector_hex(vector_load(templates.ptr + at + i)) << i;
+        starts = hex & hex >> 1;
+        starts &= starts >> 2 & starts >> (ID_PART_DIGITS_MIN - 2);
+        at += starts == 0 ? 64 - ID_PART_DIGITS_MIN : (size_t)__builtin_ctzll(starts);
+        while (starts != 0 && at + len < templates.len &&
+               tide__logs_is_hex(templates.ptr[at + len]))
+            len++;
+        if (len >= digits && tide__logs_has_letter(templates.ptr + at, len))
+            digits = len + 1;
+        at += len;
+    }
+    return digits < TIDE__LOGS_ID_DIGITS_MIN ? (uint8_t)digits : 0;
+}
+
 /* Returns the first run of digits in a text that can only be part of an id, or an empty slice. */
-static struct tide_slice find_id(struct tide_slice text)
+static struct tide_slice find_id(struct tide_slice text, size_t part_digits)
 {
     for (size_t start = 0, end = 0; start < text.len; start = ++end) {
         while (end < text.len && tide__logs_is_hex(text.ptr[end]))
             end++;
-        if (tide__logs_is_id(text.ptr + start, end - start))
+        if (tide__logs_is_id(text.ptr + start, end - start) ||
+            (part_digits > 0 && end - start >= part_digits &&
+             tide__logs_has_letter(text.ptr + start, end - start)))
             return (struct tide_slice){text.ptr + start, end - start};
     }
     return (struct tide_slice){NULL, 0};
@@ -25,7 +55,7 @@ static struct tide_slice find_id(struct tide_slice text)
 bool tide__logs_ids_may_contain(struct tide__logs_input *input, struct tide__logs_decoded *decoded,
                                 struct tide_slice text)
 {
-    const struct tide_slice id = find_id(text);
+    const struct tide_slice id = find_id(text, decoded->column->id_part_digits);
     uint8_t packed[COMPARED_BYTES_MAX / 2];
 
     if (!decoded->column->has_templates || id.len == 0)

@@ -39,15 +39,20 @@ static inline bool tide__logs_is_hex(uint8_t c)
     return ((uint8_t)(c - '0') <= 9) | ((uint8_t)(c - 'a') <= 5);
 }
 
+static inline bool tide__logs_has_letter(const uint8_t *digits, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (digits[i] >= 'a')
+            return true;
+    return false;
+}
+
 /* Returns whether a run of hexadecimal digits is an id. If so, each run that contains it is one. */
 static inline bool tide__logs_is_id(const uint8_t *digits, size_t count)
 {
     if (count < TIDE__LOGS_ID_DIGITS_MIN || count > TIDE__LOGS_NUMBER_DIGITS_MAX)
         return count >= TIDE__LOGS_ID_DIGITS_MIN;
-    for (size_t i = 0; i < count; i++)
-        if (digits[i] >= 'a')
-            return true;
-    return false;
+    return tide__logs_has_letter(digits, count);
 }
 
 /* Returns a timestamp as a number of so many digits: 10 are seconds, 19 are nanoseconds. */

@@ -66,8 +66,14 @@ static enum tide_err take_batch(void *context, const struct tide_logs_batch *sto
         return TIDE_ERR_CANCELED;
     if (batch.count == 0)
         return TIDE_OK;
-    reader->stats.lines += batch.count;
-    reader->stats.bytes += batch.line_offsets[batch.count] - batch.line_offsets[0] - batch.count;
+    if (batch.counts != NULL) {
+        for (size_t i = 0; i < batch.count; i++)
+            reader->stats.lines += batch.counts[i];
+    } else {
+        reader->stats.lines += batch.count;
+        reader->stats.bytes +=
+            batch.line_offsets[batch.count] - batch.line_offsets[0] - batch.count;
+    }
     err = tide__job_stream(scan->job, reader->arena, &batch.stream);
     return err == TIDE_OK ? scan->consumer.take(scan->consumer.context, &reader->worker, &batch)
                           : err;

@@ -1,5 +1,7 @@
 #include "support_shortcuts.h"
 
+#include "patterns/patterns_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/format.h"
@@ -19,7 +21,8 @@
 struct stored {
     struct tide_buf file;
     struct tide_block_index_reader reader;
-    struct tide_bytes_page *chunk;
+    struct tide_logs_chunk_info chunk;
+    struct tide_logs_chunk_pages pages;
     struct tide_logs_decoder *plain, *hinted;
     struct tide_logs_batch entries; /* Each line once. */
 };
@@ -42,7 +45,7 @@ static enum tide_err file_read(void *context, uint64_t offset, size_t len, struc
 static void file_write(const struct tide_slice *lines, size_t count, struct tide_buf *out)
 {
     static const char *const metadata[LINES_MAX] = {
-        "", "\1m\3bar", "", "\1m\0031.5", "\1m\0051.234", "", "", ""};
+        "", "\1m\3bar", "\016detected_level\4warn", "\1m\0031.5", "\1m\0051.234", "", "", ""};
     const struct tide_logs_writer_options options = {
         .tenant = TIDE_SLICE("t"), .joins_batches = true, .memory_bytes_max = 32u << 20};
     struct tide_logs_writer *writer = NULL;
@@ -72,7 +75,7 @@ static void file_write(const struct tide_slice *lines, size_t count, struct tide
     unlink(path);
 }
 
-/* Returns whether the hints select the chunk, and loads it the first time. */
+/* Returns whether the hints select the chunk. */
 static bool is_selected(struct stored *s, const struct tide_logs_hints *hints)
 {
     const struct tide_logs_block_query query = {.max_ns = INT64_MAX,
@@ -86,8 +89,8 @@ static bool is_selected(struct stored *s, const struct tide_logs_hints *hints)
     must(tide_logs_select_streams(&s->reader, &query, &selection));
     must(tide_logs_select_chunks(&s->reader, &query, &selection));
     found = selection.chunk_count > 0;
-    if (s->chunk == NULL)
-        must(tide_logs_chunk_load(&s->reader, selection.chunks, &s->chunk));
+    if (found)
+        s->chunk = selection.chunks[0];
     tide_logs_selection_deinit(&selection);
     return found;
 }
@@ -120,6 +123,66 @@ static bool describe(struct tide_logql_runner *runner, const struct tide_logs_ba
     return true;
 }
 
+static int64_t step_end_ns(const void *step_ns, int64_t time_ns)
+{
+    return (time_ns / *(const int64_t *)step_ns + 1) * *(const int64_t *)step_ns;
+}
+
+/* Returns a hash of what an entry gives: its result, or without a runner its template. */
+static uint64_t result_hash(struct tide_logql_runner *runner, struct tide_logs_batch batch,
+                            size_t i)
+{
+    struct tide_buf text = {0};
+    uint64_t hash;
+
+    batch.stream = (struct tide_labels){&app, 1};
+    batch.count = 1;
+    batch.line_offsets += i;
+    if (batch.metadata_offsets != NULL)
+        batch.metadata_offsets += i;
+    if (runner != NULL)
+        (void)describe(runner, &batch, &text);
+    else
+        (void)tide__template_of(tide_logs_batch_entry(&batch, 0).line, TIDE__TEMPLATE_WORDS_MAX,
+                                &text);
+    hash = text.len == 0 ? 0 : tide_hash64(tide_buf_view(&text), 0);
+    tide_buf_deinit(&text);
+    return hash;
+}
+
+/* Returns whether the counts of the whole chunk have each result in each step as often as its
+ * entries, with one step and with two. */
+static bool counts_agree(struct stored *s, struct tide_logql_runner *runner,
+                         struct tide_logs_hints hints, struct shortcut_counts *counts)
+{
+    const int64_t end_ns = s->chunk.max_ns + 1;
+    uint64_t hashes[LINES_MAX] = {0}, difference = 0;
+
+    for (size_t i = 0; i < s->entries.count; i++)
+        hashes[i] = result_hash(runner, s->entries, i);
+    for (int64_t step_ns = end_ns; difference == 0 && step_ns >= end_ns - 1 && step_ns > 0;
+         step_ns--) {
+        struct tide_logs_batch batch;
+
+        hints.step_end_ns = step_end_ns;
+        hints.steps = &step_ns;
+        must(tide_logs_chunk_open(&s->pages, s->hinted, &hints));
+        must(tide_logs_decoder_whole_run(s->hinted, 0, s->entries.stream, 0, end_ns - 1, &batch,
+                                         NULL));
+        if (batch.counts == NULL)
+            break;
+        counts->counted++;
+        for (size_t i = 0, line = 0; i < (size_t)end_ns;
+             i++, line = line + 1 < s->entries.count ? line + 1 : 0)
+            difference += hashes[line] << (i >= (size_t)step_ns);
+        for (size_t i = 0; i < batch.count; i++)
+            difference -=
+                batch.counts[i] * result_hash(runner, *batch.representatives, batch.groups[i])
+                << (batch.times_ns[i] >= step_ns);
+    }
+    return difference == 0;
+}
+
 static bool results_agree(struct stored *s, const struct tide_logql_pipeline *pipeline,
                           struct shortcut_counts *counts)
 {
@@ -127,19 +190,20 @@ static bool results_agree(struct stored *s, const struct tide_logql_pipeline *pi
     struct tide_logs_batch batch = {.count = 0};
     struct tide_buf expected = {0}, got = {0};
     struct tide_logql_runner *runner = NULL;
-    bool agree;
+    bool is_complete, agree;
 
     tide_logql_pipeline_allow_groups(pipeline, &hints);
     if (is_selected(s, &hints)) {
-        must(tide_logs_decoder_open(s->hinted, s->chunk->bytes, &hints, NULL));
+        must(tide_logs_chunk_open(&s->pages, s->hinted, &hints));
         must(tide_logs_decoder_batch(s->hinted, 0, s->entries.stream, 0,
                                      (int64_t)s->entries.count - 1, &batch, NULL));
     } else {
         counts->skipped++;
     }
     must(tide_logql_runner_new(pipeline, NULL, &runner));
-    agree = !describe(runner, &s->entries, &expected) || !describe(runner, &batch, &got) ||
-            tide_slice_eq(tide_buf_view(&expected), tide_buf_view(&got));
+    is_complete = describe(runner, &s->entries, &expected) && describe(runner, &batch, &got);
+    agree = !is_complete || (tide_slice_eq(tide_buf_view(&expected), tide_buf_view(&got)) &&
+                             (batch.groups == NULL || counts_agree(s, runner, hints, counts)));
     counts->found += hints.condition_count > 0 && expected.len > 0;
     counts->grouped += hints.parsers != 0 && batch.groups != NULL;
     tide_logql_runner_free(runner);
@@ -180,9 +244,10 @@ static bool query_agrees(struct stored *s, struct tide_slice stages, struct shor
 void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts)
 {
     struct tide_slice queries = tide_slice_split(&input, 0), lines[LINES_MAX];
-    struct stored s = {.chunk = NULL};
+    struct stored s = {.pages = {.reader = &s.reader, .chunk = &s.chunk}};
     struct tide_blob blob = {.context = &s.file, .read = file_read};
     size_t count = 0;
+    bool templates_agree;
 
     while (input.len > 0 && count < LINES_MAX)
         lines[count++] = tide_slice_split(&input, 0);
@@ -195,9 +260,12 @@ void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts)
     (void)is_selected(&s, &TIDE_LOGS_HINTS_NONE);
     s.plain = tide_logs_decoder_new();
     s.hinted = tide_logs_decoder_new();
-    must(tide_logs_decoder_open(s.plain, s.chunk->bytes, NULL, NULL));
+    must(tide_logs_chunk_open(&s.pages, s.plain, NULL));
     must(tide_logs_decoder_batch(s.plain, 0, (struct tide_labels){&app, 1}, 0, (int64_t)count - 1,
                                  &s.entries, NULL));
+    templates_agree =
+        counts_agree(&s, NULL, (struct tide_logs_hints){.allows_templates = true}, counts);
+    TIDE_ASSERT(templates_agree);
     while (queries.len > 0) {
         const struct tide_slice stages = tide_slice_split(&queries, '\n');
         const bool agrees = query_agrees(&s, stages, counts);
@@ -209,7 +277,7 @@ void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts)
     }
     tide_logs_decoder_free(s.plain);
     tide_logs_decoder_free(s.hinted);
-    tide_page_unref(&s.chunk->base);
+    tide_logs_chunk_close(&s.pages);
     tide_blockfile_unref(s.reader.block);
     tide_buf_deinit(&s.file);
 }

@@ -10,6 +10,7 @@ struct shortcut_counts {
     size_t found;   /* They have conditions for the index, and results. */
     size_t skipped; /* The index has excluded the chunk. */
     size_t grouped; /* They have a parser, and got groups. */
+    size_t counted; /* Batches with counts. */
 };
 
 /* The input is pipelines, one in each line, and then log lines, each after a NUL byte. These are

@@ -42,6 +42,10 @@ static const char *const values[][2] = {{"foo", "foo"},
                                         {"di\u017f\u212a", "disk"},
                                         {"z a=12", "z a=12"},
                                         {"\u65e5\u672cid7", "\u65e5\u672cid7"},
+                                        {"abcdefabcdefabcdef", "abcdefabcdefabcdef"},
+                                        {"c0ffee42c0", "c0ffee42c0"},
+                                        {"123456789.125", "123456789.125"},
+                                        {"7", "7"},
                                         {ID, ID},
                                         {ID ID, ID ID},
                                         {ID ID ID ID ID, ID ID ID ID},
@@ -130,6 +134,10 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
             tide_buf_byte(&lines, 0);
             add_fields(&lines, below(2) == 0);
         }
+        for (size_t left = seed % 4 == 0 ? 3 : 0; left > 0; left--) {
+            tide_buf_byte(&lines, 0);
+            tide_buf_printf(&lines, "a=%zu b=%s", below(4), values[5 + below(3)][0]);
+        }
         for (size_t left = below(3); left > 0 && lines.len > 1; left--) {
             const size_t at = 1 + below(lines.len - 1);
 
@@ -142,6 +150,10 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
             tide_unicode_quote(tide_slice_str(values[i][1]), false, &input);
             tide_buf_byte(&input, '\n');
         }
+        tide_buf_str(
+            &input, "|detected_level=`warn`\n|detected_level!=`warn`\n|=`c0ffee42c0`\n|=`3456789`\n"
+                    "|=`f3577b34`\n|logfmt|b>=1.5\n|json|b<12\n|logfmt|b>1|b<10\n|logfmt|a>1.0\n"
+                    "|logfmt|b>1|unwrap b\n|logfmt|drop b=`12`|b>1\n");
         tide_buf_str(&input, "|regexp `(?P<a>oo)`|a=`oo`\n|pattern `<_>F<a>r`|a=`ooBa`");
         tide_buf_slice(&input, tide_buf_view(&lines));
         shortcuts_check(tide_buf_view(&input), &counts);
@@ -151,7 +163,7 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
     print_message("%zu found, %zu skipped, %zu grouped\n", counts.found, counts.skipped,
                   counts.grouped);
     assert_true(counts.found > 5 * seeds && counts.skipped > 5 * seeds &&
-                counts.grouped > 5 * seeds);
+                counts.grouped > 5 * seeds && counts.counted > 5 * seeds);
 }
 
 int main(void)

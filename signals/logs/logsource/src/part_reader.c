@@ -7,7 +7,7 @@
 
 /* A decoder takes about this many times the size of its chunk. */
 #define DECODER_FACTOR 2u
-#define PREFETCH_CHUNKS_MAX 64u
+#define PREFETCH_PAGES_MAX 1024u
 /* The line filters of a tombstone can be interrupted after this much text. */
 #define FILTER_CHECK_BYTES 4096u
 
@@ -34,12 +34,13 @@ struct reading {
     struct tide_diag *diag;
     struct tide_query_memory memory; /* For the decoder. */
     bool sink_failed;
+    bool needs_text; /* The pages with the text of lines are prefetched, too. */
 
     /* The current chunk, which is decoded only if a run needs it. */
     const struct tide__chunk *chunk;
     struct tide_logs_hints chunk_hints;
     struct tide__stream_reader streams;
-    struct tide_bytes_page *page;
+    struct tide_logs_chunk_pages pages;
     bool is_open;
     struct tide_diag why;
 };
@@ -74,6 +75,50 @@ static enum tide_err reader_prepare(struct tide__part_reader **reader, size_t to
                          sizeof(void *));
 }
 
+/* ---- Prefetching from a remote store. Errors show again when the pages are read. ---- */
+
+/* Prefetches the chunks of a block, if chunk i of a part is the first of them. */
+static void block_prefetch(void *context, size_t i)
+{
+    const struct reading *r = context;
+    const struct tide__part *part = r->part;
+    const struct tide__read_block *block = part->chunks[i]->block;
+    struct tide_extent pages[PREFETCH_PAGES_MAX];
+    size_t count = 0;
+
+    if (block == NULL || !block->file->blob.remote ||
+        (i > 0 && part->chunks[i - 1]->block == block))
+        return;
+    for (; i < part->chunk_count && part->chunks[i]->block == block &&
+           count + TIDE_LOGS_PAGES <= PREFETCH_PAGES_MAX;
+         i++)
+        count += tide_logs_chunk_extents(part->chunks[i]->info, r->needs_text, pages + count);
+    (void)!tide_page_prefetch(block->file, &tide_logs_chunk_page_type, pages, count, NULL);
+}
+
+static void part_prefetch(struct reading *r)
+{
+    const struct tide__part *part = r->part;
+    size_t count = 0; /* Up to the last remote chunk. */
+
+    for (size_t i = 0; i < part->chunk_count && part->chunks[i]->block != NULL; i++)
+        count = part->chunks[i]->block->file->blob.remote ? i + 1 : count;
+    if (count > 1 && !r->sink->takes_most_whole)
+        tide_thread_parallel_for_io(count, block_prefetch, r);
+}
+
+/* Does the same for the current chunk, which would otherwise take a request for each page. */
+static void chunk_prefetch(const struct reading *r)
+{
+    struct tide_blockfile *file = r->chunk->block->file;
+    struct tide_extent pages[TIDE_LOGS_PAGES];
+    const size_t count =
+        file->blob.remote ? tide_logs_chunk_extents(r->chunk->info, r->needs_text, pages) : 0;
+
+    if (count > 1)
+        (void)!tide_page_prefetch(file, &tide_logs_chunk_page_type, pages, count, NULL);
+}
+
 /* ---- The current chunk ---- */
 
 static void chunk_begin(struct reading *r, const struct tide__chunk *chunk,
@@ -81,7 +126,8 @@ static void chunk_begin(struct reading *r, const struct tide__chunk *chunk,
 {
     r->chunk = chunk;
     r->chunk_hints = hints;
-    r->page = NULL;
+    r->pages =
+        (struct tide_logs_chunk_pages){.reader = &r->streams.labels.reader, .chunk = chunk->info};
     r->is_open = false;
     r->why.text[0] = '\0';
     tide__stream_reader_init(&r->streams, r->read, chunk->block, r->reader->arena, &r->why);
@@ -91,7 +137,12 @@ static void chunk_begin(struct reading *r, const struct tide__chunk *chunk,
 static enum tide_err chunk_end(struct reading *r, enum tide_err err)
 {
     tide__stream_reader_deinit(&r->streams);
-    tide_page_unref((struct tide_cached_page *)r->page);
+    /* If the columns of this chunk did not suffice, those of the next ones will hardly do. */
+    if (err == TIDE_OK && !r->needs_text && r->pages.loaded[TIDE_LOGS_PAGE_TEXT] != NULL) {
+        r->needs_text = true;
+        part_prefetch(r);
+    }
+    tide_logs_chunk_close(&r->pages);
     if (!r->sink_failed)
         err = tide__read_failed(r->read, r->chunk->block, err, &r->why, r->diag);
     return err == TIDE_OK ? tide__view_check(r->read->view) : err;
@@ -101,24 +152,23 @@ static enum tide_err chunk_open(struct reading *r)
 {
     const struct tide__chunk *chunk = r->chunk;
     const size_t bytes = DECODER_FACTOR * chunk->bytes;
-    struct tide_slice encoded = chunk->encoded;
-    enum tide_err err =
+    const enum tide_err err =
         bytes <= r->memory.heap_bytes ? TIDE_OK : tide_query_memory_hold(&r->memory, bytes);
 
-    if (err == TIDE_OK && chunk->block != NULL) {
-        err = tide_logs_chunk_load(&r->streams.labels.reader, chunk->info, &r->page);
-        if (err == TIDE_OK)
-            encoded = r->page->bytes;
-    }
+    if (err != TIDE_OK)
+        return err;
     r->is_open = true;
-    return err == TIDE_OK
-               ? tide_logs_decoder_open(r->reader->decoder, encoded, &r->chunk_hints, &r->why)
-               : err;
+    if (chunk->block == NULL)
+        return tide_logs_decoder_open(r->reader->decoder, chunk->encoded, &r->chunk_hints, &r->why);
+    chunk_prefetch(r);
+    return tide_logs_chunk_open(&r->pages, r->reader->decoder, &r->chunk_hints);
 }
 
 static enum tide_err run_decode(struct reading *r, const struct tide__run *run,
                                 struct tide_labels labels, struct tide_logs_batch *out)
 {
+    const bool is_whole =
+        run->span.min_ns == run->whole.min_ns && run->span.max_ns == run->whole.max_ns;
     const struct tide_logs_run *runs;
     size_t count;
     enum tide_err err = r->is_open ? TIDE_OK : chunk_open(r);
@@ -129,8 +179,8 @@ static enum tide_err run_decode(struct reading *r, const struct tide__run *run,
     if (run->index >= count || runs[run->index].count != run->count)
         return tide_diag_err(&r->why, TIDE_ERR_CORRUPT,
                              "a chunk does not match the list of its runs");
-    err = tide_logs_decoder_batch(r->reader->decoder, run->index, labels, run->span.min_ns,
-                                  run->span.max_ns, out, &r->why);
+    err = (is_whole ? tide_logs_decoder_whole_run : tide_logs_decoder_batch)(
+        r->reader->decoder, run->index, labels, run->span.min_ns, run->span.max_ns, out, &r->why);
     out->sequence = run->sequence;
     out->key = run->key;
     return err;
@@ -294,7 +344,7 @@ static struct tide_logs_hints all_columns(const struct tide_logs_hints *hints)
     struct tide_logs_hints all = *hints;
 
     all.needs_lines = all.needs_all_metadata = true;
-    all.allows_groups = false;
+    all.allows_groups = all.allows_templates = false;
     return all;
 }
 
@@ -396,7 +446,7 @@ static enum tide_err deletions_find(struct reading *r, bool *found)
 /* Adds the columns that the tombstones of a view need. */
 static void deletion_hints_add(const struct tide_logs_view *view, struct tide_logs_hints *hints)
 {
-    hints->allows_groups = false;
+    hints->allows_groups = hints->allows_templates = false;
     for (size_t i = 0; i < view->tombstone_count; i++) {
         const struct tide_tombstone *t = &view->tombstones[i].tombstone;
 
@@ -478,34 +528,6 @@ static enum tide_err chunks_read(struct reading *r)
     return err;
 }
 
-/* Prefetches the chunks of a block, if chunk i of a part is the first of them. Errors show again
- * when the chunks are read. */
-static void block_prefetch(void *context, size_t i)
-{
-    const struct tide__part *part = context;
-    const struct tide__read_block *block = part->chunks[i]->block;
-    struct tide_extent pages[PREFETCH_CHUNKS_MAX];
-    size_t count = 0;
-
-    if (block == NULL || !block->file->blob.remote ||
-        (i > 0 && part->chunks[i - 1]->block == block))
-        return;
-    for (; i < part->chunk_count && part->chunks[i]->block == block && count < PREFETCH_CHUNKS_MAX;
-         i++)
-        pages[count++] = part->chunks[i]->info->chunk;
-    (void)!tide_page_prefetch(block->file, &tide_logs_chunk_page_type, pages, count, NULL);
-}
-
-static void part_prefetch(struct tide__part *part)
-{
-    size_t count = 0; /* Up to the last remote chunk. */
-
-    for (size_t i = 0; i < part->chunk_count && part->chunks[i]->block != NULL; i++)
-        count = part->chunks[i]->block->file->blob.remote ? i + 1 : count;
-    if (count > 1)
-        tide_thread_parallel_for_io(count, block_prefetch, part);
-}
-
 enum tide_err tide__part_read(const struct tide__read *read, struct tide__part *part,
                               const struct tide_logs_hints *hints,
                               struct tide__part_reader **reader, const struct tide__part_sink *sink,
@@ -519,8 +541,8 @@ enum tide_err tide__part_read(const struct tide__read *read, struct tide__part *
         return err;
     r.reader = *reader;
     r.memory.limits = limits;
-    if (!sink->takes_most_whole)
-        part_prefetch(part);
+    r.needs_text = hints->needs_lines && !hints->allows_groups;
+    part_prefetch(&r);
     err = tide__duplicates_init(&r.duplicates, part, limits);
     if (err == TIDE_OK)
         err = overlaps_compare(&r);

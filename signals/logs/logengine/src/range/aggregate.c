@@ -103,7 +103,6 @@ struct group {
     bool is_evaluated;
     struct tide__series *series; /* NULL if the pipeline drops its entries. */
     double value;
-    uint64_t pending; /* Entries in the current pane that are not in its cell yet. */
 };
 
 static enum tide_err evaluate(struct adder *adder, size_t number, struct group *group)
@@ -124,45 +123,57 @@ static enum tide_err evaluate(struct adder *adder, size_t number, struct group *
     return TIDE_OK;
 }
 
-/* Adds rows of one pane. If they are only counted, the first row of a group adds all of them. */
 static enum tide_err add_groups(struct adder *adder, struct group *groups, size_t from, size_t to)
 {
-    const uint16_t *numbers = adder->batch->groups;
+    const struct tide_logs_batch *batch = adder->batch;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = from; i < to; i++)
-        groups[numbers[i]].pending++;
-    for (size_t i = from, left = to - from; err == TIDE_OK && left > 0; i++) {
-        struct group *group = &groups[numbers[i]];
-        uint64_t taken = group->pending;
+    for (size_t i = from; err == TIDE_OK && i < to; i++) {
+        struct group *group = &groups[batch->groups[i]];
 
-        if (taken == 0)
-            continue;
         if (!group->is_evaluated)
-            err = evaluate(adder, numbers[i], group);
-        if (group->series != NULL) {
-            taken = adder->table->state == TIDE__STATE_COUNT ? taken : 1;
-            if (adder->series != group->series)
-                adder->cell = NULL;
-            adder->series = group->series;
-            err = add_sample(adder, i, tide_logs_line_bytes(adder->batch, i), group->value);
-            if (err == TIDE_OK)
-                adder->cell->count += taken - 1;
-            adder->worker->matches += taken - 1;
+            err = evaluate(adder, batch->groups[i], group);
+        if (group->series == NULL)
+            continue;
+        if (adder->series != group->series)
+            adder->cell = NULL;
+        adder->series = group->series;
+        err = add_sample(adder, i, batch->counts != NULL ? 0 : tide_logs_line_bytes(batch, i),
+                         group->value);
+        if (err == TIDE_OK && batch->counts != NULL) {
+            adder->cell->count += batch->counts[i] - 1;
+            adder->worker->matches += batch->counts[i] - 1;
         }
-        group->pending -= taken;
-        left -= taken;
     }
     return err;
 }
 
-/* Returns zeroed groups for a batch, or NULL if there is no memory. */
-static struct group *groups_of(struct tide__worker *worker, const struct tide_logs_batch *batch)
+/* Returns the groups of a batch, or NULL if there is no memory. They stay evaluated while the
+ * representatives and the needed labels of the stream are the same, as for the pods of a service.
+ */
+static struct group *groups_of(struct tide__worker *worker, const struct tide_logs_hints *hints,
+                               const struct tide_logs_batch *batch)
 {
     const size_t bytes = batch->representatives->count * sizeof(struct group);
+    struct tide_buf *key = &worker->buffers[0], *last_key = &worker->buffers[2];
     void *groups = tide_buf_reserve(&worker->buffers[1], bytes);
 
-    return groups == NULL ? NULL : memset(groups, 0, bytes);
+    tide_buf_reset(key);
+    tide_buf_u64(key, batch->representatives->sequence);
+    for (size_t i = 0; i < hints->metadata_name_count; i++)
+        tide_buf_bytes(key, tide_labels_get(batch->stream, hints->metadata_names[i]));
+    if (groups == NULL || key->failed)
+        return NULL;
+    if (tide_slice_eq(tide_buf_view(key), tide_buf_view(last_key)))
+        return groups;
+    tide_buf_reset(last_key);
+    tide_buf_slice(last_key, tide_buf_view(key));
+    return last_key->failed ? NULL : memset(groups, 0, bytes);
+}
+
+static int64_t pane_end_ns(const void *windows, int64_t time_ns)
+{
+    return tide__pane_at(windows, time_ns).to_ns;
 }
 
 /* ---- Scans ---- */
@@ -186,7 +197,7 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
     const struct tide_logs_select *select = &aggregation->job->select;
     const struct tide__windows *windows = &aggregation->windows;
     const size_t end = tide__batch_search(batch, select->end_ns);
-    struct group *groups = batch->groups == NULL ? NULL : groups_of(worker, batch);
+    struct group *groups = batch->groups == NULL ? NULL : groups_of(worker, &select->hints, batch);
     enum tide_err err;
     struct adder adder = {.windows = windows,
                           .table = tide__aggregation_table(aggregation, worker->slot, &err),
@@ -205,9 +216,8 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
         adder.pane = tide__pane_at(windows, batch->times_ns[from]);
         adder.cell = NULL;
         /* The entries between windows do not go through the pipeline. */
-        to = groups != NULL || windows->range_ns < windows->step_ns
-                 ? tide__batch_search(batch, adder.pane.to_ns)
-                 : end;
+        to = windows->range_ns < windows->step_ns ? tide__batch_search(batch, adder.pane.to_ns)
+                                                  : end;
         to = to < end ? to : end;
         if (adder.pane.is_used)
             err =
@@ -265,6 +275,10 @@ static enum tide_err run(struct tide__aggregation *aggregation)
     if (err != TIDE_OK)
         return err;
     tide_logql_pipeline_allow_groups(job->pipeline, &job->select.hints);
+    if (tide__state_of(leaf->range) == TIDE__STATE_COUNT) {
+        job->select.hints.step_end_ns = pane_end_ns;
+        job->select.hints.steps = windows;
+    }
     if (tide__aggregation_is_cacheable(aggregation))
         return tide__aggregation_run_cached(aggregation);
     err = tide__aggregation_scan(aggregation, windows->start_ns + 1, windows->end_ns);

@@ -4,6 +4,8 @@
 #include "tide/base/compare.h"
 #include "tide/template/log_template.h"
 
+#include <math.h>
+
 /* ---- Lists, which are collected in a buffer ---- */
 
 static void add_name(struct tide_buf *names, struct tide_slice name)
@@ -221,6 +223,51 @@ static void add_pairs(struct tide_buf *pairs, const struct tide_logql_filter *fi
     }
 }
 
+/* Returns how often a filter uses a label, and gets the number with which it compares it. */
+static size_t uses_in_filter(const struct tide_logql_filter *filter, struct tide_slice name,
+                             double *number)
+{
+    if (filter->lhs != NULL)
+        return uses_in_filter(filter->lhs, name, number) +
+               uses_in_filter(filter->rhs, name, number);
+    if (!tide_slice_eq(filter->name, name))
+        return 0;
+    if (filter->kind == TIDE_LOGQL_FILTER_NUMBER)
+        *number = filter->value;
+    return 1;
+}
+
+/* Returns the threshold of a label, as tide_logs_hints has it, if the pipeline allows groups. */
+static double threshold_of(const struct tide_logql_pipeline *p, struct tide_slice name)
+{
+    size_t uses = tide__names_have(p->grouping.labels, p->grouping.label_count, name);
+    double number = NAN;
+
+    for (size_t i = 0; i < p->stage_count; i++) {
+        const struct tide_logql_stage *stage = p->stages[i];
+
+        if (stage->kind == TIDE_LOGQL_LABEL_FILTER)
+            uses += uses_in_filter(stage->label_filter, name, &number);
+        uses += stage->kind == TIDE_LOGQL_UNWRAP && tide_slice_eq(stage->text, name);
+        for (size_t k = 0; k < stage->param_count; k++)
+            uses += tide_slice_eq(stage->params[k].name, name);
+    }
+    return uses == 1 ? number : (double)NAN;
+}
+
+static bool find_thresholds(struct tide_logql_pipeline *p, struct tide_arena *arena)
+{
+    double *thresholds;
+
+    if (p->needs_all || p->needed_count > TIDE_LOGS_GROUP_NAMES_MAX)
+        return true;
+    p->hints.thresholds = thresholds =
+        tide_arena_new_array(arena, p->needed_count, sizeof(*thresholds));
+    for (size_t i = 0; thresholds != NULL && i < p->needed_count; i++)
+        thresholds[i] = threshold_of(p, p->needed[i]);
+    return thresholds != NULL;
+}
+
 static bool derive_hints(struct tide_logql_pipeline *p, struct tide_arena *arena)
 {
     struct tide_logs_hints *hints = &p->hints;
@@ -240,7 +287,8 @@ static bool derive_hints(struct tide_logql_pipeline *p, struct tide_arena *arena
     hints->substrings =
         finish_list(&substrings, sizeof(*hints->substrings), arena, &hints->substring_count);
     hints->pairs = finish_list(&pairs, sizeof(*hints->pairs), arena, &hints->pair_count);
-    return hints->substrings != NULL && hints->pairs != NULL && tide__find_conditions(p, arena);
+    return hints->substrings != NULL && hints->pairs != NULL && tide__find_conditions(p, arena) &&
+           find_thresholds(p, arena);
 }
 
 enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,

@@ -28,7 +28,10 @@ struct tide_logs_chunk_info {
     uint32_t bytes;            /* Its size, as tide/logchunk/chunk.h defines it. */
     int64_t min_ns, max_ns;    /* Both inclusive. */
     struct tide_range streams; /* Its runs belong to some of these. */
-    struct tide_extent chunk, runs;
+    uint64_t offset;           /* Of its first page. The others follow it. */
+    /* Of the frame of each page, or 0. The first may have the whole chunk. */
+    uint32_t frame_bytes[TIDE_LOGS_PAGES];
+    struct tide_extent runs;
     struct tide_bloom_filter filter; /* Shared with some neighbouring chunks. */
     enum tide_logs_text_index text_index;
 };
@@ -83,11 +86,33 @@ struct tide_logs_runs_page {
 TIDE_CHECK_RESULT enum tide_err tide_logs_runs_load(const struct tide_block_index_reader *reader,
                                                     const struct tide_logs_chunk_info *chunk,
                                                     struct tide_logs_runs_page **out);
-TIDE_CHECK_RESULT enum tide_err tide_logs_chunk_load(const struct tide_block_index_reader *reader,
-                                                     const struct tide_logs_chunk_info *chunk,
-                                                     struct tide_bytes_page **out);
 /* For tide_page_prefetch(). */
 extern const struct tide_page_type tide_logs_runs_page_type, tide_logs_chunk_page_type;
+
+/* ---- Chunks ---- */
+
+/* Gets the pages of a chunk for tide_page_prefetch(), and returns their number. Without has_text,
+ * it leaves out those that only rebuilding lines needs. */
+size_t tide_logs_chunk_extents(const struct tide_logs_chunk_info *chunk, bool has_text,
+                               struct tide_extent out[TIDE_LOGS_PAGES]);
+
+/* The pages of a chunk that a decoder has asked for. Set the first two fields, which are borrowed,
+ * and zero the rest. Threads: one. */
+struct tide_logs_chunk_pages {
+    const struct tide_block_index_reader *reader;
+    const struct tide_logs_chunk_info *chunk;
+    struct tide_cached_page *loaded[TIDE_LOGS_PAGES];
+};
+
+/* Opens the chunk in a decoder, which borrows `pages`. Close them afterwards, also on failure. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_chunk_open(struct tide_logs_chunk_pages *pages,
+                                                     struct tide_logs_decoder *decoder,
+                                                     const struct tide_logs_hints *hints);
+void tide_logs_chunk_close(struct tide_logs_chunk_pages *pages);
+/* Replaces `out` by a whole chunk. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_chunk_read(const struct tide_block_index_reader *reader,
+                                                     const struct tide_logs_chunk_info *chunk,
+                                                     struct tide_buf *out);
 
 /* ---- Streams ---- */
 

@@ -80,6 +80,37 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open(struct tide_logs_decoder 
                                                        const struct tide_logs_hints *hints,
                                                        struct tide_diag *diag);
 
+/* The consecutive parts of a chunk that a block stores apart, so that a query can leave some out.
+ */
+enum tide_logs_page {
+    TIDE_LOGS_PAGE_DIRECTORY,
+    TIDE_LOGS_PAGE_TIMES, /* With the lengths of the lines. */
+    TIDE_LOGS_PAGE_IDS,
+    TIDE_LOGS_PAGE_TEXT,
+    TIDE_LOGS_PAGE_METADATA,
+    TIDE_LOGS_PAGE_FIELDS,
+    TIDE_LOGS_PAGES
+};
+
+/* Gets the offset in the open chunk at which each page ends. All but the first may be empty. */
+void tide_logs_decoder_pages(const struct tide_logs_decoder *decoder, size_t ends[TIDE_LOGS_PAGES]);
+
+/* The pages of a chunk behind its first one. */
+struct tide_logs_pager {
+    size_t bytes; /* Of these pages. */
+    /* Gets the bytes from an offset in them, below `bytes`, to the end of its page. They are
+     * borrowed like the chunk. Its errors become those of the decoder. */
+    enum tide_err (*read)(void *context, size_t offset, struct tide_slice *out);
+    void *context;
+};
+
+/* Like tide_logs_decoder_open(), but further pages are read when they are needed. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open_paged(struct tide_logs_decoder *decoder,
+                                                             struct tide_slice first_page,
+                                                             struct tide_logs_pager pager,
+                                                             const struct tide_logs_hints *hints,
+                                                             struct tide_diag *diag);
+
 /* Returns the runs of the open chunk, borrowed until the next one is opened. */
 const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
                                                    size_t *count);
@@ -91,7 +122,7 @@ const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decode
  * out     Its arrays are valid until the next chunk is opened, and may be changed by nobody. Its
  *         sequence is 0. Its offsets need not start at 0. Entries that cannot satisfy the hints'
  *         substrings and pairs may be left out, so its count may be 0. It may have more than the
- *         hints need.
+ *         hints need. If it has counts, it is valid only until the next batch.
  *
  * Errors: as tide_logs_decoder_open(). After one, only opening a chunk is allowed. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder,
@@ -99,5 +130,12 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder
                                                         int64_t min_ns, int64_t max_ns,
                                                         struct tide_logs_batch *out,
                                                         struct tide_diag *diag);
+
+/* Does the same for a whole run, whose first and last timestamp are min_ns and max_ns. If both are
+ * in one step of the hints, its entries may be counted without reading their timestamps. */
+TIDE_CHECK_RESULT enum tide_err
+tide_logs_decoder_whole_run(struct tide_logs_decoder *decoder, size_t run_index,
+                            struct tide_labels stream, int64_t min_ns, int64_t max_ns,
+                            struct tide_logs_batch *out, struct tide_diag *diag);
 
 #endif

@@ -25,6 +25,9 @@ struct tide_logs_entry {
     struct tide_slice metadata;
 };
 
+/* The name of the structured metadata that has the level. */
+#define TIDE_LOGS_LEVEL "detected_level"
+
 /* The name of a pair of metadata that tells equal events apart, so that they are not taken for a
  * retry. Queries do not see it. No sender can use this name, and it sorts before all that they can.
  */
@@ -62,15 +65,19 @@ struct tide_logs_batch {
     const uint8_t *metadata;
     const uint32_t *metadata_offsets;
     uint32_t key; /* Decides the shard of the stream. Only the scans of a source set it. */
-    /* Both are NULL unless the hints allow groups. If they are set, lines and metadata were not
-     * read. Entry i then has the same needed fields and metadata as entry groups[i] of
-     * `representatives`, which has neither a stream nor times. */
+    /* Both are NULL unless the hints allow groups or templates. If they are set, lines and metadata
+     * were not read. Entry i is then, for the query, the same as entry groups[i] of
+     * `representatives`, which has neither a stream nor times. Its sequence is not 0, and differs
+     * from that of all other representatives that this thread gets in the scan. */
     const uint16_t *groups;
     const struct tide_logs_batch *representatives;
+    /* Set if there are groups, and the hints have steps. Entry i then stands for counts[i] entries
+     * of its group and its step, and line_offsets is NULL. */
+    const uint32_t *counts;
 };
 
-/* No batch has more representatives. */
-#define TIDE_LOGS_GROUPS_MAX 2048u
+/* A query that needs more labels gets no groups, because it would seldom have few. */
+#define TIDE_LOGS_GROUP_NAMES_MAX 8u
 
 /* TIDE_LOGS_PADDING bytes after the last line of a batch may be read, for vector instructions. */
 #define TIDE_LOGS_PADDING 64u
@@ -127,6 +134,16 @@ struct tide_logs_hints {
      * metadata_names that these parsers find. The names are sorted. */
     bool allows_groups;
     unsigned parsers;
+    /* NULL, or a number for each of metadata_names. Unless it is NaN, the query only compares the
+     * label with it. */
+    const double *thresholds;
+    /* Batches may have groups whose lines differ in their runs of decimal digits, and in their ids:
+     * runs of at least 16 of the digits 0 to 9 and a to f. The representative has a 0 for these. */
+    bool allows_templates;
+    /* If this is set, the query only counts entries in steps of time. It returns the first time
+     * after the step of a selected entry. Threads: any. */
+    int64_t (*step_end_ns)(const void *steps, int64_t time_ns);
+    const void *steps;
 };
 
 #define TIDE_LOGS_HINTS_NONE                                                                       \
