@@ -2,31 +2,41 @@
 
 Each line has its own request id and time, and one of a million users. The generator counts the right answers. Each
 query is first sent to a restarted store, for the share of the stored bytes that it reads. VictoriaLogs splits JSON
-into fields, as it does by default, and gets filters on whole words where these find the same lines."""
+into fields, as it does by default, and gets filters on whole words where these find the same lines.
+
+With --field-names, each line of JSON has one more field, with one of so many names. With --files, each file of plain
+lines is a service instead. It is repeated until there are --mb, each time with its digits permuted."""
 import collections
+import functools
+import itertools
+import json
+import mmap
+import pathlib
 import random
+import tempfile
 import time
 
-from harness import HOUR_S
+from harness import HOUR_S, MIB
 from harness.bench import Size
 from harness.pushes import ingest, search
-from harness.queries import Query
-from harness.stores import NO_SELF_SCRAPE, Tidemark, VictoriaLogs
-from logs import S, protobuf_body
+from harness.queries import Query, repeat
+from harness.stores import NO_SELF_SCRAPE, Tidemark, TidemarkWithS3, VictoriaLogs
+from logs import S, selector
 from scenarios.logs import IDLE_S, LOGSQL_PATH, count_lines
-from tidemark import snappy
+from tidemark import field_bytes, field_varint, snappy, varint
 
 STORES, SUPPORTS = "tidemark", (Tidemark, VictoriaLogs)
-SERVICES, PODS, LINES_PER_POD, LINE_BYTES = 20, 100, 40, 220
-KINDS = ("json", "logfmt", "json", "access")
+SERVICES, PODS, LINES_PER_POD = 20, 100, 40
+KINDS = ("json", "logfmt", "json", "plain")
 FORMATS = {
-    "json": '{"ts":"%s","level":"%s","msg":"%s","method":"%s","path":"%s","status":%d,"took_ms":%d,"user_id":"%s",'
-    '"request_id":"%s"}',
-    "logfmt": 'ts=%s level=%s msg="%s" method=%s path=%s status=%d took_ms=%d user_id=%s request_id=%s',
-    "access": '[%s] %s "%s" "%s %s HTTP/1.1" %d %d %s %s',
+    "json": b'{"ts":"%s.%03dZ","level":"%s","msg":"%s","method":"%s","path":"/api/v2/%s/%d","status":%d,"took_ms":%d,'
+    b'"user_id":"u%07d","request_id":"%032x"}',
+    "logfmt": b'ts=%s.%03dZ level=%s msg="%s" method=%s path=/api/v2/%s/%d status=%d took_ms=%d user_id=u%07d '
+    b"request_id=%032x",
+    "plain": b'[%s.%03dZ] %s "%s" "%s /api/v2/%s/%d HTTP/1.1" %d %d u%07d %032x',
 }
-NOUNS = "order cart invoice customer shipment coupon session payment review address".split()
-VERBS = "created updated loaded validated cached published rejected archived".split()
+NOUNS = b"order cart invoice customer shipment coupon session payment review address".split()
+VERBS = b"created updated loaded validated cached published rejected archived".split()
 RARE_MESSAGE, RARE_USER, RARE_ID = "caught QuotaExceededException", "u1234567", "4bf92f3577b34da6a3ce929d0e0e4736"
 ALL, BY = '{kind!=""}', "| stats by (_time:1m, %s) count() lines"
 
@@ -34,9 +44,9 @@ ALL, BY = '{kind!=""}', "| stats by (_time:1m, %s) count() lines"
 QUERIES = (
     ("absent word", ALL + ' |= "segfault"', "segfault", 0),
     ("part of a rare word", ALL + ' |= "otaExceed"', '~"otaExceed"', 4),
-    ("regex", ALL + ' |~ "(?i)quota.*exception|panic"', '~"(?i)quota.*exception|panic"', 4),
+    ("regex", ALL + ' |~ "(?i)quota.*exception|livelock"', '~"(?i)quota.*exception|livelock"', 4),
     ("request id", ALL + f' |= "{RARE_ID}"', f"{RARE_ID} or request_id:={RARE_ID}", 4),
-    ("part of that id", '{kind="access"} |= "%s"' % RARE_ID[5:17], '{kind="access"} ~"%s"' % RARE_ID[5:17], 1),
+    ("part of that id", '{kind="plain"} |= "%s"' % RARE_ID[5:17], '{kind="plain"} ~"%s"' % RARE_ID[5:17], "plain rare"),
     ("JSON field", '{kind="json"} | json | user_id="%s"' % RARE_USER, '{kind="json"} user_id:=' + RARE_USER, 2),
     ("logfmt field", '{kind="logfmt"} | logfmt | user_id="%s"' % RARE_USER, '"user_id=%s"' % RARE_USER, 1),
     (
@@ -57,46 +67,128 @@ QUERIES = (
         '{kind="json"} took_ms:>500' + BY % "service_name",
         "json slow",
     ),
+    ("volume by service", "sum by (service_name) (count_over_time(%s[1m]))" % ALL, "*" + BY % "service_name", "all"),
     ("volume by level", "sum by (detected_level) (count_over_time(%s[1m]))" % ALL, "*" + BY % "level", "all"),
+)
+FILE_QUERIES = (
+    *(query for query in QUERIES if "json" not in query[1] and "logfmt" not in query[1]),
+    (
+        "frequent word",
+        'sum by (kind) (count_over_time(%s |= " failed " [1m]))' % ALL,
+        '" failed "' + BY % "kind",
+        "failed",
+    ),
 )
 
 
-def line_of(rng, kind, ns, is_rare, counts):
-    noun, took_ms, fails = rng.choice(NOUNS), int(rng.lognormvariate(4, 1.2)), rng.random() < 0.02
-    for name, holds in (("all", 1), (kind, 1), (kind + " error", fails), (kind + " slow", took_ms > 500)):
-        counts[name] += holds
-    return FORMATS[kind] % (
-        time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(ns // S)) + ".%03dZ" % (ns % S // 10**6),
-        "error" if fails else rng.choice(("info", "info", "info", "debug")),
-        RARE_MESSAGE if is_rare else f"the {noun} was {rng.choice(VERBS)}",
-        rng.choice(("GET", "GET", "POST", "PUT")),
-        f"/api/v2/{noun}/{rng.randrange(100000)}",
-        503 if fails else rng.choice((200, 200, 200, 201, 404)),
-        took_ms,
-        RARE_USER if is_rare else "u%07d" % rng.randrange(10**6),
-        RARE_ID if is_rare else "%032x" % rng.getrandbits(128),
-    )
+def rare_line(kind):
+    values = (b"-", 0, b"info", RARE_MESSAGE.encode(), b"GET", b"cart", 1, 200, 1)
+    return FORMATS[kind] % (*values, int(RARE_USER[1:]), int(RARE_ID, 16))
 
 
-def requests_of(mb, start_s, counts):
+class GeneratedLines:
+    """Most values are drawn from tables, because gigabytes of lines would otherwise take longer than the stores."""
+
+    kinds, services, line_bytes = KINDS, SERVICES, 187
+
+    def __init__(self, rng, counts, start_s, field_names):
+        self.rng, self.counts, self.field_names = rng, counts, field_names
+        self.durations_ms = [int(rng.lognormvariate(4, 1.2)) for _ in range(1 << 16)]
+        self.clocks = {
+            s: time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(s)).encode() for s in range(start_s, start_s + HOUR_S)
+        }
+        levels, methods = (b"info", b"info", b"info", b"debug"), (b"GET", b"GET", b"POST", b"PUT")
+        self.events = [
+            (level, b"the %s was %s" % (noun, verb), method, noun, status)
+            for level, noun, verb, method, status in itertools.product(
+                levels, NOUNS, VERBS, methods, (200, 200, 200, 201, 404)
+            )
+        ]
+
+    def lines(self, pod, times_ns):
+        kind, draw, bits = KINDS[pod % len(KINDS)], self.rng.random, self.rng.getrandbits
+        for ns in times_ns:
+            level, message, method, noun, status = self.events[int(draw() * len(self.events))]
+            took_ms = self.durations_ms[bits(16)]
+            if draw() < 0.02:
+                level, status = b"error", 503
+                self.counts[kind + " error"] += 1
+            if took_ms > 500:
+                self.counts[kind + " slow"] += 1
+            clock, ms, item, user = self.clocks[ns // S], ns % S // 10**6, int(draw() * 1e5), int(draw() * 1e6)
+            line = FORMATS[kind] % (clock, ms, level, message, method, noun, item, status, took_ms, user, bits(128))
+            if self.field_names and kind == "json":
+                line = b'%s,"key%d":1}' % (line[:-1], draw() * self.field_names)
+            yield line
+
+
+class FileLines:
+    kinds = ("plain",)
+
+    def __init__(self, rng, counts, files):
+        texts = [pathlib.Path(path).read_bytes() for path in files]
+        self.rng, self.counts, self.services = rng, counts, len(texts)
+        self.line_bytes = sum(len(text) // len(text.splitlines()) for text in texts) // len(texts)
+        self.sources = [self.repeated(text) for text in texts]
+
+    def repeated(self, text):
+        digits = b"0123456789"
+        while True:
+            yield from filter(None, text.splitlines())
+            text = text.translate(bytes.maketrans(digits, bytes(self.rng.sample(digits, len(digits)))))
+
+    def lines(self, pod, times_ns):
+        lines = list(itertools.islice(self.sources[pod % self.services], len(times_ns)))
+        self.counts["failed"] += sum(b" failed " in line for line in lines)
+        return lines
+
+
+@functools.cache
+def entry_parts(line_bytes):
+    """Returns the bytes of an entry before its timestamp, whose two numbers take five bytes each, and behind it."""
+    behind = b"\x12" + varint(line_bytes)
+    return b"\x12" + varint(14 + len(behind) + line_bytes) + b"\x0a\x0c", behind
+
+
+def requests_of(source, mb, start_s):
     """Yields requests with lines of all pods. One line of each of the first four pods has the rare texts."""
-    rng, rounds = random.Random(1), max(1, mb * 10**6 // (PODS * LINES_PER_POD * LINE_BYTES))
-    gap_ns = (HOUR_S - 2) * S // (rounds * LINES_PER_POD)
-    for first in range(0, rounds * LINES_PER_POD, LINES_PER_POD):
-        streams = []
+    rounds = max(1, mb * 10**6 // (PODS * LINES_PER_POD * source.line_bytes))
+    gap_ns, counts, draw = (HOUR_S - 2) * S // (rounds * LINES_PER_POD), source.counts, source.rng.random
+    # The parts of a timestamp. The varint of its nanoseconds is padded.
+    seconds = {s: field_varint(1, s) + b"\x10" for s in range(start_s, start_s + HOUR_S)}
+    low = [bytes((n & 127 | 128, n >> 7 | 128)) for n in range(1 << 14)]
+    high = [low[n & 16383] + bytes((n >> 14,)) for n in range(1 << 16)]
+    for number in range(rounds):
+        streams, first_ns = [], (start_s + 1) * S + number * LINES_PER_POD * gap_ns
         for pod in range(PODS):
-            kind, entries = KINDS[pod % len(KINDS)], []
-            for i in range(first, first + LINES_PER_POD):
-                ns = (start_s + 1) * S + i * gap_ns + rng.randrange(gap_ns)
-                entries.append((ns, line_of(rng, kind, ns, pod < 4 and i == rounds * LINES_PER_POD // 2, counts)))
-            counts["bytes"] += sum(len(line) for _, line in entries)
-            streams.append(({"kind": kind, "service_name": f"service-{pod % SERVICES}", "pod": f"pod-{pod}"}, entries))
-        yield snappy(protobuf_body(streams))
+            kind = source.kinds[pod % len(source.kinds)]
+            times_ns = [first_ns + int((i + draw()) * gap_ns) for i in range(LINES_PER_POD)]
+            rare = [rare_line(kind)] if pod < 4 and number == rounds // 2 else []
+            lines = [*rare, *source.lines(pod, times_ns[len(rare) :])]
+            counts.update(
+                {"all": len(lines), kind: len(lines), kind + " rare": len(rare), "bytes": sum(map(len, lines))}
+            )
+            labels = {"kind": kind, "service_name": f"service-{pod % source.services}", "pod": f"pod-{pod}"}
+            parts = [field_bytes(1, selector(labels))]
+            for ns, line in zip(times_ns, lines):
+                (s, ns), (before, behind) = divmod(ns, S), entry_parts(len(line))
+                parts += before, seconds[s], low[ns & 16383], high[ns >> 14], behind, line
+            streams.append(field_bytes(1, b"".join(parts)))
+        yield snappy(b"".join(streams))
 
 
-def queries_of(store, start_s):
+def spooled(requests):
+    """Returns the requests as views of a temporary file, because they may be larger than the memory."""
+    with tempfile.TemporaryFile() as file:
+        ends = [0, *itertools.accumulate(map(file.write, requests))]
+        file.flush()
+        view = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
+    return [view[start:end] for start, end in zip(ends, ends[1:])]
+
+
+def queries_of(store, table, start_s):
     times = {"start": start_s, "end": start_s + HOUR_S}
-    for name, logql, logsql, _ in QUERIES:
+    for name, logql, logsql, _ in table:
         if isinstance(store, VictoriaLogs):
             yield Query(name, LOGSQL_PATH, {"query": logsql, **times}, None)
         else:
@@ -107,22 +199,45 @@ def queries_of(store, start_s):
 def record_reads(bench, store, query):
     store.stop()
     store.start()
-    before = store.metrics()["tide_block_read_bytes_total"]
-    store.reader.get(query.path, **query.parameters)
-    read = store.metrics()["tide_block_read_bytes_total"] - before
-    bench.record(store, query.name + ", % of the stored bytes read", 100 * read / store.stored_bytes())
+    before = store.metrics()
+    reply = store.reader.get(query.path, **query.parameters)
+    used = store.metrics() - before
+    share = used["tide_block_read_bytes_total"] / store.stored_bytes()
+    bench.record(store, query.name + ", % of the stored bytes read", 100 * share)
+    if isinstance(store, TidemarkWithS3):
+        bench.record(store, query.name + ", first run, reads", used["tide_block_reads_total"])
+        bench.record(store, query.name + ", first run, ms", reply.seconds * 1e3)
 
 
-def run(bench, mb=Size(1000, 1)):
-    start_s, counts = int(time.time()) // 60 * 60 - HOUR_S, collections.Counter()
-    requests = list(requests_of(mb, start_s, counts))
-    expected = {name: counts[lines] if isinstance(lines, str) else lines for name, _, _, lines in QUERIES}
+def record_patterns(bench, store, start_s):
+    """A filter, which here passes all lines, makes the store find the patterns in the lines instead of the templates."""
+    answers = []
+    for name, stages in (("patterns of a service", ""), ("patterns of a service, with a filter", ' |= ""')):
+        parameters = {"query": '{service_name="service-3"}' + stages, "start": start_s, "end": start_s + HOUR_S}
+        timing = repeat([store], Query(name, "/loki/api/v1/patterns", {**parameters, "step": 60}, None), 2, warmup=0)[
+            store
+        ]
+        bench.record(store, name + ", CPU ms", timing.mean_cpu_ms)
+        answers.append(json.loads(timing.body)["data"])
+    bench.expect(store, "patterns", answers[0] or "none", answers[1])
+
+
+def run(bench, mb=Size(1000, 1), field_names=0, files=()):
+    start_s, rng, counts = int(time.time()) // 60 * 60 - HOUR_S, random.Random(1), collections.Counter()
+    source = FileLines(rng, counts, files) if files else GeneratedLines(rng, counts, start_s, field_names)
+    requests, table = spooled(requests_of(source, mb, start_s)), FILE_QUERIES if files else QUERIES
+    expected = {name: counts[lines] if isinstance(lines, str) else lines for name, _, _, lines in table}
     for spec in bench.specs:
         with bench.open(spec, settings=NO_SELF_SCRAPE) as store:
-            is_peer = isinstance(store, VictoriaLogs)
+            is_peer, queries = isinstance(store, VictoriaLogs), list(queries_of(store, table, start_s))
             path = "/insert/loki/api/v1/push?_msg_field=msg" if is_peer else store.logs_path
+            bench.record(store, "MB of lines", counts["bytes"] / 1e6)
             bench.record(store, "CPU s per GB", ingest(bench, store, path, requests, IDLE_S) / counts["bytes"] * 1e9)
-            for query in () if is_peer else queries_of(store, start_s):
+            for query in () if is_peer else queries:
                 record_reads(bench, store, query)
-            search(bench, store, queries_of(store, start_s), count_lines, expected)
+            search(bench, store, queries, count_lines, expected)
+            if not is_peer:
+                bench.record(store, "peak memory of the queries, MiB", store.probe.peak_rss_bytes() / MIB)
+                if store.reader.send("GET", "/loki/api/v1/patterns").status == 400:  # 0.1.0 has no patterns.
+                    record_patterns(bench, store, start_s)
             bench.record(store, "disk bytes per line, without Tidemark's WAL", store.stored_bytes() / counts["all"])
