@@ -1,6 +1,7 @@
 /* Checks, copies and encodes native histograms (docs/format/histogram.md). */
 #include "tide/model/histogram.h"
 
+#include "tide/base/binary.h"
 #include "tide/model/sample.h"
 
 #include <inttypes.h>
@@ -9,6 +10,9 @@
 /* Far more than any double needs (about 2^19 at the finest schema), and sums of indexes still
  * fit. */
 #define INDEX_MAX (INT64_C(1) << 30)
+
+/* The size of TIDE_HISTOGRAM_INTEGER_MAX as a uvarint, and that of a double. */
+#define COUNT_BYTES_MAX ((size_t)8)
 
 enum flag {
     FLAG_RESET = 3, /* Two bits with the value of enum tide_counter_reset. */
@@ -84,7 +88,11 @@ static const char *check_spans(const struct tide_histogram *h, const struct tide
 
 static const char *check_counts(const double *counts, uint32_t count)
 {
+    uint64_t bits = 0;
+
     for (uint32_t i = 0; i < count; i++)
+        bits |= tide_value_bits(counts[i]);
+    for (uint32_t i = 0; bits >> 63 != 0 && i < count; i++)
         if (counts[i] < 0)
             return "a bucket has a negative count";
     return NULL;
@@ -174,23 +182,66 @@ bool tide_bucket_spans_eq(const struct tide_bucket_span *a, uint32_t a_count,
     return true;
 }
 
+bool tide_histogram_bounds_eq(const struct tide_histogram *a, const struct tide_histogram *b)
+{
+    if (a->schema != b->schema)
+        return false;
+    return tide_histogram_is_custom(a)
+               ? same_values(a->custom_values, a->custom_count, b->custom_values, b->custom_count)
+               : same_bits(a->zero_threshold, b->zero_threshold);
+}
+
+bool tide_histogram_spans_eq(const struct tide_histogram *a, const struct tide_histogram *b)
+{
+    return tide_bucket_spans_eq(a->positive_spans, a->positive_span_count, b->positive_spans,
+                                b->positive_span_count) &&
+           tide_bucket_spans_eq(a->negative_spans, a->negative_span_count, b->negative_spans,
+                                b->negative_span_count);
+}
+
 bool tide_histogram_eq(const struct tide_histogram *a, const struct tide_histogram *b)
 {
     if (tide_histogram_is_stale(a) || tide_histogram_is_stale(b))
         return tide_histogram_is_stale(a) == tide_histogram_is_stale(b);
-    if (a->reset != b->reset || a->schema != b->schema || !same_bits(a->count, b->count) ||
-        !same_bits(a->sum, b->sum) ||
-        !tide_bucket_spans_eq(a->positive_spans, a->positive_span_count, b->positive_spans,
-                              b->positive_span_count) ||
-        !same_values(a->positive, a->positive_count, b->positive, b->positive_count))
-        return false;
-    if (tide_histogram_is_custom(a))
-        return same_values(a->custom_values, a->custom_count, b->custom_values, b->custom_count);
-    return same_bits(a->zero_threshold, b->zero_threshold) &&
-           same_bits(a->zero_count, b->zero_count) &&
-           tide_bucket_spans_eq(a->negative_spans, a->negative_span_count, b->negative_spans,
-                                b->negative_span_count) &&
+    return a->reset == b->reset && same_bits(a->count, b->count) && same_bits(a->sum, b->sum) &&
+           tide_histogram_bounds_eq(a, b) && tide_histogram_spans_eq(a, b) &&
+           (tide_histogram_is_custom(a) || same_bits(a->zero_count, b->zero_count)) &&
+           same_values(a->positive, a->positive_count, b->positive, b->positive_count) &&
            same_values(a->negative, a->negative_count, b->negative, b->negative_count);
+}
+
+/* Implements tide_histogram_places() for one sign. `place` is that of the first bucket of whole. */
+static bool side_places(const struct tide_bucket_span *part, uint32_t part_count,
+                        const struct tide_bucket_span *whole, uint32_t whole_count, uint32_t place,
+                        uint32_t *places)
+{
+    int64_t index = 0, start = 0, end = 0; /* The current span of whole is [start, end). */
+
+    for (uint32_t i = 0, next = 0; i < part_count; i++) {
+        index += part[i].offset;
+        if (part[i].length == 0)
+            continue;
+        for (; next < whole_count && (next == 0 || end <= index); next++) {
+            place += (uint32_t)(end - start);
+            start = end + whole[next].offset;
+            end = start + whole[next].length;
+        }
+        if (index < start || index + part[i].length > end)
+            return false;
+        for (const int64_t after = index + part[i].length; index < after; index++)
+            *places++ = place + (uint32_t)(index - start);
+    }
+    return true;
+}
+
+bool tide_histogram_places(const struct tide_histogram *part, const struct tide_histogram *whole,
+                           uint32_t *places)
+{
+    return side_places(part->positive_spans, part->positive_span_count, whole->positive_spans,
+                       whole->positive_span_count, 0, places) &&
+           side_places(part->negative_spans, part->negative_span_count, whole->negative_spans,
+                       whole->negative_span_count, whole->positive_count,
+                       places + part->positive_count);
 }
 
 /* ---- Copy ---- */
@@ -231,76 +282,109 @@ enum tide_err tide_histogram_copy(struct tide_arena *arena, const struct tide_hi
 
 /* ---- Encode ---- */
 
-static void put_spans(const struct tide_bucket_span *spans, uint32_t count, struct tide_buf *out)
+static uint8_t *put_spans(const struct tide_bucket_span *spans, uint32_t count, uint8_t *to)
 {
-    tide_buf_uvarint(out, count);
+    to = tide_store_uvarint(to, count);
     for (uint32_t i = 0; i < count; i++) {
-        tide_buf_varint(out, spans[i].offset);
-        tide_buf_uvarint(out, spans[i].length);
+        to = tide_store_uvarint(to, tide_zigzag(spans[i].offset));
+        to = tide_store_uvarint(to, spans[i].length);
     }
+    return to;
+}
+
+static uint8_t *put_doubles(const double *values, uint32_t count, uint8_t *to)
+{
+    tide_copy(to, values, count * sizeof(*values));
+    return to + count * sizeof(*values);
 }
 
 void tide_histogram_encode_layout(const struct tide_histogram *h, struct tide_buf *out)
 {
-    tide_buf_varint(out, h->schema);
-    if (tide_histogram_is_custom(h)) {
-        tide_buf_uvarint(out, h->custom_count);
-        for (uint32_t i = 0; i < h->custom_count; i++)
-            tide_buf_u64(out, tide_value_bits(h->custom_values[i]));
-    } else {
-        tide_buf_u64(out, tide_value_bits(h->zero_threshold));
-    }
-    put_spans(h->positive_spans, h->positive_span_count, out);
+    const size_t integers = 3 + 2 * ((size_t)h->positive_span_count + h->negative_span_count);
+    uint8_t *to = tide_buf_reserve(out, integers * tide_uvarint_bytes(UINT32_MAX) +
+                                            ((size_t)h->custom_count + 1) * sizeof(double));
+
+    if (to == NULL)
+        return;
+    to = tide_store_uvarint(to, tide_zigzag(h->schema));
+    if (tide_histogram_is_custom(h))
+        to =
+            put_doubles(h->custom_values, h->custom_count, tide_store_uvarint(to, h->custom_count));
+    else
+        to = put_doubles(&h->zero_threshold, 1, to);
+    to = put_spans(h->positive_spans, h->positive_span_count, to);
     if (!tide_histogram_is_custom(h))
-        put_spans(h->negative_spans, h->negative_span_count, out);
+        to = put_spans(h->negative_spans, h->negative_span_count, to);
+    out->len = (size_t)(to - out->ptr);
 }
 
 bool tide_histogram_is_integer(double count)
 {
     return count >= 0 && count <= (double)TIDE_HISTOGRAM_INTEGER_MAX &&
-           same_bits((double)(uint64_t)count, count);
+           same_bits((double)(int64_t)count, count);
 }
 
 bool tide_histogram_are_integers(const double *values, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++)
+    uint64_t doubts = 0;
+
+    /* This loop is vectorised. Adding 2^52 rounds to an integer, and gives the exponent of 2^52
+     * only for the numbers from 0 to below it. */
+    for (uint32_t i = 0; i < count; i++) {
+        const double shifted = values[i] + 0x1p52;
+
+        doubts |= (tide_value_bits(shifted - 0x1p52) ^ tide_value_bits(values[i])) |
+                  (tide_value_bits(shifted) ^ tide_value_bits(0x1p52)) >> 52;
+    }
+    for (uint32_t i = 0; doubts != 0 && i < count; i++)
         if (!tide_histogram_is_integer(values[i]))
             return false;
     return true;
 }
 
-static void put_counts(const double *counts, uint32_t count, bool integers, struct tide_buf *out)
+bool tide_histogram_has_integers(const struct tide_histogram *h)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (integers)
-            tide_buf_uvarint(out, (uint64_t)counts[i]);
-        else
-            tide_buf_u64(out, tide_value_bits(counts[i]));
-    }
+    return tide_histogram_is_integer(h->count) &&
+           tide_histogram_are_integers(h->positive, h->positive_count) &&
+           (tide_histogram_is_custom(h) ||
+            (tide_histogram_is_integer(h->zero_count) &&
+             tide_histogram_are_integers(h->negative, h->negative_count)));
+}
+
+/* Writes counts, each of which has COUNT_BYTES_MAX of room, and returns their end. */
+static uint8_t *put_counts(const double *counts, uint32_t count, bool integers, uint8_t *to)
+{
+    if (!integers)
+        return put_doubles(counts, count, to);
+    for (uint32_t i = 0; i < count; i++)
+        to = tide_store_uvarint(to, (uint64_t)(int64_t)counts[i]);
+    return to;
 }
 
 void tide_histogram_encode(const struct tide_histogram *h, struct tide_buf *out)
 {
     bool integers;
+    uint8_t *to;
 
     if (tide_histogram_is_stale(h)) {
         tide_buf_byte(out, FLAG_STALE);
         return;
     }
-    integers = tide_histogram_is_integer(h->count) &&
-               (tide_histogram_is_custom(h) || tide_histogram_is_integer(h->zero_count)) &&
-               tide_histogram_are_integers(h->positive, h->positive_count) &&
-               (tide_histogram_is_custom(h) ||
-                tide_histogram_are_integers(h->negative, h->negative_count));
+    integers = tide_histogram_has_integers(h);
     tide_buf_byte(out, (uint8_t)((unsigned)h->reset | (integers ? FLAG_INTEGERS : 0u)));
     tide_histogram_encode_layout(h, out);
-    tide_buf_u64(out, tide_value_bits(h->sum));
-    put_counts(&h->count, 1, integers, out);
+    to = tide_buf_reserve(out,
+                          ((size_t)3 + h->positive_count + h->negative_count) * COUNT_BYTES_MAX);
+    if (to == NULL)
+        return;
+    to = put_doubles(&h->sum, 1, to);
+    to = put_counts(&h->count, 1, integers, to);
     if (!tide_histogram_is_custom(h))
-        put_counts(&h->zero_count, 1, integers, out);
-    put_counts(h->positive, h->positive_count, integers, out);
+        to = put_counts(&h->zero_count, 1, integers, to);
+    to = put_counts(h->positive, h->positive_count, integers, to);
     if (!tide_histogram_is_custom(h))
-        put_counts(h->negative, h->negative_count, integers, out);
+        to = put_counts(h->negative, h->negative_count, integers, to);
+    out->len = (size_t)(to - out->ptr);
 }
 
 /* ---- Decode ---- */
@@ -389,7 +473,7 @@ static enum tide_err read_spans(struct tide_reader *r, struct tide_arena *arena,
 enum tide_err tide_histogram_decode_layout(struct tide_reader *r, struct tide_arena *arena,
                                            struct tide_histogram *out)
 {
-    struct tide_histogram h = {0};
+    static const struct tide_histogram empty;
     const int64_t schema = tide_get_varint(r);
     enum tide_err err = tide_get_ok(r);
 
@@ -397,31 +481,80 @@ enum tide_err tide_histogram_decode_layout(struct tide_reader *r, struct tide_ar
         return err;
     if (!is_schema(schema))
         return TIDE_ERR_CORRUPT;
-    h.schema = (int32_t)schema;
-    if (tide_histogram_is_custom(&h)) {
-        err = read_bounds(r, arena, &h);
+    *out = empty;
+    out->schema = (int32_t)schema;
+    if (tide_histogram_is_custom(out)) {
+        err = read_bounds(r, arena, out);
     } else {
-        h.zero_threshold = get_double(r);
+        out->zero_threshold = get_double(r);
         err = tide_get_ok(r);
     }
-    if (err == TIDE_OK && !(h.zero_threshold >= 0))
+    if (err == TIDE_OK && !(out->zero_threshold >= 0))
         err = TIDE_ERR_CORRUPT;
     if (err == TIDE_OK)
-        err =
-            read_spans(r, arena, &h, &h.positive_spans, &h.positive_span_count, &h.positive_count);
-    if (err == TIDE_OK && !tide_histogram_is_custom(&h))
-        err =
-            read_spans(r, arena, &h, &h.negative_spans, &h.negative_span_count, &h.negative_count);
-    if (err == TIDE_OK && h.negative_count > TIDE_HISTOGRAM_BUCKETS_MAX - h.positive_count)
+        err = read_spans(r, arena, out, &out->positive_spans, &out->positive_span_count,
+                         &out->positive_count);
+    if (err == TIDE_OK && !tide_histogram_is_custom(out))
+        err = read_spans(r, arena, out, &out->negative_spans, &out->negative_span_count,
+                         &out->negative_count);
+    if (err == TIDE_OK && out->negative_count > TIDE_HISTOGRAM_BUCKETS_MAX - out->positive_count)
         err = TIDE_ERR_CORRUPT;
-    if (err == TIDE_OK)
-        *out = h;
     return err;
 }
 
 static double get_count(struct tide_reader *r, bool integers)
 {
     return integers ? (double)tide_get_uvarint_max(r, TIDE_HISTOGRAM_INTEGER_MAX) : get_double(r);
+}
+
+/* Reads up to count integers while they are too short to be out of range, and the input cannot end
+ * within them. Returns their number. */
+static uint32_t read_short_integers(struct tide_reader *r, uint32_t count, double *values)
+{
+    const uint8_t *at = r->rest.ptr, *const end = at + r->rest.len;
+    uint32_t i = 0;
+
+    for (; i < count && end - at >= 4; i++) {
+        const uint32_t word = tide_load_le32(at);
+        uint32_t v = word & 0x7f;
+
+        if ((word & 0x80) == 0) {
+            at += 1;
+        } else if ((word & 0x8000) == 0) {
+            v |= word >> 1 & 0x3f80;
+            at += 2;
+        } else if ((word & 0x800000) == 0) {
+            v |= (word >> 1 & 0x3f80) | (word >> 2 & 0x1fc000);
+            at += 3;
+        } else {
+            break;
+        }
+        values[i] = v;
+    }
+    r->rest = (struct tide_slice){at, (size_t)(end - at)};
+    return i;
+}
+
+/* Does the same without the values. It takes all integers that end within seven bytes at once. */
+static uint32_t skip_short_integers(struct tide_reader *r, uint32_t count)
+{
+    const uint64_t ones = UINT64_C(0x01010101010101);
+    struct tide_slice rest = r->rest;
+    uint32_t i = 0;
+
+    while (rest.len >= sizeof(ones)) {
+        const uint64_t ends = ~tide_load_le64(rest.ptr) >> 7 & ones;
+        const uint32_t found = (uint8_t)(ends * ones >> 48);
+        size_t bytes;
+
+        if (ends == 0 || found > count - i)
+            break;
+        bytes = 8 - (size_t)__builtin_clzll(ends) / 8;
+        rest = (struct tide_slice){rest.ptr + bytes, rest.len - bytes};
+        i += found;
+    }
+    r->rest = rest;
+    return i;
 }
 
 static enum tide_err read_counts(struct tide_reader *r, struct tide_arena *arena, bool integers,
@@ -435,8 +568,14 @@ static enum tide_err read_counts(struct tide_reader *r, struct tide_arena *arena
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = 0; i < count && !r->failed; i++) {
-        const double v = get_count(r, integers);
+        double v;
 
+        if (integers)
+            i += values == NULL ? skip_short_integers(r, count - i)
+                                : read_short_integers(r, count - i, values + i);
+        if (i == count)
+            break;
+        v = get_count(r, integers);
         if (values != NULL)
             values[i] = v;
     }
@@ -448,7 +587,6 @@ enum tide_err tide_histogram_decode(struct tide_reader *r, struct tide_arena *ar
                                     struct tide_histogram *out)
 {
     struct tide_reader at = *r;
-    struct tide_histogram h = {0};
     const uint8_t flags = tide_get_byte(&at);
     const bool integers = (flags & FLAG_INTEGERS) != 0;
     enum tide_err err = tide_get_ok(&at);
@@ -462,23 +600,22 @@ enum tide_err tide_histogram_decode(struct tide_reader *r, struct tide_arena *ar
     }
     if ((flags & ~(unsigned)(FLAG_RESET | FLAG_INTEGERS)) != 0)
         return TIDE_ERR_CORRUPT;
-    err = tide_histogram_decode_layout(&at, arena, &h);
+    err = tide_histogram_decode_layout(&at, arena, out);
     if (err != TIDE_OK)
         return err;
-    h.sum = get_double(&at);
+    out->sum = get_double(&at);
     /* Stale markers have an encoding of their own. */
-    if (tide_histogram_is_stale(&h))
+    if (tide_histogram_is_stale(out))
         return TIDE_ERR_CORRUPT;
-    h.count = get_count(&at, integers);
-    if (!tide_histogram_is_custom(&h))
-        h.zero_count = get_count(&at, integers);
-    err = read_counts(&at, arena, integers, h.positive_count, &h.positive);
-    if (err == TIDE_OK && !tide_histogram_is_custom(&h))
-        err = read_counts(&at, arena, integers, h.negative_count, &h.negative);
+    out->count = get_count(&at, integers);
+    if (!tide_histogram_is_custom(out))
+        out->zero_count = get_count(&at, integers);
+    err = read_counts(&at, arena, integers, out->positive_count, &out->positive);
+    if (err == TIDE_OK && !tide_histogram_is_custom(out))
+        err = read_counts(&at, arena, integers, out->negative_count, &out->negative);
     if (err != TIDE_OK)
         return err;
-    h.reset = (enum tide_counter_reset)(flags & FLAG_RESET);
+    out->reset = (enum tide_counter_reset)(flags & FLAG_RESET);
     *r = at;
-    *out = h;
     return TIDE_OK;
 }

@@ -49,6 +49,9 @@ struct tide_histogram {
     uint32_t negative_count;
     const double *custom_values; /* Schema CUSTOM only: increasing upper bounds, without +Inf. */
     uint32_t custom_count;
+    /* Only from a read for the windows of a counter (tide_window_edges): the sample before this one
+     * is a histogram with the same bounds, and no count has fallen since. False has no meaning. */
+    bool continues;
 };
 
 /* Checks a histogram from a client: the schema is known, span lengths add up to the number of
@@ -68,6 +71,16 @@ bool tide_histogram_eq(const struct tide_histogram *a, const struct tide_histogr
 /* Returns whether two lists of spans have the same offsets and lengths. */
 bool tide_bucket_spans_eq(const struct tide_bucket_span *a, uint32_t a_count,
                           const struct tide_bucket_span *b, uint32_t b_count);
+/* Returns whether equal indexes mean equal buckets: the schema, the zero threshold and the custom
+ * bounds have the same bits. */
+bool tide_histogram_bounds_eq(const struct tide_histogram *a, const struct tide_histogram *b);
+/* Returns whether the positive and the negative spans are equal. */
+bool tide_histogram_spans_eq(const struct tide_histogram *a, const struct tide_histogram *b);
+/* Returns whether each span of `part` lies within one of `whole`. If so, places has for each bucket
+ * of `part` its position among those of `whole`. In both, positive buckets precede negative ones.
+ */
+bool tide_histogram_places(const struct tide_histogram *part, const struct tide_histogram *whole,
+                           uint32_t *places);
 bool tide_histogram_is_stale(const struct tide_histogram *h);
 /* Decides which of two samples of a series with the same timestamp is kept; returns true if it is
  * the first. A sample is a histogram, or a float if its histogram is NULL. Swapping the arguments
@@ -79,6 +92,8 @@ bool tide_sample_wins(double a, const struct tide_histogram *a_histogram, double
 bool tide_histogram_is_integer(double count);
 /* Returns whether that is true of all values. */
 bool tide_histogram_are_integers(const double *values, uint32_t count);
+/* Returns whether that is true of the count and of all buckets. */
+bool tide_histogram_has_integers(const struct tide_histogram *h);
 /* Returns the upper bound of the positive bucket with this index; its lower bound is the upper
  * bound of index - 1. Negative buckets have the same bounds with the sign reversed. With schema
  * CUSTOM, index is from -1 to custom_count. The bucket with the largest finite numbers ends at the
@@ -90,7 +105,8 @@ double tide_histogram_bound(const struct tide_histogram *h, int64_t index);
 void tide_histogram_encode(const struct tide_histogram *h, struct tide_buf *out);
 /* Decodes the stored form. Arrays are allocated in arena; if arena is NULL, the bytes are checked
  * and skipped, and the arrays of *out are not set. The result passes tide_histogram_check(), except
- * that counts may be negative. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+ * that counts may be negative. Errors, after which *out is undefined: TIDE_ERR_CORRUPT,
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide_histogram_decode(struct tide_reader *r, struct tide_arena *arena, struct tide_histogram *out);
 /* Encode and decode only the first part of the stored form, which many histograms share: schema,

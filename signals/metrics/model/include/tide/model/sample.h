@@ -60,6 +60,9 @@ struct tide_window_edges {
      * and the series need not be a counter. */
     bool all_values;
     enum tide_window_summary summary; /* Other values than the first need start_ms. */
+    /* Only the counts and sums of a counter's histograms are needed. A histogram may lack its
+     * buckets if both it and the next one have tide_histogram.continues set. */
+    bool omits_buckets;
 };
 
 /* Returns whether a counter was reset between two samples, judged only by their start timestamps (0

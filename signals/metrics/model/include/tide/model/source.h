@@ -46,6 +46,12 @@ static inline size_t tide_samples_all(const struct tide_series_samples *samples)
 {
     return (samples->places == NULL ? samples->count : samples->all_count) + samples->summarized;
 }
+/* Returns about how many floats take as much memory as all samples, to choose the sizes of reads. A
+ * usual histogram has some dozens of buckets. */
+static inline size_t tide_samples_weight(const struct tide_series_samples *samples)
+{
+    return tide_samples_all(samples) * (samples->histograms == NULL ? 1 : 64);
+}
 /* Returns the length of the array `values`. */
 static inline size_t tide_samples_values(const struct tide_series_samples *samples)
 {
