@@ -122,33 +122,52 @@ static bool rejects_time(struct tide__stager *s, const struct tide_write_item *i
     return true;
 }
 
+/* The histogram of a series that was read last, so that has_points() costs no second reading. */
+struct read_histogram {
+    size_t index; /* SIZE_MAX if there is none, or if it was invalid. */
+    int64_t ts_ms, start_ms;
+    struct tide_histogram value;
+};
+
+static enum tide_err histogram_read(struct tide__stager *s, const struct tide_write_item *item,
+                                    size_t index, struct read_histogram *h, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (h->index != index)
+        err =
+            tide_write_histogram(s->scanner, item, index, &h->ts_ms, &h->start_ms, &h->value, diag);
+    h->index = err == TIDE_OK ? index : SIZE_MAX;
+    return err;
+}
+
 /* Stages the histograms of a series. stage is NULL if none of them can be stored: then they are
  * only counted as rejected. */
 static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_write_item *item,
-                                      struct tide__shard_stage *stage, uint32_t ref)
+                                      struct read_histogram *h, struct tide__shard_stage *stage,
+                                      uint32_t ref)
 {
     for (size_t i = 0; i < item->histogram_count; i++) {
-        struct tide_diag diag = {{0}};
-        struct tide_histogram histogram;
+        struct tide_diag diag;
         size_t before;
-        int64_t ts_ms, start_ms;
-        /* Only the first client error of a request is put into words. */
-        enum tide_err err = tide_write_histogram(s->scanner, item, i, &ts_ms, &start_ms, &histogram,
-                                                 s->outcome->diag.text[0] == '\0' ? &diag : NULL);
+        enum tide_err err;
 
+        diag.text[0] = '\0';
+        /* Only the first client error of a request is put into words. */
+        err = histogram_read(s, item, i, h, s->outcome->diag.text[0] == '\0' ? &diag : NULL);
         if (err == TIDE_ERR_INVALID) {
             refuse_histogram(s, item, &diag);
             continue;
         }
         if (err != TIDE_OK)
             return err;
-        if (rejects_time(s, item, ts_ms))
+        if (rejects_time(s, item, h->ts_ms))
             continue;
         TIDE_ASSERT(stage != NULL);
         before = stage->builder.histograms.len;
-        tide_push_add_histogram(&stage->builder, ref, ts_ms, &histogram);
-        if (tide__stager_has_start(s, item->index, start_ms))
-            tide_push_histogram_start(&stage->builder, start_ms);
+        tide_push_add_histogram(&stage->builder, ref, h->ts_ms, &h->value);
+        if (tide__stager_has_start(s, item->index, h->start_ms))
+            tide_push_histogram_start(&stage->builder, h->start_ms);
         tide_buf_add(&stage->histogram_items, &item->index, sizeof(item->index));
         s->staged_bytes += stage->builder.histograms.len - before;
         err = tide__stager_fits(s, stage);
@@ -202,7 +221,7 @@ static void name_sender(struct tide__stager *s, const struct tide_write_item *it
 
 /* Stages the samples, exemplars and histograms of a series that has some. */
 static enum tide_err stage_points(struct tide__stager *s, const struct tide_write_item *item,
-                                  struct tide_hash128 key)
+                                  struct tide_hash128 key, struct read_histogram *histogram)
 {
     struct tide__shard_stage *stage;
     uint32_t shard, ref;
@@ -225,21 +244,18 @@ static enum tide_err stage_points(struct tide__stager *s, const struct tide_writ
     for (size_t i = 0; err == TIDE_OK && i < item->exemplar_count; i++)
         err = stage_exemplar(s, item, i, stage, ref);
     if (err == TIDE_OK && item->histogram_count > 0)
-        err = stage_histograms(s, item, stage, ref);
+        err = stage_histograms(s, item, histogram, stage, ref);
     return err;
 }
 
 /* Returns whether the series brings anything that can be stored. */
-static bool has_points(struct tide__stager *s, const struct tide_write_item *item)
+static bool has_points(struct tide__stager *s, const struct tide_write_item *item,
+                       struct read_histogram *histogram)
 {
-    struct tide_histogram histogram;
-    int64_t ts_ms, start_ms;
-
     if (item->sample_count > 0 || item->exemplar_count > 0)
         return true;
     for (size_t i = 0; i < item->histogram_count; i++)
-        if (tide_write_histogram(s->scanner, item, i, &ts_ms, &start_ms, &histogram, NULL) !=
-            TIDE_ERR_INVALID)
+        if (histogram_read(s, item, i, histogram, NULL) != TIDE_ERR_INVALID)
             return true;
     return false;
 }
@@ -255,16 +271,18 @@ static enum tide_err stage_series(struct tide__stager *s, const struct tide_writ
                                   struct tide_hash128 key)
 {
     struct tide_labels labels;
+    struct read_histogram histogram;
     enum tide_err err;
 
-    if (has_points(s, item)) {
-        err = stage_points(s, item, key);
+    histogram.index = SIZE_MAX;
+    if (has_points(s, item, &histogram)) {
+        err = stage_points(s, item, key, &histogram);
     } else {
         /* A series without samples is not created. Its labels are still checked, so that errors are
          * reported to the sender. */
         err = tide_write_labels(s->scanner, item, &labels, labels_diag(s, item));
         if (err == TIDE_OK)
-            err = stage_histograms(s, item, NULL, 0);
+            err = stage_histograms(s, item, &histogram, NULL, 0);
     }
     if (err == TIDE_OK)
         return TIDE_OK;

@@ -30,6 +30,8 @@ enum field {
 
 /* Most spans, bounds or buckets that a record may have. */
 #define ITEMS_MAX TIDE_HISTOGRAM_BUCKETS_MAX
+/* ITEMS_MAX counts of this size cannot overflow. */
+#define USUAL_COUNT_MAX (UINT64_C(1) << 48)
 
 struct doubles {
     double *items;
@@ -115,6 +117,33 @@ static bool add_delta(struct record *r, struct side *side, uint64_t wire)
     return add_double(r, &side->buckets, (double)side->last);
 }
 
+/* Adds the leading differences that add_delta() would accept without doubt, in a loop that keeps
+ * its state in registers. The arrays grow in add_delta(), and are used again for later records. */
+static void add_usual_deltas(struct tide_wire *packed, struct side *side)
+{
+    const size_t room = side->buckets.capacity < ITEMS_MAX ? side->buckets.capacity : ITEMS_MAX;
+    struct tide_wire p = *packed;
+    const uint8_t *done = p.at;
+    uint64_t last = side->last, total = side->total, wire;
+    size_t count = side->buckets.count;
+
+    if (total > USUAL_COUNT_MAX)
+        return;
+    for (; count < room && p.at < p.end && tide_wire_uvarint(&p, &wire); done = p.at) {
+        const uint64_t next = last + (uint64_t)tide_unzigzag(wire);
+
+        if (next > USUAL_COUNT_MAX) /* Or negative. */
+            break;
+        last = next;
+        total += next;
+        side->buckets.items[count++] = (double)(int64_t)next;
+    }
+    packed->at = done;
+    side->last = last;
+    side->total = total;
+    side->buckets.count = count;
+}
+
 /* Reads a field of differences, packed or single. */
 static bool read_deltas(struct record *r, uint32_t tag, struct side *side)
 {
@@ -128,6 +157,7 @@ static bool read_deltas(struct record *r, uint32_t tag, struct side *side)
     if (!tide_wire_bytes(&r->w, &packed))
         return false;
     p = tide_wire_of(packed);
+    add_usual_deltas(&p, side);
     while (p.at < p.end) {
         if (!tide_wire_uvarint(&p, &v))
             return tide_wire_fail(&r->w, p.why);
@@ -406,9 +436,7 @@ enum tide_err tide_write_histogram(struct tide_write_scanner *scanner,
         TIDE_WIRE_TAG(v1 ? V1_SERIES_HISTOGRAMS : V2_SERIES_HISTOGRAMS, TIDE_WIRE_BYTES), k);
     struct record r = {.w = tide_wire_of(bytes), .is_v2 = !v1};
     struct write_histogram *room = scanner->histogram;
-    struct tide_histogram h;
     const char *why = NULL;
-    enum tide_err err;
 
     if (room == NULL) {
         room = scanner->histogram = tide_mem_new(sizeof(*room));
@@ -442,10 +470,6 @@ enum tide_err tide_write_histogram(struct tide_write_scanner *scanner,
         why = reduce(&r, room);
     if (why != NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "histogram %zu: %s", k, why);
-    h = histogram_of(&r, room);
-    err = tide_histogram_check(&h, diag);
-    if (err != TIDE_OK)
-        return err;
-    *out = h;
-    return TIDE_OK;
+    *out = histogram_of(&r, room);
+    return tide_histogram_check(out, diag);
 }

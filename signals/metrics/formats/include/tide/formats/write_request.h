@@ -131,7 +131,7 @@ TIDE_CHECK_RESULT enum tide_err tide_write_exemplar(struct tide_write_scanner *s
  * the count if the sum is NaN. Schemas 9 to 52 are reduced to TIDE_HISTOGRAM_SCHEMA_MAX. In a stale
  * marker only the sum is set. *start_ms is the start timestamp, or 0.
  * Errors: TIDE_ERR_INVALID, this histogram must be rejected, but others may be good; diag has the
- * reason. */
+ * reason, and *out is undefined. */
 TIDE_CHECK_RESULT enum tide_err tide_write_histogram(struct tide_write_scanner *scanner,
                                                      const struct tide_write_item *item, size_t k,
                                                      int64_t *ts_ms, int64_t *start_ms,
