@@ -3,6 +3,7 @@
 #include "tide/chunk/histogram_chunk.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/model/sample.h"
@@ -10,43 +11,16 @@
 enum flag {
     FLAG_RESET = 3, /* Two bits with the value of enum tide_counter_reset. */
     FLAG_STALE = 4, /* Only the timestamp follows. */
-    /* A new layout follows; the previous counts are taken as 0. */
     FLAG_INTEGERS = 8,
-    FLAG_LAYOUT = 16,
+    FLAG_LAYOUT = 16, /* A new layout follows; the previous counts are taken as 0. */
 };
 
-static bool has_zero_bucket(const struct tide_histogram *h)
-{
-    return h->schema != TIDE_HISTOGRAM_SCHEMA_CUSTOM;
-}
-
-/* All counts of a histogram in the order of encoding: count, zero bucket, positive buckets,
- * negative buckets. */
-struct parts {
-    const double *items[4];
-    size_t counts[4];
-    size_t total;
-};
-
-static struct parts parts_of(const struct tide_histogram *h)
-{
-    bool zero = has_zero_bucket(h);
-    struct parts parts = {.items = {&h->count, &h->zero_count, h->positive, h->negative},
-                          .counts = {1, zero, h->positive_count, zero ? h->negative_count : 0}};
-
-    for (size_t k = 0; k < 4; k++)
-        parts.total += parts.counts[k];
-    return parts;
-}
-
-static bool are_integers(const struct parts *parts)
-{
-    for (size_t k = 0; k < 4; k++)
-        for (size_t i = 0; i < parts->counts[k]; i++)
-            if (!tide_histogram_is_integer(parts->items[k][i]))
-                return false;
-    return true;
-}
+/* The largest increase that takes one byte. */
+#define SMALL_INCREASE_MAX 63
+/* The most bytes of an encoded count. */
+#define COUNT_BYTES_MAX 9u
+/* Counts are encoded in pieces on the stack, so that a stream grows only by what it needs. */
+#define PIECE_COUNTS 128u
 
 /* Returns the integer from which a difference is taken. integers: all counts of the previous
  * histogram are integers. */
@@ -65,21 +39,99 @@ void tide_histogram_chunk_deinit(struct tide_histogram_chunk *chunk)
     *chunk = (struct tide_histogram_chunk){0};
 }
 
-/* Appends x without its leading and trailing zero bytes. */
-static void put_xor(struct tide_buf *out, uint64_t x)
+void tide_histogram_chunk_reset(struct tide_histogram_chunk *chunk)
+{
+    tide_buf_reset(&chunk->stream);
+    tide_buf_reset(&chunk->layout);
+    *chunk = (struct tide_histogram_chunk){.stream = chunk->stream,
+                                           .layout = chunk->layout,
+                                           .counts = chunk->counts,
+                                           .count_capacity = chunk->count_capacity};
+}
+
+/* Writes x without its leading and trailing zero bytes, and returns the end. */
+static uint8_t *store_xor(uint8_t *to, uint64_t x)
 {
     unsigned lead, len, trail;
 
     if (x == 0) {
-        tide_buf_byte(out, 0);
-        return;
+        *to = 0;
+        return to + 1;
     }
     lead = (unsigned)__builtin_clzll(x) / 8;
     trail = (unsigned)__builtin_ctzll(x) / 8;
     len = 8 - lead - trail;
-    tide_buf_byte(out, (uint8_t)(lead << 4 | len));
-    for (x >>= 8 * trail; len > 0; len--, x >>= 8)
-        tide_buf_byte(out, (uint8_t)x);
+    *to = (uint8_t)(lead << 4 | len);
+    tide_store_le64(to + 1, x >> 8 * trail);
+    return to + 1 + len;
+}
+
+/* Writes a byte for each difference of integers. Returns whether all were small increases. */
+static bool store_small_increases(uint8_t *restrict to, const double *counts, const double *before,
+                                  size_t count)
+{
+    uint64_t all = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        /* Unlike a conversion, this is vectorised. */
+        const uint64_t increase =
+            tide_value_bits(counts[i] - before[i] + 0x1p52) ^ tide_value_bits(0x1p52);
+
+        all |= increase;
+        to[i] = (uint8_t)(increase << 1);
+    }
+    return all <= SMALL_INCREASE_MAX;
+}
+
+/* Writes counts relative to those of the chunk from index `at` on, which they replace. Returns the
+ * end. */
+static inline uint8_t *store_counts(uint8_t *to, struct tide_histogram_chunk *chunk, size_t at,
+                                    const double *counts, size_t count, bool integers)
+{
+    double *before = chunk->counts + at;
+    const bool before_integers = chunk->integers;
+
+    if (!integers) {
+        for (size_t i = 0; i < count; i++)
+            to = store_xor(to, tide_value_bits(counts[i]) ^ tide_value_bits(before[i]));
+    } else if (before_integers && store_small_increases(to, counts, before, count)) {
+        to += count;
+    } else {
+        for (size_t i = 0; i < count; i++)
+            to = tide_store_uvarint(
+                to, tide_zigzag((int64_t)counts[i] - base_of(before[i], before_integers)));
+    }
+    memcpy(before, counts, count * sizeof(*counts));
+    return to;
+}
+
+static void put_buckets(struct tide_histogram_chunk *chunk, size_t at, const double *counts,
+                        size_t count, bool integers)
+{
+    uint8_t piece[PIECE_COUNTS * COUNT_BYTES_MAX];
+
+    for (size_t done = 0; done < count; done += PIECE_COUNTS) {
+        const size_t n = count - done < PIECE_COUNTS ? count - done : PIECE_COUNTS;
+        const uint8_t *end = store_counts(piece, chunk, at + done, counts + done, n, integers);
+
+        tide_buf_add(&chunk->stream, piece, (size_t)(end - piece));
+    }
+}
+
+static void put_values(struct tide_histogram_chunk *chunk, const struct tide_histogram *h,
+                       bool integers)
+{
+    const double totals[] = {h->count, h->zero_count};
+    const size_t at = tide_histogram_row_totals(h);
+    uint8_t piece[3 * COUNT_BYTES_MAX];
+    uint8_t *end = store_xor(piece, tide_value_bits(h->sum) ^ chunk->sum_bits);
+
+    end = store_counts(end, chunk, 0, totals, at, integers);
+    tide_buf_add(&chunk->stream, piece, (size_t)(end - piece));
+    put_buckets(chunk, at, h->positive, h->positive_count, integers);
+    put_buckets(chunk, at + h->positive_count, h->negative, h->negative_count, integers);
+    chunk->sum_bits = tide_value_bits(h->sum);
+    chunk->integers = integers;
 }
 
 /* Appends the layout of the histogram if it differs from the current one. *is_new is set to whether
@@ -87,8 +139,8 @@ static void put_xor(struct tide_buf *out, uint64_t x)
 static enum tide_err put_layout(struct tide_histogram_chunk *chunk, const struct tide_histogram *h,
                                 size_t count_count, bool *is_new)
 {
-    struct tide_buf *out = &chunk->stream;
-    size_t start = out->len;
+    struct tide_buf *out = &chunk->layout; /* The new one is encoded behind the current one. */
+    const size_t start = out->len;
     struct tide_slice layout;
     enum tide_err err;
 
@@ -97,17 +149,15 @@ static enum tide_err put_layout(struct tide_histogram_chunk *chunk, const struct
     if (err != TIDE_OK)
         return err;
     layout = (struct tide_slice){out->ptr + start, out->len - start};
-    *is_new = !tide_slice_eq(layout, tide_buf_view(&chunk->layout));
-    if (!*is_new) {
-        out->len = start;
+    out->len = start;
+    *is_new = !tide_slice_eq(layout, tide_buf_view(out));
+    if (!*is_new)
         return TIDE_OK;
-    }
-    tide_buf_deinit(&chunk->layout);
-    tide_buf_slice(&chunk->layout, layout);
-    err = tide_buf_ok(&chunk->layout);
-    if (err == TIDE_OK)
-        err = tide_mem_grow((void **)&chunk->counts, &chunk->count_capacity, count_count,
-                            sizeof(*chunk->counts));
+    tide_buf_slice(&chunk->stream, layout);
+    memmove(out->ptr, layout.ptr, layout.len);
+    out->len = layout.len;
+    err = tide_mem_grow((void **)&chunk->counts, &chunk->count_capacity, count_count,
+                        sizeof(*chunk->counts));
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < count_count; i++)
@@ -123,35 +173,20 @@ static enum tide_err put_histogram(struct tide_histogram_chunk *chunk, int64_t s
                                    const struct tide_histogram *h)
 {
     struct tide_buf *out = &chunk->stream;
-    const struct parts parts = parts_of(h);
-    const bool integers = are_integers(&parts);
-    const size_t start = out->len;
-    double *before;
+    const size_t length = tide_histogram_row_length(h), start = out->len;
+    const bool integers = tide_histogram_has_integers(h);
     bool is_new = false;
     enum tide_err err;
 
     tide_buf_byte(out, 0); /* Placeholder for the flags. */
     tide_buf_varint(out, step);
-    err = put_layout(chunk, h, parts.total, &is_new);
-    if (err != TIDE_OK)
-        return err;
+    err = put_layout(chunk, h, length, &is_new);
+    if (err != TIDE_OK || out->failed)
+        return TIDE_ERR_NO_MEMORY;
     out->ptr[start] = (uint8_t)((unsigned)h->reset | (integers ? FLAG_INTEGERS : 0u) |
                                 (is_new ? FLAG_LAYOUT : 0u));
-    put_xor(out, tide_value_bits(h->sum) ^ chunk->sum_bits);
-    chunk->sum_bits = tide_value_bits(h->sum);
-    before = chunk->counts;
-    for (size_t k = 0; k < 4; k++)
-        for (size_t i = 0; i < parts.counts[k]; i++, before++) {
-            double count = parts.items[k][i];
-
-            if (integers)
-                tide_buf_varint(out, (int64_t)count - base_of(*before, chunk->integers));
-            else
-                put_xor(out, tide_value_bits(count) ^ tide_value_bits(*before));
-            *before = count;
-        }
-    chunk->integers = integers;
-    chunk->decoded_bytes += parts.total * sizeof(*before);
+    put_values(chunk, h, integers);
+    chunk->decoded_bytes += length * sizeof(*chunk->counts);
     return TIDE_OK;
 }
 
@@ -187,187 +222,291 @@ enum tide_err tide_histogram_chunk_append(struct tide_histogram_chunk *chunk, in
 
 /* ---- Decode ---- */
 
-static enum tide_err read_xor(struct tide_reader *r, uint64_t *out)
+static inline uint8_t get_byte(struct tide_reader *r)
 {
-    struct tide_slice bytes;
-    uint64_t x = 0;
-    const uint8_t head = tide_get_byte(r);
+    if (r->rest.len == 0)
+        return tide_get_byte(r);
+    r->rest.len--;
+    return *r->rest.ptr++;
+}
+
+/* Reads a varint, which nearly always takes one or two bytes. */
+static inline int64_t get_difference(struct tide_reader *r)
+{
+    const uint8_t *at = r->rest.ptr;
+    size_t more;
+
+    if (r->rest.len < 2 || (at[0] & at[1]) >= 0x80)
+        return tide_get_varint(r);
+    more = at[0] >> 7;
+    r->rest = (struct tide_slice){at + 1 + more, r->rest.len - 1 - more};
+    return tide_unzigzag((at[0] & 0x7fu) | (at[1] * more) << 7);
+}
+
+static inline uint64_t get_xor(struct tide_reader *r)
+{
+    const uint8_t head = get_byte(r);
     const unsigned lead = head >> 4, len = head & 15;
+    uint64_t x = 0;
 
-    *out = 0;
     if (head == 0)
-        return tide_get_ok(r);
-    if (len == 0 || lead + len > 8)
-        return TIDE_ERR_CORRUPT;
-    bytes = tide_get_slice(r, len);
-    if (r->failed)
-        return TIDE_ERR_CORRUPT;
-    for (unsigned i = 0; i < len; i++)
-        x |= (uint64_t)bytes.ptr[i] << (8 * i);
-    *out = x << (8 * (8 - lead - len));
-    return TIDE_OK;
-}
-
-/* Reads a difference, which nearly always takes one byte. */
-static inline enum tide_err read_difference(struct tide_reader *r, int64_t *out)
-{
-    if (r->rest.len > 0 && *r->rest.ptr < 0x80) {
-        unsigned v = *r->rest.ptr;
-
-        *out = (int64_t)(v >> 1) ^ -(int64_t)(v & 1);
-        r->rest.ptr++;
-        r->rest.len--;
-        return TIDE_OK;
+        return 0;
+    if (len == 0 || lead + len > 8 || len > r->rest.len) {
+        tide_get_fail(r);
+        return 0;
     }
-    *out = tide_get_varint(r);
-    return tide_get_ok(r);
+    if (r->rest.len >= sizeof(x))
+        x = tide_load_le64(r->rest.ptr);
+    else
+        memcpy(&x, r->rest.ptr, len);
+    r->rest = (struct tide_slice){r->rest.ptr + len, r->rest.len - len};
+    return x << 8 * (8 - len) >> 8 * lead;
 }
 
-/* Reads differences to integers while they are between 0 and 63, as most of a counter's are.
- * Returns how many it has read, at most count. */
-static size_t read_small_increases(struct tide_reader *r, const double *before, size_t count,
-                                   double *out)
-{
-    const uint8_t *bytes = r->rest.ptr;
-    const size_t most = count < r->rest.len ? count : r->rest.len;
-    size_t i = 0;
-
-    for (; i < most && (bytes[i] & 0x81) == 0 &&
-           before[i] < (double)(TIDE_HISTOGRAM_INTEGER_MAX - 64);
-         i++)
-        out[i] = before[i] + (bytes[i] >> 1);
-    r->rest.ptr += i;
-    r->rest.len -= i;
-    return i;
-}
-
-/* Reads integer counts. before_integers: all previous counts are integers. */
-static enum tide_err read_integers(struct tide_reader *r, const double *before,
-                                   bool before_integers, size_t count, double *out)
-{
-    for (size_t i = 0; i < count; i++) {
-        int64_t base, difference;
-        enum tide_err err;
-
-        if (before != NULL && before_integers)
-            i += read_small_increases(r, before + i, count - i, out + i);
-        if (i == count)
-            break;
-        base = before == NULL ? 0 : base_of(before[i], before_integers);
-        err = read_difference(r, &difference);
-        if (err != TIDE_OK)
-            return err;
-        /* Compares before adding, which cannot overflow with values of this size. */
-        if (difference < -base || difference > (int64_t)TIDE_HISTOGRAM_INTEGER_MAX - base)
-            return TIDE_ERR_CORRUPT;
-        out[i] = (double)(base + difference);
-    }
-    return TIDE_OK;
-}
-
-static enum tide_err read_floats(struct tide_reader *r, const double *before, size_t count,
-                                 double *out)
-{
-    for (size_t i = 0; i < count; i++) {
-        uint64_t x;
-        enum tide_err err = read_xor(r, &x);
-
-        if (err != TIDE_OK)
-            return err;
-        out[i] = tide_value(x ^ (before == NULL ? 0 : tide_value_bits(before[i])));
-    }
-    return TIDE_OK;
-}
-
-/* State that decoding carries from one histogram to the next. */
-struct state {
+/* Decodes one sample after another. It has the current one without making a histogram of it. */
+struct decoder {
     struct tide_reader r;
     struct tide_arena *arena;
+    size_t index; /* Of the next sample. */
+    int64_t time_ms, delta_ms;
     struct tide_histogram layout;
-    bool has_layout;
-    const double *counts; /* Counts of the last histogram with that layout; NULL if they are 0. */
-    bool integers;        /* Whether all of them are integers. */
+    size_t length; /* Of its rows. 0 if there is no layout yet. */
+    uint8_t flags;
     uint64_t sum_bits;
+    double *row;      /* The counts of the last sample that was no stale marker. */
+    bool is_row_lent; /* A histogram has it, so it must not change. */
+    bool integers;    /* Whether all its counts are integers, */
+    uint64_t largest; /* and an upper limit of them. */
 };
 
-static enum tide_err read_histogram(struct state *s, uint8_t flags, struct tide_histogram *out)
-{
-    struct tide_histogram h;
-    double *counts;
-    uint64_t x = 0;
-    size_t count;
-    enum tide_err err = TIDE_OK;
+/* The next sample, as far as it is known without changing the current one. */
+struct lookahead {
+    uint8_t flags;
+    bool grows; /* Both are counters of integers with the same layout, and no count falls. */
+    /* Both are such counters, whether a count falls or not. Only then the rest is set. */
+    bool has_totals;
+    bool is_small; /* All buckets have small increases. */
+    uint64_t sum_xor;
+    int64_t count_difference;
+};
 
-    if (flags & FLAG_LAYOUT) {
-        err = tide_histogram_decode_layout(&s->r, s->arena, &s->layout);
-        s->has_layout = true;
-        s->counts = NULL;
+static bool are_small_increases(struct tide_slice bytes, size_t count)
+{
+    uint64_t all = 0;
+
+    if (count > bytes.len)
+        return false;
+    if (count < sizeof(all)) {
+        for (size_t i = 0; i < count; i++)
+            all |= bytes.ptr[i];
+    } else {
+        all = tide_load_le64(bytes.ptr + count - sizeof(all));
+        for (size_t i = 0; i + sizeof(all) < count; i += sizeof(all))
+            all |= tide_load_le64(bytes.ptr + i);
     }
-    if (err == TIDE_OK && !s->has_layout)
-        err = TIDE_ERR_CORRUPT;
-    if (err == TIDE_OK)
-        err = read_xor(&s->r, &x);
+    return (all & UINT64_C(0x8181818181818181)) == 0;
+}
+
+/* Returns whether none of count varints is negative, which the low bit of its first byte shows. */
+static bool are_increases(struct tide_slice bytes, size_t count)
+{
+    unsigned signs = 0, is_first = 1;
+
+    for (size_t i = 0; i < bytes.len && count > 0; i++) {
+        signs |= bytes.ptr[i] & is_first;
+        is_first = bytes.ptr[i] < 0x80;
+        count -= is_first;
+    }
+    return signs == 0;
+}
+
+static bool is_integer_counter(uint8_t flags)
+{
+    return (flags & FLAG_INTEGERS) != 0 && (flags & FLAG_RESET) != TIDE_RESET_GAUGE;
+}
+
+/* Begins the next sample, and sets d->time_ms to its time. */
+static inline enum tide_err look_ahead(struct decoder *d, struct lookahead *next)
+{
+    const uint8_t flags = get_byte(&d->r);
+    const int64_t step = get_difference(&d->r), before_ms = d->time_ms;
+
+    *next = (struct lookahead){.flags = flags};
+    d->delta_ms = d->index == 0 ? 0 : tide_wrapping_add(d->delta_ms, step);
+    d->time_ms = d->index == 0 ? step : tide_wrapping_add(before_ms, d->delta_ms);
+    if ((d->index++ > 0 && d->time_ms <= before_ms) ||
+        (flags != FLAG_STALE && (flags & ~(FLAG_RESET | FLAG_INTEGERS | FLAG_LAYOUT)) != 0))
+        return TIDE_ERR_CORRUPT;
+    if (is_integer_counter(d->flags) && is_integer_counter(flags) && (flags & FLAG_LAYOUT) == 0) {
+        next->has_totals = true;
+        next->sum_xor = get_xor(&d->r);
+        next->count_difference = get_difference(&d->r);
+        next->is_small = are_small_increases(d->r.rest, d->length - 1);
+        next->grows = next->count_difference >= 0 &&
+                      (next->is_small || are_increases(d->r.rest, d->length - 1));
+    }
+    return d->r.failed ? TIDE_ERR_CORRUPT : TIDE_OK;
+}
+
+static inline double add_difference(struct decoder *d, double before, int64_t difference)
+{
+    /* A negative result wraps around to a huge one. */
+    const uint64_t count = (uint64_t)base_of(before, d->integers) + (uint64_t)difference;
+
+    d->largest = count > d->largest ? count : d->largest;
+    return (double)(int64_t)count;
+}
+
+/* Reads a row of integers. It may take the place of the one before. */
+static void read_integers(struct decoder *d, const struct lookahead *next, double *row)
+{
+    const double *before = d->row;
+    const size_t buckets = d->length - 1;
+
+    row[0] = add_difference(d, before[0],
+                            next->has_totals ? next->count_difference : get_difference(&d->r));
+    if (next->is_small && d->largest <= TIDE_HISTOGRAM_INTEGER_MAX - SMALL_INCREASE_MAX) {
+        const uint8_t *restrict bytes = d->r.rest.ptr;
+
+        for (size_t i = 0; i < buckets; i++)
+            row[1 + i] = before[1 + i] + (bytes[i] >> 1);
+        d->r.rest = (struct tide_slice){d->r.rest.ptr + buckets, d->r.rest.len - buckets};
+        d->largest += SMALL_INCREASE_MAX;
+        return;
+    }
+    for (size_t i = 1; i <= buckets; i++)
+        row[i] = add_difference(d, before[i], get_difference(&d->r));
+}
+
+static enum tide_err read_layout(struct decoder *d)
+{
+    const enum tide_err err = tide_histogram_decode_layout(&d->r, d->arena, &d->layout);
+
     if (err != TIDE_OK)
         return err;
-    s->sum_bits ^= x;
-    h = s->layout;
-    count = parts_of(&h).total;
+    d->length = tide_histogram_row_length(&d->layout);
     /* Each count takes at least a byte. Check this before allocating memory. */
-    if (count > s->r.rest.len)
+    if (d->length > d->r.rest.len)
         return TIDE_ERR_CORRUPT;
-    counts = tide_arena_alloc(s->arena, count * sizeof(*counts));
-    if (counts == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = flags & FLAG_INTEGERS ? read_integers(&s->r, s->counts, s->integers, count, counts)
-                                : read_floats(&s->r, s->counts, count, counts);
-    if (err != TIDE_OK)
+    d->row = tide_arena_new_array(d->arena, d->length, sizeof(*d->row));
+    d->is_row_lent = false;
+    d->integers = true;
+    return d->row == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+/* Reads the rest of the next sample, which becomes the current one. */
+static inline enum tide_err advance(struct decoder *d, const struct lookahead *next)
+{
+    const enum tide_err err = (next->flags & FLAG_LAYOUT) != 0 ? read_layout(d) : TIDE_OK;
+    double *row = d->row;
+
+    d->flags = next->flags;
+    if (err != TIDE_OK || d->flags == FLAG_STALE)
         return err;
-    s->counts = counts;
-    s->integers = (flags & FLAG_INTEGERS) != 0;
-    h.reset = (enum tide_counter_reset)(flags & FLAG_RESET);
-    h.sum = tide_value(s->sum_bits);
-    h.count = *counts++;
-    if (has_zero_bucket(&h))
-        h.zero_count = *counts++;
-    h.positive = counts;
-    h.negative = counts + h.positive_count;
-    if (tide_histogram_is_stale(&h)) /* Stale markers have an encoding of their own. */
+    if (row == NULL)
         return TIDE_ERR_CORRUPT;
-    *out = h;
-    return TIDE_OK;
+    if (d->is_row_lent && (row = tide_arena_alloc(d->arena, d->length * sizeof(*row))) == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    d->sum_bits ^= next->has_totals ? next->sum_xor : get_xor(&d->r);
+    if ((d->flags & FLAG_INTEGERS) != 0)
+        read_integers(d, next, row);
+    else
+        for (size_t i = 0; i < d->length; i++)
+            row[i] = tide_value(tide_value_bits(d->row[i]) ^ get_xor(&d->r));
+    d->row = row;
+    d->is_row_lent = false;
+    d->integers = (d->flags & FLAG_INTEGERS) != 0;
+    /* Stale markers have an encoding of their own. */
+    return d->r.failed || d->largest > TIDE_HISTOGRAM_INTEGER_MAX || d->sum_bits == TIDE_STALE_BITS
+               ? TIDE_ERR_CORRUPT
+               : TIDE_OK;
+}
+
+static inline void get_current(struct decoder *d, bool with_buckets, struct tide_histogram *h)
+{
+    if (d->flags == FLAG_STALE) {
+        *h = (struct tide_histogram){.sum = tide_value(TIDE_STALE_BITS)};
+        return;
+    }
+    *h = d->layout;
+    h->reset = (enum tide_counter_reset)(d->flags & FLAG_RESET);
+    h->sum = tide_value(d->sum_bits);
+    if (with_buckets)
+        tide_histogram_set_row(h, d->row);
+    else
+        tide_histogram_set_count(h, d->row[0]);
+    d->is_row_lent = with_buckets;
 }
 
 enum tide_err tide_histogram_chunk_decode(struct tide_slice stream, size_t count,
                                           struct tide_arena *arena, int64_t *times_ms,
                                           struct tide_histogram *out)
 {
-    struct state s = {.r = tide_reader(stream), .arena = arena};
-    int64_t delta_ms = 0;
+    struct decoder d = {.r = tide_reader(stream), .arena = arena};
 
     for (size_t i = 0; i < count; i++) {
-        const uint8_t flags = tide_get_byte(&s.r);
-        const int64_t step = tide_get_varint(&s.r);
-        enum tide_err err = tide_get_ok(&s.r);
+        struct lookahead next;
+        enum tide_err err = look_ahead(&d, &next);
 
+        if (err == TIDE_OK)
+            err = advance(&d, &next);
         if (err != TIDE_OK)
             return err;
-        if (i == 0) {
-            times_ms[0] = step;
-        } else {
-            delta_ms = tide_wrapping_add(delta_ms, step);
-            times_ms[i] = tide_wrapping_add(times_ms[i - 1], delta_ms);
-            if (times_ms[i] <= times_ms[i - 1])
-                return TIDE_ERR_CORRUPT;
-        }
-        if (flags == FLAG_STALE) {
-            out[i] = (struct tide_histogram){.sum = tide_value(TIDE_STALE_BITS)};
-            continue;
-        }
-        if ((flags & ~(unsigned)(FLAG_RESET | FLAG_INTEGERS | FLAG_LAYOUT)) != 0)
-            return TIDE_ERR_CORRUPT;
-        err = read_histogram(&s, flags, &out[i]);
-        if (err != TIDE_OK)
-            return err;
+        times_ms[i] = d.time_ms;
+        get_current(&d, true, &out[i]);
     }
-    return s.r.rest.len == 0 ? TIDE_OK : TIDE_ERR_CORRUPT;
+    return tide_get_end(&d.r);
+}
+
+/* Sets the last histogram of the read to the current sample, or to the one before if it is not
+ * needed. `continues` and `is_continued` say whether it is in a run with each of its neighbours. */
+static inline enum tide_err keep_current(struct decoder *d, struct tide_histogram_picker *picker,
+                                         bool continues, bool is_continued,
+                                         struct tide_histogram_read *read)
+{
+    const size_t i = read->count - 1;
+    const bool is_inner = continues && is_continued;
+    struct tide_histogram *h;
+
+    if (is_inner && !tide_histogram_picker_needs(picker, read->times_ms + i)) {
+        read->histograms[i] = read->histograms[i - 1];
+        return TIDE_OK;
+    }
+    read->histograms[i] = h = tide_arena_alloc(d->arena, sizeof(*h));
+    if (h == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    get_current(d, !is_inner || !picker->omits_buckets, h);
+    if (continues)
+        tide_histogram_picker_mark(picker, h);
+    return TIDE_OK;
+}
+
+enum tide_err tide_histogram_chunk_read(struct tide_slice stream, size_t count,
+                                        struct tide_histogram_read *read)
+{
+    struct decoder d = {.r = tide_reader(stream), .arena = read->arena};
+    struct tide_histogram_picker picker = tide_histogram_picker(read);
+    bool continues = false;
+
+    read->first = read->count = 0;
+    while (d.index < count) {
+        struct lookahead next;
+        enum tide_err err = look_ahead(&d, &next);
+
+        if (err == TIDE_OK && d.time_ms > read->maxt_ms)
+            break;
+        read->times_ms[read->count] = d.time_ms;
+        if (err == TIDE_OK && read->count > 0)
+            err = keep_current(&d, &picker, continues, next.grows, read);
+        if (err == TIDE_OK)
+            err = advance(&d, &next);
+        if (err != TIDE_OK)
+            return err;
+        continues = read->count > 0 && next.grows;
+        read->first += d.time_ms < read->mint_ms;
+        read->count += d.time_ms >= read->mint_ms;
+    }
+    if (read->first + read->count == count && d.r.rest.len > 0)
+        return TIDE_ERR_CORRUPT;
+    return read->count == 0 ? TIDE_OK : keep_current(&d, &picker, continues, false, read);
 }

@@ -8,6 +8,8 @@
 
 /* Histograms appended before the lock is released for readers: about a millisecond. */
 #define SLICE_HISTOGRAMS 512u
+/* How many histograms ahead the memory of their series is prefetched. */
+#define PREFETCH_HISTOGRAMS 2u
 
 /* ---- Decoding and encoding one chunk ---- */
 
@@ -83,7 +85,9 @@ static size_t chunk_at(const struct tide__histograms *series, int64_t ts_ms)
 
 static bool is_full(uint32_t count, size_t bytes)
 {
-    return count >= TIDE__HISTOGRAM_SAMPLES || bytes >= TIDE__HISTOGRAM_BYTES;
+    return count >= TIDE__HISTOGRAM_SAMPLES || bytes >= TIDE__HISTOGRAM_BYTES ||
+           (count >= TIDE__HISTOGRAM_SAMPLES_MIN &&
+            bytes * (count + 2) > (size_t)TIDE__HISTOGRAM_OPEN_BYTES * count);
 }
 
 /* Returns whether chunk k can be extended by a sample at ts_ms, which is outside its range. */
@@ -203,11 +207,11 @@ static enum tide_err insert_sealed(struct tide_head *head, struct tide__histogra
     return err;
 }
 
-/* Replaces chunk k by one with the samples of the run, or by two if there are too many. */
+/* Replaces chunk k by one with the samples of the run, or by two if `splits` is set. */
 static enum tide_err replace(struct tide_head *head, struct tide__histograms *series, size_t k,
-                             const struct run *run)
+                             const struct run *run, bool splits)
 {
-    size_t half = run->count > TIDE__HISTOGRAM_SAMPLES ? run->count / 2 : 0;
+    size_t half = splits ? run->count / 2 : 0;
     struct tide_histogram_chunk open = {0};
     enum tide_err err;
 
@@ -292,15 +296,14 @@ static enum tide_err insert(struct tide_head *head, uint32_t ref, struct tide__h
     run.times_ms[at] = ts_ms;
     run.histograms[at] = *h;
     run.count++;
-    err = replace(head, series, k, &run);
+    err = replace(head, series, k, &run, is_full(count, stream.len));
     if (err != TIDE_OK || k == series->count)
         return err;
     /* Each older histogram rewrites a chunk. So a chunk is written to the file again only when it
      * has become full, or was split into k and the next. */
-    if (count >= TIDE__HISTOGRAM_SAMPLES && k + 1 < series->count)
+    if (is_full(count, stream.len) && k + 1 < series->count)
         map_later(head, ref, series->chunks[k + 1]);
-    if (run.count >= TIDE__HISTOGRAM_SAMPLES ||
-        (stream.len < TIDE__HISTOGRAM_BYTES && series->chunks[k]->bytes >= TIDE__HISTOGRAM_BYTES))
+    if (is_full(count, stream.len) || is_full(series->chunks[k]->count, series->chunks[k]->bytes))
         map_later(head, ref, series->chunks[k]);
     return TIDE_OK;
 }
@@ -381,6 +384,29 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
     return TIDE_OK;
 }
 
+/* Prefetches the entry of the second series, and what that of the first one points to. GCC would
+ * remove the call of a function that does nothing else. */
+static inline __attribute__((always_inline)) void prefetch(const struct tide_head *head,
+                                                           const uint32_t refs[PREFETCH_HISTOGRAMS])
+{
+    const struct tide__histograms *near = tide__histograms_find(&head->histograms, refs[0]);
+    const struct tide__histograms *far = tide__histograms_find(&head->histograms, refs[1]);
+
+    if (far != NULL) {
+        __builtin_prefetch(&far->open.stream);
+        __builtin_prefetch(&far->open.layout);
+        __builtin_prefetch(&far->open.decoded_bytes);
+    }
+    if (near == NULL || near->open.count == 0)
+        return;
+    __builtin_prefetch(near->open.layout.ptr);
+    for (size_t i = near->open.stream.len;
+         i < near->open.stream.capacity && i <= near->open.stream.len + 64; i += 64)
+        __builtin_prefetch(near->open.stream.ptr + i);
+    for (size_t i = 0; i < near->open.count_capacity && i < 64; i += 8)
+        __builtin_prefetch(near->open.counts + i);
+}
+
 enum tide_err tide_head_append_histograms(
     struct tide_head *head, const uint32_t *refs, const int64_t *times_ms,
     const struct tide_slice *histograms, const int64_t *starts_ms, size_t count, size_t first_index,
@@ -396,6 +422,8 @@ enum tide_err tide_head_append_histograms(
         for (; i < end && err == TIDE_OK; i++) {
             enum tide_err why;
 
+            if (i + PREFETCH_HISTOGRAMS < count)
+                prefetch(head, refs + i + 1);
             err = take(head, refs[i], times_ms[i], histograms[i],
                        starts_ms == NULL ? 0 : starts_ms[i], &accepted, &why);
             if (why == TIDE_ERR_EXISTS)

@@ -154,11 +154,13 @@ enum tide_err tide__histograms_seal(struct tide__histogram_table *table,
     if (chunk == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide__histograms_insert(table, series, series->count, chunk);
-    if (err != TIDE_OK)
+    if (err != TIDE_OK) {
         tide_mem_free(chunk);
-    else
-        open_drop(table, series);
-    return err;
+        return err;
+    }
+    table->samples -= series->open.count;
+    tide_histogram_chunk_reset(&series->open);
+    return TIDE_OK;
 }
 
 enum tide_err tide__histograms_add(struct tide__histogram_table *table,

@@ -6,6 +6,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 /* A slice ends early when it reaches this many samples: about half a millisecond. */
 #define SLICE_SAMPLES 200000u
@@ -150,6 +151,23 @@ static enum tide_err merge_ooo(struct tide__reader *rd, const struct tide__read_
     return TIDE_OK;
 }
 
+/* Returns the edges for reading a chunk of histograms: see tide_histogram_read.edges. */
+static const struct tide_window_edges *histogram_edges(const struct tide__reader *rd,
+                                                       const struct tide__read_plan *plan,
+                                                       int64_t first_ms, int64_t last_ms)
+{
+    const struct tide__starts *starts = plan->starts;
+
+    if (starts != NULL) {
+        size_t low = 0, high = starts->count;
+
+        TIDE_SEARCH(low, high, mid, starts->changes[mid].from_ms <= first_ms);
+        if (low < starts->count && starts->changes[low].from_ms <= last_ms)
+            return NULL;
+    }
+    return plan->samples == plan->histogram_samples ? rd->edges : NULL;
+}
+
 /* Decodes the histograms in the time range. Sets *n to their number. */
 static enum tide_err decode_histograms(struct tide__reader *rd, const struct tide__read_plan *plan,
                                        int64_t *times, const struct tide_histogram **histograms,
@@ -158,25 +176,27 @@ static enum tide_err decode_histograms(struct tide__reader *rd, const struct tid
     const struct tide__histograms *series = plan->histograms;
 
     for (size_t k = plan->histogram_low; k < plan->histogram_high; k++) {
-        bool is_open = k == series->count;
-        size_t count = is_open ? series->open.count : series->chunks[k]->count;
-        struct tide_slice stream = is_open ? tide_buf_view(&series->open.stream)
-                                           : tide__histogram_stream(series->chunks[k]);
-        struct tide_histogram *items = tide_arena_alloc(rd->arena, count * sizeof(*items));
-        size_t low = 0, high = count;
-        enum tide_err err = items == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+        struct tide_histogram_read read = {.mint_ms = rd->mint_ms,
+                                           .maxt_ms = rd->maxt_ms,
+                                           .arena = rd->arena,
+                                           .times_ms = times + *n,
+                                           .histograms = histograms + *n};
+        enum tide_err err;
 
-        if (err == TIDE_OK)
-            err = tide_histogram_chunk_decode(stream, count, rd->arena, times + *n, items);
+        if (k == series->count) {
+            const struct tide_histogram_chunk *open = &series->open;
+
+            read.edges = histogram_edges(rd, plan, open->first_ms, open->last_ms);
+            err = tide_histogram_chunk_read(tide_buf_view(&open->stream), open->count, &read);
+        } else {
+            const struct tide__histogram_chunk *chunk = series->chunks[k];
+
+            read.edges = histogram_edges(rd, plan, chunk->first_ms, chunk->last_ms);
+            err = tide_histogram_chunk_read(tide__histogram_stream(chunk), chunk->count, &read);
+        }
         if (err != TIDE_OK)
             return err;
-        while (low < high && times[*n + low] < rd->mint_ms)
-            low++;
-        while (high > low && times[*n + high - 1] > rd->maxt_ms)
-            high--;
-        memmove(times + *n, times + *n + low, (high - low) * sizeof(*times));
-        for (size_t i = low; i < high; i++)
-            histograms[(*n)++] = &items[i];
+        *n += read.count;
     }
     return TIDE_OK;
 }
@@ -624,6 +644,7 @@ static enum tide_err reader_of(struct tide_head *head, int64_t mint_ms, int64_t 
     }
     rd->gave_own_times = false;
     rd->arena = batch->arena;
+    rd->edges = batch->edges;
     if (rd->wanted_mint_ms != mint_ms || rd->maxt_ms != maxt_ms) {
         rd->wanted_mint_ms = mint_ms;
         rd->maxt_ms = maxt_ms;

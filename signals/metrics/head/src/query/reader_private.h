@@ -87,6 +87,7 @@ struct tide__reader {
     int64_t maxt_ms;
     int64_t whole_max_ms; /* Partitions that start after this may extend beyond maxt_ms. */
     struct tide_arena *arena;
+    const struct tide_window_edges *edges; /* See tide_batch. Only histograms use them. */
     uint32_t epoch; /* Value of head->epoch to which mint_ms, windows and shared apply. */
     uint64_t flushes;
     struct tide__chunk_slice *pieces;

@@ -4,7 +4,7 @@
 #ifndef TIDE_CHUNK_HISTOGRAM_CHUNK_H
 #define TIDE_CHUNK_HISTOGRAM_CHUNK_H
 
-#include "tide/model/histogram.h"
+#include "tide/chunk/histogram_read.h"
 
 /* A chunk that is appended to. A zeroed one is empty. It owns its memory. */
 struct tide_histogram_chunk {
@@ -25,6 +25,8 @@ struct tide_histogram_chunk {
 };
 
 void tide_histogram_chunk_deinit(struct tide_histogram_chunk *chunk);
+/* Empties the chunk, and keeps its memory. */
+void tide_histogram_chunk_reset(struct tide_histogram_chunk *chunk);
 /* Appends a histogram that is newer than the last one. Errors: TIDE_ERR_NO_MEMORY, and the chunk is
  * unusable. */
 TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_append(struct tide_histogram_chunk *chunk,
@@ -37,5 +39,9 @@ TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_decode(struct tide_slice st
                                                             struct tide_arena *arena,
                                                             int64_t *times_ms,
                                                             struct tide_histogram *out);
+/* Does the same for the histograms that a read needs. Others take no memory. Damage after the time
+ * range is not noticed. */
+TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_read(struct tide_slice stream, size_t count,
+                                                          struct tide_histogram_read *read);
 
 #endif
