@@ -75,6 +75,14 @@ def post(tide, path, body=None, status=204, **params):
     expect(tide.request("POST", path + "?" + urllib.parse.urlencode(params), body, HEADERS), status)
 
 
+def growing_histogram(t):
+    """Has each form of a column, gains buckets, and is reset."""
+    n = (t - START) // 60 % 100
+    positive, negative = (7, n // 9, n * 2 // 3, n**3, 500 * n + n % 7, n // 30 * 9000), (1,) * (1 + n // 25)
+    count = sum(positive + negative) + n
+    return histogram(t * 1000, count, n / 3, 1, (n, 0.001), [(0, positive)], [(-(n // 25), negative)])
+
+
 def write_hour(tide, hour):
     """Writes all three signals. Samples come last first for one series, so that some are out of order."""
     rng = random.Random(hour)
@@ -101,6 +109,7 @@ def write_hour(tide, hour):
                 for n in [(t - START) // 60 + 1]
             ],
         )
+    body += v1_series({"__name__": "seconds", "service": "columns"}, [], [], map(growing_histogram, times))
     expect(tide.write(body, tenant=TENANT), 204)
     for t in reversed(times[::20]):
         expect(tide.write(v1_series({"__name__": "late"}, [(t * 1000, t / 7)]), tenant=TENANT), 204)

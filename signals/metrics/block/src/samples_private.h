@@ -6,6 +6,7 @@
 #include "block_private.h"
 
 #include "tide/block/times.h"
+#include "tide/chunk/histogram_read.h"
 
 /* ---- Timestamp columns ---- */
 
@@ -78,7 +79,7 @@ struct tide__page *tide__page_new(const struct tide__page *like, size_t content_
 
 /* A decoded chunk. The timestamps of floats are in their column. */
 struct tide__decoded {
-    const struct tide_histogram *histograms; /* In the arena. NULL if the chunk has floats. */
+    bool has_histograms;
     bool has_starts;
     bool no_nan; /* No value is NaN. If false, there may or may not be one. */
     uint32_t count;
@@ -86,10 +87,15 @@ struct tide__decoded {
     int64_t starts_ms[TIDE_VALUES_MAX];
 };
 /* Decodes a chunk. The bits of floats are written to bits, which must have room for all of them.
- * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+ * Histograms are only checked, in the arena. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__chunk_decode(const struct tide__chunk *chunk,
                                                    struct tide_arena *arena, uint64_t *bits,
                                                    struct tide__decoded *out);
+/* Does the same for the histograms of a chunk that a read needs. Their timestamps go to the read,
+ * and `out` gets the start timestamps of the whole chunk. */
+TIDE_CHECK_RESULT enum tide_err tide__chunk_read_histograms(const struct tide__chunk *chunk,
+                                                            struct tide_histogram_read *read,
+                                                            struct tide__decoded *out);
 /* Decodes the values of a chunk of floats, and sets *used to the bytes that they take. Errors:
  * TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__floats_decode(const struct tide__chunk *chunk, uint64_t *bits,

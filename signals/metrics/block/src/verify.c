@@ -46,7 +46,7 @@ static enum tide_err chunk_verify(struct check *c, const struct tide__page *page
 
     if (err != TIDE_OK)
         return err;
-    if (d->histograms != NULL) {
+    if (d->has_histograms) {
         min_ms = d->times_ms[0];
         max_ms = d->times_ms[d->count - 1];
         c->sums.histograms += d->count;

@@ -3,7 +3,7 @@
  */
 #include "read_private.h"
 
-#include "histogram_edges_private.h"
+#include "encoding/histograms_private.h"
 #include "summary/summary_private.h"
 
 #include "tide/base/arena.h"
@@ -71,8 +71,7 @@ struct reader {
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
     const struct tide_window_edges *window_edges; /* Says which samples are needed. NULL: all. */
     struct tide__decoded *decoded;
-    struct tide_arena *scratch; /* For a chunk of histograms of which few are kept. May be NULL. */
-    int64_t *times_room;        /* The caller's room for the next series. */
+    int64_t *times_room; /* The caller's room for the next series. */
     size_t room_count;
 
     struct tide__chunk_ranges ranges; /* The samples to read of the current series, */
@@ -260,17 +259,17 @@ static enum tide_err ranges_of(struct reader *rd, uint32_t series, size_t *sampl
     return err;
 }
 
-/* Returns the most memory that the samples of the collected ranges need. Each count of a histogram
- * has at least one byte in its chunk, and 8 in memory. */
+/* Returns the most memory that the samples of the collected ranges need. */
 static uint64_t bytes_of(const struct reader *rd, size_t samples)
 {
     uint64_t bytes = samples * 2 * sizeof(double);
 
     for (size_t i = 0; i < rd->ranges.count; i++) {
         const struct tide__chunk *chunk = rd->ranges.taken[i].chunk;
+        struct tide_reader r = tide_reader(chunk->bytes);
 
         if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
-            bytes += chunk->count * sizeof(struct tide_histogram) + chunk->bytes.len * 8;
+            bytes += tide__histograms_decoded_bytes(tide__histograms_get_encoded(&r, chunk->count));
     }
     return bytes;
 }
@@ -330,82 +329,68 @@ struct columns {
     bool no_nan;
 };
 
-static enum tide_err optional_columns(struct reader *rd, struct columns *c)
+/* Ends the addition of `count` samples of the decoded chunk, from index `low` on. */
+static enum tide_err columns_advance(struct reader *rd, struct columns *c, size_t low, size_t count)
 {
     const struct tide__decoded *d = rd->decoded;
 
-    if (d->histograms != NULL && c->histograms == NULL) {
-        c->histograms = tide_arena_new_array(rd->arena, c->room, sizeof(struct tide_histogram *));
-        if (c->histograms == NULL)
-            return TIDE_ERR_NO_MEMORY;
-    }
-    if (d->has_starts && c->starts_ms == NULL) {
-        c->starts_ms = tide_arena_new_array(rd->arena, c->room, sizeof(*c->starts_ms));
+    if (d->has_starts) {
+        if (c->starts_ms == NULL)
+            c->starts_ms = tide_arena_new_array(rd->arena, c->room, sizeof(*c->starts_ms));
         if (c->starts_ms == NULL)
             return TIDE_ERR_NO_MEMORY;
+        memcpy(c->starts_ms + c->count, d->starts_ms + low, count * sizeof(*c->starts_ms));
     }
+    c->no_nan = c->no_nan && d->no_nan;
+    c->count += count;
     return TIDE_OK;
 }
 
-/* Adds the histograms of a chunk that are within the time range, and sets *count to their number.
- * Returns the index of the first one. */
-static size_t histograms_add(struct reader *rd, struct columns *c, size_t *count)
+/* Adds the histograms of a chunk that are within the time range. */
+static enum tide_err histograms_add(struct reader *rd, const struct tide__chunk *chunk,
+                                    struct columns *c)
 {
-    const struct tide__decoded *d = rd->decoded;
-    const size_t low = tide_search_times(d->times_ms, d->count, rd->pins.mint_ms),
-                 high = rd->pins.maxt_ms == INT64_MAX
-                            ? d->count
-                            : tide_search_times(d->times_ms, d->count, rd->pins.maxt_ms + 1);
+    struct tide_histogram_read read = {.mint_ms = rd->pins.mint_ms,
+                                       .maxt_ms = rd->pins.maxt_ms,
+                                       .edges = rd->window_edges,
+                                       .arena = rd->arena};
+    enum tide_err err;
 
+    if (c->histograms == NULL)
+        c->histograms = tide_arena_new_array(rd->arena, c->room, sizeof(struct tide_histogram *));
+    if (c->histograms == NULL)
+        return TIDE_ERR_NO_MEMORY;
     /* series_decode() allocated it, because some chunk has histograms. */
     TIDE_ASSERT(c->times_ms != NULL);
-    *count = high > low ? high - low : 0;
-    memcpy(c->times_ms + c->count, d->times_ms + low, *count * sizeof(*c->times_ms));
-    memset(c->values + c->count, 0, *count * sizeof(*c->values));
-    for (size_t k = 0; k < *count; k++)
-        c->histograms[c->count + k] = &d->histograms[low + k];
-    return low;
+    read.times_ms = c->times_ms + c->count;
+    read.histograms = c->histograms + c->count;
+    err = tide__chunk_read_histograms(chunk, &read, rd->decoded);
+    if (err != TIDE_OK)
+        return err;
+    memset(c->values + c->count, 0, read.count * sizeof(*c->values));
+    return columns_advance(rd, c, read.first, read.count);
 }
 
 static enum tide_err range_decode(struct reader *rd, size_t i, struct columns *c)
 {
     const struct tide__chunk_range *range = &rd->ranges.of[i];
     const struct tide__taken *taken = &rd->ranges.taken[i];
-    struct tide__decoded *d = rd->decoded;
     const bool whole = range->low == 0 && range->high == taken->chunk->count;
     uint64_t *to = (uint64_t *)(void *)(c->values + c->count); /* Values are copied as bits. */
     uint64_t bits[TIDE_VALUES_MAX];
-    size_t low = range->low, count = tide__chunk_range_samples(range);
-    const bool keeps_few = (taken->chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0 &&
-                           tide__histogram_edges_are_few(rd->window_edges);
+    const size_t count = tide__chunk_range_samples(range);
     enum tide_err err;
 
-    if (keeps_few && rd->scratch == NULL && (rd->scratch = tide_arena_new(0)) == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err =
-        tide__chunk_decode(taken->chunk, keeps_few ? rd->scratch : rd->arena, whole ? to : bits, d);
-    if (err == TIDE_OK && (d->histograms != NULL || d->has_starts))
-        err = optional_columns(rd, c);
+    if ((taken->chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
+        return histograms_add(rd, taken->chunk, c);
+    err = tide__chunk_decode(taken->chunk, rd->arena, whole ? to : bits, rd->decoded);
     if (err != TIDE_OK)
         return err;
-    c->no_nan = c->no_nan && d->no_nan;
-    if (d->histograms != NULL) {
-        low = histograms_add(rd, c, &count);
-        if (keeps_few) {
-            err = tide__histogram_edges_copy(rd->window_edges, d, low, count, rd->arena,
-                                             c->histograms + c->count);
-            tide_arena_reuse(rd->scratch);
-        }
-    } else {
-        if (!whole)
-            memcpy(to, bits + low, count * sizeof(*to));
-        if (c->times_ms != NULL)
-            tide__chunk_range_times(&rd->ranges, i, c->times_ms + c->count);
-    }
-    if (d->has_starts)
-        memcpy(c->starts_ms + c->count, d->starts_ms + low, count * sizeof(*c->starts_ms));
-    c->count += count;
-    return err;
+    if (!whole)
+        memcpy(to, bits + range->low, count * sizeof(*to));
+    if (c->times_ms != NULL)
+        tide__chunk_range_times(&rd->ranges, i, c->times_ms + c->count);
+    return columns_advance(rd, c, range->low, count);
 }
 
 /* Returns whether samples of the series may be omitted. */
@@ -715,8 +700,6 @@ enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t
     rd->window_edges = batch->edges;
     before = tide_waiter_set(tide_query_waiter(set->limits));
     err = read_all(rd, first, count, batch);
-    tide_arena_free(rd->scratch);
-    rd->scratch = NULL;
     tide_waiter_set(before);
     tide_metric_add(&needed_bytes, (int64_t)(rd->chunk_bytes + rd->times.column_bytes));
     if (rd->summarized > 0)

@@ -1,9 +1,10 @@
 /* Parses pages of samples and of timestamp columns, and decodes their chunks. */
 #include "samples_private.h"
 
+#include "encoding/histograms_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
-#include "tide/chunk/histogram_chunk.h"
 
 static uint32_t number(struct tide_reader *r, uint64_t max)
 {
@@ -256,22 +257,37 @@ static enum tide_err floats_decode(const struct tide__chunk *chunk, struct tide_
 
     out->no_nan =
         err == TIDE_OK && (chunk->is_random_access || tide_values_have_no_nan(chunk->bytes));
-    out->histograms = NULL;
     (void)tide_get_slice(r, used);
     return err;
 }
 
-static enum tide_err histograms_decode(const struct tide__chunk *chunk, struct tide_reader *r,
-                                       struct tide_arena *arena, struct tide__decoded *out)
+/* Reads what follows the values of a chunk. */
+static enum tide_err chunk_finish(const struct tide__chunk *chunk, struct tide_reader *r,
+                                  struct tide__decoded *out)
 {
-    struct tide_histogram *histograms = tide_arena_alloc(arena, chunk->count * sizeof(*histograms));
-    const struct tide_slice stream = tide_get_bytes(r);
-    enum tide_err err = histograms == NULL ? TIDE_ERR_NO_MEMORY : tide_get_ok(r);
+    out->count = chunk->count;
+    out->has_histograms = (chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0;
+    out->has_starts = (chunk->kind & TIDE__CHUNK_STARTS) != 0;
+    return (out->has_starts && starts_read(r, out) != TIDE_OK) || r->failed || r->rest.len > 0
+               ? TIDE_ERR_CORRUPT
+               : TIDE_OK;
+}
 
-    if (err == TIDE_OK)
-        err = tide_histogram_chunk_decode(stream, chunk->count, arena, out->times_ms, histograms);
-    out->histograms = histograms;
-    return err;
+enum tide_err tide__chunk_read_histograms(const struct tide__chunk *chunk,
+                                          struct tide_histogram_read *read,
+                                          struct tide__decoded *out)
+{
+    struct tide_reader r = tide_reader(chunk->bytes);
+    const struct tide__encoded_histograms encoded = tide__histograms_get_encoded(&r, chunk->count);
+    const enum tide_err err = chunk_finish(chunk, &r, out);
+
+    if (err != TIDE_OK)
+        return err;
+    out->no_nan = false;
+    for (size_t i = 1; out->has_starts && i < out->count; i++)
+        if (out->starts_ms[i] != out->starts_ms[0])
+            read->edges = NULL;
+    return tide__histograms_decode(encoded, read);
 }
 
 enum tide_err tide__chunk_decode(const struct tide__chunk *chunk, struct tide_arena *arena,
@@ -280,14 +296,16 @@ enum tide_err tide__chunk_decode(const struct tide__chunk *chunk, struct tide_ar
     struct tide_reader r = tide_reader(chunk->bytes);
     enum tide_err err;
 
-    out->count = chunk->count;
-    out->has_starts = (chunk->kind & TIDE__CHUNK_STARTS) != 0;
-    out->no_nan = false;
-    if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0)
-        err = histograms_decode(chunk, &r, arena, out);
-    else
-        err = floats_decode(chunk, &r, bits, out);
-    if (err == TIDE_OK && out->has_starts)
-        err = starts_read(&r, out);
-    return err == TIDE_OK && r.rest.len != 0 ? TIDE_ERR_CORRUPT : err;
+    if ((chunk->kind & TIDE__CHUNK_HISTOGRAMS) != 0) {
+        const struct tide_histogram *histograms[TIDE_VALUES_MAX];
+        struct tide_histogram_read all = {.mint_ms = INT64_MIN,
+                                          .maxt_ms = INT64_MAX,
+                                          .arena = arena,
+                                          .times_ms = out->times_ms,
+                                          .histograms = histograms};
+
+        return tide__chunk_read_histograms(chunk, &all, out);
+    }
+    err = floats_decode(chunk, &r, bits, out);
+    return err == TIDE_OK ? chunk_finish(chunk, &r, out) : err;
 }

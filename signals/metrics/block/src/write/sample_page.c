@@ -1,11 +1,9 @@
 /* Encodes chunks and pages of samples. */
 #include "samples_write_private.h"
 
-#include "tide/base/mem.h"
-#include "tide/chunk/histogram_chunk.h"
+#include "encoding/histograms_private.h"
 
-/* A chunk of histograms ends with the one that reaches this size, so that it fits into a page. */
-#define HISTOGRAM_CHUNK_BYTES ((size_t)256 << 10)
+#include "tide/base/mem.h"
 
 /* ---- Chunks ---- */
 
@@ -31,22 +29,6 @@ static bool starts_write(const int64_t *starts_ms, size_t count, struct tide_buf
     return true;
 }
 
-static enum tide_err histograms_write(const struct tide_series_samples *s, size_t first,
-                                      uint16_t *count, struct tide_buf *out)
-{
-    struct tide_histogram_chunk chunk = {0};
-    size_t i = first;
-    enum tide_err err = TIDE_OK;
-
-    for (; err == TIDE_OK && i < first + *count && chunk.stream.len < HISTOGRAM_CHUNK_BYTES; i++)
-        err = tide_histogram_chunk_append(&chunk, s->times_ms[i], s->histograms[i]);
-    *count = (uint16_t)(i - first);
-    if (err == TIDE_OK)
-        tide_buf_bytes(out, tide_buf_view(&chunk.stream));
-    tide_histogram_chunk_deinit(&chunk);
-    return err;
-}
-
 enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t first, uint16_t *count,
                                  struct tide_slice encoded, struct tide_buf *out, uint8_t *kind)
 {
@@ -54,7 +36,7 @@ enum tide_err tide__chunk_encode(const struct tide_series_samples *s, size_t fir
 
     if (s->histograms != NULL && s->histograms[first] != NULL) {
         *kind = TIDE__CHUNK_HISTOGRAMS;
-        err = histograms_write(s, first, count, out);
+        err = tide__histograms_encode(s->times_ms + first, s->histograms + first, count, out);
     } else if (encoded.len > 0) {
         *kind = TIDE__CHUNK_FLOATS;
         tide_buf_slice(out, encoded);

@@ -92,8 +92,8 @@ TIDE_CHECK_RESULT enum tide_err tide__page_encode(struct tide__page_build *build
                                                   uint64_t *times_bytes);
 void tide__page_build_deinit(struct tide__page_build *build);
 /* Appends the bytes of a chunk with the samples first to first + *count - 1, which are of one kind,
- * and sets *kind. Reduces *count, to 1 at least, if histograms are too large. `encoded` is empty,
- * or has the encoding of these floats. Errors: TIDE_ERR_NO_MEMORY. */
+ * and sets *kind. Reduces *count, to 1 at least, if histograms need several chunks. `encoded` is
+ * empty, or has the encoding of these floats. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__chunk_encode(const struct tide_series_samples *samples,
                                                    size_t first, uint16_t *count,
                                                    struct tide_slice encoded, struct tide_buf *out,
