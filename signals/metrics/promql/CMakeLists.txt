@@ -1,7 +1,7 @@
 tide_library(promql DEPS base model)
 
 # The loops over steps are written for the vectoriser, which -O2 holds back.
-set_source_files_properties(src/binary/scalar.c src/binary/vector_matching.c src/stream/range_windows.c
+set_source_files_properties(src/binary/scalar.c src/binary/vector_matching.c src/stream/range_windows.c src/histogram/increase.c
     PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O3>)
 # Here it must also be allowed to compute what is selected afterwards. This changes no result, only exception flags.
 set_source_files_properties(src/aggregate/accumulator.c src/aggregate/exact_sum.c src/functions/rate.c

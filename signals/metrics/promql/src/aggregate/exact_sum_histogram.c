@@ -66,6 +66,12 @@ static bool side_unite(struct tide__exact_side *side, struct tide_arena *arena,
     return true;
 }
 
+static bool has_same_indexes(const struct tide__exact_side *side, const struct buckets *more)
+{
+    return more->count == side->counts.count &&
+           memcmp(side->index, more->index, more->count * sizeof(*more->index)) == 0;
+}
+
 static bool side_add(struct tide__exact_side *side, struct tide_arena *arena,
                      const struct buckets *more)
 {
@@ -73,19 +79,20 @@ static bool side_add(struct tide__exact_side *side, struct tide_arena *arena,
 
     if (more->count == 0)
         return true;
-    if (!side_unite(side, arena, more))
+    if (!has_same_indexes(side, more) && !side_unite(side, arena, more))
         return false;
-    if (more->count == side->counts.count &&
-        memcmp(side->index, more->index, more->count * sizeof(*more->index)) == 0)
-        return more->values != NULL
-                   ? tide_exact_add_each(&side->counts, 0, more->values, more->count)
-                   : tide_exact_merge(&side->counts, 0, more->counts, 0, more->count);
-    for (uint32_t i = 0; i < more->count; i++) {
+    TIDE_ASSERT(side->index != NULL);
+    for (uint32_t i = 0, run; i < more->count; i += run) {
         while (side->index[at] < more->index[i])
             at++;
-        if (!(more->values != NULL ? tide_exact_add(&side->counts, at, more->values[i])
-                                   : tide_exact_merge(&side->counts, at, more->counts, i, 1)))
+        run = 1;
+        while (i + run < more->count && at + run < side->counts.count &&
+               side->index[at + run] == more->index[i + run])
+            run++;
+        if (!(more->values != NULL ? tide_exact_add_each(&side->counts, at, more->values + i, run)
+                                   : tide_exact_merge(&side->counts, at, more->counts, i, run)))
             return false;
+        at += run - 1;
     }
     return true;
 }
@@ -171,8 +178,10 @@ static bool reconcile(struct tide__exact_hist *sum, const struct tide__exact_lay
         sum->layout = common = *other;
         return !is_custom(other) || common_bounds(sum->arena, other, other, &sum->layout);
     }
-    sum->layout.zero_min = common.zero_min = fmin(common.zero_min, other->zero_min);
-    sum->layout.zero_max = common.zero_max = fmax(common.zero_max, other->zero_max);
+    if (other->zero_min < common.zero_min)
+        sum->layout.zero_min = common.zero_min = other->zero_min;
+    if (other->zero_max > common.zero_max)
+        sum->layout.zero_max = common.zero_max = other->zero_max;
     if (!is_custom(other)) {
         common.schema = other->schema;
         return other->schema >= sum->layout.schema || change_layout(sum, &common);
@@ -198,19 +207,52 @@ static bool prepare(struct tide__exact_hist *sum, uint8_t resets,
            reconcile(sum, layout);
 }
 
-static bool list_indexes(const struct tide_histogram *h, bool positive, struct tide_arena *scratch,
-                         struct buckets *out)
+/* Moves *at to the bucket with this index. Returns whether the side has `length` buckets from there
+ * on, at least one. */
+static bool span_find(const struct tide__exact_side *side, int64_t index, uint32_t length,
+                      size_t *at)
 {
-    struct tide__hist_side side;
-    bool more = tide__hist_side_first(h, positive, &side);
+    while (*at < side->counts.count && side->index[*at] < index)
+        ++*at;
+    return *at + length <= side->counts.count &&
+           side->index[*at + length - 1] == index + length - 1;
+}
 
-    *out = (struct buckets){.count = side.count, .values = side.counts};
-    if (!more)
+/* Adds the buckets of one sign. Whole spans are added while the sum has their buckets, as it soon
+ * has for all. Only the rest needs a list of indexes. */
+static bool spans_add(struct tide__exact_hist *sum, const struct tide_histogram *h, bool positive,
+                      const struct tide__exact_layout *layout, struct tide_arena *scratch)
+{
+    struct tide__exact_side *side = &sum->sides[positive];
+    const struct tide_bucket_span *span = positive ? h->positive_spans : h->negative_spans;
+    struct buckets rest = {.count = positive ? h->positive_count : h->negative_count,
+                           .values = positive ? h->positive : h->negative};
+    const bool is_aligned =
+        layout->schema == sum->layout.schema && same_bounds(layout, &sum->layout);
+    int64_t index = 0;
+
+    for (size_t at = 0; is_aligned && rest.count > 0 && span->length > 0 &&
+                        span_find(side, index + span->offset, span->length, &at);
+         span++) {
+        if (!tide_exact_add_each(&side->counts, at, rest.values, span->length))
+            return false;
+        index += (int64_t)span->offset + span->length;
+        at += span->length;
+        rest.values += span->length;
+        rest.count -= span->length;
+    }
+    if (rest.count == 0)
         return true;
-    out->index = tide_arena_alloc(scratch, side.count * sizeof(*out->index));
-    for (; out->index != NULL && more; more = tide__hist_side_next(&side))
-        out->index[side.at] = (int32_t)side.index;
-    return out->index != NULL;
+    rest.index = tide_arena_alloc(scratch, rest.count * sizeof(*rest.index));
+    if (rest.index == NULL)
+        return false;
+    for (uint32_t i = 0; i < rest.count; span++) {
+        index += span->offset;
+        for (uint32_t k = 0; k < span->length; k++)
+            rest.index[i++] = (int32_t)index++;
+    }
+    convert_indexes(layout, &sum->layout, rest.index, rest.count);
+    return side_add(side, sum->arena, &rest);
 }
 
 bool tide__exact_hist_add(struct tide__exact_hist *sum, const struct tide_histogram *h,
@@ -223,16 +265,9 @@ bool tide__exact_hist_add(struct tide__exact_hist *sum, const struct tide_histog
     if (!prepare(sum, (uint8_t)(1U << h->reset), &layout))
         return false;
     sum->n++;
-    for (size_t i = 0; i < 2 && !sum->incompatible; i++) {
-        struct buckets buckets;
-
-        if (!list_indexes(h, i == 1, scratch, &buckets))
-            return false;
-        convert_indexes(&layout, &sum->layout, buckets.index, buckets.count);
-        if (!side_add(&sum->sides[i], sum->arena, &buckets))
-            return false;
-    }
-    return sum->incompatible || tide_exact_add_each(&sum->totals, 0, totals, TOTALS);
+    return sum->incompatible || (spans_add(sum, h, false, &layout, scratch) &&
+                                 spans_add(sum, h, true, &layout, scratch) &&
+                                 tide_exact_add_each(&sum->totals, 0, totals, TOTALS));
 }
 
 bool tide__exact_hist_merge(struct tide__exact_hist *sum, const struct tide__exact_hist *other,

@@ -524,18 +524,26 @@ static enum tide_err partial_for(struct aggregation *agg, const struct tide__bat
     return partial_merge(agg, partial, run->first + run->count);
 }
 
+/* Returns the slot of a group, or the free one that it would get. */
+static inline uint32_t *partial_slot(struct partial *partial, uint32_t group)
+{
+    size_t at = ((size_t)group * 0x9e3779b1U) & (partial->slot_count - 1);
+
+    while (partial->slots[at] != 0 && partial->groups[partial->slots[at] - 1] != group)
+        at = (at + 1) & (partial->slot_count - 1);
+    return &partial->slots[at];
+}
+
 /* Gets the index of a group in the partial states. Adds an empty accumulator if it is not there
  * yet. */
 static enum tide_err partial_accumulator(struct aggregation *agg, struct partial *partial,
                                          uint32_t group, size_t *out)
 {
-    size_t at = ((size_t)group * 0x9e3779b1U) & (partial->slot_count - 1);
+    uint32_t *slot = partial_slot(partial, group);
 
-    for (; partial->slots[at] != 0; at = (at + 1) & (partial->slot_count - 1)) {
-        if (partial->groups[partial->slots[at] - 1] == group) {
-            *out = partial->slots[at] - 1;
-            return TIDE_OK;
-        }
+    if (*slot != 0) {
+        *out = *slot - 1;
+        return TIDE_OK;
     }
     if (!tide__accumulator_new(agg->op, agg->step_count, partial->memory.arena,
                                &partial->accumulators[partial->count]))
@@ -543,31 +551,31 @@ static enum tide_err partial_accumulator(struct aggregation *agg, struct partial
     partial->groups[partial->count] = group;
     partial->drop_name[partial->count] = false;
     *out = partial->count++;
-    partial->slots[at] = (uint32_t)partial->count;
+    *slot = (uint32_t)partial->count;
     return TIDE_OK;
 }
 
-static enum tide_err add_floats(const struct aggregation *agg, struct partial *partial, size_t at,
+static enum tide_err add_floats(const struct aggregation *agg, struct tide__accumulator *to,
+                                const struct tide_query_memory *memory,
                                 const struct tide__segment *row)
 {
-    if (!tide__accumulator_add(agg->op, &partial->accumulators[at], row))
-        return tide__arena_no_memory(agg->eval, partial->memory.arena);
+    if (!tide__accumulator_add(agg->op, to, row))
+        return tide__arena_no_memory(agg->eval, memory->arena);
     return TIDE_OK;
 }
 
-/* Adds a series that has histograms. */
+/* Adds a series that has histograms. `memory` is that of the accumulator. */
 static enum tide_err add_mixed(const struct aggregation *agg, const struct group_finder *finder,
-                               size_t i, struct partial *partial, size_t at,
-                               const struct tide__segment *row)
+                               struct tide_slice metric, struct tide__accumulator *to,
+                               struct tide_query_memory *memory, const struct tide__segment *row)
 {
     struct tide__segment floats = *row;
     bool any = false;
-    struct tide_slice metric;
     enum tide_err err;
 
     tide_arena_reset(finder->labels); /* The label sets in it are no longer needed. */
     if (agg->op == TIDE_AGG_COUNT || agg->op == TIDE_AGG_GROUP)
-        return add_floats(agg, partial, at, row);
+        return add_floats(agg, to, memory, row);
     floats.present =
         memcpy(finder->floats, row->present, tide__word_count(row->count) * sizeof(uint64_t));
     for (size_t s = 0; s < row->count; s++) {
@@ -576,7 +584,7 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
         tide__bit_clear(finder->floats, s);
         any = true;
     }
-    err = add_floats(agg, partial, at, &floats);
+    err = add_floats(agg, to, memory, &floats);
     if (err != TIDE_OK)
         return err;
     if (agg->op != TIDE_AGG_SUM && agg->op != TIDE_AGG_AVG) {
@@ -585,12 +593,30 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
                            "ignored histogram in %s aggregation", tide_aggregate_text(agg->op));
         return TIDE_OK;
     }
-    err = tide__stream_metric(agg->stream, i, &metric);
-    if (err != TIDE_OK)
-        return err;
-    if (!tide__native_add(&partial->accumulators[at], row, metric, finder->labels))
-        return tide__arena_no_memory(agg->eval, partial->memory.arena);
-    return tide_query_memory_charge(&partial->memory, 0);
+    if (!tide__native_add(to, row, metric, finder->labels))
+        return tide__arena_no_memory(agg->eval, memory->arena);
+    return tide_query_memory_charge(memory, 0);
+}
+
+/* Adds series i to its group without a partial state. */
+static enum tide_err add_mixed_directly(struct aggregation *agg, const struct group_finder *finder,
+                                        size_t i, struct tide_slice metric, struct short_row row)
+{
+    struct tide__group *group;
+    struct tide__accumulator *to;
+    enum tide_err err;
+
+    (void)pthread_mutex_lock(&agg->lock);
+    group = agg->groups[row.group];
+    (void)pthread_mutex_unlock(&agg->lock);
+    (void)pthread_mutex_lock(&agg->merging);
+    to = accumulator_of_locked(agg, group, row.drop_name);
+    err = to == NULL ? tide__arena_no_memory(agg->eval, agg->memory.arena)
+                     : add_mixed(agg, finder, metric, to, &agg->memory, &row.segment);
+    if (err == TIDE_OK)
+        err = check_size_locked(agg, i + 1);
+    (void)pthread_mutex_unlock(&agg->merging);
+    return err;
 }
 
 /* Adds the row of series i. */
@@ -598,19 +624,30 @@ static enum tide_err add_row(struct aggregation *agg, struct group_finder *finde
                              struct partial *partial, size_t i, const struct tide__segment *row)
 {
     const bool drop_name = tide__stream_drops_name(agg->stream, i);
+    struct tide_slice metric = {NULL, 0};
     uint32_t group = 0;
     size_t at = 0;
     enum tide_err err = group_of(agg, finder, i, &group);
 
     if (err == TIDE_OK && row->histograms == NULL && row->count <= agg->step_count / SHORT_ROW_PART)
         return short_row_keep(agg, partial, (struct short_row){*row, group, drop_name});
+    if (err == TIDE_OK && row->histograms != NULL) {
+        err = tide__stream_metric(agg->stream, i, &metric);
+        /* Few groups of histograms fit into the partial states. Merging these after every few rows
+         * would hold the lock longer than adding the rows does. */
+        if (err == TIDE_OK && *partial_slot(partial, group) == 0 &&
+            tide_arena_bytes(partial->memory.arena) > PARTIAL_BYTES_MAX / 4)
+            return add_mixed_directly(agg, finder, i, metric,
+                                      (struct short_row){*row, group, drop_name});
+    }
     if (err == TIDE_OK)
         err = partial_accumulator(agg, partial, group, &at);
     if (err != TIDE_OK)
         return err;
     partial->drop_name[at] = partial->drop_name[at] || drop_name;
-    return row->histograms == NULL ? add_floats(agg, partial, at, row)
-                                   : add_mixed(agg, finder, i, partial, at, row);
+    return row->histograms == NULL
+               ? add_floats(agg, &partial->accumulators[at], &partial->memory, row)
+               : add_mixed(agg, finder, metric, &partial->accumulators[at], &partial->memory, row);
 }
 
 static enum tide_err aggregate_batch(void *context, struct tide__batch_run *run)
@@ -749,7 +786,10 @@ enum tide_err tide__aggregate_groups(
         if (err == TIDE_OK)
             err = tide__stream_of(eval, m, &stream);
     }
-    return err == TIDE_OK ? aggregate_stream(eval, expr, stream, take, context) : err;
+    if (err != TIDE_OK)
+        return err;
+    stream->is_summed = true;
+    return aggregate_stream(eval, expr, stream, take, context);
 }
 
 struct finishing {

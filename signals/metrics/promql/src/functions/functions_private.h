@@ -102,6 +102,8 @@ struct tide__range_args {
     const struct tide_histogram *const *histograms;
     const struct tide_histogram **out_histograms; /* Results: step_count entries, initially NULL. */
     struct tide_arena *arena;                     /* Memory for results and intermediate values. */
+    bool omits_buckets;       /* Only the counts and sums of the results are used. */
+    bool keeps_empty_buckets; /* The results need not omit their empty buckets. */
 
     /* The metric name. Set if there are histograms or starts_ms. */
     struct tide_slice name;

@@ -113,14 +113,18 @@ static bool run_floats(const struct tide__function *function, const struct tide_
     struct tide__range_args floats = *args;
     double *values;
     int64_t *starts;
+    size_t first = 0;
 
+    while (first < args->windows->count && args->histograms[first] != NULL)
+        first++;
+    if (first == args->windows->count)
+        return true;
     if (!float_windows(function, args, &windows, &values, &starts))
         return false;
     floats.windows = &windows;
     floats.values = values;
     floats.starts_ms = starts;
-    if (windows.count > 0)
-        function->range(&floats);
+    function->range(&floats);
     return true;
 }
 
@@ -147,7 +151,7 @@ bool tide__pure_floats(const struct tide__function *function, const struct tide_
     if (!run_floats(function, args))
         return false;
     for (size_t s = 0; s < args->windows->step_count; s++)
-        if (tide__window_kinds(args, s).histograms)
+        if (tide__bit(args->out_present, s) && tide__window_kinds(args, s).histograms)
             tide__bit_clear(args->out_present, s);
     return true;
 }

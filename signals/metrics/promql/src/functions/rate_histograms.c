@@ -139,7 +139,8 @@ static double extrapolate(const struct tide__windows *w, size_t s, struct tide__
     uint32_t first = w->lo[s];
     uint32_t last = w->hi[s] - 1;
     double sampled = (double)(w->times_ms[last] - w->times_ms[first]) / 1000;
-    double between = sampled / fmax(tide__intervals(w, first, last), 1);
+    double intervals = tide__intervals(w, first, last);
+    double between = sampled / (intervals > 1 ? intervals : 1);
     double to_start = (double)(w->times_ms[first] - w->start_ms[s]) / 1000;
     double to_end = (double)(w->end_ms[s] - w->times_ms[last]) / 1000;
     double factor;
@@ -186,6 +187,63 @@ static bool extrapolated(const struct tide__range_args *args, size_t s, struct t
     if (!difference_add(&d, first, 1))
         return !d.no_memory;
     return finish(&d, tide__factor_from_start(args, s, kind.is_rate), s);
+}
+
+/* ---- Windows in which a counter only grows ---- */
+
+/* Follows the samples from window to window, so that each is looked at once. */
+struct growth {
+    uint32_t first, end; /* Each sample after `first` and before `end` continues the one before. */
+    const struct tide_histogram *checked; /* The last that was found to have no hidden buckets. */
+};
+
+static bool continues(const struct tide__range_args *args, uint32_t i)
+{
+    const struct tide_histogram *h = args->histograms[i], *before = args->histograms[i - 1];
+
+    return h != NULL && before != NULL &&
+           (args->starts_ms == NULL || args->starts_ms[i] == args->starts_ms[i - 1]) &&
+           (h->continues || (h->reset == TIDE_RESET_NO && !is_gauge(before) &&
+                             (h == before || tide_histogram_bounds_eq(h, before))));
+}
+
+/* Returns whether only the first and the last sample of a window matter. */
+static bool only_grows(const struct tide__range_args *args, size_t s, struct growth *g)
+{
+    const uint32_t lo = args->windows->lo[s], hi = args->windows->hi[s];
+    const struct tide_histogram *h;
+
+    if (hi - lo < 2)
+        return false;
+    if (g->end <= lo)
+        *g = (struct growth){.first = lo, .end = lo + 1};
+    for (; g->end < hi; g->end++)
+        if (!continues(args, g->end))
+            *g = (struct growth){.first = g->end, .end = g->end};
+    if (g->first > lo || tide__starts_inside(args, s))
+        return false;
+    h = args->histograms[lo];
+    if ((g->checked == NULL || !tide_histogram_spans_eq(h, g->checked)) &&
+        tide__hist_has_hidden_buckets(h))
+        return false;
+    g->checked = h;
+    return true;
+}
+
+/* Does what extrapolated() does for such a window, or leaves its result NULL. */
+static bool extrapolated_growth(const struct tide__range_args *args, size_t s,
+                                struct tide__rate_kind kind)
+{
+    const struct tide__windows *w = args->windows;
+    const struct tide_histogram *first = args->histograms[w->lo[s]];
+    const struct tide_histogram *last = args->histograms[w->hi[s] - 1];
+    const double factor = extrapolate(w, s, kind, first->count, last->count - first->count);
+    const enum tide__buckets_wanted wanted =
+        args->keeps_empty_buckets ? TIDE__BUCKETS_ANY : TIDE__BUCKETS_POPULATED;
+
+    return tide__hist_increase(first, last, factor,
+                               args->omits_buckets ? TIDE__BUCKETS_NONE : wanted, args->arena,
+                               &args->out_histograms[s]);
 }
 
 /* ---- Anchored and smoothed: see rate_anchored_smoothed.c ---- */
@@ -301,13 +359,22 @@ static bool rate(const struct tide__function *function, const struct tide__range
                  struct tide__rate_kind kind)
 {
     const struct tide_selector *selector = tide__extended_selector(args->call);
+    struct growth growth = {.end = 0};
 
     if (!tide__pure_floats(function, args))
         return false;
     for (size_t s = 0; s < args->windows->step_count; s++) {
-        struct tide__kinds kinds = selector == NULL ? tide__window_kinds(args, s)
-                                                    : extended_kinds(args, s, selector->smoothed);
+        struct tide__kinds kinds;
 
+        if (selector == NULL && kind.is_counter && only_grows(args, s, &growth) &&
+            !extrapolated_growth(args, s, kind))
+            return false;
+        if (args->out_histograms[s] != NULL) {
+            tide__bit_set(args->out_present, s);
+            continue;
+        }
+        kinds = selector == NULL ? tide__window_kinds(args, s)
+                                 : extended_kinds(args, s, selector->smoothed);
         if (!kinds.histograms)
             continue;
         tide__bit_clear(args->out_present, s);

@@ -178,6 +178,20 @@ bool tide__hist_between(const struct tide_histogram *before, const struct tide_h
 bool tide__hist_is_reset(const struct tide_histogram *h, const struct tide_histogram *before,
                          struct tide_arena *scratch);
 
+/* ---- The increase of a counter without resets (increase.c) ---- */
+
+/* Returns whether a bucket lies within the zero bucket. */
+bool tide__hist_has_hidden_buckets(const struct tide_histogram *h);
+
+enum tide__buckets_wanted { TIDE__BUCKETS_NONE, TIDE__BUCKETS_POPULATED, TIDE__BUCKETS_ANY };
+/* Computes (last - first) * factor as a sum would, but faster. Both have the same bounds, `first`
+ * has no hidden buckets, and factor is finite. The result is a gauge that may share arrays with
+ * `last`. *out is NULL if `first` has spans that `last` lacks. Returns false if there is no memory.
+ */
+bool tide__hist_increase(const struct tide_histogram *first, const struct tide_histogram *last,
+                         double factor, enum tide__buckets_wanted wanted, struct tide_arena *arena,
+                         const struct tide_histogram **out);
+
 /* ---- Statistics (statistics.c) ---- */
 
 /* Returns the value below which the share q of observations lies. Interpolates logarithmically in

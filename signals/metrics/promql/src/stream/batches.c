@@ -422,6 +422,8 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
         return err;
     args.call = tide__call_narrow(&stream->call, row->first, steps, &room);
     args.out_histograms = picked;
+    args.omits_buckets = stream->finds_resets;
+    args.keeps_empty_buckets = stream->is_summed && stream->op_count == 0;
     args.windows = windows;
     args.values = s->samples.values;
     args.histograms = s->samples.histograms;
@@ -497,6 +499,18 @@ static void track_scrape_interval(struct tide__stream_worker *worker,
         worker->scrape_ms = distance_ms;
 }
 
+/* Returns what a series counts in the size of a read. Histograms count by their size only if this
+ * process has decoded them for a rate. Others may come from another node, in responses that each
+ * small read would decode again. */
+static size_t read_weight(const struct tide_series_samples *s)
+{
+    /* The last one may begin a chunk. */
+    for (size_t i = s->count; s->histograms != NULL && i > 0 && i + 2 > s->count; i--)
+        if (s->histograms[i - 1] != NULL && s->histograms[i - 1]->continues)
+            return tide_samples_weight(s);
+    return tide_samples_all(s);
+}
+
 /* Reads the next series of the batch, as many as fit in the cache together with their results. The
  * size of a read does not affect the results. */
 static enum tide_err read_more(struct tide__batch_run *run)
@@ -530,7 +544,7 @@ static enum tide_err read_more(struct tide__batch_run *run)
     worker->times_kept = batch->times_kept;
     samples = 0;
     for (size_t i = 0; i < count; i++)
-        samples += tide_samples_all(&batch->series[i]); /* The next series may need all. */
+        samples += read_weight(&batch->series[i]); /* The next series may need all. */
     tide__row_stats_read(&worker->stats, batch);
     worker->row_samples = samples / count + 1;
     track_scrape_interval(worker, &batch->series[count - 1]);

@@ -91,7 +91,7 @@ bool tide__mixed_samples(struct tide_series_samples *samples,
         enum tide_counter_reset reset;
 
         hinted[i] = h;
-        if (h == NULL)
+        if (h == NULL || h->continues)
             continue;
         reset = hint(h, i == 0 ? NULL : samples->histograms[i - 1], options, arena);
         if (i > 0 && h == samples->histograms[i - 1] && reset == hinted[i - 1]->reset)

@@ -95,7 +95,8 @@ void tide__edges_set(struct tide__stream *stream)
     stream->edges = (struct tide_window_edges){.end_ms = stream->end_ms,
                                                .start_ms = is_range ? stream->start_ms : NULL,
                                                .count = stream->grid->step_count,
-                                               .all_values = values};
+                                               .all_values = values,
+                                               .omits_buckets = stream->finds_resets};
     if (is_range)
         stream->edges.summary = summary_for(fn, stream->eval->use_start_timestamps);
 }

@@ -60,7 +60,8 @@ struct tide__stream {
     bool smoothed;                  /* INSTANT: interpolate between samples. */
     bool extended;                  /* The selector is `anchored` or `smoothed`. */
     bool finds_resets;              /* See finds_resets in struct tide__eval. */
-    bool floats_only;               /* Used for info series: a histogram is an error. */
+    bool is_summed;   /* The rows go only into an aggregation, which drops empty buckets. */
+    bool floats_only; /* Used for info series: a histogram is an error. */
     const struct tide__function *function;
     struct tide__call call;
 

@@ -65,6 +65,7 @@ struct reader {
     double *room;
     int64_t *times_room;
     size_t room_count, room_used;
+    bool has_histograms;   /* The last series had some. They are too large to be read ahead. */
     bool was_summarized;   /* The last series was, so the next one will hardly need the room. */
     uint64_t inputs_bytes; /* Memory of the inputs' batches. */
     struct tide__merge_memo *memo;
@@ -446,6 +447,7 @@ static enum tide_err input_read(struct reader *rd, uint32_t number, int64_t mint
     }
     TIDE_ASSERT(batch->count == range.count);
     room_pass(rd, &batch->series[0]);
+    rd->has_histograms = batch->series[range.count - 1].histograms != NULL;
     *kept = *kept && batch->times_kept && read->times_kept;
     read->times_kept = batch->times_kept;
     read->run = rd->run;
@@ -605,7 +607,7 @@ static size_t run_length(const struct reader *rd, size_t first, size_t count)
     const size_t announced = rd->announced_end > first ? rd->announced_end - first : 0;
     size_t run;
 
-    if (rd->mean_samples == 0 || rd->ranges.count == 0 ||
+    if (rd->mean_samples == 0 || rd->has_histograms || rd->ranges.count == 0 ||
         rd->mean_samples / rd->ranges.count > AHEAD_INPUT_SAMPLES)
         return count;
     run = AHEAD_SAMPLES / rd->mean_samples;
