@@ -211,7 +211,7 @@ static bool may_have(struct test *t, uint64_t hash)
 {
     bool found = false;
 
-    if (t->filter != NULL)
+    if (t->chunk == NULL)
         return filter_has(t->filter, hash);
     if (t->err == TIDE_OK)
         t->err = tide_bloom_test(t->reader, &t->chunk->filter,

@@ -236,8 +236,8 @@ static inline size_t row_copy(const struct tide_traces_decoder *d, const struct 
             continue;
         text =
             column == 0 ? overflow_next(a, p, &overflow) : text_at(&a->columns[column].values, row);
-        if (to != NULL)
-            tide_copy(to + len, text.ptr, text.len);
+        if (to != NULL && text.ptr != NULL)
+            memcpy(to + len, text.ptr, text.len);
         len += text.len;
     }
     return len;
