@@ -15,7 +15,8 @@ void tide_buf_deinit(struct tide_buf *buf)
     *buf = (struct tide_buf){0};
 }
 
-static bool grow(struct tide_buf *buf, size_t bytes)
+/* Not inlined, so that the usual case of its callers stays short. */
+__attribute__((noinline)) static bool grow(struct tide_buf *buf, size_t bytes)
 {
     size_t wanted;
     uint8_t *moved;
@@ -39,7 +40,7 @@ fail:
     return false;
 }
 
-uint8_t *tide_buf_reserve(struct tide_buf *buf, size_t bytes)
+static inline uint8_t *reserve(struct tide_buf *buf, size_t bytes)
 {
     if (buf->failed)
         return NULL;
@@ -49,13 +50,18 @@ uint8_t *tide_buf_reserve(struct tide_buf *buf, size_t bytes)
     return buf->ptr + buf->len;
 }
 
+uint8_t *tide_buf_reserve(struct tide_buf *buf, size_t bytes)
+{
+    return reserve(buf, bytes);
+}
+
 void tide_buf_add(struct tide_buf *buf, const void *bytes, size_t len)
 {
     uint8_t *to;
 
     if (len == 0)
         return;
-    to = tide_buf_reserve(buf, len);
+    to = reserve(buf, len);
     if (to == NULL)
         return;
     memcpy(to, bytes, len);
@@ -69,7 +75,7 @@ void tide_buf_slice(struct tide_buf *buf, struct tide_slice s)
 
 void tide_buf_byte(struct tide_buf *buf, uint8_t byte)
 {
-    uint8_t *to = tide_buf_reserve(buf, 1);
+    uint8_t *to = reserve(buf, 1);
 
     if (to == NULL)
         return;
@@ -86,7 +92,7 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
 {
     va_list args;
     va_list again;
-    uint8_t *to = tide_buf_reserve(buf, BUF_CAPACITY_MIN);
+    uint8_t *to = reserve(buf, BUF_CAPACITY_MIN);
     size_t room;
     int len;
 
@@ -97,7 +103,7 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
     room = buf->capacity - buf->len;
     len = vsnprintf((char *)to, room, format, args);
     if (len >= 0 && (size_t)len >= room) {
-        to = tide_buf_reserve(buf, (size_t)len + 1);
+        to = reserve(buf, (size_t)len + 1);
         if (to != NULL)
             len = vsnprintf((char *)to, (size_t)len + 1, format, again);
     }
@@ -111,7 +117,7 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
 
 void tide_buf_uvarint(struct tide_buf *buf, uint64_t v)
 {
-    uint8_t *to = tide_buf_reserve(buf, 10);
+    uint8_t *to = reserve(buf, 10);
 
     if (to != NULL)
         buf->len += (size_t)(tide_store_uvarint(to, v) - to);

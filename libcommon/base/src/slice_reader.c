@@ -23,15 +23,6 @@ static const uint8_t *take(struct tide_reader *r, uint64_t len)
     return at;
 }
 
-static uint64_t little_endian(const uint8_t *p, size_t len)
-{
-    uint64_t v = 0;
-
-    for (size_t i = 0; p != NULL && i < len; i++)
-        v |= (uint64_t)p[i] << (8 * i);
-    return v;
-}
-
 uint8_t tide_get_byte(struct tide_reader *r)
 {
     const uint8_t *at = take(r, 1);
@@ -51,12 +42,16 @@ uint8_t tide_get_kind(struct tide_reader *r, uint8_t max)
 
 uint32_t tide_get_u32(struct tide_reader *r)
 {
-    return (uint32_t)little_endian(take(r, 4), 4);
+    const uint8_t *at = take(r, 4);
+
+    return at == NULL ? 0 : tide_load_le32(at);
 }
 
 uint64_t tide_get_u64(struct tide_reader *r)
 {
-    return little_endian(take(r, 8), 8);
+    const uint8_t *at = take(r, 8);
+
+    return at == NULL ? 0 : tide_load_le64(at);
 }
 
 uint64_t tide_get_uvarint(struct tide_reader *r)
