@@ -11,6 +11,9 @@
 
 /* The search for a better plan ends after this many plans in a row that save nothing. */
 #define PLAN_MISSES 3u
+/* Values are sorted by counting if their range is at most this many times their number. */
+#define CLOSE_RANGE 16u
+_Static_assert(TIDE__MINI <= UINT8_MAX, "places in a mini-block fit into a byte");
 
 static unsigned width_of(uint64_t range)
 {
@@ -22,6 +25,20 @@ static unsigned width_of(uint64_t range)
 static uint64_t distance(int64_t low, int64_t high)
 {
     return (uint64_t)high - (uint64_t)low;
+}
+
+/* A counting sort, for values from low to low + range. It has no branches that depend on them. */
+static void sort_close(const int64_t *v, size_t count, int64_t low, size_t range, int64_t *out)
+{
+    uint8_t places[CLOSE_RANGE * TIDE__MINI + 1], sum = 0;
+
+    memset(places, 0, range + 1);
+    for (size_t i = 0; i < count; i++)
+        places[v[i] - low]++;
+    for (size_t i = 0; i <= range; i++)
+        places[i] = sum = (uint8_t)(sum + places[i]);
+    for (size_t i = 0; i < count; i++)
+        out[--places[v[i] - low]] = v[i];
 }
 
 static void sort(int64_t *v, size_t count)
@@ -167,13 +184,20 @@ static struct tide__mini plan_sorted(const int64_t *sorted, size_t count, unsign
 static struct tide__mini plan_mini(const int64_t *v, size_t count, unsigned layer)
 {
     int64_t sorted[TIDE__MINI];
-    size_t same = 1;
+    int64_t low = v[0], high = v[0];
 
-    while (same < count && v[same] == v[0])
-        same++;
-    memcpy(sorted, v, count * sizeof(*v));
-    if (same < count)
+    for (size_t i = 1; i < count; i++) {
+        low = v[i] < low ? v[i] : low;
+        high = v[i] > high ? v[i] : high;
+    }
+    if (low == high)
+        return plan_sorted(v, count, layer);
+    if (distance(low, high) <= CLOSE_RANGE * count) {
+        sort_close(v, count, low, distance(low, high), sorted);
+    } else {
+        memcpy(sorted, v, count * sizeof(*v));
         sort(sorted, count);
+    }
     return plan_sorted(sorted, count, layer);
 }
 
@@ -347,8 +371,11 @@ void tide__integers_plan(const int64_t *x, size_t count, bool is_bits, struct ti
     residuals_make(x, count, true, best->multiplier, best->residuals);
     tide__minis_plan(best->residuals, count - 1, &best->plans);
     residuals_make(x, count, false, best->multiplier, offsets);
-    /* For most counters this saves the second plan. */
-    if (rising_bytes_min(offsets, count - 1) <= best->plans.bytes) {
+    /* Both plans are the same for two values. For most counters a bound saves the second one. */
+    if (count <= 2) {
+        best->delta = false;
+        offset_plans = best->plans;
+    } else if (rising_bytes_min(offsets, count - 1) <= best->plans.bytes) {
         tide__minis_plan(offsets, count - 1, &offset_plans);
         best->delta = best->plans.bytes < offset_plans.bytes;
     }
