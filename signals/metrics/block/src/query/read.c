@@ -631,7 +631,8 @@ static enum tide_err reader_of(struct tide__block_set *set, struct tide_batch *b
     /* Cursors keep little, because a merge has many. */
     if (tide_arena_bytes(rd->times.arena) >
         (set->series_bytes_max > 0 ? LONE_TIMES_BYTES : kept_times_max(rd))) {
-        tide_arena_reuse(rd->times.arena);
+        /* Memory that stayed in the arena would exceed the limit again with the next series. */
+        (set->series_bytes_max > 0 ? tide_arena_reset : tide_arena_reuse)(rd->times.arena);
         tide__times_forget(&rd->times);
         batch->times_kept = false;
     }
