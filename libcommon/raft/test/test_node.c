@@ -9,9 +9,12 @@
 #include "node/node_private.h"
 #include "support_raft.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 static void assert_values(const struct test_app *app, uint64_t first, size_t count)
 {
@@ -61,6 +64,70 @@ static void test_node__applies_each_proposal_once_and_in_order(void **state)
     test_propose(group, 2000, 0);
     assert_true(test_app_wait(&app, 1));
     assert_values(&app, 0, 2001);
+    tide_raft_node_close(node);
+    test_app_deinit(&app);
+    test_dir_remove(dir);
+}
+
+static _Thread_local size_t items_on_this_thread;
+
+static bool count_item(void *context, struct tide_slice item)
+{
+    (void)context, (void)item;
+    return ++items_on_this_thread > 0;
+}
+
+static void test_node__replays_on_the_opening_thread(void **state)
+{
+    char dir[TEST_PATH_BYTES];
+    struct test_app app;
+    struct tide_raft_node *node;
+    struct tide_raft_group *group;
+    struct tide_raft_group_options options = {.id = 1};
+
+    (void)state;
+    test_dir_make(dir);
+    for (int life = 0; life < 2; life++) {
+        test_app_init(&app);
+        options.app = test_app_hooks(&app);
+        options.app.readable = count_item;
+        node = test_node_open(dir, 1);
+        assert_int_equal(tide_raft_group_open(node, &options, &group, NULL), TIDE_OK);
+        assert_int_equal(tide_raft_group_wait_ready(group, 60000), TIDE_OK);
+        for (uint64_t i = 0; life == 0 && i < 10; i++) {
+            test_propose(group, i, 0);
+            assert_true(test_app_wait(&app, i + 1));
+        }
+        tide_raft_node_close(node);
+        assert_values(&app, 0, 10);
+        test_app_deinit(&app);
+    }
+    assert_int_equal(items_on_this_thread, 9);
+    test_dir_remove(dir);
+}
+
+static void test_node__removes_old_files_without_further_writes(void **state)
+{
+    char dir[TEST_PATH_BYTES], second[TEST_PATH_BYTES + 32];
+    struct test_app app;
+    struct tide_raft_node *node;
+    struct tide_raft_group *group;
+
+    (void)state;
+    test_dir_make(dir);
+    snprintf(second, sizeof(second), "%s/0000000002.log", dir);
+    test_app_init(&app);
+    node = test_node_open(dir, 1);
+    group = test_group_open(node, 1, &app);
+    for (uint64_t i = 0; i < 40; i++) {
+        test_propose(group, i, 1 << 20);
+        assert_true(test_app_wait(&app, i + 1));
+    }
+    assert_int_equal(access(second, F_OK), 0);
+    assert_int_equal(tide_raft_checkpoint(group, app.indexes[39], TIDE_SLICE("x")), TIDE_OK);
+    for (int i = 0; i < 6000 && access(second, F_OK) == 0; i++)
+        tide_clock_sleep_ms(10);
+    assert_int_equal(access(second, F_OK), -1);
     tide_raft_node_close(node);
     test_app_deinit(&app);
     test_dir_remove(dir);
@@ -547,6 +614,8 @@ static void test_node__forgets_a_destroyed_group(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_node__replays_on_the_opening_thread),
+        cmocka_unit_test(test_node__removes_old_files_without_further_writes),
         cmocka_unit_test(test_node__applies_each_proposal_once_and_in_order),
         cmocka_unit_test(test_node__starts_from_its_checkpoint),
         cmocka_unit_test(test_node__checkpoints_below_the_last_applied),

@@ -96,6 +96,9 @@ void tide__stored_deinit(struct tide__stored *stored);
 /* Makes the snapshot with which a new group begins. Returns NULL if there is no memory. */
 struct tide__snapshot *tide__snapshot_first(const struct tide__members *voters,
                                             struct tide_slice manifest);
+/* Returns whether all entries are certain to be committed, because this replica has been the only
+ * member for all of them. */
+bool tide__stored_is_committed(const struct tide__stored *stored, uint64_t replica);
 /* Lets a group begin with such a snapshot, unless that is NULL or the log has a state already. */
 void tide__stored_begin(struct tide__stored *stored, struct tide__snapshot *first);
 

@@ -28,6 +28,17 @@ static bool only_we_vote(const struct tide__group *group, const struct tide__mem
     return own != NULL && own->role == TIDE__ROLE_VOTER && tide__members_voters(members) == 1;
 }
 
+bool tide__stored_is_committed(const struct tide__stored *stored, uint64_t replica)
+{
+    struct tide__members members;
+
+    for (size_t i = 0; i < stored->mark_count; i++)
+        if (stored->marks[i].type == TIDE__ENTRY_CHANGE && stored->marks[i].index > 1)
+            return false;
+    return stored_members(stored, &members) && members.count == 1 &&
+           members.list[0].id == replica && members.list[0].role == TIDE__ROLE_VOTER;
+}
+
 /* Creates the state of a new group, whose first entry is the configuration. */
 static enum tide_err bootstrap_make(const struct tide__members *members, uint64_t term,
                                     struct tide__stored *out)

@@ -613,16 +613,21 @@ void tide__db_purge(struct tide__db *db)
     db->cleans = true;
 }
 
-bool tide__db_is_purging(const struct tide__db *db)
+static bool is_purging(const struct tide__db *db)
 {
     return db->cleans && db->segments.first < db->purge_end;
+}
+
+bool tide__db_needs_cleaning(const struct tide__db *db)
+{
+    return is_purging(db) || (db->cleans && db->segments.count > 1);
 }
 
 enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag)
 {
     const struct tide__segments *segments = &db->segments;
     enum tide_err err = TIDE_OK;
-    const bool purges = tide__db_is_purging(db);
+    const bool purges = is_purging(db);
     uint64_t used = 0;
 
     if (purges) /* The last file needs a successor. */

@@ -42,9 +42,10 @@ TIDE_CHECK_RESULT enum tide_err tide__db_reader_next(struct tide__db_reader *rea
  * that no request waits for it. Errors: like tide__db_write(). */
 TIDE_CHECK_RESULT enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag);
 /* Makes the next calls of tide__db_clean() remove all present files, however much of them is
- * needed. The second returns whether one is left to remove. Called by the writer. */
+ * needed. Called by the writer. */
 void tide__db_purge(struct tide__db *db);
-bool tide__db_is_purging(const struct tide__db *db);
+/* Returns whether tide__db_clean() may have more to do. Called by the writer. */
+bool tide__db_needs_cleaning(const struct tide__db *db);
 /* Returns the size of all files, including deleted entries. Called by the writer. */
 uint64_t tide__db_bytes(const struct tide__db *db);
 

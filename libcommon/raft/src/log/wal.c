@@ -305,7 +305,7 @@ static void write_one_batch_locked(struct tide__wal *wal)
 }
 
 /* Removes a file while there is nothing to write. Releases the lock meanwhile. */
-static void purge_locked(struct tide__wal *wal)
+static void clean_locked(struct tide__wal *wal)
 {
     enum tide_err err;
 
@@ -338,8 +338,8 @@ static void *writer_main(void *context)
             (void)tide_cond_wait_until(&wal->work, &wal->lock, wal->reopen_ms);
         } else if (wal->probe_wanted) {
             probe_locked(wal);
-        } else if (tide__db_is_purging(wal->db)) {
-            purge_locked(wal);
+        } else if (tide__db_needs_cleaning(wal->db)) {
+            clean_locked(wal);
         } else {
             pthread_cond_wait(&wal->work, &wal->lock);
         }

@@ -103,6 +103,8 @@ static enum tide_err apply_command(struct tide_raft_group *group, uint64_t index
         skip(group, index, entry->payload, ours);
         return TIDE_OK;
     }
+    if (!group->attached) /* The watchdog observes only loops. */
+        return apply_items(group, index, entry->payload, items, false);
     atomic_store_explicit(&group->loop->is_applying, true, memory_order_release);
     err = apply_items(group, index, entry->payload, items, ours);
     atomic_store_explicit(&group->loop->is_applying, false, memory_order_relaxed);
@@ -135,4 +137,26 @@ bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *
     tide_metric_add(&applied_total, 1);
     tide__sizes_add(group, index, entry->payload->bytes);
     return true;
+}
+
+void tide__replay(struct tide_raft_group *group, uint64_t end)
+{
+    struct tide__wal *wal = group->node->wal;
+    struct tide__db_reader *reader;
+    struct tide__entry entry;
+    bool more = true;
+
+    TIDE_ASSERT(!group->attached);
+    if (group->applied + 1 >= end || tide__wal_reader_open(wal, group->generation, group->id,
+                                                           group->applied + 1, &reader) != TIDE_OK)
+        return;
+    tide_mem_nofail(true);
+    while (more && group->applied + 1 < end &&
+           tide__db_reader_next(reader, &entry, NULL) == TIDE_OK) {
+        more = tide__apply_entry(group, group->applied + 1, &entry);
+        tide__payload_unref(entry.payload);
+    }
+    tide_mem_nofail(false);
+    group->starved = false;
+    tide__wal_reader_close(wal, reader);
 }

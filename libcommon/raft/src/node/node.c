@@ -235,6 +235,10 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
         if (err != TIDE_OK)
             goto fail;
     }
+    /* There are fewer loops than cores, but a single process opens all its groups at once. The last
+     * entry is left to the loop, which makes the group ready when that is committed. */
+    if (options->replica == 0 && tide__stored_is_committed(&stored, group->replica))
+        tide__replay(group, stored.last);
     call.group = group;
     call.stored = &stored;
     err = tide__loop_call(group->loop, &call);

@@ -340,6 +340,9 @@ void tide__sizes_add(struct tide_raft_group *group, uint64_t index, size_t bytes
 /* apply.c; called on the loop thread */
 /* Implements tide__group_hooks.apply. context is the group. */
 bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *entry);
+/* Applies committed entries before `end` on the calling thread, to a group that no loop has yet. It
+ * stops at the first obstacle, which the loop then meets and reports. */
+void tide__replay(struct tide_raft_group *group, uint64_t end);
 
 /* unsafe_recovery.c; called on the loop thread. group may be NULL. */
 /* Implements tide_raft_log_end(). */

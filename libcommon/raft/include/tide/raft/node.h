@@ -44,7 +44,8 @@ struct tide_raft_options {
 };
 
 /* The application's functions for the log of a group. All are called on the group's loop thread,
- * one at a time. */
+ * one at a time. Only in a single process, tide_raft_group_open() first replays the log on the
+ * opening thread. */
 struct tide_raft_app {
     void *context;
     /* Applies one committed proposal, in the order of the log. token is the one passed to
