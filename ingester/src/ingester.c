@@ -36,6 +36,16 @@ static void leftovers_sweep(struct tide_shard *shard)
         tide__checkpoint_cleanup(shard, false);
 }
 
+static enum checkpoint_due checkpoint_due(struct tide_shard *shard)
+{
+    struct tide_raft_group_stats stats;
+
+    tide_raft_group_stats(shard->group, &stats);
+    return tide__checkpoint_due(shard, stats.log_bytes,
+                                shard->ingester->options.checkpoint_log_bytes,
+                                tide_clock_mono_ms());
+}
+
 static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_only,
                                     struct tide_diag *diag)
 {
@@ -47,14 +57,15 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
         struct tide_shard *shard =
             due_only ? tide__dirty_use(dirty, ingester, i) : tide__shard_use(ingester, i);
         struct tide_diag cause = {{0}};
+        enum checkpoint_due due;
         enum tide_err err = TIDE_OK;
 
         if (shard == NULL)
             continue;
-        if ((!due_only || tide__checkpoint_is_due(shard, ingester->options.checkpoint_log_bytes)) &&
-            !tide__shard_has_stopped(shard))
+        due = due_only ? checkpoint_due(shard) : CHECKPOINT_NOW;
+        if (due == CHECKPOINT_NOW && !tide__shard_has_stopped(shard))
             err = tide__checkpoint_take(shard, &cause);
-        if (err != TIDE_OK)
+        if (err != TIDE_OK || due == CHECKPOINT_WHEN_IDLE)
             dirty->seen[i] = 0;
         leftovers_sweep(shard);
         tide__shard_release(shard);

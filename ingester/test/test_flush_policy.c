@@ -204,6 +204,51 @@ static uint64_t write_many(struct store *store, int64_t first_ms, int64_t step_m
     return stats.log_bytes;
 }
 
+static bool is_due(struct tide_shard *shard, uint64_t log_bytes, uint64_t threshold)
+{
+    enum checkpoint_due due;
+
+    pthread_mutex_lock(&shard->ingester->lock);
+    due = tide__checkpoint_due(shard, log_bytes, threshold, tide_clock_mono_ms());
+    pthread_mutex_unlock(&shard->ingester->lock);
+    return due == CHECKPOINT_NOW;
+}
+
+/* Lets a log grow for an hour. Returns its size in MiB at the first checkpoint, or 0. */
+static uint64_t checkpoint_mib(struct tide_shard *shard, int64_t start_ms, uint64_t bytes,
+                               uint64_t each_s)
+{
+    bool due = false;
+
+    pthread_mutex_lock(&shard->ingester->lock);
+    for (int64_t ms = start_ms; !due && ms < start_ms + 60 * MINUTE_MS; ms += SECOND_MS)
+        due = tide__checkpoint_due(shard, bytes += each_s, 64 << 20, ms) == CHECKPOINT_NOW;
+    pthread_mutex_unlock(&shard->ingester->lock);
+    return due ? bytes >> 20 : 0;
+}
+
+static void test_flush_policy__recent_samples_get_early_checkpoints(void **state)
+{
+    struct store store;
+    struct tide_shard *shard;
+
+    (void)state;
+    store_init(&store);
+    store_open(&store);
+    shard = tide__shard_use(store.ingester, 0);
+    assert_int_equal(checkpoint_mib(shard, START_MS, 0, 100000), 16);
+    /* Slow and steady writes are not idleness. */
+    assert_int_equal(checkpoint_mib(shard, START_MS, 0, 4000), 0);
+    assert_int_equal(checkpoint_mib(shard, START_MS, 3 << 20, 10), 0);
+    assert_int_equal(checkpoint_mib(shard, START_MS, 5 << 20, 10), 5);
+    /* That happens once an hour. */
+    assert_int_equal(checkpoint_mib(shard, START_MS, 6 << 20, 10), 0);
+    assert_int_equal(checkpoint_mib(shard, START_MS + MINUTE_MS, 7 << 20, 10), 7);
+    tide__shard_release(shard);
+    store_close(&store);
+    store_deinit(&store);
+}
+
 static void test_flush_policy__old_samples_put_a_checkpoint_off(void **state)
 {
     struct store *store = &((struct flush_store *)*state)->store;
@@ -214,10 +259,13 @@ static void test_flush_policy__old_samples_put_a_checkpoint_off(void **state)
     store_clock_set(store, flush_now_ms);
     bytes = write_many(store, flush_now_ms - 10 * MINUTE_MS, 1, &id);
     shard = tide__shard_use(store->ingester, id);
-    assert_true(tide__checkpoint_is_due(shard, bytes * 3 / 4));
+    assert_true(is_due(shard, bytes, bytes * 3 / 4));
     bytes = write_many(store, flush_now_ms - DAY_MS, 200, &id);
-    assert_false(tide__checkpoint_is_due(shard, bytes * 3 / 4));
-    assert_true(tide__checkpoint_is_due(shard, bytes / 3));
+    assert_false(is_due(shard, bytes, bytes * 3 / 4));
+    assert_true(is_due(shard, bytes, bytes / 3));
+    /* Now most samples are backfilled. */
+    (void)write_many(store, flush_now_ms - DAY_MS + 1, 200, &id);
+    assert_int_equal(checkpoint_mib(shard, START_MS, 0, 100000), 128);
     tide__shard_release(shard);
 }
 
@@ -310,6 +358,7 @@ static void test_flush_policy__refused_samples_are_logged_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_flush_policy__recent_samples_get_early_checkpoints),
         cmocka_unit_test(test_flush_policy__samples_wait_while_many_arrive),
         cmocka_unit_test(test_flush_policy__a_trickle_is_not_awaited),
         cmocka_unit_test(test_flush_policy__samples_that_vanish_change_nothing),

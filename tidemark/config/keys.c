@@ -545,7 +545,7 @@ static const struct config_key keys[] = {
     /* ---- storage ---- */
 
     {"storage.checkpoint_threshold", CONFIG_SIZE, AT(checkpoint_log_bytes), "64MiB", 0,
-     .help = "A shard writes a checkpoint when its Raft log (the WAL) has grown by this much.",
+     .help = "A shard writes a checkpoint when its Raft log (the WAL) has grown by this much, or earlier if that has only recent samples.",
      .min = 64 * KIB, .also_known_as = "checkpoint_log_bytes"},
     {"storage.min_free_disk_space", CONFIG_SIZE, AT(disk_free_bytes_min), "256MiB", 0,
      .help = "With less free disk space, writes get 503. Queries still work.",

@@ -29,8 +29,15 @@ int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *sign
  * such a seal ends, samples are kept apart, and at some point rejected. The caller holds
  * flusher.lock, so no blocks are being built. */
 bool tide__seal_is_abandoned(struct tide_shard *shard);
-/* Returns whether the Raft log of the shard is long enough for a checkpoint. */
-bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min);
+/* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
+ * called for any replica, without a lock. */
+bool tide__flush_is_near(struct tide_shard *shard);
+
+enum checkpoint_due { CHECKPOINT_NOT_DUE, CHECKPOINT_WHEN_IDLE, CHECKPOINT_NOW };
+/* Returns when a shard needs a checkpoint, if its log has log_bytes since the last one
+ * (checkpoint_policy.c). The caller holds the ingester's lock. */
+enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_bytes,
+                                         uint64_t threshold, int64_t mono_ms);
 
 /* Returns the end of the last whole block range of a backfill, if series of a tenant that take at
  * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */

@@ -235,9 +235,7 @@ bool tide__seal_is_abandoned(struct tide_shard *shard)
     return sealed && now_ms - shard->sealed_ms >= LEFT_MS;
 }
 
-/* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
- * called for any replica, without a lock. */
-static bool flush_is_near(struct tide_shard *shard)
+bool tide__flush_is_near(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
@@ -266,24 +264,4 @@ int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *sign
 
     tide__state_unref(state);
     return cut_ms;
-}
-
-/* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
- * many writes as the log itself, however large the heads are, and a restart replays at most as much
- * as it restores. While old samples are about to go into blocks, the log may grow twice as long,
- * because the checkpoint after that is small. One is due after a split, which restarts and new
- * replicas would otherwise repeat. */
-bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min)
-{
-    struct tide_raft_group_stats stats;
-    uint64_t due = log_bytes_min;
-
-    pthread_mutex_lock(&shard->files_lock);
-    if (due < shard->checkpoint_bytes)
-        due = shard->checkpoint_bytes;
-    if (shard->split_index > shard->checkpoint_index)
-        due = 0;
-    pthread_mutex_unlock(&shard->files_lock);
-    tide_raft_group_stats(shard->group, &stats);
-    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !flush_is_near(shard));
 }

@@ -156,6 +156,13 @@ struct flush_wait {
     int64_t changed_ms; /* Monotonic time of that change. */
 };
 
+/* The last considerable change in the size of a shard's log. Times are monotonic. */
+struct log_growth {
+    uint64_t bytes;
+    int64_t changed_ms;
+    int64_t again_ms; /* Being idle causes no checkpoint before this. */
+};
+
 /* What the leader remembers about the flushes of one signal in a shard. */
 struct flush_timing {
     int64_t flushed_ms; /* tide_clock_mono_ms() of the last flush by this node; 0: never. */
@@ -259,6 +266,8 @@ struct tide_shard {
     /* For the applier alone. */
     void *appliers[TIDE_SIGNALS];
     uint64_t client_index; /* Index of the push that is applied; 0: no client waits for it. */
+
+    struct log_growth growth; /* Guarded by the ingester's lock. */
 
     pthread_mutex_t freeze_lock; /* Level 1. Held while heads are frozen: each has one snapshot. */
 

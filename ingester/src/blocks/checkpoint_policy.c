@@ -1,0 +1,98 @@
+/* Decides when a replica takes a checkpoint. Restoring samples is about ten times as fast as
+ * replaying them, and they take less than half of the space. */
+#include "blocks_private.h"
+
+/* Recent samples need only this part of the threshold, but at least SAMPLES_BYTES_MIN. */
+#define SAMPLES_PART 4u
+#define SAMPLES_BYTES_MIN ((uint64_t)16 << 20)
+/* A shard is idle if its log has grown by less than 1/IDLE_GROWTH in IDLE_MS. Steady writes add
+ * more than that, because the log has at most an hour. */
+#define IDLE_MS 8000
+#define IDLE_GROWTH 1024u
+/* An idle shard needs only this part of the threshold, but at least IDLE_BYTES_MIN. Senders may
+ * pause all the time, so that applies only once in IDLE_AGAIN_MS. */
+#define IDLE_PART 16u
+#define IDLE_BYTES_MIN ((uint64_t)4 << 20)
+#define IDLE_AGAIN_MS INT64_C(3600000)
+
+/* Returns whether an early checkpoint is worth its cost. That of a backfill is soon obsolete, and
+ * that of a bulk signal has the same pushes as the log. */
+static bool has_recent_samples(struct tide_shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    uint64_t all = 0, backfilled = 0;
+    bool has_bulk = false;
+
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_signal *signal = head->signal;
+        uint64_t items = 0, old_items = 0;
+
+        has_bulk = has_bulk || tide__is_bulk(signal);
+        if (has_bulk || now_ms == INT64_MIN)
+            continue;
+        /* The counts are those of whole partitions, and the last of a backfill has recent samples
+         * too. */
+        (void)signal->count_before(
+            head->data,
+            tide__backfill_before(shard->ingester, signal, now_ms - signal->partition_ms), false,
+            &old_items);
+        (void)signal->count_before(head->data, INT64_MAX, false, &items);
+        backfilled += old_items;
+        all += items;
+    }
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return !has_bulk && backfilled <= all / 2;
+}
+
+/* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
+ * many writes as the log itself, however large the heads are, and a restart replays at most as much
+ * as it restores. While old samples are about to go into blocks, the log may grow twice as long,
+ * because the checkpoint after that is small. One is due after a split, which restarts and new
+ * replicas would otherwise repeat. */
+static bool log_is_long(struct tide_shard *shard, uint64_t log_bytes, uint64_t due)
+{
+    pthread_mutex_lock(&shard->files_lock);
+    if (due < shard->checkpoint_bytes)
+        due = shard->checkpoint_bytes;
+    if (shard->split_index > shard->checkpoint_index)
+        due = 0;
+    pthread_mutex_unlock(&shard->files_lock);
+    return log_bytes >= due && (log_bytes / 2 >= due || !tide__flush_is_near(shard));
+}
+
+static bool is_idle(struct log_growth *growth, uint64_t log_bytes, int64_t mono_ms)
+{
+    if (log_bytes < growth->bytes || log_bytes - growth->bytes > log_bytes / IDLE_GROWTH) {
+        growth->bytes = log_bytes;
+        growth->changed_ms = mono_ms;
+    }
+    return mono_ms - growth->changed_ms >= IDLE_MS;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+enum checkpoint_due tide__checkpoint_due(struct tide_shard *shard, uint64_t log_bytes,
+                                         uint64_t threshold, int64_t mono_ms)
+{
+    const bool idle = is_idle(&shard->growth, log_bytes, mono_ms);
+
+    if (log_is_long(shard, log_bytes, threshold))
+        return CHECKPOINT_NOW;
+    if (log_is_long(shard, log_bytes, larger(threshold / SAMPLES_PART, SAMPLES_BYTES_MIN)))
+        return has_recent_samples(shard) ? CHECKPOINT_NOW : CHECKPOINT_NOT_DUE;
+    if (log_bytes < larger(threshold / IDLE_PART, IDLE_BYTES_MIN) ||
+        mono_ms < shard->growth.again_ms)
+        return CHECKPOINT_NOT_DUE;
+    if (!idle)
+        return CHECKPOINT_WHEN_IDLE;
+    if (tide__flush_is_near(shard) || !has_recent_samples(shard))
+        return CHECKPOINT_NOT_DUE;
+    shard->growth.again_ms = mono_ms + IDLE_AGAIN_MS;
+    return CHECKPOINT_NOW;
+}
