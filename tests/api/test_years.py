@@ -7,7 +7,7 @@ import unittest
 import urllib.parse
 
 import years
-from tidemark import PROGRAM, Tidemark, v1_series
+from tidemark import PROGRAM, Tidemark, histogram, v1_series
 
 CONFIG = "blocks: {cache_size: 4MiB}"
 READ_BYTES_MAX = 5000000
@@ -70,6 +70,36 @@ class Years(unittest.TestCase):
                 self.assertLess(read, 2 * stored if query.name == "one pod" else READ_BYTES_MAX)
                 if query.name in SELECTED:  # The model has the layout of blocks, and must change with it.
                     self.assertAlmostEqual(predicted_read_bytes(SELECTED[query.name]) / read, 1, delta=0.3)
+
+    def test_sparse_series_are_flushed_once_and_split_with_copies_of_the_index(self):
+        config = "{shards: 1, self_scrape: {interval: 0s}, limits: {max_global_exemplars_per_user: 50}}"
+        tide = self.enterContext(Tidemark(config=config))
+        week_ms = 7 * 86400000
+        end_ms = int(time.time() * 1000) // (2 * week_ms) * (2 * week_ms) - 2 * week_ms
+        # The first and the last millisecond of 20 block ranges.
+        times = [end_ms - n * 2 * week_ms + at for n in range(20, 0, -1) for at in (0, 2 * week_ms - 1)]
+        samples = [(ms, float(n)) for n, ms in enumerate(times)]
+        body = b"".join(v1_series({"__name__": "m", "id": str(n)}, samples) for n in range(6000))
+        body += v1_series({"__name__": "h"}, [], histograms=[histogram(ms, 0, n) for ms, n in samples])
+        body += v1_series({"__name__": "with_gap"}, samples[:10] + samples[12:])
+        body += v1_series({"__name__": "x"}, samples, [({"trace_id": str(ms)}, n, ms) for ms, n in samples])
+        self.assertEqual(tide.write(body).status, 204)
+
+        def answers():
+            texts = ('{id=~"|7|5999",__name__=~".+"}[1y]', "sum(sum_over_time(m[1y]))")
+            return [tide.get("/api/v1/query", query=text, time=end_ms // 1000).json()["data"] for text in texts]
+
+        before = answers()
+        self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        self.assertEqual(answers(), before)
+        self.assertEqual(len(before[0]["result"]), 5)
+        self.assertIn("blocks=1 into=20", tide.whole_log())
+        self.assertEqual(tide.metrics()["tide_block_index_copies_total"], 19)
+        # Newer exemplars fill the memory, so that the old ones come from the blocks.
+        newer = [({"trace_id": "a"}, 1.0, end_ms + n) for n in range(200)]
+        self.assertEqual(tide.write(v1_series({"__name__": "y"}, [(end_ms, 1.0)], newer)).status, 204)
+        found = tide.get("/api/v1/query_exemplars", query="x", start=times[0] // 1000, end=end_ms // 1000).json()
+        self.assertEqual([int(e["labels"]["trace_id"]) for e in found["data"][0]["exemplars"]], times)
 
     def test_series_that_are_replaced_every_two_hours(self):
         fleet = years.churn(series=300, days=4)

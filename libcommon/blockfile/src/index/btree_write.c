@@ -1,6 +1,8 @@
 /* Writes B+ trees from the leaves up. Only the last node of each level is in memory. */
 #include "tide/blockfile/btree.h"
 
+#include "index_write_private.h"
+
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
@@ -69,6 +71,16 @@ static void bits_write(const uint64_t *values, uint32_t rows, const struct tide_
     out->len += bytes;
 }
 
+static void column_head_write(const struct tide_packed *column, struct tide_buf *out)
+{
+    tide_buf_uvarint(out, column->tag);
+    tide_buf_varint(out, (int64_t)column->base);
+    tide_buf_varint(out, (int64_t)column->slope);
+    tide_buf_byte(out, (uint8_t)column->width);
+    if (column->width > 0)
+        tide_buf_uvarint(out, column->step);
+}
+
 void tide_packed_write(uint32_t tag, uint64_t *values, uint32_t rows, struct tide_buf *out)
 {
     struct tide_packed line = {.width = 0};
@@ -85,14 +97,20 @@ void tide_packed_write(uint32_t tag, uint64_t *values, uint32_t rows, struct tid
         if (sloped.width < line.width)
             line = sloped;
     }
-    tide_buf_uvarint(out, tag);
-    tide_buf_varint(out, (int64_t)(base + step * line.base));
-    tide_buf_varint(out, (int64_t)(step * line.slope));
-    tide_buf_byte(out, (uint8_t)line.width);
-    if (line.width > 0) {
-        tide_buf_uvarint(out, step);
+    column_head_write(&(struct tide_packed){.tag = tag,
+                                            .base = base + step * line.base,
+                                            .slope = step * line.slope,
+                                            .step = step,
+                                            .width = line.width},
+                      out);
+    if (line.width > 0)
         bits_write(values, rows, &line, out);
-    }
+}
+
+void tide__packed_copy(const struct tide_packed *column, uint32_t rows, struct tide_buf *out)
+{
+    column_head_write(column, out);
+    tide_buf_add(out, column->bits, ((size_t)rows * column->width + 7) / 8);
 }
 
 /* ---- Nodes ---- */

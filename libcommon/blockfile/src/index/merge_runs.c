@@ -111,7 +111,7 @@ static uint32_t heap_pop(struct merge *m)
 
 /* ---- Names, pairs and postings ---- */
 
-static void times_set(const struct tide_block_time_range *times, uint64_t *values)
+void tide__time_range_columns(const struct tide_block_time_range *times, uint64_t *values)
 {
     values[TIDE_BLOCK_TIMES_MIN] = (uint64_t)times->min_ms;
     values[TIDE_BLOCK_TIMES_LENGTH] = (uint64_t)times->max_ms - (uint64_t)times->min_ms;
@@ -130,7 +130,7 @@ static enum tide_err symbol_write(struct merge *m, struct tide_btree_writer *tre
         [TIDE_BLOCK_NAME_FIRST_PAIR] = m->first_pair,
         [TIDE_BLOCK_NAME_PAIRS] = m->pair_count - m->first_pair};
 
-    times_set(&summary->times, values);
+    tide__time_range_columns(&summary->times, values);
     return tide_btree_add(tree, values, text, m->diag);
 }
 
@@ -257,8 +257,8 @@ static void leaf_end(struct merge *m)
     m->rows = m->short_lived = 0;
 }
 
-static bool is_short_lived(const struct tide_block_time_range *series,
-                           const struct tide_block_time_range *all)
+bool tide__is_short_lived(const struct tide_block_time_range *series,
+                          const struct tide_block_time_range *all)
 {
     const uint64_t length_ms = (uint64_t)series->max_ms - (uint64_t)series->min_ms;
     const uint64_t absent_ms = (uint64_t)all->max_ms - (uint64_t)all->min_ms - length_ms;
@@ -295,8 +295,8 @@ static enum tide_err series_write(struct merge *m, uint32_t number, const struct
         return err;
     values[TIDE_BLOCK_SERIES_HASH] = tide_get_u32(r);
     times = tide__time_range_get(r);
-    times_set(&times, values);
-    m->short_lived += is_short_lived(&times, &m->runs->times);
+    tide__time_range_columns(&times, values);
+    m->short_lived += tide__is_short_lived(&times, &m->runs->times);
     m->text.len = 0;
     at = m->starts[m->rows];
     end = at + (uint32_t)tide_get_uvarint(r);
@@ -352,6 +352,13 @@ static enum tide_err run_write(struct merge *m, struct input *in, uint32_t first
 
 /* ---- All trees ---- */
 
+void tide__index_header_end(uint32_t pairs, uint32_t names, uint64_t seed, struct tide_buf *header)
+{
+    tide_buf_uvarint(header, pairs);
+    tide_buf_uvarint(header, names);
+    tide_buf_u64(header, tide_block_index_seed_check(seed));
+}
+
 static enum tide_err trees_write(struct merge *m, struct tide_buf *header)
 {
     struct tide__index_runs *runs = m->runs;
@@ -379,9 +386,7 @@ static enum tide_err trees_write(struct merge *m, struct tide_buf *header)
         return err;
     leaf_end(m);
     err = tide_btree_finish(&m->series, header, m->diag);
-    tide_buf_uvarint(header, m->pair_count);
-    tide_buf_uvarint(header, m->name_count);
-    tide_buf_u64(header, tide_block_index_seed_check(runs->seed));
+    tide__index_header_end(m->pair_count, m->name_count, runs->seed, header);
     return err == TIDE_OK ? tide_buf_ok(header) : err;
 }
 

@@ -185,6 +185,8 @@ static enum tide_err series_verify(struct check *c, const struct tide_btree_node
             list->items[k] = name == c->leading[k] ? value : list->items[k];
         list->items[list->count++] = label;
         c->sum -= label_hash(label, (struct tide_range){number, number + 1});
+        if (inlined.rest.len == 0)
+            continue;
         text = tide_block_inline_value(&inlined, name);
         c->sum -= text.len == 0 ? 0 : tide_hash64(text, label);
     }

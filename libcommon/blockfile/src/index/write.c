@@ -2,6 +2,10 @@
 #include "index_write_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+TIDE_COUNTER(copies, "tide_block_index_copies_total", "",
+             "New blocks whose index was copied from a block with the same series.");
 
 #define MEMORY_BYTES_DEFAULT ((size_t)32 << 20)
 /* The memory of a run at its peak, with the spare capacity of arrays: for each label of a series,
@@ -15,6 +19,11 @@ struct tide_block_index_writer {
     struct tide__index_runs runs;
     size_t run_bytes_max;
     int (*compare)(struct tide_labels a, struct tide_labels b);
+
+    /* While the series are the first `followed` of a base, only their times are kept. */
+    struct tide_block_index_base *base;
+    uint32_t followed;
+    struct tide_spill_stream followed_times;
 
     /* The current run. */
     struct tide_dictionary dictionary;
@@ -73,6 +82,7 @@ void tide_block_index_writer_free(struct tide_block_index_writer *w)
         tide_spill_stream_deinit(&w->runs.of[i].dictionary);
     tide_mem_free(w->runs.of);
     tide_spill_stream_deinit(&w->runs.rows);
+    tide_spill_stream_deinit(&w->followed_times);
     tide_spill_free(w->runs.spill);
     tide_mem_free(w->pairs);
     tide_mem_free(w);
@@ -265,8 +275,8 @@ static enum tide_err series_begin(struct tide_block_index_writer *w, uint32_t ke
     return TIDE_OK;
 }
 
-enum tide_err tide_block_index_writer_series(struct tide_block_index_writer *w, uint32_t key,
-                                             struct tide_labels labels, struct tide_diag *diag)
+static enum tide_err series_add(struct tide_block_index_writer *w, uint32_t key,
+                                struct tide_labels labels, struct tide_diag *diag)
 {
     const int order =
         w->run_series == 0 ? -1 : w->compare((struct tide_labels){w->pairs, w->pair_count}, labels);
@@ -286,6 +296,78 @@ enum tide_err tide_block_index_writer_series(struct tide_block_index_writer *w, 
     return err == TIDE_OK ? series_begin(w, key, labels, diag) : err;
 }
 
+/* ---- Following a base ---- */
+
+void tide_block_index_writer_follow(struct tide_block_index_writer *w,
+                                    struct tide_block_index_base *base)
+{
+    if (base->labels.reader.block->index.seed_check != tide_block_index_seed_check(w->runs.seed))
+        return;
+    w->base = base;
+    base->followers++;
+}
+
+/* Records the times of the current series, if there is one. */
+static enum tide_err followed_series_end(struct tide_block_index_writer *w, struct tide_diag *diag)
+{
+    if (w->followed == 0)
+        return TIDE_OK;
+    if (w->followed == 1)
+        w->runs.times = w->times;
+    tide_block_time_range_join(&w->runs.times, &w->times);
+    time_range_put(&w->times, &w->followed_times.buf);
+    w->has_times = false;
+    return tide_spill_put(w->runs.spill, &w->followed_times, diag);
+}
+
+/* Gives up copying, and adds the series so far with the labels that they have in the base. */
+static enum tide_err base_leave(struct tide_block_index_writer *w, struct tide_diag *diag)
+{
+    enum tide_err err = tide_spill_close(w->runs.spill, &w->followed_times, diag);
+
+    for (uint32_t number = 0; err == TIDE_OK && number < w->followed; number++) {
+        struct tide_labels labels;
+        uint32_t key;
+
+        err = tide__base_series(w->base, number, &key, &labels, diag);
+        if (err == TIDE_OK)
+            err = series_add(w, key, labels, diag);
+        if (err == TIDE_OK)
+            err = tide_spill_get(w->runs.spill, &w->followed_times, diag);
+        w->times = tide__time_range_get(&w->followed_times.rest);
+    }
+    w->base->followers--;
+    w->base = NULL;
+    return err;
+}
+
+/* Returns whether the index of the base is that of the new block, but for the times. Damaged
+ * postings need not stop a compaction, because they can be built again. */
+static bool can_copy(const struct tide_block_index_writer *w)
+{
+    return w->followed == w->base->labels.reader.block->index.series_count &&
+           tide__base_has_intact_postings(w->base);
+}
+
+/* ---- Adding and finishing ---- */
+
+enum tide_err tide_block_index_writer_series(struct tide_block_index_writer *w, uint32_t key,
+                                             struct tide_labels labels, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    if (w->base == NULL)
+        return series_add(w, key, labels, diag);
+    err = followed_series_end(w, diag);
+    if (w->base->is_match && w->base->matched == w->followed + 1) {
+        w->followed++;
+        return err;
+    }
+    if (err == TIDE_OK)
+        err = base_leave(w, diag);
+    return err == TIDE_OK ? series_add(w, key, labels, diag) : err;
+}
+
 void tide_block_index_writer_times(struct tide_block_index_writer *w,
                                    const struct tide_block_time_range *times)
 {
@@ -300,8 +382,19 @@ enum tide_err tide_block_index_writer_finish(struct tide_block_index_writer *w,
                                              struct tide_page_writer *file, struct tide_buf *header,
                                              uint64_t *bytes, struct tide_diag *diag)
 {
-    enum tide_err err = series_end(w, diag);
+    enum tide_err err = w->base == NULL ? TIDE_OK : followed_series_end(w, diag);
 
+    if (err == TIDE_OK && w->base != NULL && can_copy(w)) {
+        tide_metric_add(&copies, 1);
+        err = tide_spill_close(w->runs.spill, &w->followed_times, diag);
+        return err == TIDE_OK ? tide__index_copy(w->base, &w->runs, &w->followed_times, file,
+                                                 header, bytes, diag)
+                              : err;
+    }
+    if (err == TIDE_OK && w->base != NULL)
+        err = base_leave(w, diag);
+    if (err == TIDE_OK)
+        err = series_end(w, diag);
     if (err == TIDE_OK)
         err = run_end(w, diag);
     if (err == TIDE_OK)

@@ -4,6 +4,8 @@
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
+#include "tide/block/exemplars.h"
+#include "tide/block/split.h"
 #include "tide/block/values.h"
 #include "tide/signal/block_name.h"
 #include "tide/source/downsampled.h"
@@ -21,6 +23,10 @@
 /* Ranges get longer than a block range rather than more than this. Timestamps may be millions of
  * years apart. */
 #define RANGES_MAX 4096u
+/* One pass writes up to this many blocks, and one for each so many bytes of a merge's memory. Each
+ * takes a quarter of that for its buffers. */
+#define PASS_BLOCKS_MAX 16u
+#define PASS_BLOCK_BYTES ((uint64_t)4 << 20)
 
 /* Consecutive block ranges by their numbers. */
 struct range {
@@ -33,7 +39,18 @@ struct compaction {
     struct tide__input input;
     struct range *ranges; /* The time range of each new block, sorted. */
     size_t range_count, range_capacity;
-    int64_t range_length; /* In block ranges, until neighbours are joined. */
+    int64_t range_length;       /* In block ranges, until neighbours are joined. */
+    struct tide_block *written; /* The last new block of the passes so far, or NULL. */
+};
+
+/* One pass over the sources. It writes the parts from `first` on. */
+struct pass {
+    size_t first, count;
+    struct tide_block_builder *builders[PASS_BLOCKS_MAX];
+    int64_t min_ms[PASS_BLOCKS_MAX], max_ms[PASS_BLOCKS_MAX];
+    struct tide_block_split *split;
+    struct tide_block_merge *merge;
+    bool has_exemplars;
 };
 
 /* ---- Sources ---- */
@@ -265,7 +282,6 @@ static void options_init(const struct compaction *c, size_t i,
     *options =
         (struct tide_block_builder_options){.tenant = c->input.entries[0].tenant,
                                             .shard = c->input.entries[0].shard,
-                                            .high_compression = true,
                                             .identity_seed = c->job->input.identity_seed,
                                             .memory_bytes_max = c->job->memory_bytes / INDEX_PART};
     if (resolution_of(c, i) > 0) {
@@ -281,61 +297,141 @@ static void options_init(const struct compaction *c, size_t i,
         options->level--;
 }
 
-/* Adds all series of a merge to a block, with their exemplars unless it downsamples them. */
-static enum tide_err series_copy(const struct tide_block_merge_options *options,
-                                 int64_t oldest_exemplar_ms, struct tide_block_builder *builder,
+/* ---- Passes ---- */
+
+/* Returns the source with the most series. */
+static struct tide_block *widest_source(const struct compaction *c)
+{
+    struct tide_block *widest = c->input.sources[0].block;
+
+    for (size_t i = 1; i < c->input.count; i++)
+        if (tide_block_info(c->input.sources[i].block)->series > tide_block_info(widest)->series)
+            widest = c->input.sources[i].block;
+    return widest;
+}
+
+/* Returns how many parts the next pass writes. If most series have a few samples in each part,
+ * finding the series takes longer than writing the samples, so it is done once for many parts. The
+ * previous part stands for the following ones of about its size. */
+static size_t pass_blocks(const struct compaction *c, size_t first)
+{
+    const struct tide_block_info *last = c->written == NULL ? NULL : tide_block_info(c->written);
+    size_t count = 0;
+
+    if (last == NULL || last->samples > last->series * TIDE_BLOCK_FEW_SAMPLES ||
+        last->series < tide_block_info(widest_source(c))->series / 2)
+        return 1;
+    while (count < PASS_BLOCKS_MAX && count < c->job->memory_bytes / PASS_BLOCK_BYTES &&
+           first + count < c->range_count && c->ranges[first + count].bytes <= 4 * last->bytes)
+        count++;
+    return count > 0 ? count : 1;
+}
+
+static enum tide_err pass_open(const struct compaction *c, struct pass *pass,
+                               struct tide_block *base, struct tide_diag *diag)
+{
+    const int64_t resolution_ms = resolution_of(c, pass->first);
+    struct tide_block_merge_options merging;
+    struct tide_block_builder_options options;
+    enum tide_err err;
+
+    options_init(c, pass->first, &options);
+    options.memory_bytes_max /= pass->count;
+    /* With a few samples for each series, it would take a fifth of the time, and save 2 %. */
+    options.high_compression = pass->count == 1;
+    for (size_t i = 0; i < pass->count; i++) {
+        const struct range *range = resolution_ms > 0 ? NULL : &c->ranges[pass->first + i];
+        char path[TIDE__PATH_BYTES];
+
+        pass->min_ms[i] = range == NULL ? INT64_MIN : range->first * TIDE_BLOCK_RANGE_MS;
+        pass->max_ms[i] = range == NULL
+                              ? INT64_MAX
+                              : range->last * TIDE_BLOCK_RANGE_MS + (TIDE_BLOCK_RANGE_MS - 1);
+        tide__output_path(&c->job->output, pass->first + i, path);
+        err = tide_block_builder_new(&options, path, &pass->builders[i], diag);
+        if (err != TIDE_OK)
+            return err;
+    }
+    merging = merge_options(c, pass->min_ms[0], pass->max_ms[pass->count - 1]);
+    merging.tombstones = c->input.tombstones;
+    merging.tombstone_count = c->input.tombstone_count;
+    merging.resolution_ms = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? resolution_ms : 0;
+    merging.slice_ms = options.slice_ms;
+    merging.conflicts = c->job->conflicts;
+    for (size_t i = 0; resolution_ms == 0 && i < c->input.count; i++)
+        pass->has_exemplars |= tide_block_has_exemplars(c->input.sources[i].block);
+    err = tide_block_split_new(pass->builders, pass->count, base, c->job->limits, &pass->split);
+    return err == TIDE_OK ? tide_block_merge_new(&merging, &pass->merge, diag) : err;
+}
+
+/* Adds each sample to the block of its time. */
+static enum tide_err samples_divide(const struct pass *pass, const struct tide_series_samples *all,
+                                    struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (pass->count == 1)
+        return tide_block_merge_add(pass->merge, all, pass->builders[0], diag);
+    for (size_t i = 0, at = 0; err == TIDE_OK && i < pass->count; i++) {
+        struct tide_series_samples part = {
+            .times_ms = all->times_ms + at,
+            .values = all->values + at,
+            .histograms = all->histograms == NULL ? NULL : all->histograms + at,
+            .starts_ms = all->starts_ms == NULL ? NULL : all->starts_ms + at};
+
+        for (; at < all->count && all->times_ms[at] <= pass->max_ms[i]; at++)
+            part.count++;
+        err = tide_block_builder_add(pass->builders[i], &part, diag);
+    }
+    return err;
+}
+
+/* Adds the next series to the blocks. Returns TIDE_END after the last one. */
+static enum tide_err series_copy(const struct compaction *c, const struct pass *pass,
                                  struct tide_diag *diag)
 {
-    struct tide_block_merge *merge = NULL;
+    const int64_t oldest_ms =
+        c->job->oldest_exemplar_ms > 0 ? c->job->oldest_exemplar_ms : INT64_MIN;
     struct tide_series_samples samples;
     struct tide_labels labels;
     uint32_t key;
-    enum tide_err err = tide_block_merge_new(options, &merge, diag);
+    enum tide_err err = tide_block_merge_next(pass->merge, &labels, &key, diag);
 
-    while (err == TIDE_OK && (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
-        err = tide_block_builder_series(builder, (struct tide_hash128){.hi = (uint64_t)key << 32},
-                                        labels, diag);
-        while (err == TIDE_OK && (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK)
-            err = tide_block_merge_add(merge, &samples, builder, diag);
-        err = err == TIDE_END ? TIDE_OK : err;
-        if (err == TIDE_OK && options->resolution_ms == 0)
-            err = tide_block_merge_add_exemplars(merge, oldest_exemplar_ms, builder, diag);
-    }
-    tide_block_merge_free(merge);
-    return err == TIDE_END ? TIDE_OK : err;
-}
-
-/* Writes part i in one pass over the sources, unless it would be empty. */
-static enum tide_err write_part(struct compaction *c, size_t i, struct tide_diag *diag)
-{
-    const int64_t oldest_ms = c->job->oldest_exemplar_ms;
-    struct tide_block_merge_options merging = merge_options(c, INT64_MIN, INT64_MAX);
-    struct tide_block_builder_options options;
-    struct tide_block_builder *builder;
-    char path[TIDE__PATH_BYTES];
-    enum tide_err err;
-
-    options_init(c, i, &options);
-    if (resolution_of(c, i) == 0) {
-        merging.select.mint_ms = c->ranges[i].first * TIDE_BLOCK_RANGE_MS;
-        merging.select.maxt_ms =
-            c->ranges[i].last * TIDE_BLOCK_RANGE_MS + (TIDE_BLOCK_RANGE_MS - 1);
-    }
-    merging.tombstones = c->input.tombstones;
-    merging.tombstone_count = c->input.tombstone_count;
-    merging.resolution_ms = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? resolution_of(c, i) : 0;
-    merging.slice_ms = options.slice_ms;
-    merging.conflicts = c->job->conflicts;
-    tide__output_path(&c->job->output, i, path);
-    err = tide_block_builder_new(&options, path, &builder, diag);
     if (err != TIDE_OK)
         return err;
-    err = series_copy(&merging, oldest_ms > 0 ? oldest_ms : INT64_MIN, builder, diag);
-    if (err != TIDE_OK) {
-        tide_block_builder_abort(builder);
-        return err;
+    err = tide_block_split_series(pass->split, key, labels, diag);
+    while (err == TIDE_OK && (err = tide_block_merge_read(pass->merge, &samples, diag)) == TIDE_OK)
+        err = samples_divide(pass, &samples, diag);
+    err = err == TIDE_END ? TIDE_OK : err;
+    for (size_t i = 0; err == TIDE_OK && pass->has_exemplars && i < pass->count; i++)
+        err = tide_block_merge_add_exemplars(
+            pass->merge, oldest_ms > pass->min_ms[i] ? oldest_ms : pass->min_ms[i], pass->max_ms[i],
+            pass->builders[i], diag);
+    return err;
+}
+
+/* Writes the parts of a pass, except for empty ones. */
+static enum tide_err pass_run(struct compaction *c, struct pass *pass, bool is_last,
+                              struct tide_diag *diag)
+{
+    struct tide_block *base = tide_block_ref(c->written != NULL ? c->written : widest_source(c));
+    enum tide_err err = pass_open(c, pass, base, diag);
+
+    while (err == TIDE_OK)
+        err = series_copy(c, pass, diag);
+    tide_block_merge_free(pass->merge);
+    for (size_t i = 0; i < pass->count; i++) {
+        char path[TIDE__PATH_BYTES];
+
+        tide__output_path(&c->job->output, pass->first + i, path);
+        if (err == TIDE_OK || err == TIDE_END)
+            err = tide__output_finish(&c->job->output, &c->input, pass->builders[i], path,
+                                      is_last ? NULL : &c->written, diag);
+        else
+            tide_block_builder_abort(pass->builders[i]);
     }
-    err = tide__output_finish(&c->job->output, &c->input, builder, path, diag);
+    tide_block_split_free(pass->split);
+    tide_block_unref(base);
     return err == TIDE_END ? TIDE_OK : err;
 }
 
@@ -348,8 +444,12 @@ static enum tide_err write_parts(struct compaction *c, struct tide_diag *diag)
         err = ranges_find(c, diag);
         count = c->range_count;
     }
-    for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        err = write_part(c, i, diag);
+    for (size_t first = 0; err == TIDE_OK && first < count;) {
+        struct pass pass = {.first = first, .count = pass_blocks(c, first)};
+
+        first += pass.count;
+        err = pass_run(c, &pass, first == count, diag);
+    }
     return err;
 }
 
@@ -368,6 +468,7 @@ enum tide_err tide__compact(const struct tide_compaction *compaction,
         if (err == TIDE_ERR_CORRUPT)
             *bad = find_corrupt_source(&c.input, diag);
     }
+    tide_block_unref(c.written);
     tide__input_close(&c.input);
     tide_mem_free(c.ranges);
     return err;

@@ -5,6 +5,7 @@
 #include "tide/source/downsampled.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 static enum tide_err source_open(const struct tide_block_input *from,
                                  const struct tide_block_entry *entry,
@@ -91,15 +92,33 @@ void tide__output_path(const struct tide_block_output *output, size_t number,
     snprintf(out, TIDE__PATH_BYTES, "%s-%zu", output->temp_prefix, number);
 }
 
+/* Removes the file if it cannot be opened. */
+static enum tide_err output_open(const char *path, struct tide_block_cache *cache,
+                                 struct tide_block **block, struct tide_diag *diag)
+{
+    struct tide_blob file;
+    enum tide_err err = tide_blob_open_file(path, &file, diag);
+
+    tide_block_unref(*block);
+    *block = NULL;
+    if (err == TIDE_OK)
+        err = tide_block_open(&file, cache, block, diag);
+    if (err != TIDE_OK)
+        (void)unlink(path);
+    return err;
+}
+
 enum tide_err tide__output_finish(const struct tide_block_output *output,
                                   const struct tide__input *input,
                                   struct tide_block_builder *builder, const char *path,
-                                  struct tide_diag *diag)
+                                  struct tide_block **opened, struct tide_diag *diag)
 {
     struct tide_block_info info;
     struct tide_block_entry entry;
-    const enum tide_err err = tide_block_builder_finish(builder, &info, diag);
+    enum tide_err err = tide_block_builder_finish(builder, &info, diag);
 
+    if (err == TIDE_OK && opened != NULL)
+        err = output_open(path, input->cache, opened, diag);
     if (err != TIDE_OK)
         return err;
     entry = tide_block_entry_of(&info, NULL);

@@ -31,11 +31,13 @@ void tide__input_close(struct tide__input *input);
 void tide__output_path(const struct tide_block_output *output, size_t number,
                        char out[TIDE__PATH_BYTES]);
 /* Finishes and frees a builder, and passes its file at `path` to the output. Returns TIDE_END, and
- * leaves no file, if it has no samples. */
+ * leaves no file, if it has no samples. Unless `opened` is NULL, the block there is dropped and
+ * replaced by the new one. */
 TIDE_CHECK_RESULT enum tide_err tide__output_finish(const struct tide_block_output *output,
                                                     const struct tide__input *input,
                                                     struct tide_block_builder *builder,
-                                                    const char *path, struct tide_diag *diag);
+                                                    const char *path, struct tide_block **opened,
+                                                    struct tide_diag *diag);
 
 /* These implement struct tide_block_ops. */
 enum tide_err tide__compact(const struct tide_compaction *compaction,

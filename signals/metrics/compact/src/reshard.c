@@ -55,7 +55,7 @@ static enum tide_err part_finish(struct resharding *r, struct part *part, struct
 
     part->builder = NULL;
     tide__output_path(&r->job->output, (size_t)(part - r->parts), path);
-    return tide__output_finish(&r->job->output, &r->input, builder, path, diag);
+    return tide__output_finish(&r->job->output, &r->input, builder, path, NULL, diag);
 }
 
 /* Adds the current series to the block of its shard. A long one may continue in the next block. */
@@ -81,7 +81,7 @@ static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *
             err = tide_block_merge_add(merge, &samples, part->builder, diag);
         if (err == TIDE_OK &&
             tide_block_builder_sample_bytes(part->builder) + part->index_bytes_max >= PART_BYTES) {
-            err = tide_block_merge_add_exemplars(merge, INT64_MIN, part->builder, diag);
+            err = tide_block_merge_add_exemplars(merge, INT64_MIN, INT64_MAX, part->builder, diag);
             if (err == TIDE_OK)
                 err = part_finish(r, part, diag);
         }
@@ -89,7 +89,7 @@ static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *
             return err;
     }
     if (err == TIDE_END && begun)
-        err = tide_block_merge_add_exemplars(merge, INT64_MIN, part->builder, diag);
+        err = tide_block_merge_add_exemplars(merge, INT64_MIN, INT64_MAX, part->builder, diag);
     return err == TIDE_END ? TIDE_OK : err;
 }
 

@@ -4,6 +4,7 @@
 #include "tide/base/search.h"
 #include "tide/block/block.h"
 #include "tide/block/name.h"
+#include "tide/block/split.h"
 
 #define SLICES_PER_SAMPLE 4u
 /* Blocks are divided at the end of a block range if both parts have at least this many samples. */
@@ -13,6 +14,11 @@
 /* A year. Merges cut blocks into block ranges, and each of them reads all slices that it touches.
  */
 #define SLICE_MS_MAX (INT64_C(365) * 24 * 3600 * 1000)
+/* A series is long-lived if it lasts this long. */
+#define LONG_LIVED_MS (4 * (uint64_t)TIDE_BLOCK_RANGE_MS)
+/* The slices of a block of sparse series. Their few samples in a block range then fill a chunk at
+ * most. */
+#define SPARSE_SLICE_MS (14 * TIDE_BLOCK_RANGE_MS)
 
 /* The flush of one head. */
 struct writer {
@@ -58,6 +64,7 @@ struct census {
     uint64_t open_samples;
     int64_t last_ms[PROBES];
     size_t probes;
+    uint64_t long_lived; /* The samples of such series. */
 };
 
 static void census_take(struct tide_head *head, struct tide_series_set *set, struct census *out)
@@ -67,7 +74,7 @@ static void census_take(struct tide_head *head, struct tide_series_set *set, str
     const uint64_t full = tide_head_count_full(head, INT64_MIN, INT64_MAX, &ignored_ms);
 
     *all = (struct tide_head_extent){.first_ms = INT64_MAX, .last_ms = INT64_MIN};
-    out->probes = 0;
+    out->probes = out->long_lived = 0;
     for (size_t i = 0; i < set->count; i++) {
         struct tide_head_extent extent;
 
@@ -77,6 +84,8 @@ static void census_take(struct tide_head *head, struct tide_series_set *set, str
         all->samples += extent.samples;
         all->first_ms = extent.first_ms < all->first_ms ? extent.first_ms : all->first_ms;
         all->last_ms = extent.last_ms > all->last_ms ? extent.last_ms : all->last_ms;
+        if ((uint64_t)extent.last_ms - (uint64_t)extent.first_ms >= LONG_LIVED_MS)
+            out->long_lived += extent.samples;
         if (i * PROBES >= out->probes * set->count)
             out->last_ms[out->probes++] = extent.last_ms;
     }
@@ -161,8 +170,29 @@ static int64_t block_range_end(struct tide_head *head, const struct census *cens
     return low * TIDE_BLOCK_RANGE_MS;
 }
 
+/* Returns whether most samples are of long-lived series, and no block range has more than a few
+ * samples for each series. */
+static bool is_sparse(struct tide_head *head, const struct census *census, size_t series)
+{
+    int64_t end_ms = INT64_MIN;
+
+    if (census->long_lived <= census->all.samples / 2 ||
+        census->all.samples / series / TIDE_BLOCK_FEW_SAMPLES >
+            ((uint64_t)census->all.last_ms - (uint64_t)census->all.first_ms) / TIDE_BLOCK_RANGE_MS)
+        return false;
+    while (end_ms <= census->all.last_ms &&
+           samples_between(head, census, end_ms, INT64_MAX) >= CUT_SAMPLES) {
+        end_ms = block_range_end(head, census, end_ms);
+        if (samples_between(head, census, end_ms - TIDE_BLOCK_RANGE_MS, end_ms) >
+            series * TIDE_BLOCK_FEW_SAMPLES)
+            return false;
+    }
+    return true;
+}
+
 /* Makes the blocks of a large tenant. A block ends with a block range where both sides have enough
- * samples, so that it need not be cut later. */
+ * samples, so that it need not be cut later. Sparse series get one block, because each would repeat
+ * all labels: compaction cuts it once, with the blocks of other flushes, and copies the index. */
 static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
                                   struct tide_series_set *set, const struct census *census)
 {
@@ -170,6 +200,8 @@ static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
     int64_t min_ms = INT64_MIN, end_ms;
     enum tide_err err = TIDE_OK;
 
+    if (is_sparse(tenant->head, census, set->count))
+        return make_block(w, tenant, set, SPARSE_SLICE_MS, min_ms, cut_ms - 1);
     while (err == TIDE_OK) {
         end_ms = block_range_end(tenant->head, census, min_ms);
         if (samples_between(tenant->head, census, end_ms, cut_ms) < CUT_SAMPLES)

@@ -35,4 +35,25 @@ tide_block_index_writer_finish(struct tide_block_index_writer *writer,
                                struct tide_page_writer *file, struct tide_buf *header,
                                uint64_t *bytes, struct tide_diag *diag);
 
+/* ---- Copying an index ---- */
+
+/* An existing block that probably has the same series as one or more new ones. If a writer gets
+ * exactly its series, it copies its index with new times. Otherwise it builds the index as usual.
+ */
+struct tide_block_index_base;
+
+/* Borrows block and limits, which may be NULL. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_block_index_base_new(struct tide_blockfile *block,
+                                                          struct tide_query_limits *limits,
+                                                          struct tide_block_index_base **out);
+void tide_block_index_base_free(struct tide_block_index_base *base); /* NULL is allowed. */
+/* Announces a series. It must be called once before any writer of this base gets that series.
+ * Errors: those of tide_block_index_reader, which these writers can then return, too. */
+TIDE_CHECK_RESULT enum tide_err tide_block_index_base_next(struct tide_block_index_base *base,
+                                                           uint32_t key, struct tide_labels labels,
+                                                           struct tide_diag *diag);
+/* Gives a base to a writer that has no series yet. It is borrowed until the writer is finished. */
+void tide_block_index_writer_follow(struct tide_block_index_writer *writer,
+                                    struct tide_block_index_base *base);
+
 #endif

@@ -6,7 +6,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
-#include "tide/blockfile/index_writer.h"
 
 #define SLICE_MS_MAX ((int64_t)1 << 40)
 
@@ -87,6 +86,13 @@ void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_has
     b->key = (uint32_t)(identity.hi >> 32);
     b->begun = true;
     b->is_indexed = false;
+}
+
+void tide__builder_join(struct tide_block_builder *b, struct tide_block_index_base *base,
+                        size_t count)
+{
+    tide_block_index_writer_follow(b->index, base);
+    tide__samples_share_memory(b->samples, count - 1);
 }
 
 void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed)

@@ -3,11 +3,16 @@
 
 #include "samples_write_private.h"
 
+#include "tide/blockfile/index_writer.h"
+
 /* Works like tide_block_builder_series(), but borrows the labels until the last samples of the
  * series have been added. */
 void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_hash128 identity,
                                    struct tide_labels labels);
 
+/* Makes a builder without series one of the `count` builders of a split. */
+void tide__builder_join(struct tide_block_builder *b, struct tide_block_index_base *base,
+                        size_t count);
 /* Sets identity_seed of the builder's options, unless series have been added. */
 void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed);
 /* Works like tide_block_builder_add(). For sources, see tide__samples_add(). */

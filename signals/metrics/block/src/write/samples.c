@@ -71,6 +71,11 @@ void tide__samples_writer_free(struct tide__samples_writer *w)
     tide_mem_free(w);
 }
 
+void tide__samples_share_memory(struct tide__samples_writer *w, size_t others)
+{
+    w->columns.others = others;
+}
+
 size_t tide__samples_buffered_bytes(const struct tide__samples_writer *w)
 {
     return w->content.len;
@@ -283,8 +288,10 @@ static enum tide_err chunk_add(struct tide__samples_writer *w, const struct tide
                                size_t source_count, struct tide_diag *diag)
 {
     struct tide__new_chunk *chunk;
-    enum tide_err err = tide_mem_grow((void **)&w->chunks, &w->chunk_capacity, w->chunk_count + 1,
-                                      sizeof(*w->chunks));
+    enum tide_err err = w->chunk_count < w->chunk_capacity
+                            ? TIDE_OK
+                            : tide_mem_grow((void **)&w->chunks, &w->chunk_capacity,
+                                            w->chunk_count + 1, sizeof(*w->chunks));
 
     if (err != TIDE_OK)
         return err;

@@ -26,6 +26,8 @@ TIDE_CHECK_RESULT enum tide_err tide__samples_add(struct tide__samples_writer *w
  * Errors: those of tide_page_writer_add(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_metric_ends(struct tide__samples_writer *w,
                                                           struct tide_diag *diag);
+/* Divides the limit of known columns between this writer and so many others. */
+void tide__samples_share_memory(struct tide__samples_writer *w, size_t others);
 /* Returns the size of the chunks that are in no page yet. */
 size_t tide__samples_buffered_bytes(const struct tide__samples_writer *w);
 /* Writes what is left. Sets the roots `samples`, `columns` and `summaries`, which live as long as
@@ -42,6 +44,7 @@ struct tide__columns_writer {
     struct tide_block_info *info;
     struct tide__known_column *known; /* A hash table of the columns that were stored. */
     size_t known_count, known_slots;
+    size_t others;                   /* Writers with which it shares the limit of that table. */
     struct tide__open_columns *open; /* The pages that are being filled, in the order of numbers. */
     size_t open_count, open_capacity;
     uint16_t *open_of_slice; /* 1 + an index of `open`, or 0, by a hash of the slice. */

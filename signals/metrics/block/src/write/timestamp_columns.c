@@ -63,7 +63,7 @@ static enum tide_err known_grow(struct tide__columns_writer *w)
     const size_t old_slots = w->known_slots,
                  slots = old_slots == 0 ? KNOWN_SLOTS_MIN : old_slots * 2;
 
-    if (w->known_count < old_slots / 2 || slots > KNOWN_SLOTS_MAX)
+    if (w->known_count < old_slots / 2 || slots * (w->others + 1) > KNOWN_SLOTS_MAX)
         return TIDE_OK;
     known = tide_mem_array(slots, sizeof(*known));
     if (known == NULL)

@@ -407,13 +407,11 @@ static enum tide_err exemplars_read(struct tide_block_merge *m, int64_t min_ms, 
     return err;
 }
 
-enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *m, int64_t oldest_ms,
-                                             struct tide_block_builder *builder,
+enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *m, int64_t min_ms,
+                                             int64_t max_ms, struct tide_block_builder *builder,
                                              struct tide_diag *diag)
 {
-    const struct tide_select *select = &m->options.select;
-    const enum tide_err err = exemplars_read(
-        m, oldest_ms > select->mint_ms ? oldest_ms : select->mint_ms, select->maxt_ms, diag);
+    const enum tide_err err = exemplars_read(m, min_ms, max_ms, diag);
     size_t count;
     struct tide_exemplar *list = exemplars_of(m, &count);
 

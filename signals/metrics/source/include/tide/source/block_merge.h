@@ -60,11 +60,11 @@ TIDE_CHECK_RESULT enum tide_err tide_block_merge_add(const struct tide_block_mer
                                                      const struct tide_series_samples *samples,
                                                      struct tide_block_builder *builder,
                                                      struct tide_diag *diag);
-/* Adds the exemplars of the series to the current series of a builder, after its samples: those in
- * the selected time from oldest_ms on that no tombstone deletes. Errors: also those of
+/* Adds the exemplars of the series to the current series of a builder, after its samples: those
+ * from min_ms to max_ms that no tombstone deletes. Errors: also those of
  * tide_block_builder_add_exemplars(). */
 TIDE_CHECK_RESULT enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *merge,
-                                                               int64_t oldest_ms,
+                                                               int64_t min_ms, int64_t max_ms,
                                                                struct tide_block_builder *builder,
                                                                struct tide_diag *diag);
 
