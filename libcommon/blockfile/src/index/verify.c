@@ -18,6 +18,7 @@ struct check {
     struct tide_block_postings_reader postings;
     uint64_t sum; /* Postings add to it, and series subtract. */
     uint32_t leading[TIDE_BLOCK_LEADING_NAMES];
+    const struct tide_packed *leading_columns[TIDE_BLOCK_LEADING_NAMES]; /* In the current leaf. */
     struct label_list lists[2]; /* Of even and odd series. */
     struct tide_block_time_range times;
 };
@@ -163,33 +164,34 @@ static enum tide_err series_verify(struct check *c, const struct tide_btree_node
     struct label_list *list = &c->lists[number % 2];
     const struct tide_block_time_range times = tide_block_time_range_read(leaf, row);
     struct tide_reader inlined = tide_reader(tide_btree_text(leaf, row));
+    size_t count = TIDE_BLOCK_LEADING_NAMES;
+    uint64_t sum = 0;
 
     if (list->capacity < leaf->column_count &&
         tide_mem_grow((void **)&list->items, &list->capacity, leaf->column_count,
                       sizeof(*list->items)) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    memset(list->items, 0, TIDE_BLOCK_LEADING_NAMES * sizeof(*list->items));
-    list->count = TIDE_BLOCK_LEADING_NAMES;
+    for (size_t k = 0; k < TIDE_BLOCK_LEADING_NAMES; k++)
+        list->items[k] =
+            c->leading_columns[k] == NULL ? 0 : tide_packed_get(c->leading_columns[k], row);
     for (uint32_t i = TIDE_BLOCK_SERIES_LABELS; i < leaf->column_count; i++) {
         const uint32_t name = leaf->columns[i].tag;
         const uint64_t value = tide_btree_get(leaf, i, row), label = (uint64_t)name << 32 | value;
         struct tide_slice text;
 
-        if (value > UINT32_MAX ||
-            (i > TIDE_BLOCK_SERIES_LABELS && name <= leaf->columns[i - 1].tag) ||
-            name >= c->reader.block->index.name_count)
+        if (value > UINT32_MAX)
             return tide_block_index_corrupt(&c->reader, "the labels of a series are out of range");
         if (value == 0)
             continue;
-        for (size_t k = 0; k < TIDE_BLOCK_LEADING_NAMES; k++)
-            list->items[k] = name == c->leading[k] ? value : list->items[k];
-        list->items[list->count++] = label;
-        c->sum -= label_hash(label, (struct tide_range){number, number + 1});
+        list->items[count++] = label;
+        sum += label_hash(label, (struct tide_range){number, number + 1});
         if (inlined.rest.len == 0)
             continue;
         text = tide_block_inline_value(&inlined, name);
-        c->sum -= text.len == 0 ? 0 : tide_hash64(text, label);
+        sum += text.len == 0 ? 0 : tide_hash64(text, label);
     }
+    list->count = count;
+    c->sum -= sum;
     if (tide_get_end(&inlined) != TIDE_OK)
         return tide_block_index_corrupt(&c->reader, "a series has a value without a label");
     if (times.min_ms > times.max_ms || (number > 0 && !is_before(&c->lists[1 - number % 2], list)))
@@ -202,10 +204,17 @@ static enum tide_err series_verify(struct check *c, const struct tide_btree_node
 static enum tide_err leaf_verify(void *context, const struct tide_btree_node *leaf, uint32_t row,
                                  struct tide_range series)
 {
+    struct check *c = context;
     enum tide_err err = TIDE_OK;
 
+    for (uint32_t i = TIDE_BLOCK_SERIES_LABELS; i < leaf->column_count; i++)
+        if ((i > TIDE_BLOCK_SERIES_LABELS && leaf->columns[i].tag <= leaf->columns[i - 1].tag) ||
+            leaf->columns[i].tag >= c->reader.block->index.name_count)
+            return tide_block_index_corrupt(&c->reader, "the labels of a series are out of range");
+    for (size_t k = 0; k < TIDE_BLOCK_LEADING_NAMES; k++)
+        c->leading_columns[k] = tide_block_label_column(leaf, c->leading[k]);
     for (uint32_t n = series.first; err == TIDE_OK && n < series.end; n++)
-        err = series_verify(context, leaf, row++, n);
+        err = series_verify(c, leaf, row++, n);
     return err;
 }
 
