@@ -17,10 +17,10 @@
 
 struct content {
     unsigned missing; /* 1 + the number of a series without samples, or 0. */
+    unsigned pod_offset;
     int64_t start_ms;
     int64_t apart_ms; /* Between the first samples of neighbours. */
     uint64_t seed;
-    unsigned pod_offset;
 };
 
 static char path[64];

@@ -97,6 +97,7 @@ static size_t patches_bytes(const int64_t *sorted, size_t count, struct tide__mi
     for (size_t i = 0; i < count; i++)
         if (!is_inside(plan, sorted[i]))
             highs[patches++] = high_part(sorted[i], plan->base, plan->width);
+    TIDE_ASSERT(patches > 0); /* The plan is narrower than the range of the values. */
     plan->patches = (unsigned)patches;
     return 1 + places_bytes(patches, count) + plan_sorted(highs, patches, layer + 1).bytes;
 }
@@ -170,7 +171,7 @@ static struct tide__mini plan_sorted(const int64_t *sorted, size_t count, unsign
 
     if (width == 0)
         return plan;
-    while (sorted[at_low] == low)
+    while (at_low < count && sorted[at_low] == low)
         at_low++;
     sparse_bytes = head_bytes + (count + 7) / 8 + ((count - at_low) * width + 7) / 8;
     /* In a larger range, signed distances would not have the order of the values. */
@@ -184,20 +185,17 @@ static struct tide__mini plan_sorted(const int64_t *sorted, size_t count, unsign
 static struct tide__mini plan_mini(const int64_t *v, size_t count, unsigned layer)
 {
     int64_t sorted[TIDE__MINI];
-    int64_t low = v[0], high = v[0];
+    int64_t low = INT64_MAX, high = INT64_MIN;
 
-    for (size_t i = 1; i < count; i++) {
-        low = v[i] < low ? v[i] : low;
-        high = v[i] > high ? v[i] : high;
+    memcpy(sorted, v, count * sizeof(*v));
+    for (size_t i = 0; i < count; i++) {
+        low = sorted[i] < low ? sorted[i] : low;
+        high = sorted[i] > high ? sorted[i] : high;
     }
-    if (low == high)
-        return plan_sorted(v, count, layer);
-    if (distance(low, high) <= CLOSE_RANGE * count) {
-        sort_close(v, count, low, distance(low, high), sorted);
-    } else {
-        memcpy(sorted, v, count * sizeof(*v));
+    if (distance(low, high) > CLOSE_RANGE * count)
         sort(sorted, count);
-    }
+    else if (low < high)
+        sort_close(v, count, low, distance(low, high), sorted);
     return plan_sorted(sorted, count, layer);
 }
 
