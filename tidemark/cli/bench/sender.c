@@ -49,7 +49,9 @@ struct worker {
 
     /* Relaxed: statistics, they order nothing. */
     atomic_uint_least64_t requests, samples, counted, bytes, retries, failures, lost_samples;
-    atomic_int_least64_t making_ns, waiting_ns;
+    atomic_int_least64_t waiting_ns;
+    /* When it was last on time, and how long it has been making bodies since. */
+    atomic_int_least64_t on_time_ns, making_ns;
     atomic_uint_least32_t scrapes_done, scrapes_begun;
     atomic_int_least64_t due_ns; /* When the next request has to be sent, or NEVER_DUE. */
     struct latencies latencies;
@@ -332,6 +334,7 @@ static enum tide_err send_all(struct worker *w)
     uint64_t samples = 0;
     enum tide_err err = TIDE_OK;
 
+    STORE(w->on_time_ns, tide_clock_mono_ns());
     for (uint32_t scrape = 0, each; scrape < scrape_count; scrape += each) {
         each = s->options.scrapes_at_once;
         if (each > scrape_count - scrape)
@@ -352,8 +355,11 @@ static enum tide_err send_all(struct worker *w)
             if (err != TIDE_OK)
                 return err;
             ADD(w->making_ns, tide_clock_mono_ns() - start_ns);
-            if (due != NEVER_DUE)
+            if (due != NEVER_DUE && due > tide_clock_mono_ns()) {
+                STORE(w->making_ns, 0);
+                STORE(w->on_time_ns, due);
                 sleep_until(s, due);
+            }
             if (stops(s))
                 return TIDE_OK;
             STORE(w->scrapes_begun, scrape + each);
@@ -654,11 +660,12 @@ void sender_stats(struct sender *s, struct sender_stats *out)
         out->retries += LOAD(w->retries);
         out->failures += LOAD(w->failures);
         out->lost_samples += LOAD(w->lost_samples);
-        out->making_ns += (uint64_t)LOAD(w->making_ns);
         out->waiting_ns += (uint64_t)LOAD(w->waiting_ns);
         out->scrapes_done = (uint32_t)tide_min_i64(out->scrapes_done, LOAD(w->scrapes_done));
         out->scrapes_begun = (uint32_t)tide_max_i64(out->scrapes_begun, LOAD(w->scrapes_begun));
         out->behind_ms = tide_max_i64(out->behind_ms, (now_ns - due) / 1000000);
+        if (2 * LOAD(w->making_ns) > now_ns - LOAD(w->on_time_ns))
+            out->own_behind_ms = tide_max_i64(out->own_behind_ms, (now_ns - due) / 1000000);
         latencies_add(&out->latencies, &w->latencies);
     }
     pthread_mutex_lock(&s->lock);

@@ -5,9 +5,8 @@
 #include <stddef.h>
 
 #define AT(member) offsetof(struct sender_stats, member)
-static const size_t counters[] = {AT(requests),     AT(samples),   AT(counted),
-                                  AT(bytes),        AT(retries),   AT(failures),
-                                  AT(lost_samples), AT(making_ns), AT(waiting_ns)};
+static const size_t counters[] = {AT(requests), AT(samples),  AT(counted),      AT(bytes),
+                                  AT(retries),  AT(failures), AT(lost_samples), AT(waiting_ns)};
 #define COUNTER_COUNT (sizeof(counters) / sizeof(counters[0]))
 
 static uint64_t *counter(struct sender_stats *stats, size_t i)
@@ -35,19 +34,20 @@ json_t *sender_stats_json(const struct sender_stats *stats)
         json_array_append_new(counts, json_integer((json_int_t)value_of(stats, i)));
     for (size_t i = 0; i < LATENCY_BUCKETS; i++)
         json_array_append_new(counts, json_integer(stats->latencies.counts[i]));
-    return json_pack("[o,I,I,I,I,s]", counts, (json_int_t)stats->connections,
+    return json_pack("[o,I,I,I,I,I,s]", counts, (json_int_t)stats->connections,
                      (json_int_t)stats->scrapes_done, (json_int_t)stats->scrapes_begun,
-                     (json_int_t)stats->behind_ms, stats->failure);
+                     (json_int_t)stats->behind_ms, (json_int_t)stats->own_behind_ms,
+                     stats->failure);
 }
 
 bool sender_stats_add_json(struct sender_stats *stats, json_t *other)
 {
-    json_int_t connections, done, begun, behind_ms;
+    json_int_t connections, done, begun, behind_ms, own_ms;
     const char *failure;
     json_t *counts;
 
-    if (json_unpack(other, "[o,I,I,I,I,s]", &counts, &connections, &done, &begun, &behind_ms,
-                    &failure) != 0 ||
+    if (json_unpack(other, "[o,I,I,I,I,I,s]", &counts, &connections, &done, &begun, &behind_ms,
+                    &own_ms, &failure) != 0 ||
         json_array_size(counts) != COUNTER_COUNT + LATENCY_BUCKETS)
         return false;
     if (stats->failures == 0 && failure[0] != '\0')
@@ -61,5 +61,6 @@ bool sender_stats_add_json(struct sender_stats *stats, json_t *other)
     stats->scrapes_done = (uint32_t)tide_min_i64(stats->scrapes_done, done);
     stats->scrapes_begun = (uint32_t)tide_max_i64(stats->scrapes_begun, begun);
     stats->behind_ms = tide_max_i64(stats->behind_ms, behind_ms);
+    stats->own_behind_ms = tide_max_i64(stats->own_behind_ms, own_ms);
     return true;
 }

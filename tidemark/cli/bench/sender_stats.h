@@ -16,8 +16,7 @@ struct sender_stats {
     uint64_t retries;
     uint64_t failures;     /* Requests that were rejected permanently or tried long enough, */
     uint64_t lost_samples; /* with the samples in them. */
-    uint64_t making_ns;    /* Time spent on bodies, over all connections, */
-    uint64_t waiting_ns;   /* and on waiting for responses. */
+    uint64_t waiting_ns;   /* For responses, over all connections. */
     /* Of acknowledged requests. With on_time, from when they were due. */
     struct latencies latencies;
 
@@ -25,6 +24,8 @@ struct sender_stats {
     uint32_t scrapes_done;  /* All requests for scrapes before this one have ended. */
     uint32_t scrapes_begun; /* Nothing of this scrape or a later one was sent. */
     int64_t behind_ms;      /* How late the latest connection is. 0 without a time or rate. */
+    /* The same among those that spend most of their time on making bodies. */
+    int64_t own_behind_ms;
     /* The response to the first failed request, or else to the last retried one, or "". */
     char failure[256];
 };

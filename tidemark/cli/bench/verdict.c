@@ -105,15 +105,10 @@ TIDE_PRINTF(2, 3) static struct bottleneck lacks(const char *resource, const cha
     return bottleneck;
 }
 
-static double connection_share(const struct load *load, uint64_t ns)
-{
-    return (double)ns / 1e9 / load->seconds / fmax(1, load->sent.connections);
-}
-
 static bool generator_is_slow(const struct load *load)
 {
     return load->tool_cpu_s > BUSY * (double)sysconf(_SC_NPROCESSORS_ONLN) * load->seconds ||
-           (load->sent.behind_ms > LATE_MS && connection_share(load, load->sent.making_ns) > 0.5);
+           (load->sent.behind_ms > LATE_MS && 2 * load->sent.own_behind_ms > load->sent.behind_ms);
 }
 
 /* Returns the cause of requests that were merely slow. */
@@ -138,7 +133,8 @@ static struct bottleneck cause_of_delay(const struct load *load)
     if (load->io_wait_s > IO_BOUND * cores * load->seconds)
         return lacks("disk", "The disk is the limit: processors waited for it %.0f %% of the time.",
                      100 * load->io_wait_s / cores / load->seconds);
-    if (sent->behind_ms > LATE_MS && connection_share(load, sent->waiting_ns) > BUSY)
+    if (sent->behind_ms > LATE_MS &&
+        (double)sent->waiting_ns / 1e9 > BUSY * sent->connections * load->seconds)
         return lacks("connections",
                      "All %u connections of the generator were busy, and the store used %.1f "
                      "processors. If it has more, raise --connections.",
