@@ -32,16 +32,20 @@ TABLES = {
         "cluster_scaling --scrapes 60 --store cluster:ingesters=3,cluster:ingesters=24",
         "CPU",
     ),
-    "logs": Table("Real log lines, repeated to 200 MB", "logs", SUMMARY),
-    "logs-once": Table("The same lines, each once", "logs --mb 0", "^disk"),
-    "traces": Table("Real traces, repeated to 500,000 spans", "traces", SUMMARY),
+    "histograms": Table("5,000 native histograms, 100 minutes", "histogram_fleet", "^(writes|heap|disk|p99)"),
+    "windows": Table("2,000 series, windows of 30 days", "long_windows --series 2000", "^each 15 s", "^each"),
+    "joins": Table(
+        "A Kubernetes with 5,000 pods",
+        "kubernetes_queries --store tidemark,victoriametrics",
+        "geometric mean",
+        "CPU ms$",
+    ),
+    "logs": Table("2 GB of generated lines", "log_search --mb 2000 --store tidemark,victorialogs", SUMMARY),
+    "traces": Table("10 million generated spans with 20 attributes", "span_search", ""),
 }
 
 
 def add_options(parser):
-    for signal in ("logs", "traces"):
-        parser.add_argument("--victoria-" + signal, metavar="PROGRAM")
-        parser.add_argument("--" + signal, nargs="+", metavar="FILE", help=f"the files of the scenario {signal}")
     parser.add_argument("--only", nargs="+", choices=TABLES, default=list(TABLES), help="default: all tables")
     parser.add_argument("--scale", type=float, default=1, help="makes the loads smaller, to try the command")
     parser.add_argument(
@@ -51,16 +55,6 @@ def add_options(parser):
         metavar="DIR",
         help="tables with a result there are not measured again",
     )
-
-
-def command_of(table, options):
-    scenario, *words = table.command.split()
-    if scenario in ("logs", "traces"):
-        files, program = getattr(options, scenario), getattr(options, "victoria_" + scenario)
-        if not files or not program:
-            raise Failed(f"the table of {scenario} needs --{scenario} and --victoria-{scenario}")
-        words += ["--store", f"tidemark,victoria{scenario}:program={program}", "--files", *files]
-    return [sys.executable, ROOT / "bench/run.py", scenario, *words, "--scale", str(options.scale)]
 
 
 def title_of(store, versions):
@@ -75,7 +69,8 @@ def print_comparison(table, result):
         cells, shown = [name], re.search(table.shown, name)
         for store in stores:
             value = result["figures"][store.name].get(name)
-            lost = issubclass(store.kind, Peer) and re.search(table.compared, name) and own > value * LOST_RATIO
+            compared = issubclass(store.kind, Peer) and value is not None and re.search(table.compared, name)
+            lost = compared and own > value * LOST_RATIO
             cells.append(f"**{figure_text(value)}**" if lost else figure_text(value))
             shown = shown or lost
         if shown:
@@ -84,9 +79,10 @@ def print_comparison(table, result):
 
 
 def run(options):
-    commands, results = {name: command_of(TABLES[name], options) for name in options.only}, {}
+    results = {}
     options.results.mkdir(parents=True, exist_ok=True)
-    for name, command in commands.items():
+    for name in options.only:
+        command = [sys.executable, ROOT / "bench/run.py", *TABLES[name].command.split(), "--scale", str(options.scale)]
         path = options.results / f"{name}-{options.scale:g}.json"
         if not path.exists() and subprocess.call([*command, "--json", path], stdout=sys.stderr) != 0:
             raise Failed(f"the table {name} could not be measured")
