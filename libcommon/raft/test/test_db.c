@@ -7,6 +7,7 @@
 
 #include "log/log_store_private.h"
 #include "log/record_private.h"
+#include "node/node_private.h"
 #include "support_raft.h"
 
 #include "tide/base/mem.h"
@@ -629,14 +630,15 @@ static void test_db__has_what_was_written(void **state)
     test_dir_remove(dir);
 }
 
-/* Entry 10 of 20 is spoiled. With large entries it is found only while the log is replayed. */
-static void spoiled_entry(size_t pad, bool found_at_open)
+/* Entry 10 of 20 is spoiled. A single process (replica 0) finds that when it opens the group. In a
+ * cluster, large entries are replayed later. */
+static void spoiled_entry(size_t pad, uint64_t replica, bool found_at_open)
 {
     char dir[TEST_PATH_BYTES];
     struct tide_raft_group *group;
     struct tide_raft_node *node;
     struct tide_diag diag = {""};
-    struct tide_raft_app hooks;
+    struct tide_raft_group_options options = {.id = 1, .replica = replica};
     struct test_app app;
     uint64_t index;
 
@@ -653,19 +655,13 @@ static void spoiled_entry(size_t pad, bool found_at_open)
     corrupt_byte(dir, 1, index, 60);
     test_app_deinit(&app);
     test_app_init(&app);
-    hooks = test_app_hooks(&app);
+    options.app = test_app_hooks(&app);
     node = test_node_open(dir, 1);
     if (found_at_open) {
-        assert_int_equal(
-            tide_raft_group_open(node, &(struct tide_raft_group_options){.id = 1, .app = hooks},
-                                 &group, &diag),
-            TIDE_ERR_CORRUPT);
+        assert_int_equal(tide_raft_group_open(node, &options, &group, &diag), TIDE_ERR_CORRUPT);
         assert_non_null(strstr(diag.text, "is corrupt"));
     } else {
-        assert_int_equal(
-            tide_raft_group_open(node, &(struct tide_raft_group_options){.id = 1, .app = hooks},
-                                 &group, &diag),
-            TIDE_OK);
+        assert_int_equal(tide_raft_group_open(node, &options, &group, &diag), TIDE_OK);
         assert_int_equal(tide_raft_group_wait_ready(group, 10000), TIDE_ERR_CORRUPT);
         /* It takes no proposals either. */
         test_propose(group, 99, 0);
@@ -681,8 +677,9 @@ static void spoiled_entry(size_t pad, bool found_at_open)
 static void test_node__applies_nothing_of_a_spoiled_entry(void **state)
 {
     (void)state;
-    spoiled_entry(100, true);
-    spoiled_entry(600000, false);
+    spoiled_entry(100, 0, true);
+    spoiled_entry(600000, 0, true);
+    spoiled_entry(600000, TIDE__REPLICA_ALONE, false);
 }
 
 int main(void)
