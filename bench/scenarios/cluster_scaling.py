@@ -1,8 +1,9 @@
-"""How the costs of the same load grow with the number of ingesters.
+"""How costs grow with the number of ingesters.
 
 The figures are sums of all processes, after the shards have split: for samples of known series from 50 and from 4
-connections, for the series of one metric and instance, and for a tenant with 50 series. Clusters of more than 24
-ingesters are only measured while idle."""
+connections, for the series of one metric and instance, and for a tenant with 50 series. These loads are the same for all
+clusters. The proportional load has a tenth of --series for each ingester, with a sample a second. Clusters of more than
+24 ingesters are only measured while idle."""
 import collections
 import contextlib
 import time
@@ -17,7 +18,7 @@ STORES, SUPPORTS = ",".join(f"cluster:ingesters={count}" for count in (3, 6, 12,
 PLOT = "ingesters", [
     "CPU s per M samples, 50 connections",
     "CPU s per M samples, 4 connections",
-    "syncs per M samples, 50 connections",
+    "CPU s per M samples, proportional load",
     "idle ingester, CPU ms a second",
 ]
 LOADED_INGESTERS_MAX = 24
@@ -60,6 +61,17 @@ def measure_queries(bench, store, fleet):
             bench.query([store], query, repeats, warmup=0)
 
 
+def measure_proportional_load(bench, store, series, scrapes, start_s):
+    """Writes to the tenant whose shards have split, after its other samples."""
+    count = FIRST_SCRAPES + scrapes
+    fleet = Fleet(series, count, 1, start_s + count, connections=2 * len(store.cluster.ingesters))
+    fleet.write(store, scrapes=FIRST_SCRAPES)
+    store.wait_steady(bench.duration(STEADY_S))
+    with recorded(bench, store, store.nodes, "{} per M samples, proportional load", series * scrapes / 1e6, "s"):
+        fleet.write(store, before=FIRST_SCRAPES, scrapes=scrapes, rate=series)
+    fleet.verify(bench, store)
+
+
 def measure(bench, store, series, scrapes):
     by_connections, ingesters = {50: scrapes, 4: max(1, scrapes // 3)}, store.cluster.ingesters
     fleet, sent = Fleet(series, FIRST_SCRAPES + sum(by_connections.values())), FIRST_SCRAPES
@@ -83,6 +95,7 @@ def measure(bench, store, series, scrapes):
     bench.record(store, "series of an ingester, most / mean", max(held.values()) * len(ingesters) / (held.total() or 1))
     measure_queries(bench, store, fleet)
     fleet.verify(bench, store)
+    measure_proportional_load(bench, store, series // 10 * len(ingesters), by_connections[4], fleet.end_s + 2)
 
 
 def run(bench, series=Size(100_000, 500), scrapes=Size(120, 3)):
