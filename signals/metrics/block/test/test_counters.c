@@ -78,11 +78,41 @@ static void test_counters__rare_increases_and_bursts_are_small(void **state)
     assert_in_range(round_trip(busy, TIDE_VALUES_MAX, &seed), 1, 100);
 }
 
+/* The bytes were made from docs/format/histogram.md, not by the encoder. */
+static void test_counters__bytes_are_those_of_the_specification(void **state)
+{
+    static const struct {
+        uint64_t values[8];
+        size_t len;
+        uint8_t bytes[16];
+    } cases[] = {
+        {{7, 7, 7, 7, 7, 7, 7, 7}, 2, {0x00, 0x07}},
+        {{1, 4, 7, 10, 13, 16, 19, 22}, 3, {0x01, 0x03, 0x01}},
+        {{5, 5, 5, 5, 6, 6, 6, 6}, 3, {0x02, 0x05, 0x0d}},
+        {{0, 0, 0, 2, 2, 2, 2, 2}, 3, {0x04, 0x00, 0x06}},
+        {{0, 1, 1, 1, 2, 2, 3, 3}, 4, {0x06, 0x00, 0x6e, 0x03}},
+        {{200, 210, 233, 250, 281, 300, 312, 345},
+         10,
+         {0x97, 0x01, 0x0a, 0xc8, 0x01, 0x15, 0x8d, 0x28, 0x23, 0x0e}},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct tide_buf buf = {0};
+
+        tide__counter_encode(cases[i].values, 8, &buf);
+        assert_int_equal(buf.len, cases[i].len);
+        assert_memory_equal(buf.ptr, cases[i].bytes, buf.len);
+        tide_buf_deinit(&buf);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_counters__come_back_up_to_the_largest_integer),
         cmocka_unit_test(test_counters__rare_increases_and_bursts_are_small),
+        cmocka_unit_test(test_counters__bytes_are_those_of_the_specification),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
