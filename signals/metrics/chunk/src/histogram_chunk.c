@@ -29,6 +29,16 @@ static int64_t base_of(double before, bool integers)
     return integers || tide_histogram_is_integer(before) ? (int64_t)before : 0;
 }
 
+/* The memory of a decoded sample without its arrays: the histogram, its pointer in a column, and
+ * its timestamp. */
+#define SAMPLE_BYTES (sizeof(struct tide_histogram) + sizeof(void *) + sizeof(int64_t))
+
+static size_t layout_bytes(const struct tide_histogram *h)
+{
+    return (h->positive_span_count + h->negative_span_count) * sizeof(*h->positive_spans) +
+           h->custom_count * sizeof(*h->custom_values);
+}
+
 /* ---- Append ---- */
 
 void tide_histogram_chunk_deinit(struct tide_histogram_chunk *chunk)
@@ -163,9 +173,7 @@ static enum tide_err put_layout(struct tide_histogram_chunk *chunk, const struct
     for (size_t i = 0; i < count_count; i++)
         chunk->counts[i] = 0;
     chunk->integers = true;
-    chunk->decoded_bytes +=
-        (h->positive_span_count + h->negative_span_count) * sizeof(*h->positive_spans) +
-        h->custom_count * sizeof(*h->custom_values);
+    chunk->decoded_bytes += layout_bytes(h);
     return TIDE_OK;
 }
 
@@ -215,8 +223,7 @@ enum tide_err tide_histogram_chunk_append(struct tide_histogram_chunk *chunk, in
     chunk->last_ms = ts_ms;
     chunk->ends_stale = tide_histogram_is_stale(h);
     chunk->count++;
-    /* The histogram, its pointer in a column, and its timestamp. */
-    chunk->decoded_bytes += sizeof(*h) + sizeof(void *) + sizeof(ts_ms);
+    chunk->decoded_bytes += SAMPLE_BYTES;
     return TIDE_OK;
 }
 
@@ -456,6 +463,44 @@ enum tide_err tide_histogram_chunk_decode(struct tide_slice stream, size_t count
         get_current(&d, true, &out[i]);
     }
     return tide_get_end(&d.r);
+}
+
+enum tide_err tide_histogram_chunk_resume(struct tide_histogram_chunk *chunk,
+                                          struct tide_slice stream, size_t count,
+                                          struct tide_arena *scratch)
+{
+    struct decoder d = {.r = tide_reader(stream), .arena = scratch};
+
+    tide_histogram_chunk_reset(chunk);
+    for (; chunk->count < count; chunk->count++) {
+        struct lookahead next;
+        enum tide_err err = look_ahead(&d, &next);
+
+        if (err == TIDE_OK)
+            err = advance(&d, &next);
+        if (err != TIDE_OK)
+            return err;
+        if (chunk->count == 0)
+            chunk->first_ms = d.time_ms;
+        if ((d.flags & FLAG_LAYOUT) != 0)
+            chunk->decoded_bytes += layout_bytes(&d.layout);
+        chunk->decoded_bytes +=
+            SAMPLE_BYTES + (d.flags == FLAG_STALE ? 0 : d.length * sizeof(*d.row));
+    }
+    chunk->last_ms = d.time_ms;
+    chunk->delta_ms = d.delta_ms;
+    chunk->sum_bits = d.sum_bits;
+    chunk->integers = d.integers;
+    chunk->ends_stale = d.flags == FLAG_STALE;
+    if (d.row != NULL) {
+        if (tide_mem_grow((void **)&chunk->counts, &chunk->count_capacity, d.length,
+                          sizeof(*d.row)) != TIDE_OK)
+            return TIDE_ERR_NO_MEMORY;
+        memcpy(chunk->counts, d.row, d.length * sizeof(*d.row));
+        tide_histogram_encode_layout(&d.layout, &chunk->layout);
+    }
+    tide_buf_slice(&chunk->stream, stream);
+    return chunk->stream.failed || chunk->layout.failed ? TIDE_ERR_NO_MEMORY : tide_get_end(&d.r);
 }
 
 /* Sets the last histogram of the read to the current sample, or to the one before if it is not

@@ -61,13 +61,27 @@ struct record {
     struct tide_buf bytes; /* The encoded histogram. */
 };
 
+/* Appends a histogram, and checks that a resumed copy of the chunk does the same. */
 static void put(struct tide_histogram_chunk *chunk, struct record *record, int64_t ts_ms,
                 const struct tide_histogram *h)
 {
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_histogram_chunk copy = {0};
+
+    assert_int_equal(tide_histogram_chunk_append(&copy, 1, h), TIDE_OK); /* It must be forgotten. */
+    assert_int_equal(
+        tide_histogram_chunk_resume(&copy, tide_buf_view(&chunk->stream), chunk->count, arena),
+        TIDE_OK);
+    tide_arena_free(arena);
     record->ts_ms = ts_ms;
     record->bytes = (struct tide_buf){0};
     tide_histogram_encode(h, &record->bytes);
     assert_int_equal(tide_histogram_chunk_append(chunk, ts_ms, h), TIDE_OK);
+    assert_int_equal(tide_histogram_chunk_append(&copy, ts_ms, h), TIDE_OK);
+    assert_true(tide_slice_eq(tide_buf_view(&copy.stream), tide_buf_view(&chunk->stream)));
+    assert_int_equal(copy.first_ms, chunk->first_ms);
+    assert_int_equal(copy.decoded_bytes, chunk->decoded_bytes);
+    tide_histogram_chunk_deinit(&copy);
 }
 
 static void check(const struct tide_histogram_chunk *chunk, struct record *records)

@@ -241,14 +241,8 @@ static enum tide_err extend(struct tide_head *head, uint32_t ref, struct tide__h
     enum tide_err err = TIDE_OK;
 
     /* The bytes determine the state of an encoder, whichever chunk it was made for. */
-    if (!tide_slice_eq(stream, tide_buf_view(&encoder->stream))) {
-        struct run run;
-
-        tide_histogram_chunk_deinit(encoder);
-        err = decode_run(stream, series->chunks[k]->count, arena, &run);
-        if (err == TIDE_OK)
-            err = encode_run(&run, 0, run.count, encoder);
-    }
+    if (!tide_slice_eq(stream, tide_buf_view(&encoder->stream)))
+        err = tide_histogram_chunk_resume(encoder, stream, series->chunks[k]->count, arena);
     if (err == TIDE_OK)
         err = tide_histogram_chunk_append(encoder, ts_ms, h);
     if (err == TIDE_OK)

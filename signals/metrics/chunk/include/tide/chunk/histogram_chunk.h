@@ -32,6 +32,11 @@ void tide_histogram_chunk_reset(struct tide_histogram_chunk *chunk);
 TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_append(struct tide_histogram_chunk *chunk,
                                                             int64_t ts_ms,
                                                             const struct tide_histogram *h);
+/* Replaces the content by a copy of another chunk's stream of count histograms, so that more can be
+ * appended. Errors, after which the chunk is unusable: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_histogram_chunk_resume(struct tide_histogram_chunk *chunk,
+                                                            struct tide_slice stream, size_t count,
+                                                            struct tide_arena *scratch);
 /* Decodes a stream of exactly count histograms. times_ms and out have room for them; the arrays of
  * the histograms are in arena. Timestamps increase strictly. Safe with any content. Errors:
  * TIDE_ERR_CORRUPT, also if bytes are left over; TIDE_ERR_NO_MEMORY. */
