@@ -188,9 +188,6 @@ static enum tide_err apply(struct tide__set *set, struct tide__deferred *deferre
         if (err != TIDE_OK)
             return err;
     }
-    /* Such as the name of the only cluster. */
-    if (term->values.series == (term->take_out ? 0 : set->index->series_count))
-        return TIDE_OK;
     return term->take_out ? tide__set_and_not(set, &term->values)
                           : tide__set_and(set, &term->values);
 }
@@ -240,8 +237,6 @@ static enum tide_err run(struct tide__set *set, struct tide__deferred *deferred,
         err = list_values(set, deferred, &terms[i]);
         if (!terms[i].take_out && terms[i].values.series < fewest)
             fewest = terms[i].values.series;
-        if (err == TIDE_OK && fewest == 0) /* Most shards have no series of a small metric. */
-            return TIDE_OK;
     }
     /* Otherwise a long list waits, because the other terms may leave only a few candidates. */
     for (size_t i = 0; i < count && err == TIDE_OK; i++)

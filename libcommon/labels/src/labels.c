@@ -13,19 +13,13 @@ struct tide_slice tide_labels_get(struct tide_labels labels, struct tide_slice n
     return (struct tide_slice){0};
 }
 
-/* Label sets from one index share their texts, which then need not be read. */
-static inline bool text_eq(struct tide_slice a, struct tide_slice b)
-{
-    return a.ptr == b.ptr ? a.len == b.len : tide_slice_eq(a, b);
-}
-
 bool tide_labels_eq(struct tide_labels a, struct tide_labels b)
 {
     if (a.count != b.count)
         return false;
     for (size_t i = 0; i < a.count; i++)
-        if (!text_eq(a.pairs[i].name, b.pairs[i].name) ||
-            !text_eq(a.pairs[i].value, b.pairs[i].value))
+        if (!tide_slice_eq(a.pairs[i].name, b.pairs[i].name) ||
+            !tide_slice_eq(a.pairs[i].value, b.pairs[i].value))
             return false;
     return true;
 }
