@@ -14,6 +14,9 @@
 #define AHEAD_SLICES_MAX 2u
 /* Series do not share the work for an edge here, so with more of them reading all is faster. */
 #define EDGES_PER_SLICE_MAX 4u
+/* Points are charged to the query only once they are complete. So a series with more samples in
+ * slices with flags is read in full, which checks the limits on memory and time first. */
+#define FLAGGED_SAMPLES_MAX (1u << 17)
 
 struct point {
     int64_t time_ms;
@@ -398,6 +401,7 @@ static enum tide_err slices_take(struct tide__summary_reader *r)
 {
     const struct tide__series_summary *summary = r->summary;
     struct slices s;
+    uint32_t flagged = 0;
     enum tide_err err = TIDE_OK;
 
     s.count = summary->slices;
@@ -405,9 +409,10 @@ static enum tide_err slices_take(struct tide__summary_reader *r)
     if ((summary->last_ms - s.from_ms) / r->slice_ms + 1 != s.count)
         return mismatch(r);
     tide__summary_decode(summary->states, s.count, s.states);
-    /* Reading all is faster then, because series share its work on timestamps. */
-    if ((summary->state & r->decoded_flags) != 0 &&
-        samples_in(s.states, s.count, r->decoded_flags) > summary->state / TIDE__SLICE_SAMPLE / 4)
+    if ((summary->state & r->decoded_flags) != 0)
+        flagged = samples_in(s.states, s.count, r->decoded_flags);
+    /* Beyond a quarter, reading all is faster, because series share its work on timestamps. */
+    if (flagged > summary->state / TIDE__SLICE_SAMPLE / 4 || flagged > FLAGGED_SAMPLES_MAX)
         return TIDE_OK;
     if (r->reduces)
         tide__summary_decode(summary->columns[r->column], s.count, s.results);
