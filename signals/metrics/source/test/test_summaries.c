@@ -249,8 +249,7 @@ static void test_summaries__queries_answer_as_with_all_samples(void **state)
     for (uint64_t round = 0; round < TEST_ROUNDS(30); round++) {
         const struct tide_engine_options options = {.threads = 1,
                                                     .use_start_timestamps = round % 2 == 0};
-        struct world w = {.tombstone_count = round % 7 == 6,
-                          .tombstone = {.index = 2, .tenant = TENANT, .min_ms = 1, .max_ms = 900}};
+        struct world w = {.tombstone_count = round % 4 == 1, .tombstone = {.tenant = TENANT}};
         const size_t blocks = 1 + round % 3;
         struct tide_engine *engine;
 
@@ -267,8 +266,12 @@ static void test_summaries__queries_answer_as_with_all_samples(void **state)
             block_add(&w, 4, (size_t)draw(3000), draw(2) == 0 ? 1 : 1500, 500, BALLAST);
         }
         assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
-        for (int i = 0; i < 300; i++)
+        for (int i = 0; i < 300; i++) {
+            w.tombstone.index = 2 + (uint64_t)draw(BLOCKS_MAX);
+            w.tombstone.min_ms = BEGIN_MS + duration_draw(LENGTH_MS);
+            w.tombstone.max_ms = w.tombstone.min_ms + duration_draw(3000);
             query_compare(engine, &w);
+        }
         summarized += summarized_series(&w, TIDE_WINDOW_MAX);
         tide_engine_free(engine);
         world_end(&w);
@@ -289,6 +292,46 @@ static void test_summaries__a_late_sample_slows_only_its_own_series(void **state
     assert_int_equal(summarized_series(&w, TIDE_WINDOW_SUM), SERIES);
     block_add(&w, 1, SAMPLES / 2, 1, 2000, 0);
     assert_int_equal(summarized_series(&w, TIDE_WINDOW_SUM), SERIES - 1);
+    world_end(&w);
+}
+
+/* The tombstones of retention selectors stay forever. */
+static void test_summaries__a_tombstone_slows_only_its_own_series(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_matcher matcher;
+    struct world w = {
+        .tombstone_count = 1,
+        .tombstone = {
+            .index = 2, .tenant = TENANT, .matchers = &matcher, .matcher_count = 1, .max_ms = 900}};
+
+    (void)state;
+    seed = 1;
+    tide_format_set(TIDE_FORMAT_0_2);
+    for (size_t s = 0; s < SERIES; s++)
+        model_init(&models[s], NATURAL, true);
+    block_add(&w, SERIES, 0, SAMPLES, 2000, 0);
+    assert_int_equal(
+        tide_matcher_init(&matcher, TIDE_MATCH_EQ, TIDE_SLICE("n"), TIDE_SLICE("c"), arena, NULL),
+        TIDE_OK);
+    assert_int_equal(summarized_series(&w, TIDE_WINDOW_SUM), SERIES - 1);
+    world_end(&w);
+    tide_arena_free(arena);
+}
+
+static void test_summaries__a_tombstone_slows_only_its_own_blocks(void **state)
+{
+    struct world w = {.tombstone_count = 1,
+                      .tombstone = {.index = 2, .tenant = TENANT, .min_ms = BEGIN_MS, .max_ms = 0}};
+
+    (void)state;
+    seed = 1;
+    tide_format_set(TIDE_FORMAT_0_2);
+    for (size_t s = 0; s < SERIES; s++)
+        model_init(&models[s], COUNTER, true);
+    block_add(&w, SERIES, 0, 1000, 1000, BALLAST);
+    block_add(&w, SERIES, 1000, SAMPLES - 1000, 2000, BALLAST);
+    assert_int_equal(summarized_series(&w, TIDE_WINDOW_RESETS), BALLAST + SERIES);
     world_end(&w);
 }
 
@@ -318,6 +361,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_summaries__queries_answer_as_with_all_samples),
         cmocka_unit_test(test_summaries__a_late_sample_slows_only_its_own_series),
+        cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_series),
+        cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_blocks),
         cmocka_unit_test(test_summaries__take_at_most_three_percent_and_need_level_7),
     };
 

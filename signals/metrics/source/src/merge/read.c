@@ -41,6 +41,9 @@ struct share {
     size_t fragment_first, fragment_end;
 };
 
+/* Which inputs return all samples, although the caller needs only some. */
+enum full_reads { FULL_NONE, FULL_WITH_TOMBSTONES, FULL_ALL };
+
 /* The state that is kept with a caller's batch between reads. */
 struct reader {
     struct tide__merge *merge;
@@ -71,9 +74,9 @@ struct reader {
     struct tide__merge_memo *memo;
     struct tide__fragments fragments;      /* The samples of one series, by input. */
     const struct tide_window_edges *edges; /* See tide_batch. */
-    /* Some series cannot be put together from the needed samples alone, so the inputs return all
-     * samples for some time. The run is read again. */
-    bool reads_all, overlaps;
+    /* Some series cannot be put together from the needed samples alone, so inputs return all
+     * samples for some time. The run is read again while `full_needed` is more than `full`. */
+    enum full_reads full, full_needed;
     uint64_t all_runs;      /* The length of that time. It doubles if it is needed again soon. */
     uint64_t all_end;       /* The last run of that time. */
     struct tide_diag *diag; /* For errors of this read. */
@@ -104,17 +107,28 @@ static enum tide_err match_find(struct reader *rd, size_t series, size_t tombsto
     return err;
 }
 
+/* Returns whether a fragment may have only the needed samples, or histograms that stand in for
+ * others. Its input has tombstones. */
+static bool may_be_partial(const struct reader *rd, const struct tide_series_samples *fragment)
+{
+    return rd->edges != NULL && rd->full == FULL_NONE &&
+           (fragment->places != NULL || fragment->summarized > 0 || fragment->histograms != NULL);
+}
+
 /* Removes the samples that tombstones delete from the fragments from first on, which are of one
- * input. */
+ * input. Raises rd->full_needed instead if that needs all samples. */
 static enum tide_err fragments_delete(struct reader *rd, const struct tide__merge_input *input,
                                       size_t series, size_t first)
 {
+    const bool is_partial = may_be_partial(rd, &rd->fragments.of[first]);
     enum tide_err err = TIDE_OK;
 
     for (size_t k = 0; err == TIDE_OK && k < input->tombstone_count; k++) {
         const size_t t = input->tombstones[k];
         const struct tide_tombstone *tombstone = &rd->merge->tombstones[t];
-        bool overlaps = false;
+        /* A partial fragment also counts samples before its first and after its last one. */
+        bool overlaps =
+            is_partial && rd->mint_ms <= tombstone->max_ms && rd->maxt_ms >= tombstone->min_ms;
 
         for (size_t i = first; i < rd->fragments.count && !overlaps; i++)
             overlaps =
@@ -122,7 +136,12 @@ static enum tide_err fragments_delete(struct reader *rd, const struct tide__merg
                 rd->fragments.of[i].times_ms[rd->fragments.of[i].count - 1] >= tombstone->min_ms;
         if (overlaps)
             err = match_find(rd, series, t);
-        if (overlaps && rd->matched[t] == MATCHES)
+        if (!overlaps || rd->matched[t] != MATCHES)
+            continue;
+        /* If the last sample of a window is deleted, the one before it is needed. */
+        if (is_partial)
+            rd->full_needed = FULL_WITH_TOMBSTONES;
+        else
             err = tide__fragments_delete(&rd->fragments, first, tombstone);
     }
     return err;
@@ -360,7 +379,7 @@ static bool summaries_hold(const struct reader *rd, const struct tide__summary *
  * samples if there are histograms or start timestamps. */
 static bool lacks_samples(const struct reader *rd, const struct tide__summary *sum)
 {
-    if (sum->histograms && sum->overlap && rd->edges != NULL && !rd->reads_all)
+    if (sum->histograms && sum->overlap && rd->edges != NULL && rd->full != FULL_ALL)
         return true; /* Some may stand in for those that were not needed. */
     if (rd->edges != NULL && sum->summarized > 0 && !summaries_hold(rd, sum))
         return true;
@@ -373,7 +392,7 @@ static enum tide_err series_read(struct reader *rd, size_t series, struct tide_a
     enum tide_err err = fragments_gather(rd, series);
 
     *out = (struct tide_series_samples){.count = 0};
-    if (err != TIDE_OK || rd->fragments.count == 0)
+    if (err != TIDE_OK || rd->full_needed > rd->full || rd->fragments.count == 0)
         return err;
     if (rd->fragments.count == 1) {
         *out = rd->fragments.of[0];
@@ -381,7 +400,7 @@ static enum tide_err series_read(struct reader *rd, size_t series, struct tide_a
         const struct tide__summary sum = tide__fragments_sort(&rd->fragments);
 
         if (lacks_samples(rd, &sum))
-            rd->overlaps = true;
+            rd->full_needed = FULL_ALL;
         else
             err = fragments_join(rd, &sum, arena, out);
     }
@@ -417,6 +436,8 @@ static enum tide_err input_read(struct reader *rd, uint32_t number, int64_t mint
 {
     const struct tide__merge_input *input = &rd->merge->inputs[number];
     const struct tide__merge_range range = rd->ranges.of[number];
+    const bool reads_all = input->overridden || rd->full == FULL_ALL ||
+                           (rd->full == FULL_WITH_TOMBSTONES && input->tombstone_count > 0);
     struct input_read *read = &rd->inputs[number];
     struct tide_batch *batch = &read->batch;
     enum tide_err err;
@@ -431,9 +452,7 @@ static enum tide_err input_read(struct reader *rd, uint32_t number, int64_t mint
     batch->ahead = rd->announced.of[number].count;
     batch->times_kept = false;
     batch->diag = rd->diag;
-    /* If the last sample of a window is deleted, the one before it is needed. */
-    batch->edges =
-        rd->reads_all || input->tombstone_count > 0 || input->overridden ? NULL : rd->edges;
+    batch->edges = reads_all ? NULL : rd->edges;
     batch->room = NULL;
     if (rd->room != NULL && rd->room_used < rd->room_count) {
         batch->room = rd->room + rd->room_used;
@@ -487,9 +506,10 @@ static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, 
     bool prefetched = false;
     enum tide_err err = TIDE_OK;
 
-    if (++rd->run > rd->all_end && rd->reads_all) {
+    if (++rd->run > rd->all_end && rd->full != FULL_NONE) {
         inputs_end(rd);
-        rd->reads_all = *kept = false;
+        rd->full = rd->full_needed = FULL_NONE;
+        *kept = false;
     }
     inputs_trim(rd, first, kept);
     tide__merge_ranges_find(&rd->ranges, rd->merge, first, count);
@@ -700,9 +720,8 @@ static enum tide_err run_forget(struct reader *rd, size_t first)
 
     run_seek(rd, first);
     counted = run_samples(rd);
-    rd->overlaps = false;
-    rd->reads_all = true;
-    rd->all_runs = rd->run - rd->all_end <= RELAPSE_RUNS ? 2 * rd->all_runs + 1 : 1;
+    rd->full = rd->full_needed;
+    rd->all_runs = rd->run <= rd->all_end + RELAPSE_RUNS ? 2 * rd->all_runs + 1 : 1;
     rd->all_end = rd->run + rd->all_runs;
     rd->read_end = 0;
     rd->mean_samples = 0; /* Series have far more samples now. */
@@ -719,7 +738,7 @@ static enum tide_err run_take(struct reader *rd, size_t first, struct tide_batch
         tide__merge_memo_forget(rd->memo);
         *kept = false;
     }
-    for (size_t i = 0; err == TIDE_OK && !rd->overlaps && i < batch->count; i++)
+    for (size_t i = 0; err == TIDE_OK && rd->full_needed == rd->full && i < batch->count; i++)
         err = series_read(rd, first + i, batch->arena, &batch->series[i]);
     rd->was_summarized = batch->series[batch->count - 1].summarized > 0;
     return err;
@@ -751,7 +770,7 @@ static enum tide_err read_keeping(struct tide__merge *merge, size_t first, size_
     err = run_of(rd, first, count, mint_ms, maxt_ms, batch->arena, &kept);
     if (err == TIDE_OK)
         err = run_take(rd, first, batch, &kept);
-    if (err == TIDE_OK && rd->overlaps) {
+    while (err == TIDE_OK && rd->full_needed > rd->full) {
         err = run_forget(rd, first);
         if (err == TIDE_OK)
             err = run_of(rd, first, count, mint_ms, maxt_ms, batch->arena, &kept);
