@@ -51,7 +51,7 @@ static void check(const struct samples *s, uint16_t count, const uint8_t *window
     for (size_t i = 0; i < count; i++)
         TIDE_ASSERT(again.times_ms[i] == s->times_ms[i] &&
                     tide_histogram_eq(again.histograms[i], s->histograms[i]));
-    end = window[1] % count;
+    end = (size_t)window[1] % count;
     edges.end_ms = s->times_ms + end;
     edges.start_ms = s->times_ms + window[0] % (end + 1);
     TIDE_ASSERT(decode(tide_buf_view(&buf), count, &edges, arena, &again));
