@@ -194,6 +194,9 @@ class Bench(unittest.TestCase):
                 ended.wait()
             return forward()
 
+        with open(self.path("large.yml"), "w", encoding="utf-8") as file:
+            file.write("jobs: [{metrics: [{name: large, series: 1999, labels: {id: {values: 1999}}}]}]")
+        large = ("--profile", file.name, "--series", "2000", "--step", "20s")
         proxy = self.proxy()
         for seed, (proxy.fault, more, objective, words) in enumerate(
             (
@@ -206,6 +209,7 @@ class Bench(unittest.TestCase):
                     "one query of 100",
                 ),
                 (raise_values, (), "wrong_answers", "instead of"),
+                (raise_values, large, "wrong_answers", "instead of"),
                 (stall_writes, ("--lag", "2s", "--step", "1m"), "lag_s", "newest readable"),
             )
         ):

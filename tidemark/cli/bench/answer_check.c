@@ -37,6 +37,27 @@ static void add_series(struct tide_fleet_target target, uint32_t k, uint32_t fir
     }
 }
 
+/* Sets the points to the sums of a metric. Returns false if it is too large, or has no floats. */
+static bool expect_metric(const struct tide_fleet_target *target, struct tide_slice metric,
+                          uint32_t first, uint32_t window, struct answer_check *check)
+{
+    const uint32_t series = tide_fleet_series_of(target->fleet, target->index);
+
+    *check = (struct answer_check){.target = target->index, .count = check->count};
+    for (uint32_t k = 0, added = 0; k < series;) {
+        if (!tide_slice_eq(tide_fleet_metric(target, k), metric))
+            k = tide_fleet_skip_metric(target, k);
+        else if (added++ < SERIES_MAX)
+            add_series(*target, k++, first, window, check);
+        else
+            return false;
+    }
+    for (uint32_t i = 0; i < check->count; i++)
+        if (!isfinite(check->values[i]))
+            return false;
+    return true;
+}
+
 bool answer_check_make(const struct sender_options *writes, uint32_t scrapes, uint64_t turn,
                        struct tide_buf *text, struct answer_check *out)
 {
@@ -53,7 +74,7 @@ bool answer_check_make(const struct sender_options *writes, uint32_t scrapes, ui
 
     if (scrapes < oldest + stride)
         return false;
-    *out = (struct answer_check){.target = index, .count = 1};
+    out->count = 1;
     window = (uint32_t)tide_min_i64(WINDOW_SAMPLES * stride, scrapes - oldest);
     if (is_range)
         out->count = (uint32_t)tide_min_i64(ANSWER_POINTS_MAX, (scrapes - oldest) / window);
@@ -62,17 +83,12 @@ bool answer_check_make(const struct sender_options *writes, uint32_t scrapes, ui
         first -= choose(turn, "time", first - oldest + 1);
     tide_fleet_target_init(fleet, index, 0, &target);
     metric = tide_fleet_metric(&target, choose(turn, "metric", series));
-    for (uint32_t k = 0, added = 0; k < series;) {
-        if (!tide_slice_eq(tide_fleet_metric(&target, k), metric))
-            k = tide_fleet_skip_metric(&target, k);
-        else if (added++ < SERIES_MAX)
-            add_series(target, k++, first, window, out);
-        else
+    if (!expect_metric(&target, metric, first, window, out)) {
+        /* Else a workload of histograms or large metrics would have hardly any check. */
+        metric = tide_fleet_metric(&target, 0);
+        if (!expect_metric(&target, metric, first, window, out))
             return false;
     }
-    for (uint32_t i = 0; i < out->count; i++)
-        if (!isfinite(out->values[i]))
-            return false;
     /* Windows end between two samples, because stores differ about a sample at the edge. */
     window_ms = window * fleet->interval_ms;
     end_ms = tide_fleet_time_ms(fleet, index, first + window - 1) + fleet->interval_ms / 2;
