@@ -2,17 +2,17 @@ pkg_check_modules(pkg_jansson REQUIRED IMPORTED_TARGET jansson)
 find_library(TIDE_JEMALLOC jemalloc REQUIRED)
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*.c cli/*.c config/*.c)
-# The rules and the dashboard of `tidemark demo` become C strings.
-set(demo_files "#include \"demo/files.h\"\n")
-foreach(file IN ITEMS alerts.yml slos.yml dashboard.json)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS cli/demo/${file})
-    file(READ cli/demo/${file} bytes HEX)
+# The rules and the dashboard of `tidemark demo`, and the costs of `tidemark capacity`, become C strings.
+set(embedded_files "#include \"capacity/costs.h\"\n#include \"demo/files.h\"\n")
+foreach(file IN ITEMS demo/alerts.yml demo/slos.yml demo/dashboard.json capacity/costs.json)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS cli/${file})
+    file(READ cli/${file} bytes HEX)
     string(REGEX REPLACE "(..)" "'\\\\x\\1'," bytes ${bytes})
-    string(MAKE_C_IDENTIFIER demo_${file} name)
-    string(APPEND demo_files "const char ${name}[] = {${bytes} 0};\n")
+    string(MAKE_C_IDENTIFIER ${file} name)
+    string(APPEND embedded_files "const char ${name}[] = {${bytes} 0};\n")
 endforeach()
-file(CONFIGURE OUTPUT demo_files.c CONTENT "${demo_files}" @ONLY)
-add_executable(tidemark ${sources} ${CMAKE_CURRENT_BINARY_DIR}/demo_files.c ${CMAKE_CURRENT_BINARY_DIR}/build_info.c)
+file(CONFIGURE OUTPUT embedded_files.c CONTENT "${embedded_files}" @ONLY)
+add_executable(tidemark ${sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded_files.c ${CMAKE_CURRENT_BINARY_DIR}/build_info.c)
 target_include_directories(tidemark PRIVATE src cli cli/bench config)
 # Runs at each build, because a commit changes no file that the build knows of.
 add_custom_target(build_info BYPRODUCTS ${CMAKE_CURRENT_BINARY_DIR}/build_info.c COMMENT ""

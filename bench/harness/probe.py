@@ -120,3 +120,9 @@ def foreign_cpu_s():
         user, nice, system, _, _, _, _, steal = map(int, file.readline().split()[1:9])
     own = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
     return (user + nice + system + steal) / os.sysconf("SC_CLK_TCK") - sum(u.ru_utime + u.ru_stime for u in own)
+
+
+def processor_name():
+    with open("/proc/cpuinfo") as lines:
+        names = [line.partition(":")[2].strip() for line in lines if line.startswith("model name")]
+    return names[0] if names else os.uname().machine

@@ -2,19 +2,19 @@
 
 --history is a file of `history --json`, with the stores tidemark, cluster:shards=16 and s3. Of several runs of one
 load, the least time and the median size count. --fit is such a file with the loads wide, churn and dense. The costs
-with the least relative error for it are printed as lines of tidemark/cli/capacity/costs.h, and used to predict. CPU
+with the least relative error for it are used to predict; `capacity_costs` writes them to its file. CPU
 times depend on the machine, so on another one, fit small loads and predict large ones. The model knows only the
 average number of blocks in a range, so the length of a small load should be a multiple of 14 days.
 
 --profile is a profile of `tidemark bench`, whose last step is predicted from the steps before it."""
 import collections
 import functools
-import itertools
 import json
 import statistics
 import tempfile
 
-from harness import DAY_S, MIB, PROGRAM, Failed, output_of
+from harness import DAY_S, MIB, Failed
+from harness.planning import built_in_costs, fit_costs, plan_of, plan_with
 from harness.results import read_runs
 from harness.stores import parse_store
 from scenarios.history import CALCULATED, size_of
@@ -62,15 +62,6 @@ QUERY_FIGURES = [
 ]
 # A measured figure, and the arguments with which `tidemark capacity` predicts it.
 Observation = collections.namedtuple("Observation", "name kind figure arguments value")
-
-
-@functools.cache
-def plan_of(*arguments):
-    return json.loads(output_of(PROGRAM, "capacity", "--json", *arguments))
-
-
-def built_in_costs():
-    return plan_of("--series=1M")["costs"]
 
 
 def cases_of(fleet, kind, shards):
@@ -123,52 +114,31 @@ def observations_of(path):
 
 
 def predict(seen, costs):
-    plan = plan_of(*seen.arguments, *(f"--cost={name}={value!r}" for name, value in costs.items()))
+    plan = plan_with(costs, *seen.arguments)
     days = plan["load"]["longRangeSeconds"]["value"] / DAY_S
     fields, factor = (plan["blocks"], days) if seen.figure in LOAD_FIGURES else (plan["longQuery"], 1)
     return sum(fields[name] for name in seen.figure.predicted.split(" + ")) * factor / seen.figure.unit
 
 
-def least_squares(rows, targets):
-    """Returns the x >= 0 that minimises |rows * x - targets|, by coordinate descent."""
-    columns = list(zip(*rows))
-    products = [[sum(a * b for a, b in zip(column, other)) for other in (*columns, targets)] for column in columns]
-    x = [0.0] * len(columns)
-    for _, (i, row) in itertools.product(range(5000), enumerate(products)):
-        if row[i] > 0:
-            x[i] = max(0, x[i] + (row[-1] - sum(a * value for a, value in zip(row, x))) / row[i])
-    return x
-
-
 def fit_figure(observations, names, costs):
-    """Changes the costs with these names so that the relative errors of one figure are least. The model is only in
-    the program, so the weight of each cost is found by changing that cost a little."""
-    rows, targets = [], []
-    for seen in observations:
-        base = predict(seen, costs)
-        steps = {name: costs[name] / 1000 or 1e-9 for name in names}
-        weights = [(predict(seen, {**costs, name: costs[name] + step}) - base) / step for name, step in steps.items()]
-        rows.append([weight / seen.value for weight in weights])
-        targets.append(1 - (base - sum(weight * costs[name] for weight, name in zip(weights, names))) / seen.value)
-    costs.update((name, float(f"{value:.3g}")) for name, value in zip(names, least_squares(rows, targets)))
+    fit_costs([(functools.partial(predict, seen), seen.value) for seen in observations], names, costs)
 
 
-def fit_all(observations, alone, cluster):
+def costs_for(path):
+    """Returns the costs of one process and of a cluster for `history`, fitted to the runs in a file if there is one."""
+    alone, cluster = (dict(built_in_costs()[kind], block_bytes=HISTORY_BLOCK_BYTES) for kind in ("alone", "cluster"))
+    observations = observations_of(path) if path else []
     for figure in LOAD_FIGURES + QUERY_FIGURES:
         own, names = [seen for seen in observations if seen.figure is figure], figure.costs.replace("*", "").split()
         differing = [name for name in names if name + "*" in figure.costs.split()]
         fit_figure([seen for seen in own if seen.kind != "cluster"], names, alone)
         cluster.update((name, alone[name]) for name in names if name not in differing)
         fit_figure([seen for seen in own if seen.kind == "cluster"], differing, cluster)
-        for name in names:
-            line = f"X({name}, {alone[name]:.3g}, {cluster[name]:.3g})"
-            print(f"HISTORY_BLOCK_BYTES = {alone[name]:.3g}" if name == "block_bytes" else line)
+    return alone, cluster
 
 
 def compare_history(bench, path, fit_path):
-    alone, cluster = (dict(built_in_costs()[kind], block_bytes=HISTORY_BLOCK_BYTES) for kind in ("alone", "cluster"))
-    if fit_path:
-        fit_all(observations_of(fit_path), alone, cluster)
+    alone, cluster = costs_for(fit_path)
     ratios = collections.defaultdict(list)
     for seen in observations_of(path):
         predicted = predict(seen, cluster if seen.kind == "cluster" else alone)

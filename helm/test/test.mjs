@@ -369,3 +369,21 @@ for (const [name, [values, change, message]] of Object.entries(planted)) {
     assert.match((await allErrors(objects)).join("\n"), message);
   });
 }
+
+for (const options of [
+  "--series 100k --replicas 1 --retention 90d --logs 10GB --spans 1k --tiering-after 7d --s3-bucket cold",
+  "--series 40M --zones 3 --retention 90d --scrape --store s3 --s3-bucket 2027 --downsample --retention-1h 5y",
+]) {
+  test(`the values of tidemark capacity ${options}`, async () => {
+    const output = async (format) => (await run(process.env.TIDEMARK, ["capacity", ...format.split(" ")])).stdout;
+    const plan = JSON.parse(await output(`--json ${options.replace(/ --s3-bucket \S+/, "")}`));
+    const objects = await render(parseAllDocuments(await output(`--helm ${options}`))[0].toJS());
+    assert.deepEqual(await allErrors(objects), []);
+    assert.equal(configOf(objects).retention, "90d");
+    const nodes = objects.find((object) => object.kind === "StatefulSet");
+    const memory = parseInt(podOf(nodes).spec.containers[0].resources.limits.memory) * 2 ** 20;
+    const disk = parseInt(nodes.spec.volumeClaimTemplates[0].spec.resources.requests.storage) * 2 ** 30;
+    assert.equal(nodes.spec.replicas, plan.nodes);
+    assert.ok(memory * plan.fullAtMost.memory >= plan.eachOtherNode.memoryBytes && disk >= plan.machine.diskBytes);
+  });
+}

@@ -50,6 +50,11 @@ def profile(cpu_s, rss_bytes, name="tidemark"):
     return dict(PROFILE, target={"name": name}, steps=[step])
 
 
+def costs_file(**costs):
+    rows = {name: {"alone": value, "cluster": value, "spread": 3, "from": "measured"} for name, value in costs.items()}
+    return {"format": 1, "machine": "mine", "date": "2027-01-01", "costs": rows}
+
+
 def in_turn(pages):
     """Answers each path with its pages, one after another. The last one stays."""
 
@@ -265,7 +270,7 @@ class Capacity(unittest.TestCase):
             (("--series", "100k"), 4),
             (("--series", "2M", "--churn", "0"), 4),
             (("--series", "2M"), 8),
-            (("--spans", "20k", "--disk", "1TiB"), 8),
+            (("--spans", "20k", "--disk", "1TiB", "--cost=span_block_bytes=29"), 8),
             (("--series", "100k", "--shards", "16"), 16),
             (("--series", "3M", "--replicas", "1"), 4),
         ]:
@@ -285,6 +290,8 @@ class Capacity(unittest.TestCase):
             "series_bytes=1000",
             "--cost",
             "sample_bytes=0",
+            "--cost=reference_bytes=0",
+            "--cost=idle_bytes=4e7",
             "--long-series",
             "1",
         )
@@ -303,6 +310,8 @@ class Capacity(unittest.TestCase):
             "series_bytes=1000",
             "--cost",
             "sample_bytes=0",
+            "--cost=reference_bytes=0",
+            "--cost=idle_bytes=4e7",
             "--long-series",
             "1",
         )
@@ -348,7 +357,8 @@ class Capacity(unittest.TestCase):
             rows["nodes"] * rows["eachNode"]["diskBytes"], samples["nodes"] * samples["eachNode"]["diskBytes"] / 4
         )
         self.assertGreater(rows["blocks"]["rowsBytes"], 0)
-        self.assertLess(rows["longQuery"]["samples"], samples["longQuery"]["samples"] / 50)
+        unsummarized = ask(*args, "--retention", "5y", "--long-step", "3h")
+        self.assertLess(rows["longQuery"]["samples"], unsummarized["longQuery"]["samples"] / 50)
         # Aggregates cost more than samples, so five of these are read faster than an interval.
         month = ("--series", "1M", "--interval", "1m", "--churn", "0", "--long-offset", "14d")
         self.assertGreater(
@@ -401,6 +411,7 @@ class Capacity(unittest.TestCase):
             {
                 "series": "given",
                 "targets": "assumed",
+                "labels": "assumed",
                 "intervalSeconds": "assumed",
                 "retentionSeconds": "assumed",
                 "churnPerHour": "assumed",
@@ -442,6 +453,51 @@ class Capacity(unittest.TestCase):
         )
         self.assertEqual(ask(*args, self.file(disturbed))["costs"], slow["costs"])
 
+    def test_the_range_follows_from_those_of_costs_and_assumptions(self):
+        known = ask("--series=1M")["costs"]["certainty"]
+        self.assertGreater(min(each["spread"] for each in known.values()), 1)
+        words = "--series=30M", "--costs", self.file(costs_file(series_bytes=500))
+        plan, guessed = ask(*words, "--churn=2%"), ask(*words)
+        self.assertEqual((plan["costs"]["machine"], plan["costs"]["cluster"]["series_bytes"]), ("mine", 500))
+        self.assertTrue(plan["range"]["nodesLow"] < plan["nodes"] < plan["range"]["nodesHigh"])
+        for found, end, factor in (plan, "Low", 1 / 3), (plan, "High", 3), (guessed, "High", 3 * 1.12 / 1.06):
+            self.assertAlmostEqual(
+                found["range"]["eachNode" + end]["seriesBytes"] / found["eachNode"]["seriesBytes"], factor
+            )
+
+    def test_a_sample_costs_more_on_many_nodes(self):
+        def cores(nodes):
+            return nodes * ask("--series=6M", f"--nodes={nodes}", "--cost=batch_cpu=0.001")["eachNode"]["writeCores"]
+
+        # Of the 200 requests of a second, five distributors make 125 batches.
+        self.assertAlmostEqual(cores(5) - cores(3), 2 * 0.125)
+        self.assertAlmostEqual(cores(23) - cores(3), 20 * 0.2)
+        self.assertEqual(ask("--series=1M", "--nodes=4", "--zones=3")["nodes"], 6)
+        self.assertIn("caches 33 million series", run("--series=40M").stdout)
+
+    def test_histograms_and_scrapes_have_their_own_costs(self):
+        words = "--series=150k", "--replicas=1", "--cost=bucket_block_bytes=0.5", "--cost=target_cpu=0.001"
+        few, many = (ask(*words, "--native-histograms=15k", f"--histogram-buckets={n}") for n in (10, 50))
+        more = many["blocks"]["samplesBytesPerDay"] - few["blocks"]["samplesBytesPerDay"]
+        self.assertAlmostEqual(more, 1000 * 86400 * 40 * 0.5, delta=1)
+        self.assertGreater(many["eachNode"]["memoryBytes"], few["eachNode"]["memoryBytes"])
+        few, many = (ask(*words, "--scrape", f"--targets={n}")["eachNode"]["writeCores"] for n in (150, 1650))
+        self.assertAlmostEqual(many - few, 0.1)
+
+    def test_long_steps_are_answered_from_summaries(self):
+        words = "--series=100k", "--churn=0", "--long-range=140d", "--long-offset=14d"
+        hour, three, day = (ask(*words, "--long-step", step)["longQuery"]["readBytes"] for step in ("1h", "3h", "1d"))
+        self.assertEqual(hour, three)
+        self.assertAlmostEqual(day / hour, 1 / 12, delta=0.02)
+
+    def test_an_absurd_server_is_refused(self):
+        stats = json.dumps({"numSeries": 1000, "ingestionRate": 1e-14})
+        done = run(
+            "--watch=1ms", "--from", self.serve({"/metrics": "mimir_build_info 1", "/api/v1/user_stats": stats}.get)
+        )
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("which is no workload", done.stderr)
+
     def test_wrong_files_are_explained(self):
         broken = tempfile.NamedTemporaryFile("w")
         self.addCleanup(broken.close)
@@ -449,12 +505,15 @@ class Capacity(unittest.TestCase):
         broken.flush()
         machine = {"name": "a", "cores": 4, "memory_gib": 16, "month": 50}
         for option, file, text in [
-            ("--profile", self.file(profile(1, 1, "prometheus")), "the profile of a prometheus"),
-            ("--profile", self.file(dict(PROFILE, steps=[])), "no step has samples"),
-            ("--profile", self.file(dict(profile(1, 1), format=2)), "its format is 2"),
-            ("--profile", self.file([1]), "no profile of tidemark bench"),
-            ("--profile", broken.name, "line 2"),
-            ("--profile", "/none", "/none"),
+            ("--costs", self.file(profile(1, 1, "prometheus")), "the results of a prometheus"),
+            ("--costs", self.file(dict(PROFILE, steps=[])), "no step has samples"),
+            ("--costs", self.file(dict(profile(1, 1), format=2)), "its format is 2"),
+            ("--costs", self.file([1]), "neither costs nor results"),
+            ("--costs", self.file(costs_file(nothing=1)), '"nothing" names no cost'),
+            ("--costs", self.file(costs_file(idle_cpu=-1)), "idle_cpu: a cost must be"),
+            ("--profile", self.file({"jobs": [{}]}), ":1:11: a job needs"),
+            ("--costs", broken.name, "line 2"),
+            ("--costs", "/none", "/none"),
             ("--prices", self.file({"currency": "EUR", "machines": []}), "1 to 64 items"),
             ("--prices", self.file({"currency": "EUR", "machines": [dict(machine, cores=0)]}), 'machine "a"'),
             ("--prices", self.file({"currency": "EUR", "machines": [dict(machine, core=1)]}), "core"),
@@ -480,6 +539,9 @@ class Capacity(unittest.TestCase):
             (["--series", "1M", "--zones", "3", "--replicas", "1"], "--zones"),
             (["--series", "1M", "--shards", "5000"], "at most 4096"),
             (["--series", "1M", "more"], "more"),
+            (["--series", "1M", "--multiple", "2"], "needs --profile"),
+            (["--series", "1M", "--nodes", "257"], "at most 256"),
+            (["--series", "1M", "--helm", "--store", "s3"], "--s3-bucket"),
             (["--series", "1M", "--cores", "0"], "--cores"),
             (["--series", "1M", "--churn", "2"], "such as 2%"),
             (["--series", "1M", "--store", "tape"], "disk or s3"),

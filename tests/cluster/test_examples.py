@@ -27,7 +27,7 @@ NOT_RUN = {
     r"scripts/(quickstart|cluster)\.sh": "is a test of its own in tests/CMakeLists.txt",
     r"scripts/(test|build)\.sh|.*\bctest |TIDEMARK=|python3 tests/": "builds or runs the tests, of which this is one",
     r"(python3 )?bench/|tidemark bench (load|.* --(overload|history|catch-up|multiple|reset)) ": "is a benchmark that needs a quiet machine for minutes",
-    r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
+    r"tidemark capacity .* --costs ": "needs costs that were measured on a quiet machine; tests/api/test_capacity.py has some",
     r"helm |kubectl |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; tests/kubernetes tests the chart",
     r"receivers:|exporters:": "is the Collector's, which tests/clients runs with it",
     r'provider = "oidc"': "is oauth2-proxy's, which tests/deploy/fleet.py runs with it",
@@ -42,7 +42,7 @@ NOT_RUN = {
 # These commands would take minutes. The options are appended.
 SHORTER = {
     r"tidemark bench http": "--series 1k --series-max 1k --interval 1s --step 1s --fill 1m --write-p99 0 --query-p99 0 --lag 0",
-    r"tidemark capacity --from ": "--watch 2s",
+    r"tidemark (capacity --from|profile) ": "--watch 2s",
 }
 # The top-level keys by which a YAML example is recognised, and the command that checks it. All others are
 # configurations of Tidemark.
@@ -92,6 +92,7 @@ FILES = {
     "/etc/prometheus/tidemark.token": "secret\n",
     "/etc/prometheus/prometheus.yml": PROMETHEUS,
     "/usr/share/doc/tidemark/alerts.yaml": (ROOT / "docs/alerts.yaml").read_text(encoding="utf-8"),
+    "docs/examples/workload.yaml": (ROOT / "docs/examples/workload.yaml").read_text(encoding="utf-8"),
     "march.txt": 'up{job="api"} 1 1772330400\n# EOF\n',
 }
 

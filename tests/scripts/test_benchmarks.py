@@ -15,6 +15,7 @@ SCALE = "0.0001"
 CLUSTER = "cluster:shards=3"
 # A scenario runs with `--store tidemark`, unless it has other arguments here, or a test of its name below.
 ARGUMENTS = {
+    "capacity_validation": "--workloads churn bucket --jobs 2",
     "cluster_overhead": f"--store tidemark,{CLUSTER}",
     "cluster_scaling": "--store cluster",
     "compaction": "--loads tenants daily-dense churn",
@@ -82,6 +83,13 @@ class Benchmarks(unittest.TestCase):
     def test_different_answers_of_two_stores_fail(self):
         output = self.call("small_queries --store tidemark,tidemark:query.lookback_delta=1ms", status=1)
         self.assertIn("lookback_delta=1ms: 20 series: ", output)
+
+    def test_capacity_costs(self):
+        costs = self.folder / "costs.json"
+        self.figures("capacity_costs --parts samples histograms traces --jobs 6 --out", costs)
+        columns = self.figures("capacity_validation --workloads fleet --costs", costs)
+        name = "92 series, 30 s: disk"
+        self.assertAlmostEqual(columns["predicted"][name] / columns["measured"][name], 1, delta=0.3)
 
     def test_capacity_model(self):
         self.figures("history --store tidemark,s3:latency_ms=1 --load dense --queries metric")

@@ -204,11 +204,14 @@ static enum tide_err read_job(struct tide_yaml *yaml, const struct yaml_node_s *
         {"targets", tide_yaml_number, offsetof(struct tide_profile_job, targets)},
         {"interval", tide_yaml_duration, offsetof(struct tide_profile_job, interval_ms)},
         {"labels", read_labels, offsetof(struct tide_profile_job, labels)},
+        {"head_bytes", read_amount, offsetof(struct tide_profile_job, head_bytes)},
+        {"block_bytes", read_amount, offsetof(struct tide_profile_job, block_bytes)},
         {"metrics", read_metrics, 0}};
     struct tide_profile_job *job = out;
     enum tide_err err;
 
-    *job = (struct tide_profile_job){.targets = 1, .interval_ms = 15000};
+    *job = (struct tide_profile_job){
+        .targets = 1, .interval_ms = 15000, .head_bytes = NAN, .block_bytes = NAN};
     err = TIDE_YAML_KEYS(yaml, node, keys, job);
     if (err != TIDE_OK)
         return err;
@@ -396,6 +399,8 @@ void tide_profile_write(const struct tide_profile *profile, struct tide_buf *out
         if (job->tenant > 0)
             tide_buf_printf(out, "\n    tenant: %u", job->tenant);
         write_duration(out, "\n    interval: ", job->interval_ms);
+        write_amount(out, "\n    head_bytes: ", job->head_bytes);
+        write_amount(out, "\n    block_bytes: ", job->block_bytes);
         write_labels(out, "\n    labels: ", job->labels);
         tide_buf_str(out, "\n    metrics:");
         for (size_t k = 0; k < job->metric_count; k++)

@@ -232,7 +232,7 @@ static void put_untried(struct tide_buf *out, const struct entry *entries, size_
         report_untried(entries[i].profile, out);
         tide_buf_str(out, "</li>\n");
     }
-    tide_buf_str(out, "</ul>\n<p class=note>For a Tidemark, <code>tidemark capacity --profile FILE"
+    tide_buf_str(out, "</ul>\n<p class=note>For a Tidemark, <code>tidemark capacity --costs FILE"
                       "</code> estimates other loads from a run.</p>\n");
 }
 

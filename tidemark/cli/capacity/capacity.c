@@ -4,14 +4,17 @@
 #include "cli.h"
 #include "tide/base/file.h"
 #include "tide/base/number.h"
-#include "tide/signal/routing.h"
+#include "tide/cluster/placement.h"
 
 #include <math.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #define FILE_BYTES_MAX ((size_t)64 << 20)
 #define GIB 1073741824.0
 #define SERIES_PER_TARGET 100
+#define HISTOGRAM_BUCKETS 30
+#define INITIAL_SHARDS_MAX 1024u /* Of the setting `shards`. */
 #define GRAPH_STEPS 720
 #define GRAPH_SERIES 100
 
@@ -19,6 +22,7 @@ static const char usage[] =
     "Usage: tidemark capacity --series N [options]\n"
     "       tidemark capacity --logs SIZE [options]\n"
     "       tidemark capacity --spans N [options]\n"
+    "       tidemark capacity --profile FILE [options]\n"
     "       tidemark capacity --from URL [options]\n"
     "\n"
     "Estimates the machines that Tidemark needs for a workload, with their cores, memory,\n"
@@ -26,18 +30,50 @@ static const char usage[] =
 
 struct arguments {
     uint32_t series, targets, long_series, long_groups, replicas, shards, zones, spans,
-        spans_scanned;
+        spans_scanned, histograms, buckets, nodes;
     int64_t interval_ms, retention_ms, lifetime_ms, watch_ms;
     int64_t long_range_ms, long_step_ms, long_offset_ms;
     int64_t row_retention_ms[CAPACITY_RESOLUTIONS];
-    double churn, queries, samples_read, long_queries, cores; /* NAN: not given. */
+    double churn, queries, samples_read, long_queries, cores, multiple; /* NAN: not given. */
     int64_t logs_retention_ms, traces_retention_ms, cold_after_ms;
     uint64_t memory_bytes, disk_bytes, logs_bytes, logs_scanned_bytes;
     struct option_texts from, costs;
     struct http_client_options client;
-    const char *store, *prices, *profile;
-    bool downsample, json;
+    const char *store, *prices, *workload, *costs_file, *bucket;
+    bool downsample, scraped, json, helm;
 };
+
+static enum tide_err read_json(const char *path, json_t **out, struct tide_diag *diag)
+{
+    struct tide_buf text = {0};
+    json_error_t error;
+    enum tide_err err = tide_file_read(path, FILE_BYTES_MAX, &text, diag);
+
+    if (err == TIDE_OK) {
+        *out = json_loadb((const char *)text.ptr, text.len, 0, &error);
+        if (*out == NULL)
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s: line %d: %s", path, error.line,
+                                error.text);
+    }
+    tide_buf_deinit(&text);
+    return err;
+}
+
+/* In 0.1.0, --profile took the results of `tidemark bench`, and it still does. A pipe is not
+ * examined, because it can be read only once. */
+static void accept_results_as_profile(struct arguments *a)
+{
+    json_t *file = NULL;
+    struct stat status;
+
+    if (a->workload != NULL && a->costs_file == NULL && stat(a->workload, &status) == 0 &&
+        S_ISREG(status.st_mode) && read_json(a->workload, &file, NULL) == TIDE_OK &&
+        json_object_get(file, "steps") != NULL) {
+        a->costs_file = a->workload;
+        a->workload = NULL;
+    }
+    json_decref(file);
+}
 
 /* text: NULL if the option was not given. */
 static enum tide_err read_retention(const char *name, const char *text, int64_t *ms,
@@ -54,12 +90,47 @@ static enum tide_err read_retention(const char *name, const char *text, int64_t 
     return TIDE_OK;
 }
 
-static enum tide_err check_arguments(const struct arguments *a, struct tide_diag *diag)
+static bool has_metrics(const struct arguments *a)
 {
-    if (a->series == 0 && a->from.count == 0 && a->logs_bytes == 0 && a->spans == 0)
+    return a->series > 0 || a->from.count > 0 || a->workload != NULL;
+}
+
+static enum tide_err check_output(const struct arguments *a, struct tide_diag *diag)
+{
+    const bool needs_bucket = a->helm && (a->cold_after_ms > 0 || strcmp(a->store, "s3") == 0);
+
+    if (a->helm && a->json)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --helm or --json");
+    if (a->helm && a->shards > INITIAL_SHARDS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--shards: a cluster begins with at most %u",
+                             INITIAL_SHARDS_MAX);
+    if (needs_bucket != (a->bucket != NULL))
         return tide_diag_err(
             diag, TIDE_ERR_INVALID,
-            "say how large the load is: --series, --logs, --spans, or --from a running server");
+            "--s3-bucket and --helm go together if blocks are in S3, and only then");
+    if (a->bucket != NULL &&
+        (a->bucket[0] == '\0' ||
+         a->bucket[strspn(a->bucket, "abcdefghijklmnopqrstuvwxyz0123456789.-_")] != '\0'))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--s3-bucket: is not the name of a bucket");
+    return TIDE_OK;
+}
+
+static enum tide_err check_arguments(const struct arguments *a, struct tide_diag *diag)
+{
+    if (!has_metrics(a) && a->logs_bytes == 0 && a->spans == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "say how large the load is: --series, --logs, --spans, --profile, or "
+                             "--from a running server");
+    if (a->workload != NULL && a->from.count > 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --profile or --from");
+    if (!isnan(a->multiple) &&
+        (a->workload == NULL || a->series > 0 || a->multiple == 0 || a->multiple > 1e9))
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "--multiple: must be above 0, up to 1e9, and needs --profile without --series");
+    if (a->nodes > TIDE_CLUSTER_NODES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--nodes: a cluster has at most %d",
+                             TIDE_CLUSTER_NODES_MAX);
     if (a->logs_bytes == 0 && (a->logs_retention_ms > 0 || a->logs_scanned_bytes > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--logs-retention and --logs-scanned need --logs");
@@ -92,7 +163,7 @@ static enum tide_err check_arguments(const struct arguments *a, struct tide_diag
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--prices has the machines, so --cores, --memory and --disk do not go "
                              "with it");
-    return TIDE_OK;
+    return check_output(a, diag);
 }
 
 static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
@@ -102,9 +173,19 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                *logs_retention = NULL, *traces_retention = NULL, *cold_after = NULL;
     const struct option_row rows[] = {
         OPTION_SECTION("Workload"),
+        {"--profile FILE", OPTION_TEXT, &a->workload,
+         "A workload profile of `tidemark profile`. The options below override it."},
+        {"--multiple FACTOR", OPTION_NUMBER, &a->multiple,
+         "Plan for so many times its targets (default: 1)."},
         {"--series N", OPTION_COUNT, &a->series, "Active series, such as 100k or 2M."},
         {"--targets N", OPTION_COUNT, &a->targets,
          "Scrape targets, such as pods (default: 1 for 100 series)."},
+        {"--scrape", OPTION_FLAG, &a->scraped,
+         "Tidemark scrapes them (default: samples are pushed)."},
+        {"--native-histograms N", OPTION_COUNT, &a->histograms,
+         "How many of the series are native histograms (default: none)."},
+        {"--histogram-buckets N", OPTION_COUNT, &a->buckets,
+         "Populated buckets of each (default: 30)."},
         {"--interval DURATION", OPTION_DURATION, &a->interval_ms,
          "Scrape interval (default: 15s)."},
         {"--retention DURATION", OPTION_TEXT, &retention, "Retention of samples (default: 1y)."},
@@ -117,9 +198,9 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--samples-read N", OPTION_NUMBER, &a->samples_read,
          "Samples read per query (default: one hour of 1,000 series)."},
         {"--from URL", OPTION_TEXTS, &a->from,
-         "Measure the workload of a running Prometheus, Mimir or Tidemark. If repeated, the "
-         "workloads are added; name every distributor and querier of a Tidemark cluster. The "
-         "options above override what is measured."},
+         "Measure the workload of a running Prometheus, VictoriaMetrics, Mimir or Tidemark. If "
+         "repeated, the workloads are added; name every distributor and querier of a Tidemark "
+         "cluster. The options above override what is measured."},
         {"--watch DURATION", OPTION_DURATION, &a->watch_ms,
          "How long --from measures (default: 30s)."},
         {"--tenant NAME", OPTION_TEXT, &a->client.tenant, "For --from: sent as X-Scope-OrgID."},
@@ -161,6 +242,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
          "Retention of the second (default: as samples)."},
         OPTION_SECTION("Cluster"),
         {"--replicas N", OPTION_COUNT, &a->replicas, "Replication factor: 1, 3 or 5 (default: 3)."},
+        {"--nodes N", OPTION_COUNT, &a->nodes,
+         "At least so many nodes (default: as few as needed)."},
         {"--shards N", OPTION_COUNT, &a->shards,
          "The setting `shards` (default: 4 in one process, 1 in a cluster)."},
         {"--zones N", OPTION_COUNT, &a->zones,
@@ -171,11 +254,14 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--prices FILE", OPTION_TEXT, &a->prices,
          "Machine types with prices. The cheapest is chosen."},
         OPTION_SECTION("Cost model"),
-        {"--profile FILE", OPTION_TEXT, &a->profile,
-         "Results of `tidemark bench --save` for Tidemark on such a machine (default: a reference "
-         "machine)."},
+        {"--costs FILE", OPTION_TEXT, &a->costs_file,
+         "What `bench/run.py capacity_costs` or `tidemark bench --save` has measured on such a "
+         "machine (default: a reference machine)."},
         {"--cost NAME=NUMBER", OPTION_TEXTS, &a->costs,
          "Override one cost, such as block_bytes=0.6. May be repeated."},
+        OPTION_SECTION("Output"),
+        {"--helm", OPTION_FLAG, &a->helm, "Print values for the Helm chart."},
+        {"--s3-bucket NAME", OPTION_TEXT, &a->bucket, "For --helm: the bucket of the blocks."},
         {"--json", OPTION_FLAG, &a->json, "Print JSON."},
     };
     enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
@@ -192,6 +278,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         err = read_retention("--traces-retention", traces_retention, &a->traces_retention_ms, diag);
     if (err == TIDE_OK)
         err = read_retention("--tiering-after", cold_after, &a->cold_after_ms, diag);
+    accept_results_as_profile(a);
     return err == TIDE_OK ? check_arguments(a, diag) : err;
 }
 
@@ -235,8 +322,8 @@ static enum tide_err find_history(const struct arguments *a, struct asked *asked
         choose(seconds_of(a->long_step_ms),
                fmax(ceil(load->long_range_s / GRAPH_STEPS), load->interval_s), &asked->long_step);
     load->long_offset_s = choose(seconds_of(a->long_offset_ms), 0, &asked->long_offset);
-    load->targets =
-        choose(count_of(a->targets), ceil(load->series / SERIES_PER_TARGET), &asked->targets);
+    if (asked->targets == ORIGIN_ASSUMED)
+        load->targets = ceil(load->series / SERIES_PER_TARGET);
     load->long_series = choose(count_of(a->long_series), load->targets, &asked->long_series);
     load->long_groups =
         choose(count_of(a->long_groups), fmin(GRAPH_SERIES, fmin(load->long_series, load->targets)),
@@ -249,6 +336,9 @@ static enum tide_err find_history(const struct arguments *a, struct asked *asked
                              "--long-offset: the range would begin before the retention");
     if (load->targets > load->series)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--targets: are more than the series");
+    if (load->histograms > load->series)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--native-histograms: are more than the series");
     if (load->long_series > load->series)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--long-series: are more than all series");
     return TIDE_OK;
@@ -261,12 +351,15 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     enum tide_err err = TIDE_OK;
 
     load->series = choose(count_of(a->series), 0, &asked->series);
+    load->targets = choose(count_of(a->targets), 0, &asked->targets);
+    load->labels = CAPACITY_LABELS;
+    load->histograms = choose(count_of(a->histograms), 0, &asked->histograms);
+    load->buckets = choose(count_of(a->buckets), HISTOGRAM_BUCKETS, &asked->buckets);
     load->interval_s = choose(seconds_of(a->interval_ms), 15, &asked->interval);
     load->retention_s = choose(seconds_of(a->retention_ms), 365 * 86400.0, &asked->retention);
     load->churn_per_hour = choose(a->lifetime_ms > 0 ? 3600 / seconds_of(a->lifetime_ms) : a->churn,
                                   0.02, &asked->churn);
-    load->queries_per_s =
-        choose(a->queries, a->series > 0 || a->from.count > 0 ? 10 : 0, &asked->queries);
+    load->queries_per_s = choose(a->queries, has_metrics(a) ? 10 : 0, &asked->queries);
     load->samples_read = choose(a->samples_read, NAN, &asked->samples_read);
     load->logs.per_day = (double)a->logs_bytes;
     load->logs.retention_s =
@@ -282,6 +375,10 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     load->replicas = a->replicas;
     load->shards = a->shards;
     load->zones = a->zones;
+    load->nodes_min = a->nodes;
+    load->scraped = a->scraped;
+    if (a->workload != NULL)
+        err = workload_read(a->workload, isnan(a->multiple) ? 1 : a->multiple, asked, diag);
     if (a->from.count > 0)
         err = live_usage_read(&a->from, &a->client, a->watch_ms, asked, running, diag);
     if (isnan(load->samples_read))
@@ -290,22 +387,6 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
 }
 
 /* ---- Costs and prices ---- */
-
-static enum tide_err read_json(const char *path, json_t **out, struct tide_diag *diag)
-{
-    struct tide_buf text = {0};
-    json_error_t error;
-    enum tide_err err = tide_file_read(path, FILE_BYTES_MAX, &text, diag);
-
-    if (err == TIDE_OK) {
-        *out = json_loadb((const char *)text.ptr, text.len, 0, &error);
-        if (*out == NULL)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s: line %d: %s", path, error.line,
-                                error.text);
-    }
-    tide_buf_deinit(&text);
-    return err;
-}
 
 /* Puts the name of the file before what is wrong in it. */
 static enum tide_err wrong_file(const char *path, enum tide_err err, struct tide_diag *diag)
@@ -316,24 +397,28 @@ static enum tide_err wrong_file(const char *path, enum tide_err err, struct tide
     return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s: %s", path, cause.text);
 }
 
-static enum tide_err find_costs(const struct arguments *a, const struct capacity_load *load,
+static enum tide_err find_costs(const struct arguments *a, const struct asked *asked,
                                 const struct running *running, struct capacity_model *model,
                                 struct costs_source *source, struct tide_diag *diag)
 {
-    json_t *profile = NULL;
-    enum tide_err err = TIDE_OK;
+    json_t *built_in = json_loads(capacity_costs_json, 0, NULL), *file = NULL;
+    enum tide_err err = costs_read(built_in, model, source, diag);
 
-    costs_reference(model, source);
-    if (a->profile != NULL) {
-        err = read_json(a->profile, &profile, diag);
-        if (err == TIDE_OK)
-            err = wrong_file(a->profile, costs_fit(profile, model, source, diag), diag);
-        json_decref(profile);
-    }
-    costs_fit_blocks(running->blocks, load, model);
+    source->reference = a->costs_file == NULL;
+    if (err == TIDE_OK && a->costs_file != NULL)
+        err = read_json(a->costs_file, &file, diag);
+    if (file != NULL)
+        err = wrong_file(a->costs_file,
+                         (json_object_get(file, "costs") != NULL ? costs_read : costs_fit)(
+                             file, model, source, diag),
+                         diag);
+    json_decref(built_in);
+    json_decref(file);
+
+    costs_take_sizes(asked, model, source);
+    costs_fit_blocks(running->blocks, &asked->load, model, source);
     for (size_t i = 0; err == TIDE_OK && i < a->costs.count; i++)
-        err = costs_set(a->costs.items[i], model, diag);
-    source->changed = a->costs.count > 0;
+        err = costs_set(a->costs.items[i], model, source, diag);
     return err;
 }
 
@@ -382,8 +467,8 @@ static enum tide_err answer(const struct arguments *a, struct running *running,
                         .memory_bytes = a->memory_bytes > 0 ? (double)a->memory_bytes : 16 * GIB,
                         .disk_bytes = (double)a->disk_bytes}};
     struct asked asked = {.series = ORIGIN_ASSUMED};
-    struct capacity_model model;
-    struct costs_source source;
+    struct capacity_model model = {.alone.idle_cpu = 0};
+    struct costs_source source = {.changed = false};
     struct capacity_plan plan;
     struct answer answer = {.asked = &asked, .model = &model, .source = &source, .plan = &plan};
     enum tide_err err = a->prices == NULL ? TIDE_OK : find_prices(a->prices, &prices, diag);
@@ -391,14 +476,18 @@ static enum tide_err answer(const struct arguments *a, struct running *running,
     if (err == TIDE_OK)
         err = find_load(a, &asked, running, diag);
     if (err == TIDE_OK)
-        err = find_costs(a, &asked.load, running, &model, &source, diag);
+        err = find_costs(a, &asked, running, &model, &source, diag);
     if (err == TIDE_OK)
         err = find_machines(&prices, &asked.load, &model, &answer.machine, &plan, diag);
     if (err != TIDE_OK)
         return err;
     answer.prices = a->prices == NULL ? NULL : &prices;
     answer.running = a->from.count == 0 ? NULL : running;
-    if (a->json)
+    answer.low = range_bound(&answer, -1);
+    answer.high = range_bound(&answer, 1);
+    if (a->helm)
+        print_helm(&answer, a->bucket);
+    else if (a->json)
         print_json(&answer);
     else
         print_table(&answer);
@@ -414,6 +503,7 @@ int capacity_cli(int argc, char **argv)
                           .samples_read = NAN,
                           .long_queries = NAN,
                           .cores = NAN,
+                          .multiple = NAN,
                           .store = "disk",
                           .client = {.command = "capacity", .timeout_ms = 30000}};
     struct running running = {.kind = NULL};

@@ -1,85 +1,107 @@
-/* What the parts of a load cost. docs/capacity.md describes each cost, and names the command that
- * measures it. */
+/* What the parts of a load cost. docs/capacity.md describes each cost, and `bench/run.py
+ * capacity_costs` measures them. */
 #ifndef TIDEMARK_CAPACITY_COSTS_H
 #define TIDEMARK_CAPACITY_COSTS_H
 
-#define CAPACITY_COSTS_MACHINE "a virtual machine with 2 cores of an AMD EPYC"
-#define CAPACITY_COSTS_DATE "2026-12-27"
+#include <stddef.h>
 
-/* The name, the cost in a single process, and the cost in a cluster. Names that end in _cpu are
- * seconds of one core, summed over all processes. An "entry" is one series in one block. */
+/* The text of costs.json, which has the built-in costs. */
+extern const char capacity_costs_json[];
+
+/* Names that end in _cpu are seconds of one core, summed over all processes. An "entry" is one
+ * series in one block. */
 #define CAPACITY_COSTS(X)                                                                          \
     /* Writes */                                                                                   \
-    X(idle_cpu, 0.0013, 0.0046)                                                                    \
-    X(write_cpu, 0, 1.24e-06)                                                                      \
-    X(copy_cpu, 7.3e-07, 4.8e-07)                                                                  \
-    X(create_cpu, 3.79e-06, 2.3e-05)                                                               \
-    X(import_cpu, 3.19e-07, 1.04e-06)                                                              \
-    X(block_cpu, 2.5e-07, 3.4e-07)                                                                 \
-    X(index_cpu, 7.48e-06, 2.15e-05)                                                               \
-    X(row_cpu, 3.6e-07, 3.6e-07)                                                                   \
+    X(idle_cpu)                                                                                    \
+    X(write_cpu)                                                                                   \
+    X(copy_cpu)                                                                                    \
+    X(batch_cpu)                                                                                   \
+    X(scrape_cpu)                                                                                  \
+    X(target_cpu)                                                                                  \
+    X(create_cpu)                                                                                  \
+    X(import_cpu)                                                                                  \
+    X(block_cpu)                                                                                   \
+    X(index_cpu)                                                                                   \
+    X(row_cpu)                                                                                     \
     /* Queries of recent samples */                                                                \
-    X(query_cpu, 0.00033, 0.00087)                                                                 \
-    X(select_cpu, 3.6e-07, 6.8e-07)                                                                \
-    X(read_cpu, 2.4e-08, 3.4e-08)                                                                  \
+    X(query_cpu)                                                                                   \
+    X(fanout_cpu)                                                                                  \
+    X(select_cpu)                                                                                  \
+    X(read_cpu)                                                                                    \
     /* Long queries */                                                                             \
-    X(long_query_cpu, 0.000382, 0.0036)                                                            \
-    X(long_block_cpu, 1.14e-05, 3.38e-05)                                                          \
-    X(long_entry_cpu, 2.5e-07, 2.5e-07)                                                            \
-    X(long_label_cpu, 9.78e-07, 9.78e-07)                                                          \
-    X(long_sample_cpu, 1.81e-09, 1.81e-09)                                                         \
-    X(long_row_cpu, 2.1e-07, 2.1e-07)                                                              \
-    X(long_point_cpu, 1.63e-07, 4.58e-07)                                                          \
-    X(cold_query_cpu, 0.00256, 0)                                                                  \
-    X(cold_block_cpu, 3.25e-05, 0.000169)                                                          \
-    X(cold_byte_cpu, 3.73e-09, 3.73e-09)                                                           \
-    X(lookup_bytes, 1.61e+03, 1.61e+03)                                                            \
-    X(postings_bytes, 6.37e+03, 6.37e+03)                                                          \
-    X(label_bytes, 13.5, 13.5)                                                                     \
-    X(s3_round_trips, 10.7, 10.7)                                                                  \
-    X(s3_block_requests, 3.61, 3.61)                                                               \
-    X(s3_request_cpu, 0.000724, 0.000724)                                                          \
+    X(long_query_cpu)                                                                              \
+    X(long_block_cpu)                                                                              \
+    X(long_entry_cpu)                                                                              \
+    X(long_label_cpu)                                                                              \
+    X(long_sample_cpu)                                                                             \
+    X(long_row_cpu)                                                                                \
+    X(long_point_cpu)                                                                              \
+    X(cold_query_cpu)                                                                              \
+    X(cold_block_cpu)                                                                              \
+    X(cold_byte_cpu)                                                                               \
+    X(lookup_bytes)                                                                                \
+    X(postings_bytes)                                                                              \
+    X(label_bytes)                                                                                 \
+    X(s3_round_trips)                                                                              \
+    X(s3_block_requests)                                                                           \
+    X(s3_request_cpu)                                                                              \
     /* Memory */                                                                                   \
-    X(idle_bytes, 3.9e+07, 4.7e+07)                                                                \
-    X(series_bytes, 330, 330)                                                                      \
-    X(sample_bytes, 1.34, 1.34)                                                                    \
-    X(long_query_bytes, 6.38e+05, 8.35e+05)                                                        \
-    X(long_block_bytes, 1.95e+03, 1.95e+03)                                                        \
-    X(long_buffer_bytes, 2.61e+06, 2.61e+06)                                                       \
-    X(long_window_bytes, 126, 126)                                                                 \
-    X(long_sum_bytes, 55, 108)                                                                     \
-    X(s3_connection_bytes, 2.95e+05, 2.95e+05)                                                     \
-    X(cached_block_bytes, 1.04e+04, 1.04e+04)                                                      \
-    X(cached_bytes, 1.2, 1.2)                                                                      \
+    X(idle_bytes)                                                                                  \
+    X(series_bytes)                                                                                \
+    X(series_label_bytes)                                                                          \
+    X(reference_bytes)                                                                             \
+    X(scrape_bytes)                                                                                \
+    X(sample_bytes)                                                                                \
+    X(long_query_bytes)                                                                            \
+    X(long_block_bytes)                                                                            \
+    X(long_buffer_bytes)                                                                           \
+    X(long_window_bytes)                                                                           \
+    X(long_sum_bytes)                                                                              \
+    X(s3_connection_bytes)                                                                         \
+    X(cached_block_bytes)                                                                          \
+    X(cached_bytes)                                                                                \
     /* Disk */                                                                                     \
-    X(block_bytes, 0.82, 0.82)                                                                     \
-    X(counter_bytes, 1.22, 1.22)                                                                   \
-    X(chunk_bytes, 6.7, 6.7)                                                                       \
-    X(index_bytes, 24.9, 24.9)                                                                     \
-    X(row_bytes, 4.7, 4.7)                                                                         \
+    X(block_bytes)                                                                                 \
+    X(counter_bytes)                                                                               \
+    X(chunk_bytes)                                                                                 \
+    X(index_bytes)                                                                                 \
+    X(row_bytes)                                                                                   \
     /* Network */                                                                                  \
-    X(sent_bytes, 29, 29)                                                                          \
-    X(copied_bytes, 0, 5.15)                                                                       \
-    /* Logs: for each byte of their lines, except for the last */                                  \
-    X(line_write_cpu, 7.6e-08, 9.8e-08)                                                            \
-    X(line_scan_cpu, 4.7e-09, 4.3e-09)                                                             \
-    X(line_block_bytes, 0.28, 0.28)                                                                \
-    X(line_sent_bytes, 0.4, 0.4)                                                                   \
-    X(line_copied_bytes, 0, 0.29)                                                                  \
-    X(lines_memory_bytes, 2.3e+08, 1.9e+08)                                                        \
-    /* Traces: for each span, except for the last */                                               \
-    X(span_write_cpu, 9.8e-06, 2.4e-05)                                                            \
-    X(span_scan_cpu, 8.5e-07, 8.6e-07)                                                             \
-    X(span_block_bytes, 29, 29)                                                                    \
-    X(span_sent_bytes, 56, 56)                                                                     \
-    X(span_copied_bytes, 0, 70)                                                                    \
-    X(spans_memory_bytes, 4.4e+08, 4.4e+08)
+    X(sent_bytes)                                                                                  \
+    X(copied_bytes)                                                                                \
+    /* Native histograms: for each sample, and for each of its buckets */                          \
+    X(histogram_cpu)                                                                               \
+    X(bucket_cpu)                                                                                  \
+    X(histogram_head_bytes)                                                                        \
+    X(bucket_head_bytes)                                                                           \
+    X(histogram_block_bytes)                                                                       \
+    X(bucket_block_bytes)                                                                          \
+    X(bucket_sent_bytes)                                                                           \
+    /* Logs */                                                                                     \
+    X(line_write_cpu)                                                                              \
+    X(line_scan_cpu)                                                                               \
+    X(line_block_bytes)                                                                            \
+    X(line_sent_bytes)                                                                             \
+    X(line_copied_bytes)                                                                           \
+    X(lines_head_bytes)                                                                            \
+    X(lines_memory_bytes)                                                                          \
+    /* Traces */                                                                                   \
+    X(span_write_cpu)                                                                              \
+    X(span_scan_cpu)                                                                               \
+    X(span_block_bytes)                                                                            \
+    X(span_sent_bytes)                                                                             \
+    X(span_copied_bytes)                                                                           \
+    X(spans_head_bytes)                                                                            \
+    X(spans_memory_bytes)
 
 struct capacity_costs {
-#define CAPACITY_FIELD(name, alone, cluster) double name;
+#define CAPACITY_FIELD(name) double name;
     CAPACITY_COSTS(CAPACITY_FIELD)
 #undef CAPACITY_FIELD
 };
+
+#define CAPACITY_COST_COUNT (sizeof(struct capacity_costs) / sizeof(double))
+#define CAPACITY_COST_INDEX(name) (offsetof(struct capacity_costs, name) / sizeof(double))
 
 struct capacity_model {
     struct capacity_costs alone;   /* For a single process, … */

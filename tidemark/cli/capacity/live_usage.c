@@ -24,6 +24,9 @@ static const struct kind kinds[] = {
     {"Tidemark", "tide_build_info", "tide_head_series", "tide_head_series",
      "tide_distributor_samples_total{outcome=\"stored\"",
      "tide_querier_query_duration_seconds_count", "tide_querier_samples_read_total"},
+    {"VictoriaMetrics", "vm_app_version", "vm_cache_entries{type=\"storage/hour_metric_ids\"",
+     "vm_new_timeseries_created_total", "vm_rows_added_to_storage_total",
+     "vm_rows_read_per_query_count", "vm_rows_read_per_query_sum"},
     {"Mimir", "mimir_build_info", NULL, NULL, NULL, NULL, NULL},
     {"Mimir", "cortex_build_info", NULL, NULL, NULL, NULL, NULL},
     {"Prometheus", "prometheus_build_info", "prometheus_tsdb_head_series",
@@ -31,6 +34,8 @@ static const struct kind kinds[] = {
      "prometheus_engine_query_duration_seconds_count{slice=\"inner_eval\"",
      "prometheus_engine_query_samples_total"},
 };
+
+#define INTERVAL_S_MAX (365 * 86400.0)
 
 struct server {
     struct api api;
@@ -98,8 +103,9 @@ static enum tide_err find_kind(struct server *server, struct tide_diag *diag)
         if (!isnan(sum_of(page, kinds[i].build)))
             server->kind = &kinds[i];
     if (server->kind == NULL)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "its metrics are not those of a Prometheus, Mimir or Tidemark");
+        return tide_diag_err(
+            diag, TIDE_ERR_UNSUPPORTED,
+            "its metrics are not those of a Prometheus, VictoriaMetrics, Mimir or Tidemark");
     return TIDE_OK;
 }
 
@@ -290,10 +296,24 @@ static enum tide_err settle(const struct sums *sums, struct asked *asked, struct
     struct capacity_load *load = &asked->load;
     const double series = sums->series + sums->cluster_series;
 
+    if (asked->queries == ORIGIN_ASSUMED && sums->has_queries) {
+        load->queries_per_s = sums->queries_per_s;
+        asked->queries = ORIGIN_MEASURED;
+    }
+    if (asked->samples_read == ORIGIN_ASSUMED && sums->has_samples_read &&
+        sums->queries_per_s > 0) {
+        load->samples_read = sums->samples_read_per_s / sums->queries_per_s;
+        asked->samples_read = ORIGIN_MEASURED;
+    }
     if (!(series >= 1) || !(sums->samples_per_s > 0))
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "no samples arrived while its metrics were watched; watch for longer "
                              "with --watch, or name the process that takes the writes");
+    if (!(series / sums->samples_per_s <= INTERVAL_S_MAX && series / sums->samples_per_s > 0))
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "it reports %.3g series with %.3g samples a second, which is no workload", series,
+            sums->samples_per_s);
     if (asked->series == ORIGIN_ASSUMED) {
         load->series = series;
         asked->series = ORIGIN_MEASURED;
@@ -305,15 +325,6 @@ static enum tide_err settle(const struct sums *sums, struct asked *asked, struct
     if (asked->interval == ORIGIN_ASSUMED) {
         load->interval_s = series / sums->samples_per_s;
         asked->interval = ORIGIN_MEASURED;
-    }
-    if (asked->queries == ORIGIN_ASSUMED && sums->has_queries) {
-        load->queries_per_s = sums->queries_per_s;
-        asked->queries = ORIGIN_MEASURED;
-    }
-    if (asked->samples_read == ORIGIN_ASSUMED && sums->has_samples_read &&
-        sums->queries_per_s > 0) {
-        load->samples_read = sums->samples_read_per_s / sums->queries_per_s;
-        asked->samples_read = ORIGIN_MEASURED;
     }
     return TIDE_OK;
 }

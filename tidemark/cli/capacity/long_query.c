@@ -34,6 +34,11 @@
 #define ROW_AGGREGATES_READ 2
 #define CHUNK_ROWS 336
 
+/* A series has a summary if it fills this many chunks of a block. A query uses it if at most this
+ * share of the slices has an edge of a window. */
+#define SUMMARY_CHUNKS_MIN 2
+#define SUMMARY_EDGES_MAX 0.5
+
 /* The buffers of a query and of the allocator grow until it has parsed this much. */
 #define BUFFERS_FULL_BYTES (4.0 * 1024 * 1024)
 /* The engine keeps the windows of long-lived targets for their other series, up to this size. */
@@ -50,6 +55,7 @@ struct reading {
     double postings_blocks; /* Of these, those in which postings select the series. */
     double selected_blocks; /* Those that have a selected series. */
     double entries, short_entries, samples; /* Selected. */
+    double scanned_samples; /* As many as take the same CPU time without summaries. */
     double rows; /* Downsampled intervals, once for all series that share their timestamps. */
     /* The pages, which also have other series. */
     double chunks, columns, chunk_bytes, series_bytes, values_bytes;
@@ -90,6 +96,15 @@ static double series_per_target(const struct capacity_load *load)
     return fmax(1, load->long_series / load->targets);
 }
 
+/* Returns which share of a raw entry's chunks the query decodes. With a summary, these are one for
+ * each step, and one more for a counter reset or a stale marker. */
+static double decoded_share(const struct capacity_load *load, double chunks)
+{
+    const double edges = capacity_slice_s(load) / load->long_step_s;
+
+    return chunks >= SUMMARY_CHUNKS_MIN && edges <= SUMMARY_EDGES_MAX ? edges + 1 / chunks : 1;
+}
+
 /* The series of a metric are neighbours, sorted by target. Targets that are selected together and
  * began together are neighbours, too, so each generation of them is one run. */
 static void add_period(const struct capacity_load *load, const struct capacity_costs *costs,
@@ -122,14 +137,19 @@ static void add_period(const struct capacity_load *load, const struct capacity_c
     /* A group ends with its metric, unless it would be too small. */
     const double grouped = fmax(fmin(metric, rows_read(selected, metric, runs, page_chunks)),
                                 fmin(all_series, page_chunks / 2 / chunks));
-    const double selected_blocks = blocks * chance, read = selected_blocks * grouped * chunks;
+    const double decoded = period.row_s > 0 ? 1 : decoded_share(load, chunks);
+    const double selected_blocks = blocks * chance;
+    const double read = selected_blocks * grouped * chunks * decoded;
 
     sum->blocks += blocks;
     sum->paged_blocks += blocks * paged;
     sum->postings_blocks += targets < all_targets ? selected_blocks * paged : 0;
     sum->selected_blocks += selected_blocks * aggregates;
     sum->entries += selected_blocks * selected * aggregates;
-    sum->samples += selected_blocks * selected * samples;
+    sum->samples += selected_blocks * selected * samples * decoded;
+    /* Series share no work at an edge, so at SUMMARY_EDGES_MAX nothing is saved yet. */
+    sum->scanned_samples +=
+        selected_blocks * selected * samples * fmin(decoded / SUMMARY_EDGES_MAX, 1);
     sum->rows += aggregates > 1 ? selected_blocks * selected * samples / aggregates * columns : 0;
     sum->chunks += read;
     sum->columns += read * columns;
@@ -226,7 +246,7 @@ struct capacity_query capacity_long_query(const struct capacity_load *load,
         .cached_bytes = fmin(parsed_bytes / nodes, CAPACITY_CACHE_BYTES),
         .warm_cpu_s = costs->long_query_cpu + r.selected_blocks * costs->long_block_cpu +
                       r.entries * costs->long_entry_cpu + r.short_entries * costs->long_label_cpu +
-                      r.samples * costs->long_sample_cpu + r.rows * costs->long_row_cpu +
+                      r.scanned_samples * costs->long_sample_cpu + r.rows * costs->long_row_cpu +
                       points * costs->long_point_cpu};
 
     q.cold_cpu_s =

@@ -20,7 +20,8 @@
 /* The defaults of the configuration. */
 #define SHARDS_ALONE 4
 #define MEMORY_LIMIT_SHARE 0.85
-#define SPLIT_SERIES 500000.0
+#define BULK_FLUSH_S 1800
+#define BULK_HEAD_BYTES_MAX (128 * MIB)
 #define CHECKPOINT_THRESHOLD_BYTES (64 * MIB)
 #define DISK_FREE_BYTES_MIN (256 * MIB)
 
@@ -28,6 +29,13 @@
 #define LOG_SLACK_BYTES (48 * MIB)
 /* Logs and traces take this many times their memory on the disk, in checkpoints and the log. */
 #define BULK_DISK_OF_MEMORY 2
+/* An estimate of the share of their CPU time that distributors take, to parse and compress. */
+#define BULK_RECEIVE_SHARE 0.4
+
+/* The costs of a cluster include the messages between so many nodes. */
+#define MEASURED_NODES 3
+#define REQUEST_SAMPLES 2000 /* The default of Prometheus. */
+#define BATCHES_PER_S_MAX 25 /* Of one distributor. More requests make its batches larger. */
 
 /* How a cluster splits its shards. */
 #define SPREAD_SERIES_MIN 4000.0
@@ -50,13 +58,21 @@ static double samples_per_s(const struct capacity_load *load)
     return load->series / load->interval_s;
 }
 
+/* Returns the cost of the samples of a second, from that of a float, a histogram and a bucket. */
+static double cost_per_s(const struct capacity_load *load, double value, double histogram,
+                         double bucket)
+{
+    return ((load->series - load->histograms) * value +
+            load->histograms * (histogram + load->buckets * bucket)) /
+           load->interval_s;
+}
+
 double capacity_created_per_s(const struct capacity_load *load)
 {
     return fmin(load->series * load->churn_per_hour / HOUR_S, samples_per_s(load));
 }
 
-/* Returns the most series that are in memory, which includes those that were replaced. */
-static double head_series(const struct capacity_load *load)
+double capacity_head_series(const struct capacity_load *load)
 {
     return load->series + MEMORY_S * capacity_created_per_s(load);
 }
@@ -70,9 +86,9 @@ static uint32_t shards_of(const struct capacity_load *load, const struct capacit
                             load->traces.per_day * costs->span_copied_bytes) /
                            DAY_S;
     const double written_max = fmax(SPREAD_BYTES_PER_S_MIN, written / nodes * SPREAD_TOLERANCE);
-    const double series = head_series(load);
+    const double series = capacity_head_series(load);
     const double series_max =
-        fmin(SPLIT_SERIES, fmax(SPREAD_SERIES_MIN, series / nodes * SPREAD_TOLERANCE));
+        fmin(CAPACITY_SPLIT_SERIES, fmax(SPREAD_SERIES_MIN, series / nodes * SPREAD_TOLERANCE));
     uint32_t shards = load->shards > 0 ? load->shards : nodes == 1 ? SHARDS_ALONE : 1;
 
     while (nodes > 1 && 2 * shards <= TIDE_SHARDS_MAX &&
@@ -99,7 +115,8 @@ double capacity_slice_s(const struct capacity_load *load)
 static double bytes_per_s(const struct capacity_load *load, const struct capacity_costs *costs,
                           double block_s)
 {
-    return samples_per_s(load) * costs->block_bytes +
+    return cost_per_s(load, costs->block_bytes, costs->histogram_block_bytes,
+                      costs->bucket_block_bytes) +
            entries_per_s(load, fmin(block_s, capacity_slice_s(load))) * costs->chunk_bytes +
            entries_per_s(load, block_s) * costs->index_bytes;
 }
@@ -190,12 +207,16 @@ static double copies_of(const struct capacity_load *load, struct deployment on)
 }
 
 /* A query uses as few nodes as have a replica of each shard. */
+static double queried_nodes(const struct capacity_load *load, struct deployment on)
+{
+    return fmin(on.shards, ceil(on.nodes / copies_of(load, on)));
+}
+
 static struct capacity_query query_of(const struct capacity_load *load, struct deployment on)
 {
     if (load->series == 0)
         return (struct capacity_query){.series = 0};
-    return capacity_long_query(load, on.costs, on.shards,
-                               fmin(on.shards, ceil(on.nodes / copies_of(load, on))));
+    return capacity_long_query(load, on.costs, on.shards, queried_nodes(load, on));
 }
 
 /* ---- S3 ---- */
@@ -247,49 +268,86 @@ static struct capacity_s3 cold_store_of(const struct capacity_load *load, struct
 
 /* ---- Nodes ---- */
 
-/* Returns the cores that all nodes together need for writes, flushes and compaction. */
-static double write_cores(const struct capacity_load *load, struct deployment on)
+/* Returns how many more nodes have a replica than in the cluster whose costs were measured. */
+static double further_nodes(const struct capacity_load *load, struct deployment on)
+{
+    return fmax(fmin(on.nodes, on.shards * copies_of(load, on)) - MEASURED_NODES, 0);
+}
+
+/* The following functions return cores of all nodes together. */
+
+static double scrape_cores(const struct capacity_load *load, const struct capacity_costs *costs)
+{
+    return load->scraped ? (load->series * costs->scrape_cpu + load->targets * costs->target_cpu) /
+                               load->interval_s
+                         : 0;
+}
+
+/* Each batch of a distributor reaches every node that has a replica, so a sample costs more in a
+ * large cluster. */
+static double store_cores(const struct capacity_load *load, struct deployment on)
+{
+    const struct capacity_costs *costs = on.costs;
+    const double requests =
+        load->scraped ? load->targets / load->interval_s : samples_per_s(load) / REQUEST_SAMPLES;
+
+    return samples_per_s(load) * copies_of(load, on) * costs->copy_cpu +
+           cost_per_s(load, 0, costs->histogram_cpu, costs->bucket_cpu) +
+           capacity_created_per_s(load) * costs->create_cpu +
+           fmin(requests, on.nodes * BATCHES_PER_S_MAX) * further_nodes(load, on) *
+               costs->batch_cpu;
+}
+
+static double block_cores(const struct capacity_load *load, struct deployment on)
 {
     const struct capacity_costs *costs = on.costs;
     const double entries = entries_per_s(load, CAPACITY_FLUSH_S) + entries_per_s(load, DAY_S) +
                            entries_per_s(load, capacity_merged_s(load, costs, on.shards)) *
                                (1 + (load->downsample ? CAPACITY_RESOLUTIONS : 0));
 
-    return samples_per_s(load) * (costs->write_cpu + copies_of(load, on) * costs->copy_cpu +
-                                  costs->block_cpu + (load->downsample ? costs->row_cpu : 0)) +
-           capacity_created_per_s(load) * costs->create_cpu + entries * costs->index_cpu;
+    return samples_per_s(load) * (costs->block_cpu + (load->downsample ? costs->row_cpu : 0)) +
+           entries * costs->index_cpu;
 }
 
 /* Returns the cores for queries of recent samples. Most of them read about an hour. */
-static double query_cores(const struct capacity_load *load, const struct capacity_costs *costs)
+static double query_cores(const struct capacity_load *load, struct deployment on)
 {
+    const struct capacity_costs *costs = on.costs;
     const double series_read = load->samples_read * load->interval_s / HOUR_S;
 
-    return load->queries_per_s * (costs->query_cpu + series_read * costs->select_cpu +
-                                  load->samples_read * costs->read_cpu);
+    return load->queries_per_s *
+           (costs->query_cpu + (queried_nodes(load, on) - 1) * costs->fanout_cpu +
+            series_read * costs->select_cpu + load->samples_read * costs->read_cpu);
 }
 
-/* The costs of a byte of a log line, or of a span; the last is for all of them. */
+/* The costs of a byte of a log line, or of a span. */
 struct bulk_costs {
-    double write_cpu, scan_cpu, block_bytes, sent_bytes, copied_bytes, memory_bytes;
+    double write_cpu, scan_cpu, block_bytes, sent_bytes, copied_bytes;
+    double head_bytes, memory_bytes; /* Memory for a byte in the heads, and besides these. */
 };
 
-/* Adds what logs or traces need on each node. stored_copies: of a block on the disks. */
-static void add_bulk(const struct capacity_bulk *load, struct bulk_costs costs, double nodes,
-                     double copies, double stored_copies, struct capacity_use *use)
+/* Adds what logs or traces need on each node, and returns the memory. stored_copies: of a block on
+ * the disks. */
+static double add_bulk(const struct capacity_bulk *load, struct bulk_costs costs, double nodes,
+                       double copies, double stored_copies, struct capacity_use *use)
 {
     const double blocks_bytes = bulk_blocks(load, costs.block_bytes).bytes * stored_copies / nodes;
     const double rate = load->per_day / DAY_S;
     const double crossing = rate * costs.copied_bytes * (copies - 1.0 / nodes);
+    const double head_bytes =
+        fmin(rate * BULK_FLUSH_S * costs.copied_bytes * copies / nodes, BULK_HEAD_BYTES_MAX);
+    const double memory_bytes = costs.memory_bytes + head_bytes * costs.head_bytes;
 
     if (rate == 0)
-        return;
-    use->cores += (rate * costs.write_cpu + load->scanned_per_day / DAY_S * costs.scan_cpu) / nodes;
-    use->memory_bytes += costs.memory_bytes;
+        return 0;
+    use->write_cores += rate * costs.write_cpu / nodes;
+    use->receive_cores += BULK_RECEIVE_SHARE * rate * costs.write_cpu / nodes;
+    use->query_cores += load->scanned_per_day / DAY_S * costs.scan_cpu / nodes;
     use->blocks_bytes += blocks_bytes;
-    use->disk_bytes += blocks_bytes + BULK_DISK_OF_MEMORY * costs.memory_bytes;
+    use->disk_bytes += blocks_bytes + BULK_DISK_OF_MEMORY * memory_bytes;
     use->received_bytes += (rate * costs.sent_bytes + crossing) / nodes;
     use->sent_bytes += crossing / nodes;
+    return memory_bytes;
 }
 
 /* Returns the disk space for the checkpoints and the Raft log of a node with so many replicas. A
@@ -314,53 +372,84 @@ static struct capacity_use use_of(const struct capacity_load *load, struct deplo
     const double compaction_bytes =
         fmin(capacity_merged_s(load, costs, on.shards) / DAY_S * blocks.samples_bytes_per_day,
              COMPACTION_SHARE_MAX * blocks_bytes);
+    const double buckets_bytes = cost_per_s(load, 0, 0, costs->bucket_sent_bytes);
     const double bulk_nodes = fmin(nodes, on.shards * copies); /* Those that have a replica. */
     /* To the leader, unless that is the node that got the request, and from there to the others. */
-    const double crossing = rate * costs->copied_bytes * (copies - 1 / nodes);
+    const double crossing = (rate * costs->copied_bytes + buckets_bytes) * (copies - 1 / nodes);
     struct capacity_use use = {
-        .cores = costs->idle_cpu + (write_cores(load, on) + query_cores(load, costs) +
-                                    load->long_queries_per_hour / HOUR_S * query.cold_cpu_s) /
-                                       nodes,
-        .series_bytes = share * head_series(load) * costs->series_bytes,
-        .chunks_bytes = share * rate * MEMORY_S * costs->sample_bytes,
-        .queries_bytes =
-            fmin(blocks_bytes * costs->cached_bytes, CAPACITY_CACHE_BYTES) + query.memory_bytes,
+        .receive_cores = load->scraped ? 0 : rate * costs->write_cpu / nodes,
+        .scrape_cores = scrape_cores(load, costs) / nodes,
+        .block_cores = block_cores(load, on) / nodes,
+        .query_cores =
+            (query_cores(load, on) + load->long_queries_per_hour / HOUR_S * query.cold_cpu_s) /
+            nodes,
+        /* Scrapers divide the targets. Behind a load balancer, each distributor sees all series. */
+        .receive_bytes = load->scraped
+                             ? load->series / nodes * (costs->scrape_bytes + costs->reference_bytes)
+                             : fmin(capacity_head_series(load), CAPACITY_REFERENCES_MAX) *
+                                   costs->reference_bytes,
+        .series_bytes =
+            share * capacity_head_series(load) *
+            fmax(costs->series_bytes + (load->labels - CAPACITY_LABELS) * costs->series_label_bytes,
+                 0),
+        .chunks_bytes = share * MEMORY_S *
+                        cost_per_s(load, costs->sample_bytes, costs->histogram_head_bytes,
+                                   costs->bucket_head_bytes),
+        .queries_bytes = fmin(total_bytes(blocks) * costs->cached_bytes, CAPACITY_CACHE_BYTES) +
+                         query.memory_bytes,
         .blocks_bytes = load->s3 ? 0 : share * blocks_bytes,
         /* With S3, a node has only the block that it is building, which is that of one shard. */
         .compaction_bytes = compaction_bytes * (load->s3 ? 1 / on.shards : share),
-        .received_bytes = (rate * costs->sent_bytes + crossing) / nodes,
+        .received_bytes = (rate * costs->sent_bytes + buckets_bytes + crossing) / nodes,
         .sent_bytes = crossing / nodes};
 
-    use.memory_bytes = costs->idle_bytes + use.series_bytes + use.chunks_bytes + use.queries_bytes;
+    use.write_cores = use.receive_cores + use.scrape_cores + store_cores(load, on) / nodes;
     use.disk_bytes =
         use.blocks_bytes + use.compaction_bytes + use.chunks_bytes + DISK_FREE_BYTES_MIN +
         raft_bytes(replicas, (use.series_bytes + use.chunks_bytes) / replicas, nodes > 1);
     if (load->cold_after_s > 0)
         use.disk_bytes += DISK_CACHE_BYTES;
-    add_bulk(&hot.logs,
-             (struct bulk_costs){costs->line_write_cpu, costs->line_scan_cpu,
-                                 costs->line_block_bytes, costs->line_sent_bytes,
-                                 costs->line_copied_bytes, costs->lines_memory_bytes},
-             bulk_nodes, copies, load->s3 ? 0 : copies, &use);
-    add_bulk(&hot.traces,
-             (struct bulk_costs){costs->span_write_cpu, costs->span_scan_cpu,
-                                 costs->span_block_bytes, costs->span_sent_bytes,
-                                 costs->span_copied_bytes, costs->spans_memory_bytes},
-             bulk_nodes, copies, load->s3 ? 0 : copies, &use);
+    use.logs_bytes = add_bulk(&hot.logs,
+                              (struct bulk_costs){costs->line_write_cpu, costs->line_scan_cpu,
+                                                  costs->line_block_bytes, costs->line_sent_bytes,
+                                                  costs->line_copied_bytes, costs->lines_head_bytes,
+                                                  costs->lines_memory_bytes},
+                              bulk_nodes, copies, load->s3 ? 0 : copies, &use);
+    use.traces_bytes = add_bulk(
+        &hot.traces,
+        (struct bulk_costs){costs->span_write_cpu, costs->span_scan_cpu, costs->span_block_bytes,
+                            costs->span_sent_bytes, costs->span_copied_bytes,
+                            costs->spans_head_bytes, costs->spans_memory_bytes},
+        bulk_nodes, copies, load->s3 ? 0 : copies, &use);
+    use.cores = costs->idle_cpu + use.write_cores + use.block_cores + use.query_cores;
+    use.memory_bytes = costs->idle_bytes + use.receive_bytes + use.series_bytes + use.chunks_bytes +
+                       use.queries_bytes + use.logs_bytes + use.traces_bytes;
     return use;
 }
 
-static bool suffices(const struct capacity_machine *machine, const struct capacity_use *use,
-                     bool repairs)
+struct capacity_use capacity_use(const struct capacity_load *load,
+                                 const struct capacity_model *model,
+                                 const struct capacity_plan *plan)
 {
-    const double repair_bytes_max =
-        machine->memory_bytes * MEMORY_LIMIT_SHARE * TIDE_PLACEMENT_MEMORY_PERCENT_MAX / 100;
+    return use_of(load, (struct deployment){plan->nodes == 1 ? &model->alone : &model->cluster,
+                                            plan->nodes, plan->shards});
+}
 
-    /* Sealed chunks are in the page cache, which the memory limit does not count. */
-    if (repairs && use->memory_bytes - use->chunks_bytes > repair_bytes_max)
-        return false;
+double capacity_memory_bytes_min(const struct capacity_use *use, uint32_t nodes)
+{
+    /* A cluster repairs only below a share of the memory limit. Sealed chunks are in the page
+     * cache, which that limit does not count. */
+    const double for_repair = (use->memory_bytes - use->chunks_bytes) /
+                              (MEMORY_LIMIT_SHARE * TIDE_PLACEMENT_MEMORY_PERCENT_MAX / 100);
+
+    return fmax(use->memory_bytes / CAPACITY_MEMORY_FULL, nodes > 1 ? for_repair : 0);
+}
+
+static bool suffices(const struct capacity_machine *machine, const struct capacity_use *use,
+                     uint32_t nodes)
+{
     return use->cores <= machine->cores * CAPACITY_CORES_FULL &&
-           use->memory_bytes <= machine->memory_bytes * CAPACITY_MEMORY_FULL &&
+           capacity_memory_bytes_min(use, nodes) <= machine->memory_bytes &&
            (machine->disk_bytes == 0 ||
             use->disk_bytes <= machine->disk_bytes * CAPACITY_DISK_FULL);
 }
@@ -396,10 +485,13 @@ enum tide_err capacity_plan(const struct capacity_load *load, const struct capac
                             const struct capacity_machine *machine, struct capacity_plan *out,
                             struct tide_diag *diag)
 {
-    struct capacity_plan plan = {.nodes = load->replicas};
-    struct deployment on = {.costs = NULL};
+    struct capacity_plan plan = {.nodes = (uint32_t)fmax(load->replicas, load->nodes_min)};
+    struct deployment on = {.costs = &model->alone};
 
     for (; plan.nodes <= TIDE_CLUSTER_NODES_MAX; plan.nodes++) {
+        /* Each of these zones has a copy of everything, so the smallest one would decide. */
+        if (load->zones == load->replicas && plan.nodes % load->zones != 0)
+            continue;
         if (load->replicas > 1)
             plan.failing = load->zones == 0 ? 1 : (plan.nodes + load->zones - 1) / load->zones;
         plan.shards = shards_of(load, &model->cluster, plan.nodes);
@@ -409,7 +501,7 @@ enum tide_err capacity_plan(const struct capacity_load *load, const struct capac
                splits_by_size(load, machine, on))
             on.shards = plan.shards *= 2;
         plan.degraded = use_of(load, on);
-        if (suffices(machine, &plan.degraded, plan.nodes > 1))
+        if (suffices(machine, &plan.degraded, plan.nodes))
             break;
     }
     if (plan.nodes > TIDE_CLUSTER_NODES_MAX &&

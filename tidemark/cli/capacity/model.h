@@ -19,6 +19,10 @@ struct capacity_machine {
 
 #define CAPACITY_MONTH_S (365.0 * 86400 / 12)
 #define CAPACITY_S3_LATENCY_S 0.02
+#define CAPACITY_LABELS 10 /* Of the series for which series_bytes is measured. */
+/* The reference cache of a distributor holds so many series. */
+#define CAPACITY_REFERENCES_MAX 33554432.0
+#define CAPACITY_SPLIT_SERIES 500000.0 /* The default of cluster.split_series. */
 /* Downsampling has the resolutions 5 minutes and 1 hour. */
 #define CAPACITY_RESOLUTIONS 2
 
@@ -32,16 +36,21 @@ struct capacity_load {
     double series;     /* Number of series that get samples now. */
     double targets;    /* That have these series; at least 1, and at most `series`. */
     double interval_s; /* Between two samples of a series. */
+    double labels;     /* Of a series, with its name. */
+    double histograms; /* The series that are native histograms, … */
+    double buckets;    /* … and the populated buckets of each. */
     double retention_s;
     double cold_after_s; /* Older blocks move from the disks to S3. 0: there is no tiering. */
     uint32_t replicas;   /* 1, 3 or 5 */
     uint32_t zones;      /* Over which the nodes are spread. 0: a single node may fail, no zone. */
     uint32_t shards;     /* 0: as many as Tidemark has by default. */
+    uint32_t nodes_min;
     double churn_per_hour; /* The part of the series that is replaced by new ones each hour. */
     double queries_per_s;
     double samples_read; /* By each query. */
     bool s3;             /* Blocks are stored there, and not on the disks of the replicas. */
     bool downsample;
+    bool scraped; /* By Tidemark. Otherwise samples are pushed. */
     double row_retention_s[CAPACITY_RESOLUTIONS];
     /* The long query: a graph such as sum by (service) (rate(…)) over data that is stored. If it
      * selects more series than there are targets, these are the buckets of a histogram. */
@@ -85,9 +94,14 @@ struct capacity_s3 {
 /* The resources that a node with the most replicas needs. */
 struct capacity_use {
     double cores, memory_bytes, disk_bytes;
+    /* Parts of the cores: for writes; for flushes and compaction of samples; for queries. */
+    double write_cores, block_cores, query_cores;
+    double receive_cores, scrape_cores; /* Parts of write_cores, before a shard has the data. */
+    double receive_bytes; /* The part of the memory for the caches of distributor and scraper. */
     /* Parts of the memory: the head's series, its sealed chunks in the kernel's page cache, and the
      * block cache with one long query. */
     double series_bytes, chunks_bytes, queries_bytes;
+    double logs_bytes, traces_bytes;       /* Further parts of it. */
     double blocks_bytes, compaction_bytes; /* Parts of the disk. */
     double received_bytes, sent_bytes;     /* Network, each second. */
 };
@@ -112,6 +126,15 @@ struct capacity_blocks capacity_blocks(const struct capacity_load *load,
 #define CAPACITY_CORES_FULL 0.70
 #define CAPACITY_MEMORY_FULL 0.75
 #define CAPACITY_DISK_FULL 0.80
+
+/* Returns the memory with which a node that has this use keeps its headroom. */
+double capacity_memory_bytes_min(const struct capacity_use *use, uint32_t nodes);
+/* Returns the most series that are in memory, which includes those that were replaced. */
+double capacity_head_series(const struct capacity_load *load);
+/* Calculates the normal use of a load on the nodes and shards of a plan. */
+struct capacity_use capacity_use(const struct capacity_load *load,
+                                 const struct capacity_model *model,
+                                 const struct capacity_plan *plan);
 
 /* Finds the smallest number of such machines for the load. Errors, with diag: TIDE_ERR_INVALID, no
  * number of them is enough. */

@@ -1,6 +1,7 @@
 #include "capacity.h"
 
 #include "tide/base/number.h"
+#include "tide/cluster/placement.h"
 #include "tide/codec/json.h"
 
 #include <math.h>
@@ -11,6 +12,8 @@
 #define QUERY_TIMEOUT_S 120
 #define QUERY_BYTES_MAX 1073741824.0
 
+#define TESTED_NODES_MAX 24
+
 /* ---- The load ---- */
 
 struct row {
@@ -18,59 +21,80 @@ struct row {
     double value;
     enum { ROW_COUNT, ROW_SECONDS, ROW_SHARE, ROW_BYTES } kind;
     enum origin origin;
+    bool is_guess; /* If it is assumed, it has a range. The others are settings or examples. */
 };
-#define METRIC_ROWS 16
+#define METRIC_ROWS 17
+#define HISTOGRAM_ROWS 2
 #define BULK_ROWS 3
-#define ROWS_MAX (METRIC_ROWS + 2 * BULK_ROWS)
+#define ROWS_MAX (METRIC_ROWS + HISTOGRAM_ROWS + 2 * BULK_ROWS)
 
 static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
 {
     const struct asked *asked = answer->asked;
     const struct capacity_load *load = &asked->load;
     const struct row all[METRIC_ROWS] = {
-        {"series", "series", load->series, ROW_COUNT, asked->series},
-        {"targets", "targets", load->targets, ROW_COUNT, asked->targets},
-        {"interval of samples", "intervalSeconds", load->interval_s, ROW_SECONDS, asked->interval},
-        {"retention", "retentionSeconds", load->retention_s, ROW_SECONDS, asked->retention},
-        {"series replaced an hour", "churnPerHour", load->churn_per_hour, ROW_SHARE, asked->churn},
-        {"queries a second", "queriesPerSecond", load->queries_per_s, ROW_COUNT, asked->queries},
+        {"series", "series", load->series, ROW_COUNT, asked->series, false},
+        {"targets", "targets", load->targets, ROW_COUNT, asked->targets, false},
+        {"labels of a series", "labels", load->labels, ROW_COUNT, asked->labels, false},
+        {"interval of samples", "intervalSeconds", load->interval_s, ROW_SECONDS, asked->interval,
+         false},
+        {"retention", "retentionSeconds", load->retention_s, ROW_SECONDS, asked->retention, false},
+        {"series replaced an hour", "churnPerHour", load->churn_per_hour, ROW_SHARE, asked->churn,
+         true},
+        {"queries a second", "queriesPerSecond", load->queries_per_s, ROW_COUNT, asked->queries,
+         true},
         {"samples read by each", "samplesReadByQuery", load->samples_read, ROW_COUNT,
-         asked->samples_read},
+         asked->samples_read, true},
         {"range of a long query", "longRangeSeconds", load->long_range_s, ROW_SECONDS,
-         asked->long_range},
-        {"its step", "longStepSeconds", load->long_step_s, ROW_SECONDS, asked->long_step},
-        {"its offset", "longOffsetSeconds", load->long_offset_s, ROW_SECONDS, asked->long_offset},
-        {"series it selects", "longSeries", load->long_series, ROW_COUNT, asked->long_series},
-        {"series in its result", "longGroups", load->long_groups, ROW_COUNT, asked->long_groups},
+         asked->long_range, false},
+        {"its step", "longStepSeconds", load->long_step_s, ROW_SECONDS, asked->long_step, false},
+        {"its offset", "longOffsetSeconds", load->long_offset_s, ROW_SECONDS, asked->long_offset,
+         false},
+        {"series it selects", "longSeries", load->long_series, ROW_COUNT, asked->long_series,
+         false},
+        {"series in its result", "longGroups", load->long_groups, ROW_COUNT, asked->long_groups,
+         false},
         {"long queries an hour", "longQueriesPerHour", load->long_queries_per_hour, ROW_COUNT,
-         asked->long_queries},
+         asked->long_queries, true},
         {"samples a second", "samplesPerSecond", load->series / load->interval_s, ROW_COUNT,
-         ORIGIN_CALCULATED},
+         ORIGIN_CALCULATED, false},
         {"retention at 5m", "retention5mSeconds", load->row_retention_s[0], ROW_SECONDS,
-         asked->row_retention[0]},
+         asked->row_retention[0], false},
         {"retention at 1h", "retention1hSeconds", load->row_retention_s[1], ROW_SECONDS,
-         asked->row_retention[1]}};
+         asked->row_retention[1], false}};
+    const struct row histograms[HISTOGRAM_ROWS] = {
+        {"native histograms", "nativeHistograms", load->histograms, ROW_COUNT, asked->histograms,
+         false},
+        {"buckets of each", "histogramBuckets", load->buckets, ROW_COUNT, asked->buckets, true}};
     const struct row logs[BULK_ROWS] = {
-        {"log lines a day", "logBytesPerDay", load->logs.per_day, ROW_BYTES, ORIGIN_GIVEN},
+        {"log lines a day", "logBytesPerDay", load->logs.per_day, ROW_BYTES, ORIGIN_GIVEN, false},
         {"retention of logs", "logRetentionSeconds", load->logs.retention_s, ROW_SECONDS,
-         asked->logs_retention},
+         asked->logs_retention, false},
         {"log lines scanned a day", "logBytesScannedPerDay", load->logs.scanned_per_day, ROW_BYTES,
-         asked->logs_scanned}};
+         asked->logs_scanned, true}};
     const struct row traces[BULK_ROWS] = {
-        {"spans a second", "spansPerSecond", load->traces.per_day / 86400, ROW_COUNT, ORIGIN_GIVEN},
+        {"spans a second", "spansPerSecond", load->traces.per_day / 86400, ROW_COUNT, ORIGIN_GIVEN,
+         false},
         {"retention of traces", "traceRetentionSeconds", load->traces.retention_s, ROW_SECONDS,
-         asked->traces_retention},
+         asked->traces_retention, false},
         {"spans scanned a second", "spansScannedPerSecond", load->traces.scanned_per_day / 86400,
-         ROW_COUNT, asked->spans_scanned}};
+         ROW_COUNT, asked->spans_scanned, true}};
     size_t count = load->series == 0  ? 0
                    : load->downsample ? METRIC_ROWS
                                       : METRIC_ROWS - CAPACITY_RESOLUTIONS;
 
     memcpy(rows, all, sizeof(all));
+    memcpy(&rows[count], histograms, sizeof(histograms));
+    count += load->histograms > 0 ? HISTOGRAM_ROWS : 0;
     memcpy(&rows[count], logs, sizeof(logs));
     count += load->logs.per_day > 0 ? BULK_ROWS : 0;
     memcpy(&rows[count], traces, sizeof(traces));
     return count + (load->traces.per_day > 0 ? BULK_ROWS : 0);
+}
+
+static double spread_of(const struct row *row)
+{
+    return row->is_guess ? guess_spread(row->origin) : 1;
 }
 
 static const char *origin_text(enum origin origin)
@@ -148,17 +172,17 @@ static const char *day_text(int64_t ms, char text[48])
     return text;
 }
 
-static const char *row_text(const struct row *row, char text[65])
+static const char *row_text(const struct row *row, double factor, char text[65])
 {
     switch (row->kind) {
     case ROW_COUNT:
-        return count_text(row->value, text);
+        return count_text(factor * row->value, text);
     case ROW_SECONDS:
-        return duration_text(row->value, text);
+        return duration_text(factor * row->value, text);
     case ROW_BYTES:
-        return bytes_text(row->value, text);
+        return bytes_text(factor * row->value, text);
     case ROW_SHARE:
-        (void)snprintf(text, 65, "%.3g %%", 100 * row->value);
+        (void)snprintf(text, 65, "%.3g %%", 100 * factor * row->value);
     }
     return text;
 }
@@ -168,15 +192,15 @@ static const char *row_text(const struct row *row, char text[65])
 /* Prints a line of the table. */
 static void print_need(const struct answer *answer, const char *name,
                        const char *(*format)(double, char[48]), double needs, double degraded,
-                       double has)
+                       double has, double low, double high)
 {
-    char needs_text[48], has_text[48];
+    char needs_text[48], has_text[48], low_text[48], high_text[48];
 
     printf("%-7s %9s %9s %6.0f %%", name, format(needs, needs_text), format(has, has_text),
            100 * needs / has);
     if (answer->plan->failing > 0)
         printf(" %10.0f %%", 100 * degraded / has);
-    printf("\n");
+    printf("   %s to %s\n", format(low, low_text), format(high, high_text));
 }
 
 static void print_nodes(const struct answer *answer)
@@ -184,6 +208,7 @@ static void print_nodes(const struct answer *answer)
     const struct capacity_plan *plan = answer->plan;
     const struct capacity_machine *machine = answer->machine;
     const struct capacity_use *normal = &plan->normal, *degraded = &plan->degraded;
+    const struct capacity_use *low = &answer->low.use, *high = &answer->high.use;
     char received[48], sent[48];
 
     printf("%u %s%s%s with %u shard%s, calculated for each node:\n\n", plan->nodes,
@@ -191,15 +216,55 @@ static void print_nodes(const struct answer *answer)
            machine->name, plan->shards, plan->shards == 1 ? "" : "s");
     printf("%-7s %9s %9s %8s", "", "needs", "has", "full");
     if (plan->failing > 0)
-        printf("   if %u fail%s", plan->failing, plan->failing == 1 ? "s" : "");
-    printf("\n");
-    print_need(answer, "cores", cores_text, normal->cores, degraded->cores, machine->cores);
+        printf("   if %u fail%s", plan->failing, plan->failing == 1 ? "s" : " ");
+    printf("   range of the need\n");
+    print_need(answer, "cores", cores_text, normal->cores, degraded->cores, machine->cores,
+               low->cores, high->cores);
     print_need(answer, "memory", bytes_text, normal->memory_bytes, degraded->memory_bytes,
-               machine->memory_bytes);
+               machine->memory_bytes, low->memory_bytes, high->memory_bytes);
     print_need(answer, "disk", bytes_text, normal->disk_bytes, degraded->disk_bytes,
-               plan->disk_bytes);
+               plan->disk_bytes, low->disk_bytes, high->disk_bytes);
     printf("network   %s/s received, %s/s sent\n", bytes_text(normal->received_bytes, received),
            bytes_text(normal->sent_bytes, sent));
+    if (answer->high.nodes == 0)
+        printf("nodes     %u to more than %d within the range\n", answer->low.nodes,
+               TIDE_CLUSTER_NODES_MAX);
+    else if (answer->low.nodes != answer->high.nodes)
+        printf("nodes     %u to %u within the range\n", answer->low.nodes, answer->high.nodes);
+}
+
+void print_limits(const struct answer *answer, const char *prefix)
+{
+    const struct capacity_load *load = &answer->asked->load;
+    const double series = capacity_head_series(load);
+
+    if (series > CAPACITY_REFERENCES_MAX)
+        printf("%sWarning: a distributor or scraper caches 33 million series. Divide the senders "
+               "or targets among at least %.0f.\n",
+               prefix, ceil(series / CAPACITY_REFERENCES_MAX));
+    if (answer->plan->nodes > 1 && series > TIDE_SHARDS_MAX * CAPACITY_SPLIT_SERIES)
+        printf("%sWarning: a cluster has at most %u shards, so they grow beyond "
+               "cluster.split_series.\n",
+               prefix, TIDE_SHARDS_MAX);
+    if (answer->plan->nodes > TESTED_NODES_MAX)
+        printf("%sWarning: no cluster of more than %d nodes has been measured under load "
+               "(docs/scaling.md).\n",
+               prefix, TESTED_NODES_MAX);
+}
+
+/* Prints a size that depends on the user's data. */
+static void print_size(const struct answer *answer, const char *of, size_t index)
+{
+    const struct capacity_model *model = answer->model;
+    const double bytes =
+        costs_value(answer->plan->nodes == 1 ? &model->alone : &model->cluster, index);
+    const double spread = answer->source->spreads[index];
+
+    printf("That is with %.3g bytes for %s (%s): %s", bytes, of, costs_name(index),
+           origin_text(answer->source->origins[index]));
+    if (spread > 1)
+        printf(", %.3g to %.3g", bytes / spread, bytes * spread);
+    printf(".\n");
 }
 
 static void print_money(const struct answer *answer)
@@ -223,16 +288,17 @@ static void print_parts(const struct answer *answer)
 
     printf("\nMemory of a node: series %s, recent chunks %s (page cache), block cache and a long "
            "query %s.\n",
-           bytes_text(plan->normal.series_bytes, a), bytes_text(plan->normal.chunks_bytes, b),
-           bytes_text(plan->normal.queries_bytes, c));
+           bytes_text(plan->normal.series_bytes + plan->normal.receive_bytes, a),
+           bytes_text(plan->normal.chunks_bytes, b), bytes_text(plan->normal.queries_bytes, c));
     printf("Blocks, one copy: samples %s (%s a day)", bytes_text(blocks->samples_bytes, a),
            bytes_text(blocks->samples_bytes_per_day, b));
     if (answer->asked->load.downsample)
         printf(", downsampled %s (%s a day)", bytes_text(blocks->rows_bytes, a),
                bytes_text(blocks->rows_bytes_per_day, b));
     printf(". Compaction needs %s on each node.\n", bytes_text(plan->normal.compaction_bytes, a));
-    printf("That is with %.2f bytes a value, which depends on your data (--cost block_bytes=…).\n",
-           (plan->nodes == 1 ? answer->model->alone : answer->model->cluster).block_bytes);
+    print_size(answer, "a value", CAPACITY_COST_INDEX(block_bytes));
+    if (answer->asked->load.histograms > 0)
+        print_size(answer, "a bucket", CAPACITY_COST_INDEX(bucket_block_bytes));
     if (plan->s3.bytes > 0)
         printf("S3: %s, with %s writes and at most %s reads a month.\n",
                bytes_text(plan->s3.bytes, a), count_text(plan->s3.writes, b),
@@ -302,18 +368,14 @@ static void print_logs_and_traces(const struct answer *answer)
         plan->nodes == 1 ? &answer->model->alone : &answer->model->cluster;
 
     if (load->logs.per_day > 0) {
-        print_bulk_blocks("logs", "Logs", plan->blocks.logs, costs->lines_memory_bytes);
-        printf("That is with %.2f bytes for a byte of a line, which depends on your lines (--cost "
-               "line_block_bytes=…).\n",
-               costs->line_block_bytes);
+        print_bulk_blocks("logs", "Logs", plan->blocks.logs, plan->normal.logs_bytes);
+        print_size(answer, "a byte of a line", CAPACITY_COST_INDEX(line_block_bytes));
         print_search(answer, "for a text in the lines of a day",
                      load->logs.per_day * costs->line_scan_cpu);
     }
     if (load->traces.per_day > 0) {
-        print_bulk_blocks("traces", "Traces", plan->blocks.traces, costs->spans_memory_bytes);
-        printf("That is with %.0f bytes for a span, which depends on your spans (--cost "
-               "span_block_bytes=…).\n",
-               costs->span_block_bytes);
+        print_bulk_blocks("traces", "Traces", plan->blocks.traces, plan->normal.traces_bytes);
+        print_size(answer, "a span", CAPACITY_COST_INDEX(span_block_bytes));
         print_search(answer, "that compares an attribute in all spans of a day",
                      load->traces.per_day * costs->span_scan_cpu);
     }
@@ -338,20 +400,28 @@ void print_table(const struct answer *answer)
     const struct costs_source *source = answer->source;
     struct row rows[ROWS_MAX];
     const size_t count = load_rows(answer, rows);
-    char text[65];
+    char text[65], high[65];
 
     print_nodes(answer);
     if (answer->prices != NULL)
         print_money(answer);
+    print_limits(answer, "");
     if (answer->asked->load.series > 0) {
         print_parts(answer);
         print_query(answer);
     }
     print_logs_and_traces(answer);
     printf("\nThe load:\n\n");
-    for (size_t i = 0; i < count; i++)
-        printf("%-24s %12s   %s\n", rows[i].text, row_text(&rows[i], text),
+    for (size_t i = 0; i < count; i++) {
+        const double spread = spread_of(&rows[i]);
+
+        printf("%-24s %12s   %s", rows[i].text, row_text(&rows[i], 1, text),
                origin_text(rows[i].origin));
+        if (spread > 1)
+            printf(", %s to %s", row_text(&rows[i], 1 / spread, text),
+                   row_text(&rows[i], spread, high));
+        printf("\n");
+    }
     if (answer->running != NULL)
         print_running(answer->running);
     printf("\nThe costs of samples and queries were measured on %s (%s)%s.\n", source->machine,
@@ -374,6 +444,9 @@ static void json_use(struct tide_json *json, const char *key, const struct capac
     tide_json_field_object(json, key);
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
     tide_json_field_number(json, "cores", use->cores);
+    tide_json_field_number(json, "writeCores", use->write_cores);
+    tide_json_field_number(json, "blockCores", use->block_cores);
+    tide_json_field_number(json, "queryCores", use->query_cores);
     tide_json_field_number(json, "memoryBytes", use->memory_bytes);
     tide_json_field_number(json, "diskBytes", use->disk_bytes);
     tide_json_field_number(json, "seriesBytes", use->series_bytes);
@@ -401,6 +474,13 @@ static void json_nodes(struct tide_json *json, const struct answer *answer)
     json_use(json, "eachNode", &plan->normal);
     tide_json_field_u64(json, "failing", plan->failing);
     json_use(json, "eachOtherNode", &plan->degraded);
+    tide_json_field_object(json, "range");
+    tide_json_field_u64(json, "nodesLow", answer->low.nodes);
+    if (answer->high.nodes > 0)
+        tide_json_field_u64(json, "nodesHigh", answer->high.nodes);
+    json_use(json, "eachNodeLow", &answer->low.use);
+    json_use(json, "eachNodeHigh", &answer->high.use);
+    tide_json_object_end(json);
     tide_json_field_object(json, "fullAtMost");
     tide_json_field_number(json, "cores", CAPACITY_CORES_FULL);
     tide_json_field_number(json, "memory", CAPACITY_MEMORY_FULL);
@@ -458,6 +538,8 @@ static void json_load(struct tide_json *json, const struct answer *answer)
         tide_json_field_object(json, rows[i].key);
         tide_json_field_number(json, "value", rows[i].value);
         tide_json_field_str(json, "from", origin_text(rows[i].origin));
+        if (spread_of(&rows[i]) > 1)
+            tide_json_field_number(json, "spread", spread_of(&rows[i]));
         tide_json_object_end(json);
     }
     tide_json_object_end(json);
@@ -466,9 +548,8 @@ static void json_load(struct tide_json *json, const struct answer *answer)
 static void json_costs(struct tide_json *json, const char *key, const struct capacity_costs *costs)
 {
     tide_json_field_object(json, key);
-#define COST(name, alone, cluster) tide_json_field_number(json, #name, costs->name);
-    CAPACITY_COSTS(COST)
-#undef COST
+    for (size_t i = 0; i < CAPACITY_COST_COUNT; i++)
+        tide_json_field_number(json, costs_name(i), costs_value(costs, i));
     tide_json_object_end(json);
 }
 
@@ -482,6 +563,14 @@ static void json_model(struct tide_json *json, const struct answer *answer)
     tide_json_field_bool(json, "changed", answer->source->changed);
     json_costs(json, "alone", &answer->model->alone);
     json_costs(json, "cluster", &answer->model->cluster);
+    tide_json_field_object(json, "certainty");
+    for (size_t i = 0; i < CAPACITY_COST_COUNT; i++) {
+        tide_json_field_object(json, costs_name(i));
+        tide_json_field_number(json, "spread", answer->source->spreads[i]);
+        tide_json_field_str(json, "from", origin_text(answer->source->origins[i]));
+        tide_json_object_end(json);
+    }
+    tide_json_object_end(json);
     tide_json_object_end(json);
 }
 

@@ -56,6 +56,8 @@ struct tide_profile_job {
     struct tide_profile_labels labels;
     struct tide_profile_metric *metrics; /* At least one, sorted by name, each name once. */
     size_t metric_count;
+    /* What a float value takes in a head and in a block of Tidemark. NAN: unknown. */
+    double head_bytes, block_bytes;
     int64_t interval_ms; /* Positive. */
     uint32_t targets;    /* At least 1. */
     uint32_t tenant;     /* Its number, from 0. */
