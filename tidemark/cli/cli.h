@@ -22,6 +22,8 @@ int bench_cli(int argc, char **argv);
 int block_cli(int argc, char **argv);
 /* tidemark lost-blocks: lists and forgets lost blocks. Returns 3 if it lists some. */
 int lost_blocks_cli(int argc, char **argv);
+/* tidemark profile: describes the workload of a running store. */
+int profile_cli(int argc, char **argv);
 /* tidemark capacity: estimates the machines for a workload. */
 int capacity_cli(int argc, char **argv);
 /* tidemark export: exports samples as Prometheus blocks. */

@@ -96,6 +96,8 @@ static const struct option_row rows[] = {
      "Backfill the results of recording rules."},
     {"slo", OPTION_COMMAND, &(struct command){slo_cli},
      "Print the rules that are generated from service level objectives."},
+    {"profile", OPTION_COMMAND, &(struct command){profile_cli},
+     "Describe the workload of a running store."},
     {"capacity", OPTION_COMMAND, &(struct command){capacity_cli},
      "Estimate the machines that a workload needs."},
     {"bench", OPTION_COMMAND, &(struct command){bench_cli},
