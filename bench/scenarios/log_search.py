@@ -169,6 +169,7 @@ def requests_of(source, mb, start_s):
                 {"all": len(lines), kind: len(lines), kind + " rare": len(rare), "bytes": sum(map(len, lines))}
             )
             labels = {"kind": kind, "service_name": f"service-{pod % source.services}", "pod": f"pod-{pod}"}
+            counts[labels["service_name"]] += len(lines)
             parts = [field_bytes(1, selector(labels))]
             for ns, line in zip(times_ns, lines):
                 (s, ns), (before, behind) = divmod(ns, S), entry_parts(len(line))
@@ -209,17 +210,13 @@ def record_reads(bench, store, query):
         bench.record(store, query.name + ", first run, ms", reply.seconds * 1e3)
 
 
-def record_patterns(bench, store, start_s):
-    """A filter, which here passes all lines, makes the store find the patterns in the lines instead of the templates."""
-    answers = []
-    for name, stages in (("patterns of a service", ""), ("patterns of a service, with a filter", ' |= ""')):
-        parameters = {"query": '{service_name="service-3"}' + stages, "start": start_s, "end": start_s + HOUR_S}
-        timing = repeat([store], Query(name, "/loki/api/v1/patterns", {**parameters, "step": 60}, None), 2, warmup=0)[
-            store
-        ]
-        bench.record(store, name + ", CPU ms", timing.mean_cpu_ms)
-        answers.append(json.loads(timing.body)["data"])
-    bench.expect(store, "patterns", answers[0] or "none", answers[1])
+def record_patterns(bench, store, start_s, lines):
+    parameters = {"query": '{service_name="service-3"}', "start": start_s, "end": start_s + HOUR_S, "step": 60}
+    query = Query("patterns of a service", "/loki/api/v1/patterns", parameters, None)
+    timing = repeat([store], query, 2, warmup=0)[store]
+    found = sum(count for pattern in json.loads(timing.body)["data"] for _, count in pattern["samples"])
+    bench.expect(store, query.name, found, lines)
+    bench.record(store, query.name + ", CPU ms", timing.mean_cpu_ms)
 
 
 def run(bench, mb=Size(1000, 1), field_names=0, files=()):
@@ -239,5 +236,5 @@ def run(bench, mb=Size(1000, 1), field_names=0, files=()):
             if not is_peer:
                 bench.record(store, "peak memory of the queries, MiB", store.probe.peak_rss_bytes() / MIB)
                 if store.reader.send("GET", "/loki/api/v1/patterns").status == 400:  # 0.1.0 has no patterns.
-                    record_patterns(bench, store, start_s)
+                    record_patterns(bench, store, start_s, counts["service-3"])
             bench.record(store, "disk bytes per line, without Tidemark's WAL", store.stored_bytes() / counts["all"])

@@ -76,10 +76,9 @@ static bool read_groups(struct tide__logs_input *input, struct tide__logs_decode
     return input->reader.err == TIDE_OK;
 }
 
-static bool read_counts(struct tide__logs_input *input, struct tide__logs_decoded *lines)
+static bool read_counts(struct tide__logs_input *input)
 {
     struct tide__logs_levels levels = {.counts = NULL};
-    struct tide__logs_groups groups = {.is_tried = false};
     struct tide__logs_counter counter = {.count = 0};
 
     if (input->directory.run_count == 0)
@@ -90,10 +89,6 @@ static bool read_counts(struct tide__logs_input *input, struct tide__logs_decode
     for (size_t i = 0; i < counter.count; i++)
         TIDE_ASSERT(tide__logs_metadata_is_valid(
             tide_logs_batch_entry(&levels.representatives, counter.groups[i]).metadata));
-    if (tide__logs_groups_of_templates(input, lines, &groups))
-        for (size_t i = 0; i < lines->column->count; i++)
-            TIDE_ASSERT(tide_logs_line_bytes(&groups.representatives, groups.numbers[i]) <=
-                        tide__logs_value(lines, i).len);
     return input->reader.err == TIDE_OK;
 }
 
@@ -117,8 +112,7 @@ static void read_chunk(struct tide__logs_input *input)
         if (!read_column(input, &directory->metadata[i], columns[i]))
             return;
     }
-    if (!read_counts(input, &lines) || !read_groups(input, metadata) ||
-        directory->metadata_count == 0 ||
+    if (!read_counts(input) || !read_groups(input, metadata) || directory->metadata_count == 0 ||
         !tide__logs_metadata_pack(input, columns, directory->metadata_count, &packed))
         return;
     for (size_t i = 0; i < directory->lines.count; i++)

@@ -154,10 +154,8 @@ static bool read_groups(struct tide_logs_decoder *decoder, size_t first, size_t 
     const struct tide_logs_hints *hints = &decoder->hints;
     struct tide__logs_groups *groups = &decoder->groups;
     const bool is_grouped =
-        hints->allows_templates
-            ? tide__logs_groups_of_templates(&decoder->input, &decoder->lines, groups)
-            : hints->allows_groups && tide__logs_groups_read(&decoder->input, hints,
-                                                             decoder->metadata, first, end, groups);
+        hints->allows_groups &&
+        tide__logs_groups_read(&decoder->input, hints, decoder->metadata, first, end, groups);
 
     groups->representatives.sequence = 2 * decoder->opened;
     return is_grouped;

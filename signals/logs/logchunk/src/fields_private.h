@@ -48,10 +48,4 @@ bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_lo
                             struct tide__logs_decoded *metadata, size_t first, size_t end,
                             struct tide__logs_groups *groups);
 
-/* Groups the entries by the templates of their lines, as tide_logs_hints.allows_templates says,
- * unless that was tried. Returns false if there are no groups, or if the reader has failed. */
-bool tide__logs_groups_of_templates(struct tide__logs_input *input,
-                                    struct tide__logs_decoded *lines,
-                                    struct tide__logs_groups *groups);
-
 #endif

@@ -1,5 +1,5 @@
 /* Groups the entries of a chunk by their codes in some dictionary columns: those of fields, and the
- * templates of metadata that has no variables. Or groups them by the templates of their lines. */
+ * templates of metadata that has no variables. */
 #include "fields_private.h"
 
 #include "metadata_private.h"
@@ -7,7 +7,6 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/ascii.h"
-#include "tide/labels/symbols.h"
 
 #include <math.h>
 
@@ -17,8 +16,6 @@
 #define EXACT_DIGITS_MAX 15u
 /* Bounds the table of all groups with all values of the next dictionary. */
 #define COMBINATIONS_MAX ((size_t)1 << 18)
-
-static const int64_t no_times[GROUPS_MAX];
 
 struct dictionary {
     struct tide_slice name;
@@ -263,6 +260,7 @@ static const uint8_t *keep(struct tide_frame_reader *reader, struct tide_buf *bu
 
 static bool print_groups(const struct grouper *g, struct tide__logs_groups *groups)
 {
+    static const int64_t no_times[GROUPS_MAX];
     struct tide_logs_batch *out = &groups->representatives;
     uint32_t *line_offsets =
         tide_frame_reader_array(g->reader, g->group_count + 1, sizeof(uint32_t));
@@ -331,67 +329,4 @@ bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_lo
     for (size_t i = first; groups->syntaxes != NULL && i < end; i++)
         syntaxes |= groups->syntaxes[i];
     return ((groups->syntaxes == NULL ? groups->syntax : syntaxes) & hints->parsers) == 0;
-}
-
-/* ---- Templates of lines ---- */
-
-/* Copies a template with one 0 for each run of digits and variables. Returns the new length. */
-static size_t mask_numbers(const uint8_t *template, size_t len, uint8_t *to)
-{
-    size_t kept = 0;
-    unsigned was_digit = 0;
-
-    for (size_t i = 0; i < len; i++) {
-        const uint8_t c = template[i];
-        const unsigned is_digit = ((uint8_t)(c - '0') <= 9) | (c >= TIDE__LOGS_FILLER);
-
-        to[kept] = (uint8_t)(c ^ ((c ^ (unsigned)'0') & -is_digit));
-        kept += 1 - (is_digit & was_digit);
-        was_digit = is_digit;
-    }
-    return kept;
-}
-
-static void group_templates(struct tide_frame_reader *reader,
-                            const struct tide__logs_decoded *lines, struct tide__logs_groups *out)
-{
-    const uint32_t *from = lines->template_offsets;
-    const size_t count = lines->template_count;
-    uint8_t *text = tide_frame_reader_array(reader, from[count], 1);
-    uint32_t *offsets = tide_frame_reader_array(reader, GROUPS_MAX + 1, sizeof(*offsets));
-    uint32_t *groups = tide_frame_reader_array(reader, count, sizeof(*groups));
-    uint16_t *numbers = tide_frame_reader_array(reader, lines->column->count, sizeof(*numbers));
-    struct tide_symbols masked = {.count = 0};
-    size_t done = 0;
-
-    if (text == NULL || offsets == NULL || groups == NULL || numbers == NULL)
-        return;
-    offsets[0] = 0;
-    for (; done < count && masked.count < GROUPS_MAX && reader->err == TIDE_OK; done++) {
-        uint8_t *to = text + offsets[masked.count];
-        const size_t len =
-            mask_numbers(lines->templates + from[done], from[done + 1] - from[done], to);
-
-        offsets[masked.count + 1] = offsets[masked.count] + (uint32_t)len;
-        reader->err = tide_symbols_add(&masked, (struct tide_slice){to, len}, &groups[done]);
-    }
-    if (done == count && reader->err == TIDE_OK) {
-        for (size_t i = 0; i < lines->column->count; i++)
-            numbers[i] = (uint16_t)groups[lines->template_numbers[i]];
-        out->numbers = numbers;
-        out->representatives = (struct tide_logs_batch){
-            .count = masked.count, .times_ns = no_times, .lines = text, .line_offsets = offsets};
-    }
-    tide_symbols_deinit(&masked);
-}
-
-bool tide__logs_groups_of_templates(struct tide__logs_input *input,
-                                    struct tide__logs_decoded *lines,
-                                    struct tide__logs_groups *groups)
-{
-    if (!groups->is_tried && lines->column->has_templates &&
-        tide__logs_column_read_templates(input, lines))
-        group_templates(&input->reader, lines, groups);
-    groups->is_tried = true;
-    return groups->numbers != NULL;
 }

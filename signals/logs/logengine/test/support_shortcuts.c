@@ -1,10 +1,9 @@
 #include "support_shortcuts.h"
 
-#include "patterns/patterns_private.h"
-
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/format.h"
+#include "tide/base/hash.h"
 #include "tide/base/text.h"
 #include "tide/logblock/writer.h"
 #include "tide/logql/parse.h"
@@ -128,7 +127,7 @@ static int64_t step_end_ns(const void *step_ns, int64_t time_ns)
     return (time_ns / *(const int64_t *)step_ns + 1) * *(const int64_t *)step_ns;
 }
 
-/* Returns a hash of what an entry gives: its result, or without a runner its template. */
+/* Returns a hash of the result of an entry. */
 static uint64_t result_hash(struct tide_logql_runner *runner, struct tide_logs_batch batch,
                             size_t i)
 {
@@ -140,11 +139,7 @@ static uint64_t result_hash(struct tide_logql_runner *runner, struct tide_logs_b
     batch.line_offsets += i;
     if (batch.metadata_offsets != NULL)
         batch.metadata_offsets += i;
-    if (runner != NULL)
-        (void)describe(runner, &batch, &text);
-    else
-        (void)tide__template_of(tide_logs_batch_entry(&batch, 0).line, TIDE__TEMPLATE_WORDS_MAX,
-                                &text);
+    (void)describe(runner, &batch, &text);
     hash = text.len == 0 ? 0 : tide_hash64(tide_buf_view(&text), 0);
     tide_buf_deinit(&text);
     return hash;
@@ -247,7 +242,6 @@ void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts)
     struct stored s = {.pages = {.reader = &s.reader, .chunk = &s.chunk}};
     struct tide_blob blob = {.context = &s.file, .read = file_read};
     size_t count = 0;
-    bool templates_agree;
 
     while (input.len > 0 && count < LINES_MAX)
         lines[count++] = tide_slice_split(&input, 0);
@@ -263,9 +257,6 @@ void shortcuts_check(struct tide_slice input, struct shortcut_counts *counts)
     must(tide_logs_chunk_open(&s.pages, s.plain, NULL));
     must(tide_logs_decoder_batch(s.plain, 0, (struct tide_labels){&app, 1}, 0, (int64_t)count - 1,
                                  &s.entries, NULL));
-    templates_agree =
-        counts_agree(&s, NULL, (struct tide_logs_hints){.allows_templates = true}, counts);
-    TIDE_ASSERT(templates_agree);
     while (queries.len > 0) {
         const struct tide_slice stages = tide_slice_split(&queries, '\n');
         const bool agrees = query_agrees(&s, stages, counts);

@@ -344,7 +344,7 @@ static struct tide_logs_hints all_columns(const struct tide_logs_hints *hints)
     struct tide_logs_hints all = *hints;
 
     all.needs_lines = all.needs_all_metadata = true;
-    all.allows_groups = all.allows_templates = false;
+    all.allows_groups = false;
     return all;
 }
 
@@ -446,7 +446,7 @@ static enum tide_err deletions_find(struct reading *r, bool *found)
 /* Adds the columns that the tombstones of a view need. */
 static void deletion_hints_add(const struct tide_logs_view *view, struct tide_logs_hints *hints)
 {
-    hints->allows_groups = hints->allows_templates = false;
+    hints->allows_groups = false;
     for (size_t i = 0; i < view->tombstone_count; i++) {
         const struct tide_tombstone *t = &view->tombstones[i].tombstone;
 

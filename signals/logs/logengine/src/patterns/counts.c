@@ -164,99 +164,44 @@ enum tide_err tide__template_table_take(void *context, struct tide_slice record)
 
 /* ---- The ingester's side ---- */
 
-/* Where a line is counted. It is valid until the templates of the partition are cut. */
-struct place {
-    struct tide__partition *partition; /* NULL if it is not known yet. */
-    size_t cut_words;
-    struct tide__template *template;
-};
-
 struct counter {
     const struct tide__request *request;
-    struct tide__template_table *tables;       /* One for each thread. */
-    uint64_t sequences[TIDE_SCAN_THREADS_MAX]; /* Of the representatives whose places each has. */
+    struct tide__template_table *tables; /* One for each thread. */
 };
 
 static enum tide_err count_line(struct tide__template_table *table, struct tide_slice line,
-                                struct tide_logs_pattern_sample sample, struct place *place)
+                                uint32_t step)
 {
-    enum tide_err err = TIDE_OK;
+    const size_t words = tide__template_of(line, TIDE__TEMPLATE_WORDS_MAX, &table->text);
+    struct tide__partition *partition = &table->partitions[words % TIDE__PARTITIONS];
+    struct tide__template *t = NULL;
+    enum tide_err err;
 
-    if (place->partition == NULL || place->cut_words != place->partition->cut_words) {
-        const size_t words = tide__template_of(line, TIDE__TEMPLATE_WORDS_MAX, &table->text);
-
-        place->partition = &table->partitions[words % TIDE__PARTITIONS];
-        place->cut_words = place->partition->cut_words;
-        if (place->cut_words > 0)
-            cut(table, place->partition, line);
-        err = template_get(table, &place->partition->templates, &place->template);
-    }
+    if (partition->cut_words > 0)
+        cut(table, partition, line);
+    err = template_get(table, &partition->templates, &t);
     if (err == TIDE_OK)
-        err = sample_add(table, place->template, sample);
-    return err == TIDE_OK ? partition_bound(table, place->partition, 0) : err;
-}
-
-static uint32_t step_of(const struct tide__request *request, int64_t time_ns)
-{
-    return (uint32_t)((time_ns - request->start_ns) / request->step_ns);
-}
-
-static int64_t step_end_ns(const void *context, int64_t time_ns)
-{
-    const struct tide__request *request = context;
-    const int64_t left_ns = request->step_ns - (time_ns - request->start_ns) % request->step_ns;
-
-    return left_ns < request->end_ns - time_ns ? time_ns + left_ns : request->end_ns;
-}
-
-/* Counts a line as that of an entry of a batch. */
-static enum tide_err count_entry(const struct counter *counter, struct tide__worker *worker,
-                                 const struct tide_logs_batch *batch, size_t i,
-                                 struct tide_slice line, struct place *place)
-{
-    const struct tide_logs_pattern_sample sample = {step_of(counter->request, batch->times_ns[i]),
-                                                    batch->counts == NULL ? 1 : batch->counts[i]};
-
-    worker->matches += sample.lines;
-    return line.len == 0 ? TIDE_OK
-                         : count_line(&counter->tables[worker->slot], line, sample, place);
-}
-
-static enum tide_err count_groups(struct counter *counter, struct tide__worker *worker,
-                                  const struct tide_logs_batch *batch, size_t from, size_t to)
-{
-    const struct tide_logs_batch *lines = batch->representatives;
-    struct place *places =
-        (void *)tide_buf_reserve(&worker->buffers[0], lines->count * sizeof(*places));
-    enum tide_err err = TIDE_OK;
-
-    if (places == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    if (counter->sequences[worker->slot] != lines->sequence)
-        memset(places, 0, lines->count * sizeof(*places));
-    counter->sequences[worker->slot] = lines->sequence;
-    for (size_t i = from; err == TIDE_OK && i < to; i++)
-        err = count_entry(counter, worker, batch, i,
-                          tide_logs_batch_entry(lines, batch->groups[i]).line,
-                          &places[batch->groups[i]]);
-    return err;
+        err = sample_add(table, t, (struct tide_logs_pattern_sample){step, 1});
+    return err == TIDE_OK ? partition_bound(table, partition, 0) : err;
 }
 
 static enum tide_err take_batch(void *context, struct tide__worker *worker,
                                 const struct tide_logs_batch *batch)
 {
-    struct counter *counter = context;
-    const size_t from = tide__batch_search(batch, counter->request->start_ns);
-    const size_t to = tide__batch_search(batch, counter->request->end_ns);
+    const struct counter *counter = context;
+    const struct tide__request *request = counter->request;
     struct tide_logql_row row;
-    enum tide_err err;
+    enum tide_err err =
+        tide_logql_runner_begin(worker->runner, batch, tide__batch_search(batch, request->start_ns),
+                                tide__batch_search(batch, request->end_ns), false);
 
-    if (batch->groups != NULL)
-        return count_groups(counter, worker, batch, from, to);
-    err = tide_logql_runner_begin(worker->runner, batch, from, to, false);
-    while (err == TIDE_OK && (err = tide_logql_runner_next(worker->runner, &row)) == TIDE_OK)
-        err = count_entry(counter, worker, batch, row.index, row.line,
-                          &(struct place){.partition = NULL});
+    while (err == TIDE_OK && (err = tide_logql_runner_next(worker->runner, &row)) == TIDE_OK) {
+        const int64_t step = (batch->times_ns[row.index] - request->start_ns) / request->step_ns;
+
+        worker->matches++;
+        if (row.line.len > 0)
+            err = count_line(&counter->tables[worker->slot], row.line, (uint32_t)step);
+    }
     return err == TIDE_END ? TIDE_OK : err;
 }
 
@@ -264,17 +209,13 @@ enum tide_err tide__job_patterns(struct tide__job *job)
 {
     const struct tide_logql_output lines_only = {.needs_lines = true, .grouping.written = true};
     enum tide_err err = tide__scan_compile(job, &job->query.root->u.log, &lines_only);
-    struct counter counter = {.request = job->request,
-                              .tables = tide_query_memory_array(&job->memory, job->threads,
-                                                                sizeof(*counter.tables), &err)};
+    struct counter counter = {job->request, tide_query_memory_array(&job->memory, job->threads,
+                                                                    sizeof(*counter.tables), &err)};
 
     if (counter.tables == NULL || job->request->step_count == 0)
         return err;
     for (unsigned slot = 0; slot < job->threads; slot++)
         counter.tables[slot].memory.limits = job->limits;
-    job->select.hints.allows_templates = job->query.root->u.log.stage_count == 0;
-    job->select.hints.step_end_ns = step_end_ns;
-    job->select.hints.steps = job->request;
     err = tide__scan(job, (struct tide__consumer){take_batch, NULL, &counter});
     for (unsigned slot = 0; slot < job->threads; slot++) {
         if (err == TIDE_OK)

@@ -7,8 +7,6 @@
 #define WILDCARD TIDE_SLICE("<_>")
 /* A longer word is a variable, and a longer run of delimiters ends the template. */
 #define TOKEN_BYTES_MAX 48u
-/* So many of the letters a to f are an id, as in the templates of chunks. */
-#define ID_LETTERS_MIN 16u
 
 enum {
     DELIMITER = 1,
@@ -45,15 +43,6 @@ static inline struct tide_slice take_delimiters(struct tide_slice *rest)
     return take(rest, len);
 }
 
-static bool has_id(const uint8_t *word, size_t len)
-{
-    size_t letters = 0;
-
-    for (size_t i = 0; i < len && letters < ID_LETTERS_MIN; i++)
-        letters = word[i] >= 'a' && word[i] <= 'f' ? letters + 1 : 0;
-    return letters == ID_LETTERS_MIN;
-}
-
 /* Returns WILDCARD for a variable. */
 static inline struct tide_slice take_word(struct tide_slice *rest)
 {
@@ -64,7 +53,7 @@ static inline struct tide_slice take_word(struct tide_slice *rest)
         seen |= classes[rest->ptr[len]];
         bits |= rest->ptr[len];
     }
-    if (seen == 0 && len <= TOKEN_BYTES_MAX && (len < ID_LETTERS_MIN || !has_id(rest->ptr, len)) &&
+    if (seen == 0 && len <= TOKEN_BYTES_MAX &&
         (bits < 0x80 || tide_slice_is_utf8((struct tide_slice){rest->ptr, len})))
         return take(rest, len);
     while (len < rest->len && classes[rest->ptr[len]] != DELIMITER)

@@ -65,10 +65,10 @@ struct tide_logs_batch {
     const uint8_t *metadata;
     const uint32_t *metadata_offsets;
     uint32_t key; /* Decides the shard of the stream. Only the scans of a source set it. */
-    /* Both are NULL unless the hints allow groups or templates. If they are set, lines and metadata
-     * were not read. Entry i is then, for the query, the same as entry groups[i] of
-     * `representatives`, which has neither a stream nor times. Its sequence is not 0, and differs
-     * from that of all other representatives that this thread gets in the scan. */
+    /* Both are NULL unless the hints allow groups. If they are set, lines and metadata were not
+     * read. Entry i is then, for the query, the same as entry groups[i] of `representatives`, which
+     * has neither a stream nor times. Its sequence is not 0, and differs from that of all other
+     * representatives that this thread gets in the scan. */
     const uint16_t *groups;
     const struct tide_logs_batch *representatives;
     /* Set if there are groups, and the hints have steps. Entry i then stands for counts[i] entries
@@ -137,9 +137,6 @@ struct tide_logs_hints {
     /* NULL, or a number for each of metadata_names. Unless it is NaN, the query only compares the
      * label with it. */
     const double *thresholds;
-    /* Batches may have groups whose lines differ in their runs of decimal digits, and in their ids:
-     * runs of at least 16 of the digits 0 to 9 and a to f. The representative has a 0 for these. */
-    bool allows_templates;
     /* If this is set, the query only counts entries in steps of time. It returns the first time
      * after the step of a selected entry. Threads: any. */
     int64_t (*step_end_ns)(const void *steps, int64_t time_ns);
