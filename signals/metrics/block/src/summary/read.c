@@ -392,7 +392,7 @@ static uint32_t samples_in(const double *states, uint32_t count, uint32_t flags)
     for (size_t i = 0; i < count; i++) {
         const uint32_t state = (uint32_t)(int32_t)states[i];
 
-        samples += (flags == 0) | ((state & flags) != 0) ? state / TIDE__SLICE_SAMPLE : 0;
+        samples += ((flags == 0) | ((state & flags) != 0)) ? state / TIDE__SLICE_SAMPLE : 0;
     }
     return samples;
 }
