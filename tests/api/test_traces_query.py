@@ -589,6 +589,25 @@ class Tempo(Shared):
             query = '{ span.padding =~ "(%04d)+" }' % number
             self.assertEqual(self.found(q=query, start=T0 // S - 3600, tenant="small"), ["%016x" % 0x2F])
 
+    def test_a_filter_keeps_the_late_root_of_a_truncated_trace(self):
+        start = T0 + 7200 * S
+        spans = [Span(0x3F, n, start + n, name="op%d" % n, parent_id=0 if n == 2 else 2) for n in range(1, 11)]
+        traces.store(tide, spans, tenant="small")
+        reply = self.ok("search", q='{ name = "op9" }', start=start // S, end=start // S + 1, tenant="small")
+        self.assertEqual([trace["rootTraceName"] for trace in reply["traces"]], ["op2"])
+
+    def test_the_timeout_ends_a_filter_on_a_large_resource_of_many_spans(self):
+        hasty = Tidemark(config="query: {timeout: 500ms}").start()
+        self.addCleanup(hasty.close)
+        request = traces.export_request([Span(1, n, T0 + n) for n in range(1, 8001)])
+        keys = {"k%d" % n: 1 for n in range(40000)}
+        request["resourceSpans"][0]["resource"]["attributes"] += traces.json_attributes(keys)
+        self.assertEqual(traces.post(hasty, traces.PATH, json.dumps(request).encode(), traces.JSON).body, b"{}")
+        query = "{ %s }" % " && ".join("resource.%s = 1" % key for key in list(keys)[-4:])
+        before = hasty.metrics()["process_cpu_seconds_total"]
+        self.assertEqual(hasty.get("/tempo/api/search", q=query, **self.range).status, 504)
+        self.assertLess(hasty.metrics()["process_cpu_seconds_total"] - before, 4)
+
     def test_queries_are_accounted_for(self):
         self.ok("search", q="{ .listed = 1 }", tenant="listed")
         wait_until(lambda: "{ .listed = 1 }" in tide.get("/api/v1/status/top_queries", tenant="listed").body.decode())

@@ -1,6 +1,8 @@
 /* Tests conditions on the distinct values of a chunk. Only if one passes are its rows decoded. */
 #include "decoder_private.h"
 
+#include "tide/base/waiter.h"
+
 struct match {
     struct tide_traces_decoder *decoder;
     size_t row_count;
@@ -76,9 +78,14 @@ static void place_test(struct match *m, enum tide_attribute_place place,
 
 static bool attributes_test(struct match *m, const struct tide_span_condition *condition)
 {
+    enum tide_err *err = &m->decoder->reader.err;
+
     for (size_t i = 0; i < condition->attribute_count; i++) {
         const struct tide_attribute_test *test = &condition->attributes[i];
 
+        /* Each test may run a regular expression over the whole chunk. */
+        if (*err != TIDE_OK || (*err = tide_waiter_check(false)) != TIDE_OK)
+            return false;
         if ((test->ignored_places >> TIDE_PLACE_SPAN & 1) == 0)
             columns_test(m, test);
         for (unsigned place = TIDE_PLACE_EVENTS; place < TIDE_PLACES; place++)

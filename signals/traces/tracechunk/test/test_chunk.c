@@ -3,6 +3,7 @@
 #include "support_random.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/waiter.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -179,6 +180,25 @@ static void test_match__agrees_with_the_spans(void **state)
     assert_in_range(hits, 100, 450);
 }
 
+static void test_match__ends_at_the_deadline(void **state)
+{
+    const struct tide_attribute_test test = {.key = TIDE_SLICE("key")};
+    const struct tide_span_condition condition = {.attributes = &test, .attribute_count = 1};
+    const struct tide_span span = plain_span(1, START_NS, 9);
+    struct tide_waiter outer;
+    enum tide_err err;
+    bool any;
+
+    (void)state;
+    span_model_add(&model, (struct tide_trace_id){3, 4}, &span);
+    assert_int_equal(model_encode(), TIDE_OK);
+    (void)push_open();
+    outer = tide_waiter_set((struct tide_waiter){.deadline_mono_ms = 1});
+    err = tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL);
+    (void)tide_waiter_set(outer);
+    assert_int_equal(err, TIDE_ERR_TIMEOUT);
+}
+
 static void test_push__describes_its_spans(void **state)
 {
     const struct tide_span early = plain_span(1, 5000000, 9), late = plain_span(2, 8999999, 9);
@@ -313,6 +333,7 @@ int main(void)
         TEST(test_chunk__leaves_out_columns),
         TEST(test_chunk__stores_little_more_than_the_random_bits),
         TEST(test_match__agrees_with_the_spans),
+        TEST(test_match__ends_at_the_deadline),
         TEST(test_push__describes_its_spans),
         TEST(test_check__rejects_invalid_spans),
         TEST(test_check__survives_each_damaged_byte),

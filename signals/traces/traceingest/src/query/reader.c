@@ -286,6 +286,7 @@ enum tide_err tide__reader_skip_early(struct reader *reader, struct tide_trace *
 {
     const struct tide_traces_hints *hints = &reader->select->hints;
     size_t first = 1, end = trace->span_count, count = 1;
+    bool has_root = trace->spans[0].parent_id == 0;
 
     trace->is_truncated =
         trace->is_truncated || tide__reader_spans_allowed(reader, trace) < trace->span_count;
@@ -299,10 +300,19 @@ enum tide_err tide__reader_skip_early(struct reader *reader, struct tide_trace *
                       1 + trace->span_count - first, sizeof(*reader->visible)) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     memmove(reader->visible, trace->spans, sizeof(*trace->spans));
-    for (size_t i = first; i < trace->span_count; i++)
-        if (!hints->ignores_other_spans ||
-            tide_span_condition_holds(hints->conditions, &trace->spans[i]))
-            reader->visible[count++] = trace->spans[i];
+    for (size_t i = first; i < trace->span_count; i++) {
+        const struct tide_span span = trace->spans[i];
+        /* Each test may read a large resource again, and no limit bounds these spans yet. */
+        const enum tide_err err = tide_query_check(reader->select->limits);
+
+        if (err != TIDE_OK)
+            return err;
+        /* The root names the trace in results. With skewed clocks, it is not the first span. */
+        if (!hints->ignores_other_spans || (span.parent_id == 0 && !has_root) ||
+            tide_span_condition_holds(hints->conditions, &span))
+            reader->visible[count++] = span;
+        has_root |= span.parent_id == 0;
+    }
     trace->spans = reader->visible;
     trace->span_count = count;
     return TIDE_OK;
