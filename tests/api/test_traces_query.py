@@ -608,6 +608,14 @@ class Tempo(Shared):
         self.assertEqual(hasty.get("/tempo/api/search", q=query, **self.range).status, 504)
         self.assertLess(hasty.metrics()["process_cpu_seconds_total"] - before, 4)
 
+    def test_compare_counts_a_bounded_number_of_keys(self):
+        spans = [Span(1, n, T0 + n, attributes={"k%d.%d" % (n, k): 1 for k in range(50)}) for n in range(1, 61)]
+        traces.store(tide, spans, tenant="keys")
+        reply = self.ok("metrics/query_range", q="{} | compare({ span.k60.0 = 1 })", step="1h", tenant="keys")
+        keys = {label["key"] for series in reply["series"] for label in series["labels"]}
+        self.assertEqual(sum(key.startswith("span.k") for key in keys), 2000 + 50)
+        self.assertIn("resource.service.name", keys)
+
     def test_queries_are_accounted_for(self):
         self.ok("search", q="{ .listed = 1 }", tenant="listed")
         wait_until(lambda: "{ .listed = 1 }" in tide.get("/api/v1/status/top_queries", tenant="listed").body.decode())

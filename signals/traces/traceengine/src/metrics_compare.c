@@ -1,6 +1,6 @@
-/* compare() counts every field of every span. Labels are packed only for a new value, cells are
- * cached for the entries of a chunk's dictionaries, and the attributes of a resource are counted
- * once for all its spans in a step. */
+/* compare() counts every field of every span. Labels are packed only for a new value. The entries
+ * of a chunk's dictionaries and the attributes of a resource are counted once for all their spans
+ * in a step. */
 #include "metrics_private.h"
 
 #include "tide/base/mem.h"
@@ -8,6 +8,8 @@
 /* compare() counts at most this many values of an attribute in each thread. Attributes with more
  * are ids, whose most frequent values say nothing. */
 #define COMPARE_VALUES_MAX 2000u
+/* Likewise for the attributes of each scope and side, whose keys may have ids in them. */
+#define COMPARE_FIELDS_MAX 2000u
 /* The most memory of the resources whose spans are not in the rows yet. */
 #define PENDING_BYTES_MAX ((size_t)4 << 20)
 #define SLOT_BITS 12u
@@ -36,7 +38,14 @@ struct pending_resource {
     uint64_t counts[2]; /* Of the baseline and of the selection. */
 };
 
-/* The cells of a value and of its total. Both are NULL until they are known. */
+/* The spans with a text of trace->coded that are not in the rows yet. */
+struct tally {
+    uint64_t counts[2]; /* Of the baseline and of the selection. */
+    uint32_t step;
+    uint32_t end; /* Of the copy of its text, which follows that of the previous tally. */
+};
+
+/* The cells of a value and of its total. */
 struct target {
     struct tide__traces_cell *value, *total;
 };
@@ -63,9 +72,10 @@ struct tide__comparison {
     struct tide_traceql_value root_name, root_service;
     uint64_t generation, flush_count;
     struct slot *slots;
-    struct target
-        *targets; /* For each text of trace->coded: first of the baseline, then of the selection. */
-    size_t target_capacity;
+    struct tally *tallies;
+    uint8_t *texts; /* Copied, because they are counted after their epoch. */
+    size_t tally_count, tally_capacity, text_capacity;
+    uint32_t field_counts[TIDE_TRACEQL_SOURCES][2];
     /* The spans that are being counted. */
     size_t step;
     uint64_t count;
@@ -115,21 +125,27 @@ static struct tide__traces_row *row_of(struct tide__comparison *c,
     return labels->failed ? NULL : tide__traces_row_of(c->rows, tide_buf_view(labels), &c->err);
 }
 
+/* Also returns NULL if there are too many fields. */
 static struct field *field_find(struct tide__comparison *c, const struct tide_traceql_field *name,
                                 uint32_t variant)
 {
     struct tide_buf *key = &c->worker->buffers[0];
+    uint32_t *count = &c->field_counts[name->source][c->is_selected];
     struct field *field;
 
     tide_buf_reset(key);
     tide_buf_u32(key, variant);
     tide_buf_slice(key, name->key);
     c->err = tide_buf_ok(key);
-    field = key->failed ? NULL
-                        : tide_query_memory_entry(&c->worker->memory, &c->fields,
-                                                  tide_buf_view(key), sizeof(*field), &c->err);
+    if (key->failed)
+        return NULL;
+    field = *count == COMPARE_FIELDS_MAX
+                ? tide_map_get(&c->fields, tide_buf_view(key))
+                : tide_query_memory_entry(&c->worker->memory, &c->fields, tide_buf_view(key),
+                                          sizeof(*field), &c->err);
     if (field == NULL || field->total != NULL)
         return field;
+    ++*count;
     field->variant = variant;
     field->key = (struct tide_slice){field->node.key.ptr + sizeof(variant), name->key.len};
     field->total = row_of(c, name, (struct tide_traceql_value){0});
@@ -258,30 +274,77 @@ static inline void intrinsic_count(struct tide__comparison *c, enum tide_traceql
     target_count(slot->target, c->step, c->count);
 }
 
-static struct target text_target(struct tide__comparison *c, struct tide_slice text)
+/* Adds packed attributes to the rows of both sides, and clears their counts. */
+static void attributes_flush(struct tide__comparison *c, struct tide_slice attributes,
+                             enum tide_traceql_source source, size_t step, uint64_t counts[2])
 {
-    struct tide_reader in = tide_reader(text);
-    struct tide_attribute a;
-
-    return tide_attribute_next(&in, &a)
-               ? target_find(c, &(struct tide_traceql_field){TIDE_TRACEQL_SPAN, a.key},
-                             tide_traceql_value_of(&a.value))
-               : (struct target){c->discarded, c->discarded};
+    for (unsigned side = 0; side < 2; side++) {
+        c->step = step;
+        c->count = counts[side];
+        c->is_selected = side != 0;
+        counts[side] = 0;
+        if (c->count > 0)
+            (void)tide_traceql_visit(attributes, source, field_count, c);
+    }
 }
 
+/* ---- Coded attributes ---- */
+
+static void tally_flush(struct tide__comparison *c, struct tally *tally)
+{
+    const uint32_t start = tally == c->tallies ? 0 : tally[-1].end;
+
+    attributes_flush(c, (struct tide_slice){c->texts + start, tally->end - start},
+                     TIDE_TRACEQL_SPAN, tally->step, tally->counts);
+}
+
+/* The texts of a field are adjacent, so its values stay in the processor's cache. */
+static void tallies_flush(struct tide__comparison *c)
+{
+    for (size_t i = 0; i < c->tally_count && c->err == TIDE_OK; i++)
+        tally_flush(c, &c->tallies[i]);
+    c->tally_count = 0;
+}
+
+static void tallies_begin(struct tide__comparison *c, const struct tide_coded_attributes *coded)
+{
+    struct tide_query_memory *memory = &c->worker->memory;
+    size_t bytes = 1, end = 0; /* So that c->texts is never NULL. */
+
+    tallies_flush(c);
+    for (size_t i = 0; i < coded->text_count; i++)
+        bytes += coded->texts[i].len;
+    if (c->err == TIDE_OK)
+        c->err = tide_query_memory_grow(memory, (void **)&c->texts, &c->text_capacity, bytes, 1);
+    if (c->err == TIDE_OK)
+        c->err = tide_query_memory_grow(memory, (void **)&c->tallies, &c->tally_capacity,
+                                        coded->text_count, sizeof(*c->tallies));
+    if (c->err != TIDE_OK)
+        return;
+    c->tally_count = coded->text_count;
+    for (size_t i = 0; i < coded->text_count; i++) {
+        tide_copy(c->texts + end, coded->texts[i].ptr, coded->texts[i].len);
+        end += coded->texts[i].len;
+        c->tallies[i] = (struct tally){.end = (uint32_t)end};
+    }
+}
+
+/* Counts the attributes of the current span, which is no longer current afterwards. */
 static void coded_count(struct tide__comparison *c, uint32_t row)
 {
     const struct tide_coded_attributes coded = *c->trace->coded;
-    struct target *targets = c->targets + c->is_selected * coded.text_count;
-    const size_t step = c->step;
+    const uint32_t step = (uint32_t)c->step;
     const uint64_t count = c->count;
+    const bool is_selected = c->is_selected;
 
     for (uint32_t i = coded.starts[row], end = coded.starts[row + 1]; i < end; i++) {
-        struct target *target = &targets[coded.numbers[i]];
+        struct tally *tally = &c->tallies[coded.numbers[i]];
 
-        if (target->total == NULL)
-            *target = text_target(c, coded.texts[coded.numbers[i]]);
-        target_count(*target, step, count);
+        /* One branch, because each condition alone cannot be predicted. */
+        if ((tally->step != step) & ((tally->counts[0] | tally->counts[1]) != 0))
+            tally_flush(c, tally);
+        tally->step = step;
+        tally->counts[is_selected] += count;
     }
 }
 
@@ -289,14 +352,8 @@ static void coded_count(struct tide__comparison *c, uint32_t row)
 
 static void resource_flush(struct tide__comparison *c, struct pending_resource *resource)
 {
-    for (unsigned side = 0; side < 2; side++) {
-        c->step = resource->step;
-        c->count = resource->counts[side];
-        c->is_selected = side != 0;
-        resource->counts[side] = 0;
-        if (c->count > 0)
-            (void)tide_traceql_visit(resource->node.key, TIDE_TRACEQL_RESOURCE, field_count, c);
-    }
+    attributes_flush(c, resource->node.key, TIDE_TRACEQL_RESOURCE, resource->step,
+                     resource->counts);
 }
 
 static void pending_flush(struct tide__comparison *c)
@@ -335,13 +392,8 @@ enum tide_err tide__comparison_load(struct tide__comparison *c, const struct tid
 {
     struct tide_traceql_evaluator *evaluator = c->worker->evaluator;
 
-    if (trace->coded != NULL && generation != c->generation) {
-        c->err =
-            tide_query_memory_grow(&c->worker->memory, (void **)&c->targets, &c->target_capacity,
-                                   2 * trace->coded->text_count, sizeof(*c->targets));
-        if (c->err == TIDE_OK)
-            memset(c->targets, 0, 2 * trace->coded->text_count * sizeof(*c->targets));
-    }
+    if (trace->coded != NULL && generation != c->generation)
+        tallies_begin(c, trace->coded);
     c->trace = trace;
     c->generation = generation;
     c->root_name = tide_traceql_field_value(
@@ -378,7 +430,8 @@ enum tide_err tide__comparison_add(struct tide__comparison *c, uint32_t index, s
     const struct tide_traceql_node *metric = c->metric;
     const struct tide_span *span = &c->trace->spans[index];
     struct tide_traceql_evaluator *evaluator = c->worker->evaluator;
-    unsigned counted = 1u << TIDE_TRACEQL_RESOURCE;
+    const unsigned counted =
+        1u << TIDE_TRACEQL_RESOURCE | (c->trace->coded != NULL ? 1u << TIDE_TRACEQL_SPAN : 0);
     struct pending_resource *resource;
     struct slot *slot;
 
@@ -397,11 +450,9 @@ enum tide_err tide__comparison_add(struct tide__comparison *c, uint32_t index, s
     resource->counts[c->is_selected] += count;
     c->previous = &c->first;
     intrinsics_count(c, span, index);
-    if (c->trace->coded != NULL) {
-        coded_count(c, span->row);
-        counted |= 1u << TIDE_TRACEQL_SPAN;
-    }
     tide_traceql_attributes(evaluator, ~counted, index, field_count, c);
+    if (c->trace->coded != NULL)
+        coded_count(c, span->row);
     return c->err == TIDE_OK ? tide_traceql_evaluator_error(evaluator) : c->err;
 }
 
@@ -410,8 +461,10 @@ enum tide_err tide__comparison_end(struct tide__comparison *c, enum tide_err err
     if (c == NULL)
         return err;
     c->err = err;
+    tallies_flush(c);
     pending_flush(c);
     tide_map_clear(&c->fields, NULL);
-    tide_mem_free(c->targets);
+    tide_mem_free(c->tallies);
+    tide_mem_free(c->texts);
     return c->err;
 }
