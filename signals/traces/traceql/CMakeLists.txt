@@ -1,1 +1,1 @@
-tide_library(traceql DEPS base signal tracemodel)
+tide_library(traceql DEPS base labels signal tracemodel)

@@ -61,6 +61,7 @@ bool tide__column_texts(struct tide_traces_decoder *d, struct tide__column *colu
     else
         entries = tide_reader(tide_frame_get(reader, d->table.bytes));
     column->encoded = reader->section.rest;
+    column->entries = entries.rest;
     bytes = values->count * column->prefix.len + entries.rest.len;
     /* Each entry is part of a span, and its length takes less room than that part. */
     d->attributes.text_bytes += bytes;
@@ -86,13 +87,17 @@ bool tide__column_texts(struct tide_traces_decoder *d, struct tide__column *colu
 static bool schemas_decode(struct tide_traces_decoder *d)
 {
     struct tide__attributes *a = &d->attributes;
+    uint32_t *rows;
 
     if (!tide__section_decode(d, TIDE__OPERATIONS) || a->schemas.rows != NULL)
         return d->reader.err == TIDE_OK;
     d->reader.section = tide_reader(a->encoded_schemas);
-    if (!tide__group_texts_read(d, &a->schemas))
+    rows = tide_frame_reader_array(&d->reader, d->table.span_count, sizeof(*rows));
+    if (rows == NULL || !tide__group_texts_read(d, &a->schemas))
         return false;
-
+    for (size_t row = 0; row < d->table.span_count; row++)
+        rows[row] = a->schemas.rows[d->columns[TIDE__OPERATIONS].rows[row]];
+    a->schemas.rows = rows;
     return tide_frame_expect(&d->reader, d->reader.section.rest.len == 0);
 }
 
@@ -112,7 +117,7 @@ static struct tide__rows rows_of(struct tide_traces_decoder *d, int column)
                  memchr(schemas.texts[i].ptr, column, schemas.texts[i].len) != NULL;
     for (uint32_t row = 0; row < span_count; row++) {
         rows[count] = row;
-        count += has[schemas.rows[groups.rows[row]]];
+        count += has[schemas.rows[row]];
     }
     return (struct tide__rows){rows, count, groups.rows, groups.count};
 }
@@ -161,9 +166,8 @@ static inline struct tide_slice text_at(const struct tide__texts *values, size_t
 
 static inline struct tide_slice schema_of(const struct tide_traces_decoder *d, size_t row)
 {
-    return d->resource_table == NULL
-               ? (struct tide_slice){NULL, 0}
-               : text_at(&d->attributes.schemas, d->columns[TIDE__OPERATIONS].rows[row]);
+    return d->resource_table == NULL ? (struct tide_slice){NULL, 0}
+                                     : text_at(&d->attributes.schemas, row);
 }
 
 /* Counts the attributes in the schemas of all rows. The check bounds the time for reading them. */
@@ -177,11 +181,11 @@ static size_t attributes_count(struct tide_traces_decoder *d)
     return count;
 }
 
-/* Decodes the columns that a projection needs. It has neither `only` nor `rows` if there are none.
- */
+/* Chooses the columns of a projection. It has neither `only` nor `rows` if there are none. */
 static void projection_prepare(struct tide_traces_decoder *d, struct tide__projection *p)
 {
     struct tide__attributes *a = &d->attributes;
+    struct tide__column *last = NULL;
     size_t count = 0;
 
     p->is_ready = true;
@@ -190,14 +194,18 @@ static void projection_prepare(struct tide_traces_decoder *d, struct tide__proje
     for (uint32_t i = 0; i < a->count; i++) {
         p->has_column[i] =
             i == 0 ? a->columns[0].values.count > 0 : is_wanted(a, p, a->columns[i].key);
-        if (p->has_column[i] && tide__column_rows(d, &a->columns[i])) {
-            p->only = &a->columns[i].values;
+        if (p->has_column[i]) {
+            last = &a->columns[i];
             count++;
         }
     }
-    if (count <= 1 && (p == &a->all || !p->has_column[0]))
+    if (last == NULL || (d->resource_table != NULL && !schemas_decode(d)) ||
+        (p->has_column[0] && !tide__column_rows(d, a->columns)))
         return;
-    p->only = NULL;
+    if (count == 1 && (p == &a->all || !p->has_column[0])) {
+        p->only = tide__column_rows(d, last) ? &last->values : NULL;
+        return;
+    }
     (void)attributes_count(d);
     p->rows = tide_frame_reader_array(&d->reader, d->table.span_count, sizeof(*p->rows));
     if (p->rows != NULL)
@@ -217,8 +225,21 @@ static struct tide_slice overflow_next(const struct tide__attributes *a,
                : (struct tide_slice){NULL, 0};
 }
 
+/* Returns the text of a row whose schema has the column. It decodes no more than that needs,
+ * because a lookup reads few rows. */
+static inline struct tide_slice column_text(struct tide_traces_decoder *d,
+                                            struct tide__column *column, size_t row)
+{
+    const struct tide__texts *values = &column->values;
+
+    if (d->reader.err != TIDE_OK || (values->texts == NULL && !tide__column_texts(d, column)) ||
+        (values->rows == NULL && values->count != 1 && !tide__column_rows(d, column)))
+        return (struct tide_slice){NULL, 0};
+    return values->texts[values->rows == NULL ? 1 : values->rows[row]];
+}
+
 /* Returns the length of a row's attributes, and copies them unless `to` is NULL. */
-static inline size_t row_copy(const struct tide_traces_decoder *d, const struct tide__projection *p,
+static inline size_t row_copy(struct tide_traces_decoder *d, const struct tide__projection *p,
                               size_t row, uint8_t *to)
 {
     const struct tide__attributes *a = &d->attributes;
@@ -235,7 +256,7 @@ static inline size_t row_copy(const struct tide_traces_decoder *d, const struct 
         if (!p->has_column[column])
             continue;
         text =
-            column == 0 ? overflow_next(a, p, &overflow) : text_at(&a->columns[column].values, row);
+            column == 0 ? overflow_next(a, p, &overflow) : column_text(d, &a->columns[column], row);
         if (to != NULL && text.ptr != NULL)
             memcpy(to + len, text.ptr, text.len);
         len += text.len;

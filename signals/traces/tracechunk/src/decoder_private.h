@@ -16,6 +16,8 @@ struct tide__texts {
 struct tide__column {
     struct tide_slice key, prefix;
     struct tide_slice encoded; /* What is not decoded yet. */
+    struct tide_slice entries; /* The values as they are stored, once the texts are decoded. Empty
+                                  for integers and in a plain chunk. */
     struct tide__texts values; /* Each array is NULL until it is decoded. */
 };
 
@@ -33,7 +35,7 @@ struct tide__attributes {
     uint32_t count;
     size_t text_bytes; /* Of the columns that are decoded. */
     struct tide_slice encoded_schemas;
-    struct tide__texts schemas; /* Its `rows` are by group, and NULL until they are decoded. */
+    struct tide__texts schemas; /* Its `rows` are NULL until they are decoded. */
     const struct tide_slice *keys;
     size_t key_count;
     struct tide__projection all, named;

@@ -1,4 +1,5 @@
 /* Tests conditions on the distinct values of a chunk. Only if one passes are its rows decoded. */
+#define _GNU_SOURCE /* memmem() */
 #include "decoder_private.h"
 
 #include "tide/base/waiter.h"
@@ -33,6 +34,13 @@ static bool candidates_narrow(struct match *m)
     return any;
 }
 
+/* One search in all values costs far less than a test of each. */
+static bool may_contain(const struct tide__column *column, struct tide_slice substring)
+{
+    return substring.len == 0 || column->entries.len == 0 ||
+           memmem(column->entries.ptr, column->entries.len, substring.ptr, substring.len) != NULL;
+}
+
 static void columns_test(struct match *m, const struct tide_attribute_test *test)
 {
     struct tide_traces_decoder *d = m->decoder;
@@ -43,7 +51,8 @@ static void columns_test(struct match *m, const struct tide_attribute_test *test
         struct tide__column *column = &d->attributes.columns[i];
         bool any = false;
 
-        if ((i > 0 && !tide_slice_eq(column->key, test->key)) || !tide__column_texts(d, column))
+        if ((i > 0 && !tide_slice_eq(column->key, test->key)) || !tide__column_texts(d, column) ||
+            !may_contain(column, test->substring))
             continue;
         for (uint32_t number = 1; number <= column->values.count; number++) {
             m->passes[number] =

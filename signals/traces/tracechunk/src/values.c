@@ -128,6 +128,8 @@ enum tide_err tide_traces_decoder_check(struct tide_traces_decoder *d, struct ti
 
     if (err != TIDE_OK)
         return err;
+    for (uint32_t i = 0; i < d->attributes.count; i++) /* Also those that no span needs. */
+        (void)tide__column_rows(d, &d->attributes.columns[i]);
     if (tide_frame_expect(&d->reader, shared_are_valid(d)))
         ids_check(d);
     for (size_t i = 0; i < d->table.fragment_count; i++) {

@@ -33,8 +33,18 @@ static void condition_print(uint64_t *seed, unsigned depth, struct tide_buf *out
                                            "maxInt",  "\"\"",
                                            "\"api\"", "\"unknown_service\"",
                                            "span.db"};
-    static const char *const tests[] = {"",        " = true",     " != false",  " = nil",
-                                        " != nil", " =~ \"a.*\"", " !~ \"db\"", " + 1 = 2"};
+    static const char *const tests[] = {"",
+                                        " = true",
+                                        " != false",
+                                        " = nil",
+                                        " != nil",
+                                        " =~ \"a.*\"",
+                                        " !~ \"db\"",
+                                        " + 1 = 2",
+                                        " =~ \".*pi.*\"",
+                                        " !~ \".*zz\"",
+                                        " =~ \"GET.[/]\"",
+                                        " =~ \"api|db\""};
     static const char *const intrinsics[] = {"status = error", "name = \"db\"", "duration > 500ms"};
     const size_t choice = random_below(seed, depth == 0 ? 5 : 10);
     const char *field = PICK(seed, fields), *literal = PICK(seed, literals);

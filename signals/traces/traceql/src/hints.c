@@ -1,6 +1,8 @@
 /* Derives conditions that every matching trace satisfies. Leaving one out is always correct. */
 #include "evaluator_private.h"
 
+#include "tide/labels/matcher.h"
+
 #include <math.h>
 
 /* A source checks each of them for each part that it may skip. */
@@ -112,6 +114,8 @@ static bool add_test(struct hints *hints, const struct tide_traceql_node *node,
         .or_next = true};
     if (is_tag)
         bound_by_tag(test, node->value.bytes);
+    else if (node->op == TIDE_TRACEQL_MATCH)
+        test->substring = node->regex->prefix;
     else if (has_literal)
         bound_by_literal(test, node->op, operand == node->left, other->value);
     ++*count;

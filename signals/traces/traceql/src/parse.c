@@ -4,8 +4,6 @@
 
 #include "parser_private.h"
 
-#include "tide/base/regex.h"
-
 #include <ctype.h>
 
 #define FIELDS_MAX 64u /* Of a select() or a grouping. */
@@ -490,6 +488,6 @@ enum tide_err tide_traceql_parse(struct tide_slice text, const struct tide_query
 void tide_traceql_release(struct tide_traceql *query)
 {
     for (const struct tide_traceql_resource *it = query->resources; it != NULL; it = it->next)
-        tide_regex_free(it->regex);
+        tide_matchers_release(&it->regex, 1);
     *query = (struct tide_traceql){0};
 }

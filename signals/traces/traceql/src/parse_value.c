@@ -100,8 +100,18 @@ static bool types_match(enum tide_traceql_type a, enum tide_traceql_type b)
            (tide_traceql_is_numeric(a) && tide_traceql_is_numeric(b));
 }
 
-static const struct tide_regex *compile(struct tide__parser *p, size_t at,
-                                        const struct tide_traceql_node *pattern)
+/* A pattern that needs no program counts the bytes of its literals. */
+static size_t instructions_of(const struct tide_matcher *matcher)
+{
+    size_t count = matcher->regex != NULL ? tide_regex_instructions(matcher->regex) : 0;
+
+    for (size_t i = 0; i < matcher->literal_count; i++)
+        count += 1 + matcher->literals[i].len;
+    return count;
+}
+
+static const struct tide_matcher *compile(struct tide__parser *p, size_t at,
+                                          const struct tide_traceql_node *pattern)
 {
     struct tide_traceql_resource *resource = tide_arena_alloc(p->arena, sizeof(*resource));
     struct tide_diag why = {{0}};
@@ -114,7 +124,8 @@ static const struct tide_regex *compile(struct tide__parser *p, size_t at,
         tide__traceql_stop(p, TIDE_ERR_NO_MEMORY);
     if (resource == NULL || p->err != TIDE_OK)
         return NULL;
-    err = tide_regex_new(pattern->value.bytes, &resource->regex, &why);
+    err = tide_matcher_init(&resource->regex, TIDE_MATCH_RE, TIDE_SLICE(""), pattern->value.bytes,
+                            p->arena, &why);
     if (err == TIDE_ERR_INVALID)
         tide__traceql_fail(p, at, "invalid regular expression: %s", why.text);
     tide__traceql_stop(p, err);
@@ -122,12 +133,12 @@ static const struct tide_regex *compile(struct tide__parser *p, size_t at,
         return NULL;
     resource->next = p->query.resources;
     p->query.resources = resource;
-    p->regex_instructions += tide_regex_instructions(resource->regex);
+    p->regex_instructions += instructions_of(&resource->regex);
     if (++p->regex_count > REGEX_COUNT_MAX || p->regex_instructions > REGEX_INSTRUCTIONS_MAX)
         tide__traceql_fail(p, at, "the regular expressions of the query are too many or too large");
     if (p->limits != NULL)
         tide__traceql_stop(p, tide_query_check(p->limits));
-    return resource->regex;
+    return &resource->regex;
 }
 
 /* Builds `operand = nil` or `operand != nil`. */

@@ -5,6 +5,8 @@
 
 #include "tide/traceql/parse.h"
 
+#include "tide/labels/matcher.h"
+
 enum tide__token_kind {
     TIDE__TOKEN_END,
     TIDE__TOKEN_WORD, /* Also a symbol. */
@@ -35,7 +37,7 @@ struct tide__parser {
 
 struct tide_traceql_resource {
     struct tide_traceql_resource *next;
-    struct tide_regex *regex;
+    struct tide_matcher regex;
 };
 
 /* Binary operators, from the loosest to the tightest. && and || have one level, as in Tempo. */

@@ -2,6 +2,7 @@
 #include "evaluator_private.h"
 
 #include "tide/base/regex.h"
+#include "tide/labels/matcher.h"
 #include "tide/tracemodel/attribute_json.h"
 
 #define NIL ((struct tide_traceql_value){0})
@@ -358,6 +359,12 @@ static bool has_tag(const struct cursor *at, const struct tide_traceql_node *tag
 
 /* ---- Operators ---- */
 
+static uint64_t match_cost(const struct tide_matcher *matcher, size_t bytes)
+{
+    return matcher->regex != NULL ? tide_regex_cost(matcher->regex, bytes)
+                                  : (bytes + 1) * (1 + matcher->prefix.len / WORK_BYTES);
+}
+
 static bool compare_scalars(const struct cursor *at, const struct tide_traceql_node *node,
                             struct tide_traceql_value a, struct tide_traceql_value b)
 {
@@ -371,8 +378,8 @@ static bool compare_scalars(const struct cursor *at, const struct tide_traceql_n
     if (a.type != TIDE_TRACEQL_STRING && a.type != TIDE_TRACEQL_ID)
         return false;
     text = tide_traceql_value_text(a, room);
-    return tide__traceql_work(at->evaluator, tide_regex_cost(node->regex, text.len)) &&
-           tide_regex_match(node->regex, text) == (node->op == TIDE_TRACEQL_MATCH);
+    return tide__traceql_work(at->evaluator, match_cost(node->regex, text.len)) &&
+           tide_matcher_match(node->regex, text) == (node->op == TIDE_TRACEQL_MATCH);
 }
 
 /* With an array, != and !~ must hold for all elements, and the other operators for one. */

@@ -24,7 +24,8 @@ struct tide_attribute_test {
     /* A further test of the value, which any thread may call. May be NULL. */
     bool (*accepts)(const void *context, const struct tide_attribute_value *value);
     const void *context;
-    unsigned ignored_places; /* A set of 1 << tide_attribute_place. */
+    struct tide_slice substring; /* Each value that it accepts contains this. May be empty. */
+    unsigned ignored_places;     /* A set of 1 << tide_attribute_place. */
     bool has_text, has_range;
     bool or_next; /* It is enough if the next test holds instead. False in the last one. */
 };

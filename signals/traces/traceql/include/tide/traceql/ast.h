@@ -5,7 +5,7 @@
 #include "tide/tracemodel/source.h"
 #include "tide/traceql/value.h"
 
-struct tide_regex;
+struct tide_matcher;
 
 /* Greatest height of a syntax tree. Each operator of `a && b && …` and each stage of a pipeline
  * adds a level. The limit makes it safe to walk a tree recursively. */
@@ -163,7 +163,7 @@ struct tide_traceql_node {
     enum tide_traceql_join join;
     struct tide_traceql_value value;
     struct tide_traceql_field field;
-    const struct tide_regex *regex;
+    const struct tide_matcher *regex;
     struct tide_slice text; /* Its text in the query. */
     const struct tide_traceql_field *fields;
     size_t field_count;
