@@ -161,14 +161,22 @@ static void test_query__errors_have_their_kinds(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         for (size_t k = 0; k < sizeof(calls) / sizeof(calls[0]); k++) {
             char path[128], kind[64];
+            int timeout_ms = strcmp(cases[i].kind, "unavailable") == 0 ? 25 : 30000, status;
 
             f->memory.err = cases[i].err;
-            /* Some are tried again, as long as there is time. */
-            snprintf(path, sizeof(path), "/api/v1/%s%ctimeout=%s", calls[k],
-                     strchr(calls[k], '?') == NULL ? '?' : '&',
-                     strcmp(cases[i].kind, "unavailable") == 0 ? "25ms" : "30s");
+            /* Some are tried again, as long as there is time. On a busy machine, a short timeout
+             * can pass during an attempt. */
+            do {
+                snprintf(path, sizeof(path), "/api/v1/%s%ctimeout=%dms", calls[k],
+                         strchr(calls[k], '?') == NULL ? '?' : '&', timeout_ms);
+                status = service_get(&f->service, path);
+                timeout_ms *= 2;
+            } while (timeout_ms < 10000 &&
+                     strstr(f->service.body, "\"errorType\":\"timeout\"") != NULL);
             snprintf(kind, sizeof(kind), "\"errorType\":\"%s\"", cases[i].kind);
-            service_expect_part(&f->service, path, cases[i].status, kind);
+            if (status != cases[i].status || strstr(f->service.body, kind) == NULL)
+                fail_msg("%s: %d %s instead of %d %s", path, status, f->service.body,
+                         cases[i].status, kind);
         }
     }
     f->memory.err = TIDE_OK;
