@@ -13,7 +13,6 @@ import itertools
 import json
 import random
 import re
-import statistics
 import sys
 import time
 
@@ -53,11 +52,9 @@ class Meter:
         return max(cost.cpu_s - cost.wall_s * self.idle_cores, cost.cpu_s / 100)
 
     def query_cpu_s(self, path, parameters, rounds):
-        times = []
-        for _ in range(rounds):
-            time.sleep(0.05 * min(self.bench.scale, 1))
-            times.append(self.cpu_s(lambda: self.store.reader.get(path, **parameters)))
-        return statistics.median(times)
+        """All rounds are measured together, because the work of idle nodes comes in bursts that exceed one query."""
+        rounds = max(round(rounds * min(self.bench.scale, 1)), 1)
+        return self.cpu_s(lambda: [self.store.reader.get(path, **parameters) for _ in range(rounds)]) / rounds
 
     @contextlib.contextmanager
     def figures(self):
@@ -188,7 +185,7 @@ class Pods(Samples):
     def ask(self, meter, figures):
         end_s = self.fleet.end_s
         for query, rounds in (
-            (instant("empty query", "nothing", end_s), 40),
+            (instant("empty query", "nothing", end_s), 500),
             (instant("instant query", RATE_BY_SERVICE, end_s), 5),
             (graph("graph", RATE_BY_SERVICE, end_s - HOUR_S, end_s, self.interval_s), 5),
         ):
