@@ -94,6 +94,8 @@ class Profile(unittest.TestCase):
             self.assertIn(part, text)
         pods, constant, noise = map(float, re.findall(r"block_bytes: (\S+)", text))
         self.assertTrue(constant == 0 < pods < 1 and 6 < noise < 8, text)
+        # Even constants take a header and a first value: 30 bytes for 60 samples.
+        self.assertGreater(min(map(float, re.findall(r"head_bytes: (\S+)", text))), 0.5)
 
     def test_prometheus(self):
         try:

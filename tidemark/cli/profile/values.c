@@ -12,6 +12,9 @@
 #define COUNTER_FALLS_MAX 0.05
 /* The size of a shorter chunk is mostly that of its header. */
 #define COMPRESSED_SAMPLES_MIN 30
+/* A chunk of a head has so many samples on average, and a header and padding of this size. */
+#define HEAD_CHUNK_SAMPLES 60
+#define HEAD_CHUNK_OVERHEAD_BYTES 20.0
 
 /* The newest samples of a series. The value of a native histogram is its count. */
 struct samples {
@@ -84,15 +87,37 @@ static void add_changes(const struct samples *samples, struct changes *sum)
     sum->buckets += (double)samples->buckets;
 }
 
+/* Adds the size of values in one sealed chunk of a head, which prefers a packed one unless that is
+ * an eighth longer. */
+static enum tide_err add_head_chunk(const double *values, size_t count, double *bytes)
+{
+    uint8_t packed[2 * TIDE_CHUNK_BYTES_MAX(HEAD_CHUNK_SAMPLES)];
+    uint64_t bits[HEAD_CHUNK_SAMPLES];
+    struct tide_segments pool = {0};
+    struct tide_chunk_open open = {0};
+    enum tide_err err = TIDE_OK;
+
+    memcpy(bits, values, count * sizeof(*values));
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = tide_chunk_append(&pool, &open, bits[i]);
+    if (err == TIDE_OK) {
+        const size_t plain_bytes = tide_chunk_bytes(&open);
+        const size_t packed_bytes =
+            tide_chunk_pack(values, count, packed, plain_bytes + plain_bytes / 8 + 8);
+
+        *bytes += (double)(packed_bytes > 0 ? packed_bytes : plain_bytes);
+    }
+    tide_segments_deinit(&pool);
+    return err;
+}
+
 /* Encodes the values as a head and a block do. The first value of a chunk in a block is left out,
  * because the model counts it for the chunk. */
 static enum tide_err add_sizes(const struct samples *samples, double weight,
                                struct sample_sums *sums)
 {
     uint64_t bits[TIDE_VALUES_MAX];
-    uint8_t packed[TIDE_CHUNK_BYTES_MAX(TIDE_VALUES_MAX) + TIDE_CHUNK_PAD];
-    struct tide_segments pool = {0};
-    struct tide_chunk_open open = {0};
+    double head_bytes = (double)samples->count * HEAD_CHUNK_OVERHEAD_BYTES / HEAD_CHUNK_SAMPLES;
     struct tide_buf block = {0};
     size_t first_bytes;
     enum tide_err err;
@@ -103,18 +128,16 @@ static enum tide_err add_sizes(const struct samples *samples, double weight,
     block.len = 0;
     tide_values_encode(bits, samples->count, &block);
     err = tide_buf_ok(&block);
-    for (size_t i = 0; i < samples->count && err == TIDE_OK; i++)
-        err = tide_chunk_append(&pool, &open, bits[i]);
+    for (size_t i = 0; i < samples->count && err == TIDE_OK; i += HEAD_CHUNK_SAMPLES)
+        err = add_head_chunk(samples->values + i,
+                             (size_t)fmin((double)(samples->count - i), HEAD_CHUNK_SAMPLES),
+                             &head_bytes);
     if (err == TIDE_OK) {
-        const size_t open_bytes = tide_chunk_bytes(&open);
-        const size_t bytes = tide_chunk_pack(samples->values, samples->count, packed, open_bytes);
-
         sums->float_series += weight;
         weight /= (double)samples->count;
-        sums->head_bytes += weight * (double)(bytes > 0 ? bytes : open_bytes);
+        sums->head_bytes += weight * head_bytes;
         sums->block_bytes += weight * fmax((double)block.len - (double)first_bytes, 0);
     }
-    tide_segments_deinit(&pool);
     tide_buf_deinit(&block);
     return err;
 }
