@@ -384,6 +384,7 @@ class Bench(unittest.TestCase):
             ("2k", [tool], ["2 k were not tried", "1 k or more"], "objective broke at"),
             ("8k", [ended, large], ["large holds 8 k series", "not tried"], "only one"),
             ("8k", [broken, large], ["For 8 k series, take large", "only one"], "were not tried"),
+            ("1k", [ended, profile("late", [8000])], ["late holds 8 k", "the first step was larger"], "needs"),
         ]:
             with self.subTest(series=series, files=files):
                 text = Page(bench("report", "--series", series, *files).stdout).text

@@ -118,13 +118,20 @@ static double query_s(const json_t *step)
 
 typedef double figure(const json_t *step);
 
-/* Returns a figure between two steps. NAN: the run did not hold that many series. */
+/* Returns whether the steps that held tell the costs of so many series. Those of a first step that
+ * is much larger do not. */
+static bool has_costs(const struct entry *e, double series)
+{
+    return series <= e->held && series >= 0.9 * number(json_array_get(e->steps, 0), "series");
+}
+
+/* Returns a figure between two steps, or NAN. */
 static double value_at(const struct entry *e, figure *of, double series)
 {
     double before_x = 0;
     double before_y = NAN;
 
-    if (series > e->held)
+    if (!has_costs(e, series))
         return NAN;
     for (size_t i = 0; i < e->step_count; i++) {
         const json_t *step = json_array_get(e->steps, i);
@@ -244,21 +251,31 @@ static double cost(const struct entry *e)
     return (isnan(e->memory) ? 1 : e->memory) * (isnan(e->cores) ? 1 : fmax(e->cores, 0.01));
 }
 
+/* Returns whether some runs held so many series, and the costs of each of these are known. */
+static bool can_rank(const struct entry *entries, size_t count, double wanted)
+{
+    size_t holders = 0, measured = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        holders += entries[i].held >= wanted;
+        measured += has_costs(&entries[i], wanted);
+    }
+    return holders > 0 && measured == holders;
+}
+
 /* Returns the run that keeps all objectives with the least memory and processor time, or else the
  * one that holds most. */
 static size_t find_best(const struct entry *entries, size_t count, double wanted)
 {
+    const bool is_by_cost = can_rank(entries, count, wanted);
     size_t best = 0;
 
     while (best + 1 < count && entries[best].step_count == 0)
         best++;
     for (size_t i = best + 1; i < count; i++) {
-        const bool holds = entries[i].held >= wanted;
-        const bool best_holds = entries[best].held >= wanted;
-
-        if (holds != best_holds ? holds
-            : holds             ? cost(&entries[i]) < cost(&entries[best])
-                                : entries[i].held > entries[best].held)
+        if (is_by_cost ? entries[i].held >= wanted && (entries[best].held < wanted ||
+                                                       cost(&entries[i]) < cost(&entries[best]))
+                       : entries[i].held > entries[best].held)
             best = i;
     }
     return best;
@@ -315,6 +332,7 @@ static void put_answer(struct tide_buf *out, const struct entry *entries, size_t
     const struct entry *e = &entries[best];
     const char *label = text(json_object_get(e->profile, "target"), "label");
     size_t runs = 0, holders = 0, open = 0; /* Open: neither held so many, nor broke before. */
+    const bool is_ranked = can_rank(entries, count, wanted);
     bool tried = false;
 
     for (size_t i = 0; i < count; i++) {
@@ -324,7 +342,7 @@ static void put_answer(struct tide_buf *out, const struct entry *entries, size_t
         tried = tried || entries[i].failed == wanted;
     }
     tide_buf_str(out, "<h1>");
-    if (runs > 1 && holders > 0 && open == 0) {
+    if (runs > 1 && (is_ranked || holders == 1) && open == 0) {
         tide_buf_str(out, "For ");
         short_number(out, wanted);
         tide_buf_str(out, " series, take ");
@@ -345,18 +363,20 @@ static void put_answer(struct tide_buf *out, const struct entry *entries, size_t
         }
     }
     tide_buf_str(out, "</h1>\n<p class=answer>");
-    if (e->held >= wanted) {
+    if (is_ranked) {
         tide_buf_str(out,
                      holders > 1 ? "Of those that kept all objectives, it needs least: "
                      : runs > 1 && open == 0
                          ? "It is the only one that kept all objectives with so many. It needs "
-                         : "With that many it needs ");
+                         : "It needs ");
         put_memory(out, e->memory);
-        tide_buf_printf(out, " of memory and %.2g processors. ", e->cores);
+        tide_buf_printf(out, " of memory and %.2g processors for ", e->cores);
+        short_number(out, wanted);
+        tide_buf_str(out, " series. ");
     }
     if (runs == 1)
         put_why(out, e);
-    for (size_t i = 0; holders > 1 && i < count; i++)
+    for (size_t i = 0; is_ranked && i < count; i++)
         if (i != best && entries[i].held >= wanted)
             put_ratio(out, &entries[i], e);
     tide_buf_str(out, "</p>\n");
@@ -411,6 +431,8 @@ static void put_row(struct tide_buf *out, const struct entry *e, uint32_t color,
         tide_buf_str(out, "</td>");
     } else if (e->held < wanted) {
         tide_buf_str(out, "<td colspan=4>not tried</td>");
+    } else if (!has_costs(e, wanted)) {
+        tide_buf_str(out, "<td colspan=4>not measured; the first step was larger</td>");
     } else {
         tide_buf_str(out, "<td>");
         put_memory(out, e->memory);
