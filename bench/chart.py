@@ -10,9 +10,11 @@ PANELS = {
     "Memory: bytes per series": "peak RSS bytes per series",
     "Query of p99 by service: ms": "p99 by service, mean ms",
     "Disk after compaction: bytes per sample": "each 15 s: bytes a sample",
-    "Queries of a year, cold: ms": "geometric mean of the queries, cold, ms",
+    "Error ratio over 30 days: CPU ms": "each 60 s: error ratio, CPU ms",
+    "Search of logs for an id: CPU ms": "request id, CPU ms",
     "Disk before compaction: bytes per sample": "disk bytes per sample",
-    "Restart after kill -9: s": "s from kill -9 to every sample",
+    "Errors by service in JSON logs: CPU ms": "errors by service, JSON, CPU ms",
+    "Flushing histograms: CPU s per million": "writing blocks, CPU s per M samples",
     "Compacting a year: CPU s": "CPU s to compact",
 }
 WIDTH, HEIGHT, BAR_X, BAR_WIDTH = 400, 90, 160, 180

@@ -14,13 +14,12 @@ LOST_RATIO = 1.1
 
 # A table has the figures that match `shown`, and all lost ones among those that match `compared`.
 Table = collections.namedtuple("Table", "title command shown compared", defaults=[""])
-SUMMARY = "^(CPU s|disk|peak memory|geometric mean)"
 HISTORY = "^(CPU s|disk, MB|geometric mean.*, ms)", "^(CPU s|disk, MB)|(cold|warm), ms"
 TABLES = {
     "recent": Table(
         "100,000 series, three hours at 15 s",
         "ingest --scrapes 720 --repeats 10",
-        "^(CPU s per|peak RSS bytes per series$|p99 by service, mean|killed at once: samples lost)",
+        "^(CPU s per|peak RSS bytes per series$|p99 by service, mean|s from kill|killed at once)",
         "^(?!samples/s|.*p(50|99) ms)",
     ),
     "small": Table("Small requests, 100,000 series", "small_queries", "^(rate of 20 series|all metric names), ms"),
@@ -32,15 +31,24 @@ TABLES = {
         "cluster_scaling --scrapes 60 --store cluster:ingesters=3,cluster:ingesters=24",
         "CPU",
     ),
-    "histograms": Table("5,000 native histograms, 100 minutes", "histogram_fleet", "^(writes|heap|disk|p99)"),
-    "windows": Table("2,000 series, windows of 30 days", "long_windows --series 2000", "^each 15 s", "^each"),
+    "histograms": Table("5,000 native histograms, 100 minutes", "histogram_fleet", "^(writes|heap|disk|p99|median)"),
+    "windows": Table(
+        "2,000 series, windows of 30 days",
+        "long_windows --series 2000",
+        "^each.*: (disk|(error ratio|max_over_time), CPU)",
+        "^each",
+    ),
     "joins": Table(
         "A Kubernetes with 5,000 pods",
         "kubernetes_queries --store tidemark,victoriametrics",
-        "geometric mean",
+        "geometric mean|^join|^predict",
         "CPU ms$",
     ),
-    "logs": Table("2 GB of generated lines", "log_search --mb 2000 --store tidemark,victorialogs", SUMMARY),
+    "logs": Table(
+        "2 GB of generated lines",
+        "log_search --mb 2000 --store tidemark,victorialogs",
+        "^(CPU s|disk|peak memory,)|CPU ms$",
+    ),
     "traces": Table("10 million generated spans with 20 attributes", "span_search", ""),
 }
 
