@@ -40,10 +40,10 @@ struct tide_traces_chunk_info {
     bool has_error;
     bool is_piece; /* Its only trace may have more spans in the chunks before and after it. */
     bool is_typed;
-    struct tide_extent table, columns;
-    /* For a typed chunk: two pages that it shares with others, and its place in the second. */
-    struct tide_extent resources, ranges;
+    /* For a typed chunk: its place in `ranges`, and two pages that it shares with others. */
     uint32_t ranges_start;
+    struct tide_extent resources, ranges;
+    struct tide_extent table, columns;
     struct tide_bloom_filter filter;
 };
 
