@@ -1,7 +1,7 @@
 /* Bundles the application. Usage: node build.mjs OUT. The names of scripts and styles contain a hash, so browsers may keep them for ever. */
 import { build, transform } from "esbuild";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { basename, resolve } from "node:path";
+import { basename, relative } from "node:path";
 import { gzipSync } from "node:zlib";
 
 const FIRST_PAGE_BYTES_MAX = 300000; // All that the browser loads for the first page, compressed.
@@ -11,8 +11,9 @@ const TARGET = ["chrome111", "firefox121", "safari16.4"];
 const stylesInModules = {
   name: "styles in modules",
   setup(bundler) {
-    bundler.onLoad({ filter: /\/(src|gridstack)\/.*\.css$/ }, async ({ path }) => {
-      if (path === resolve("src/style.css")) return undefined;
+    bundler.onLoad({ filter: /\.css$/ }, async ({ path }) => {
+      const file = relative(".", path);
+      if (file === "src/style.css" || !/^src\/|node_modules\/gridstack\//.test(file)) return undefined;
       const { code } = await transform(readFileSync(path, "utf8"), {
         loader: "css",
         minify: true,
