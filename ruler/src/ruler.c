@@ -752,10 +752,10 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
         err = tide_worker_new(turn, ruler, options->threads, &ruler->worker);
     if (err == TIDE_OK && options->crash_path != NULL)
         err = tide_worker_new(tide__quarantine_watch, ruler, 1, &ruler->watchdog);
-    if (err == TIDE_OK && ruler->sharding != NULL)
-        err = tide__sharding_start(ruler->sharding);
     if (err == TIDE_OK)
         err = tide__managed_new(ruler, &ruler->managed);
+    if (err == TIDE_OK && ruler->sharding != NULL) /* Its thread uses ruler->managed. */
+        err = tide__sharding_start(ruler->sharding);
     if (err != TIDE_OK) {
         ruler->settings = NULL; /* They stay the caller's. */
         tide_ruler_free(ruler);
