@@ -13,6 +13,8 @@ def authority(path, name):
     openssl(
         "req",
         "-x509",
+        "-addext",
+        "keyUsage=critical,keyCertSign,cRLSign",  # Python 3.13 requires it.
         "-newkey",
         "ec",
         "-pkeyopt",
