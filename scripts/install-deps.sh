@@ -35,7 +35,7 @@ command -v npm >/dev/null || packages="$packages nodejs npm"
 for group in "$@"; do
     case $group in
     quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
-    package) more="dpkg-dev" ;;
+    package) more="dpkg-dev file" ;;
     format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
     unit) more="libcmocka-dev lld openssl" ;;
     system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind zsh fish" ;;
