@@ -1,4 +1,4 @@
-/* Copies an index for a block with the same series, leaf by leaf. Only the times are packed anew.
+/* Copies an index for a block with the same series, leaf by leaf. Only the times are re-encoded.
  * The leaves come through the page cache, which has verified their checksums. */
 #include "index_write_private.h"
 

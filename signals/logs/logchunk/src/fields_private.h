@@ -1,7 +1,7 @@
 /* Dictionary columns for the fields of JSON and logfmt lines that have few values. They repeat what
  * the lines have, so that an aggregation need not decode these. A value is stored as it was
  * written. A query puts it into a short line again, and runs its own parser on that. So chunks know
- * only where a field begins and ends, and mark the lines for which that is in doubt. */
+ * only where a field begins and ends, and mark the lines for which that is ambiguous. */
 #ifndef TIDE_LOGCHUNK_FIELDS_PRIVATE_H
 #define TIDE_LOGCHUNK_FIELDS_PRIVATE_H
 

@@ -326,17 +326,17 @@ bool tide_histogram_is_integer(double count)
 
 bool tide_histogram_are_integers(const double *values, uint32_t count)
 {
-    uint64_t doubts = 0;
+    uint64_t mismatch = 0;
 
     /* This loop is vectorised. Adding 2^52 rounds to an integer, and gives the exponent of 2^52
      * only for the numbers from 0 to below it. */
     for (uint32_t i = 0; i < count; i++) {
         const double shifted = values[i] + 0x1p52;
 
-        doubts |= (tide_value_bits(shifted - 0x1p52) ^ tide_value_bits(values[i])) |
-                  (tide_value_bits(shifted) ^ tide_value_bits(0x1p52)) >> 52;
+        mismatch |= (tide_value_bits(shifted - 0x1p52) ^ tide_value_bits(values[i])) |
+                    (tide_value_bits(shifted) ^ tide_value_bits(0x1p52)) >> 52;
     }
-    for (uint32_t i = 0; doubts != 0 && i < count; i++)
+    for (uint32_t i = 0; mismatch != 0 && i < count; i++)
         if (!tide_histogram_is_integer(values[i]))
             return false;
     return true;

@@ -1,4 +1,4 @@
-/* Write requests in each protocol, which are encoded anew every time. For floats in remote write
+/* Write requests in each protocol, which are encoded again each time. For floats in remote write
  * 1.0, body.h is several times faster.
  * Source: Prometheus' specifications of remote write 1.0 and 2.0; OTLP's metrics.proto. */
 #ifndef TIDE_LOADGEN_REQUEST_H

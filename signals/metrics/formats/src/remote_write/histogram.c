@@ -117,7 +117,7 @@ static bool add_delta(struct record *r, struct side *side, uint64_t wire)
     return add_double(r, &side->buckets, (double)side->last);
 }
 
-/* Adds the leading differences that add_delta() would accept without doubt, in a loop that keeps
+/* Adds the leading differences that add_delta() is certain to accept, in a loop that keeps
  * its state in registers. The arrays grow in add_delta(), and are used again for later records. */
 static void add_usual_deltas(struct tide_wire *packed, struct side *side)
 {
