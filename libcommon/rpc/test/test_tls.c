@@ -13,6 +13,8 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -206,9 +208,12 @@ static void test_tls__keeps_out_clients_without_a_certificate(void **state)
     rig_stop(&rig);
 }
 
-/* Opens a TCP stream, and returns how it ends after one message. */
-static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *options)
+/* Opens a TCP stream, and returns how it ends after one message. busy: NULL, or what the server's
+ * thread for streams handles first. */
+static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *options,
+                               struct tide__tcp_socket *busy)
 {
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT, .data.ptr = busy};
     struct tide_rpc_channel *ours = rig->channel;
     struct tide_rpc_env *env;
     struct rig_client client;
@@ -218,6 +223,10 @@ static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *o
     snprintf(address, sizeof(address), "127.0.0.1:%u", (unsigned)rig->port);
     assert_int_equal(tide_rpc_env_new(options, &env, NULL), TIDE_OK);
     assert_int_equal(tide_rpc_channel_new(env, address, &rig->channel), TIDE_OK);
+    /* On a slow machine, gRPC's handshake would use up the time of the request for a ticket. */
+    assert_int_equal(echo(rig->channel), TIDE_OK);
+    if (busy != NULL)
+        assert_int_equal(epoll_ctl(rig->env->tcp->epoll, EPOLL_CTL_ADD, busy->fd, &event), 0);
     rig->tcp = true;
     rig_client_open(&client, rig, "/test.Rig/Echoes", 0);
     (void)rig_client_send(&client, TIDE_SLICE("stop"), SIZE_MAX);
@@ -268,9 +277,9 @@ static void test_tls__tcp_streams_have_it_too(void **state)
     (void)state;
     NEEDS_OPENSSL;
     rig_start(&rig, use(&paths, "a-ca.pem", "a.pem", "a.key"));
-    assert_int_equal(stream_as(&rig, &paths.options), TIDE_ERR_NOT_LEADER);
+    assert_int_equal(stream_as(&rig, &paths.options, NULL), TIDE_ERR_NOT_LEADER);
     paths.options.tls.server_name = "node.test";
-    assert_int_equal(stream_as(&rig, &paths.options), TIDE_ERR_NOT_LEADER);
+    assert_int_equal(stream_as(&rig, &paths.options, NULL), TIDE_ERR_NOT_LEADER);
     paths.options.tls.server_name = NULL;
     assert_true(gets_in(&rig, &paths.options.tls, "127.0.0.1"));
     assert_true(gets_in(&rig, &paths.options.tls, "node.test"));
@@ -279,6 +288,29 @@ static void test_tls__tcp_streams_have_it_too(void **state)
     assert_false(gets_in(&rig, &use(&others, "b-ca.pem", "a.pem", "a.key")->tls, "node.test"));
     assert_false(gets_in(&rig, NULL, NULL));
     rig_stop(&rig);
+}
+
+/* Takes longer than a client waits for a connection. */
+static void stall(struct tide__tcp_socket *socket, uint32_t events)
+{
+    (void)socket;
+    (void)events;
+    rig_sleep_ms(1700);
+}
+
+static void test_tls__a_slow_handshake_is_not_taken_for_a_firewall(void **state)
+{
+    struct tide__tcp_socket busy = {.ready = stall};
+    struct rig rig;
+    struct paths paths;
+
+    (void)state;
+    NEEDS_OPENSSL;
+    busy.fd = eventfd(1, 0);
+    rig_start(&rig, use(&paths, "a-ca.pem", "a.pem", "a.key"));
+    assert_int_equal(stream_as(&rig, &paths.options, &busy), TIDE_ERR_NOT_LEADER);
+    rig_stop(&rig);
+    close(busy.fd);
 }
 
 /* Of the steps without TLS, allow, prefer and require, each must work with its neighbours. */
@@ -304,7 +336,7 @@ static void test_tls__each_mode_admits_the_one_before(void **state)
 
             assert_int_equal(echo_as(&rig, &steps[client]), works ? TIDE_OK : TIDE_ERR_UNAVAILABLE);
             if (works)
-                assert_int_equal(stream_as(&rig, &steps[client]), TIDE_ERR_NOT_LEADER);
+                assert_int_equal(stream_as(&rig, &steps[client], NULL), TIDE_ERR_NOT_LEADER);
         }
         assert_int_equal(echo_as(&rig, use(&strangers, "a-ca.pem", "b.pem", "b.key")),
                          TIDE_ERR_UNAVAILABLE);
@@ -322,7 +354,7 @@ static void test_tls__tcp_streams_trust_an_authority_under_another(void **state)
     NEEDS_OPENSSL;
     rig_start(&rig, use(&paths, "m-ca.pem", "m.pem", "m.key"));
     assert_int_equal(echo(rig.channel), TIDE_OK);
-    assert_int_equal(stream_as(&rig, &paths.options), TIDE_ERR_NOT_LEADER);
+    assert_int_equal(stream_as(&rig, &paths.options, NULL), TIDE_ERR_NOT_LEADER);
     rig_stop(&rig);
 }
 
@@ -419,6 +451,7 @@ int main(void)
         cmocka_unit_test(test_tls__keeps_out_everybody_else),
         cmocka_unit_test(test_tls__keeps_out_clients_without_a_certificate),
         cmocka_unit_test(test_tls__tcp_streams_have_it_too),
+        cmocka_unit_test(test_tls__a_slow_handshake_is_not_taken_for_a_firewall),
         cmocka_unit_test(test_tls__each_mode_admits_the_one_before),
         cmocka_unit_test(test_tls__tcp_streams_trust_an_authority_under_another),
         cmocka_unit_test(test_tls__names_the_file_that_cannot_be_used),

@@ -27,7 +27,6 @@
 #define TICKET_TIMEOUT_MS 2000
 #define CONNECT_MS 1000
 #define TICKETS_MAX 256
-#define TICKET_MS 5000
 /* Most connections that have not sent a ticket yet. */
 #define GREETING_MAX 64
 
@@ -244,7 +243,7 @@ static void handle_ticket_request(void *context, struct tide_rpc_call *call,
         err = tide_random_bytes(ticket->bytes, TIDE__TICKET_BYTES, NULL);
     if (err == TIDE_OK) {
         ticket->method = method;
-        ticket->until_ms = now_ms + TICKET_MS;
+        ticket->until_ms = now_ms + TIDE__TICKET_MS;
         tide_buf_add(&answer, ticket->bytes, TIDE__TICKET_BYTES);
         tide_buf_u32(&answer, tcp_listener->port);
     }
@@ -348,7 +347,7 @@ static bool accept_client(struct tide__tcp_listener *tcp_listener, int fd)
         stream->detects_tls = tcp_listener->env->detects_tls;
         stream->ssl = tide__rpc_tls_session(tcp_listener->env->tls, NULL);
     }
-    stream->deadline_ms = tide_clock_mono_ms() + TICKET_MS;
+    stream->deadline_ms = tide_clock_mono_ms() + TIDE__TICKET_MS;
     streams_add(&tcp_listener->streams, stream);
     event.data.ptr = &stream->socket;
     if ((tcp_listener->env->tls != NULL &&

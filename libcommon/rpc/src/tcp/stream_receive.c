@@ -227,10 +227,12 @@ static void proceed(struct tide__tcp_stream *stream, uint32_t events)
 
     if (stream->state == TIDE__TCP_CONNECTING) {
         (void)getsockopt(stream->socket.fd, SOL_SOCKET, SO_ERROR, &error, &len);
-        if (error != 0)
+        if (error != 0) {
             tide__tcp_fail_locked(stream, TIDE_ERR_UNSUPPORTED, strerror(error));
-        else
-            stream->state = TIDE__TCP_TLS_HANDSHAKE;
+            return;
+        }
+        stream->state = TIDE__TCP_TLS_HANDSHAKE;
+        stream->deadline_ms = tide_clock_mono_ms() + TIDE__TICKET_MS;
     }
     if (stream->state != TIDE__TCP_TLS_HANDSHAKE)
         return;

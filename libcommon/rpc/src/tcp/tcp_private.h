@@ -8,6 +8,8 @@
 
 /* A ticket is random, works once, and names the method that its owner may open. */
 #define TIDE__TICKET_BYTES 16
+/* How long a ticket is valid. Both sides wait as long for the handshake. */
+#define TIDE__TICKET_MS 5000
 /* Length of the greeting, which a client sends first: the magic number and its ticket. */
 #define TIDE__GREETING_BYTES (4 + TIDE__TICKET_BYTES)
 
