@@ -10,6 +10,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -53,6 +54,16 @@ int clock_gettime(clockid_t clock, struct timespec *time)
 }
 
 #ifdef MOVED_CLOCK_WAITS
+/* jemalloc and RocksDB take their deadlines from this. By the real clock they would have passed
+ * already, and the waiting threads would spin. */
+int gettimeofday(struct timeval *restrict time, void *restrict zone)
+{
+    const long result = syscall(SYS_gettimeofday, time, zone);
+
+    time->tv_sec += seconds_ahead(WALL);
+    return (int)result;
+}
+
 /* Time passes for the file system, too. Otherwise a block that was just put into the store would
  * look so old that it could be removed as an orphan before it is published. */
 int utimensat(int dir, const char *path, const struct timespec times[2], int flags)
