@@ -42,7 +42,7 @@ static void test_profile__is_written_as_it_was_read(void **state)
     assert_int_equal(tide_profile_totals(&profile).tenants, 3);
     tide_profile_write(&profile, &text);
     tide_buf_byte(&text, 0);
-    assert_string_equal(text.ptr, example);
+    assert_string_equal((const char *)text.ptr, example);
     assert_int_equal(tide_profile_parse(tide_slice_str(example), "x/p.yaml", arena, &profile, NULL),
                      TIDE_OK);
     assert_true(tide_slice_eq(profile.rule_files.list[0], TIDE_SLICE("x/rules/a.yml")));
