@@ -57,6 +57,7 @@ class Tiering(unittest.TestCase):
         backups.run("backup", tide, backup)
         before = names(backup)
         self.assertEqual(counts(tide), ALL)
+        wait_until(lambda: tide.metrics()["tide_traces_index_blocks"] == 2)
         self.reload(tide, tiers.config(cold))
         self.assertEqual(await_cold(tide, hot=3), 3)
         wait_until(lambda: len(names(hot)) == 3)

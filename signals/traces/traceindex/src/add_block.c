@@ -11,8 +11,6 @@
 /* When a block that could not be read is tried again. */
 #define RETRY_MS 1000
 #define RETRY_CORRUPT_MS 60000
-/* The tables of this many chunks are requested from the object store together. */
-#define PREFETCH_CHUNKS 32u
 /* What a fragment takes on disk until obsolete entries are dropped. */
 #define FRAGMENT_BYTES 34u
 
@@ -101,47 +99,19 @@ static enum tide_err add_trace(struct adding *adding, const struct tide_traces_c
     return err;
 }
 
-static enum tide_err add_chunk(struct adding *adding, const struct tide_block_index_reader *reader,
-                               const struct tide_traces_chunk_info *chunk)
+static enum tide_err add_chunk(void *context, const struct tide_traces_chunk_info *chunk,
+                               struct tide_traces_table table)
 {
-    struct tide_traces_chunk_pages pages = {.table = NULL};
-    struct tide_traces_table table;
+    struct adding *adding = context;
     struct tide_trace_fragment fragment;
-    enum tide_err err = tide_traces_chunk_load(reader, chunk, false, &pages);
-
-    if (err == TIDE_OK && tide_traces_table_open(pages.chunk.table, &table)) {
-        while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
-            err = add_trace(adding, chunk, fragment.id);
-        if (err == TIDE_OK)
-            err = tide__index_write(adding->index, adding->batch, adding->diag);
-        adding->has_index_failed = err != TIDE_OK;
-        tide_metric_add(&added, table.fragment_count);
-    }
-    tide_traces_chunk_release(&pages);
-    return err;
-}
-
-static enum tide_err add_chunks(struct adding *adding, const struct tide_block_index_reader *reader)
-{
-    const uint32_t total = tide_traces_block_chunk_count(reader->block);
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t first = 0; err == TIDE_OK && first < total; first += PREFETCH_CHUNKS) {
-        const uint32_t count = total - first < PREFETCH_CHUNKS ? total - first : PREFETCH_CHUNKS;
-        struct tide_traces_chunk_info chunks[PREFETCH_CHUNKS] = {{.number = 0}};
-        struct tide_extent tables[PREFETCH_CHUNKS];
-
-        err = tide_waiter_check(false);
-        for (uint32_t i = 0; err == TIDE_OK && i < count; i++) {
-            err = tide_traces_block_chunk(reader, first + i, &chunks[i]);
-            tables[i] = chunks[i].table;
-        }
-        if (err == TIDE_OK)
-            err = tide_page_prefetch(reader->block, &tide_traces_table_page_type, tables, count,
-                                     reader->diag);
-        for (uint32_t i = 0; err == TIDE_OK && i < count; i++)
-            err = add_chunk(adding, reader, &chunks[i]);
-    }
+    while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
+        err = add_trace(adding, chunk, fragment.id);
+    if (err == TIDE_OK)
+        err = tide__index_write(adding->index, adding->batch, adding->diag);
+    adding->has_index_failed = err != TIDE_OK;
+    tide_metric_add(&added, table.fragment_count);
     return err;
 }
 
@@ -201,7 +171,8 @@ static enum tide_err add(struct adding *adding, const struct tide_block_entry *e
     adding->batch = tide__lsm_batch_new();
     err = take_number(adding);
     if (err == TIDE_OK)
-        err = add_chunks(adding, &reader);
+        err = tide_traces_block_tables(&reader, 0, tide_traces_block_chunk_count(reader.block),
+                                       add_chunk, adding);
     if (err == TIDE_OK)
         err = write_record(adding);
     tide__lsm_batch_free(adding->batch);
@@ -228,7 +199,6 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
     enum tide_err err;
 
     pthread_mutex_lock(&index->lock);
-    TIDE_ASSERT(set->is_busy); /* So `named` stays valid without the lock. */
     named = tide__named_locked(set, adding.name);
     pthread_mutex_unlock(&index->lock);
     err = named == NULL ? TIDE_ERR_NO_MEMORY : add(&adding, entry, &cause);
@@ -251,7 +221,6 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
         named->retry_ms =
             tide_clock_mono_ms() + (err == TIDE_ERR_CORRUPT ? RETRY_CORRUPT_MS : RETRY_MS);
     }
-    pthread_cond_broadcast(&index->changed);
     pthread_mutex_unlock(&index->lock);
     if (is_news)
         tide_log(TIDE_LOG_WARN, "traces", "failed to index a block; it will be tried again",

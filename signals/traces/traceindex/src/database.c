@@ -156,7 +156,7 @@ static void report(enum tide_err err, const struct tide_diag *cause)
     tide_log(TIDE_LOG_WARN, "traces",
              err == TIDE_ERR_CORRUPT
                  ? "the index of trace ids is damaged; it will be rebuilt from the blocks"
-                 : "the index of trace ids has failed; searches fail until it can be opened again",
+                 : "the index of trace ids has failed; queries are slower until it opens again",
              "error=%s", cause->text[0] != '\0' ? cause->text : tide_err_text(err));
 }
 
@@ -186,7 +186,7 @@ static enum tide_err unavailable(struct tide_diag *diag)
                          "the index of trace ids has failed: see the log of the ingester");
 }
 
-enum tide_err tide__index_wait_locked(struct tide_traces_index *index)
+static enum tide_err wait_locked(struct tide_traces_index *index)
 {
     enum tide_err err;
 
@@ -211,7 +211,7 @@ enum tide_err tide__index_attach(struct tide_traces_index *index,
 
     pthread_mutex_lock(&index->lock);
     while (err == TIDE_OK && index->state == INDEX_OPENING)
-        err = tide__index_wait_locked(index);
+        err = wait_locked(index);
     if (err == TIDE_OK && index->state != INDEX_OPEN && index->views.first == NULL &&
         tide_clock_mono_ms() >= index->reopen_ms) {
         const bool is_corrupt = index->is_corrupt;

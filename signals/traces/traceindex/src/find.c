@@ -14,7 +14,7 @@ enum tide_err tide_traces_index_find(const struct tide_traces_index_view *view,
     struct key key;
     enum tide_err err;
 
-    if (view->index == NULL)
+    if (view->indexed_count == 0)
         return TIDE_OK;
     cause.text[0] = '\0';
     key = tide__trace_key(view->seed, id);
@@ -23,10 +23,10 @@ enum tide_err tide_traces_index_find(const struct tide_traces_index_view *view,
         return tide__index_check(view->index, err, &cause, diag);
     locations = tide_reader(tide_buf_view(scratch));
     while (err == TIDE_OK && tide__location_next(&locations, &location)) {
-        size_t at = 0, high = view->block_count;
+        size_t at = 0, high = view->indexed_count;
 
         TIDE_SEARCH(at, high, mid, view->blocks[mid].number < location.number);
-        if (at == view->block_count || view->blocks[at].number != location.number)
+        if (at == view->indexed_count || view->blocks[at].number != location.number)
             continue;
         for (uint32_t i = 0; err == TIDE_OK && i < location.chunk_count; i++)
             err = sink(context, at, location.chunk + i);

@@ -15,13 +15,13 @@
 #include "tide/signal/block_name.h"
 #include "tide/traceindex/index.h"
 
-/* The blocks of a tenant in a shard. Its key is the shard's number and the tenant's name. */
+/* The blocks of a tenant in a shard. Its key is the shard's number and the tenant's name. Only
+ * tide_traces_index_update() changes it, and so reads it without the lock. */
 struct block_set {
     struct tide_map_node node;
     uint32_t shard;
     struct tide_map blocks; /* Of struct named_block, by tide_block_name_hot(). */
     uint64_t digest;        /* The sum of tide__name_hash() of those with a number. */
-    bool is_busy;           /* A thread updates it. Only that thread changes it. */
 };
 
 struct named_block {
@@ -56,7 +56,7 @@ struct tide_traces_index {
     uint64_t garbage; /* Fragments of the blocks that were dropped since the last compaction. */
 
     pthread_mutex_t lock;   /* Never held during a call of RocksDB. Guards the rest. */
-    pthread_cond_t changed; /* The state, or is_busy of a set. */
+    pthread_cond_t changed; /* The state has changed. */
     enum index_state state;
     bool is_corrupt;
     int64_t reopen_ms;      /* No sooner than this, by tide_clock_mono_ms(). */
@@ -97,8 +97,8 @@ struct key tide__block_key(uint64_t number);
 struct key tide__split_key(uint64_t number, uint32_t chunk);
 /* Returns the number in the key of a block or of a split trace; 0 if it is too short. */
 uint64_t tide__key_number(struct tide_slice key);
-/* Each tenant has its own keys. Otherwise two threads that add blocks of different tenants with the
- * same ids would overwrite each other's locations. */
+/* Each tenant has its own keys. Otherwise a tenant could lengthen the values that the lookups of
+ * another read. */
 static inline uint64_t tide__tenant_seed(const struct tide_traces_index *index,
                                          struct tide_slice tenant)
 {
@@ -141,8 +141,6 @@ TIDE_CHECK_RESULT enum tide_err tide__index_write(struct tide_traces_index *inde
 TIDE_CHECK_RESULT enum tide_err tide__index_write_header(struct tide_traces_index *index,
                                                          struct lsm_batch *batch,
                                                          struct tide_diag *diag);
-/* Waits a while for index->changed. Errors: those of the waiter. */
-TIDE_CHECK_RESULT enum tide_err tide__index_wait_locked(struct tide_traces_index *index);
 
 /* ---- block_table.c. The caller holds index->lock. ---- */
 

@@ -1,14 +1,12 @@
-/* Views, and the updates that make the index agree with a catalog. Queries and the background
- * thread update in the same way, so a query never depends on that thread. */
+/* Views, and the updates that make the index agree with a catalog. */
 #include "index_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
 
-/* In the background, the next tenant gets its turn after blocks with this many fragments. */
+/* The next tenant gets its turn after blocks with this many fragments. */
 #define TURN_FRAGMENTS 100000u
 
 /* ---- Listing ---- */
@@ -79,77 +77,7 @@ static struct named_block *named_of(const struct block_set *set,
                                           : entry->name);
 }
 
-static bool needs_block(const struct tide_traces_catalog *catalog,
-                        const struct tide_block_entry *entry)
-{
-    return catalog->end_ns == 0 ||
-           tide_traces_block_is_near(entry, catalog->start_ns, catalog->end_ns);
-}
-
-/* Gives the listed blocks their numbers, or failures that are not due for a retry. Returns whether
- * each that is needed has one. */
-static bool resolve_locked(struct tide_traces_index_view *view,
-                           const struct tide_traces_catalog *catalog, const struct block_set *set)
-{
-    const int64_t now_ms = tide_clock_mono_ms();
-    bool is_complete = true;
-
-    view->ticket = ++view->index->last_ticket;
-    for (size_t i = 0; i < view->block_count; i++) {
-        struct tide_indexed_block *block = &view->blocks[i];
-        const struct named_block *named = set == NULL ? NULL : named_of(set, &block->entry);
-
-        block->number = named == NULL ? 0 : named->number;
-        block->failure = named == NULL ? TIDE_OK : named->failure;
-        if (block->number == 0 && needs_block(catalog, &block->entry) &&
-            (block->failure == TIDE_OK || now_ms >= named->retry_ms))
-            is_complete = false;
-    }
-    return is_complete;
-}
-
 /* ---- Updating ---- */
-
-/* Gets the set for this thread alone. For a query, returns TIDE_END as soon as another thread has
- * added the blocks that it needs. */
-static enum tide_err set_take(struct tide_traces_index_view *view,
-                              const struct tide_traces_catalog *catalog, struct tide_slice tenant,
-                              bool is_query, struct block_set **out)
-{
-    struct tide_traces_index *index = view->index;
-    enum tide_err err = TIDE_OK;
-
-    pthread_mutex_lock(&index->lock);
-    view->ticket = 0; /* It will list the catalog again. */
-    while (err == TIDE_OK &&
-           (*out = tide__set_locked(index, catalog->shard, tenant, true)) != NULL &&
-           (*out)->is_busy) {
-        if (is_query && resolve_locked(view, catalog, *out)) {
-            err = TIDE_END;
-            break;
-        }
-        view->ticket = 0;
-        err = tide__index_wait_locked(index);
-    }
-    if (err == TIDE_OK && *out == NULL)
-        err = TIDE_ERR_NO_MEMORY;
-    if (err == TIDE_OK)
-        (*out)->is_busy = true;
-    pthread_mutex_unlock(&index->lock);
-    return err;
-}
-
-static void set_release_locked(struct tide_traces_index *index, struct block_set *set)
-{
-    TIDE_ASSERT(set->is_busy); /* Only the thread that took the set may free it. */
-    set->is_busy = false;
-    if (set->blocks.count == 0) {
-        tide_map_clear(&set->blocks, NULL);
-        tide_map_remove(&index->sets, &set->node);
-        tide_mem_free(set);
-    }
-    pthread_cond_broadcast(&index->changed);
-}
 
 static enum tide_err retire_unlisted(struct tide_traces_index_view *view, struct block_set *set,
                                      struct tide_diag *diag)
@@ -159,7 +87,6 @@ static enum tide_err retire_unlisted(struct tide_traces_index_view *view, struct
     bool has_deleted = false;
     enum tide_err err = TIDE_OK;
 
-    TIDE_ASSERT(set->is_busy); /* So its blocks can be read without the lock. */
     TIDE_MAP_EACH (struct named_block, named, &set->blocks)
         named->is_listed = false;
     for (size_t i = 0; i < view->block_count; i++) {
@@ -205,19 +132,21 @@ static int newest_first(const void *a, const void *b)
     return (x < y) - (x > y);
 }
 
-/* Lists the catalog while it has the set, so that an older list never undoes a newer one. Unless
- * `more` is NULL, it takes only one turn, and sets *more if blocks may be left. */
+/* Takes one turn for a tenant, and sets *more if blocks may be left. */
 static enum tide_err update(struct tide_traces_index_view *view,
                             const struct tide_traces_catalog *catalog, struct tide_slice tenant,
                             bool *more, struct tide_diag *diag)
 {
     struct tide_traces_index *index = view->index;
-    struct block_set *set = NULL;
+    struct block_set *set;
     uint64_t fragments = 0;
-    enum tide_err err = set_take(view, catalog, tenant, more == NULL, &set);
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err == TIDE_END ? TIDE_OK : err;
+    pthread_mutex_lock(&index->lock);
+    set = tide__set_locked(index, catalog->shard, tenant, true);
+    pthread_mutex_unlock(&index->lock);
+    if (set == NULL)
+        return TIDE_ERR_NO_MEMORY;
     err = list(catalog, tenant, view);
     if (err == TIDE_OK)
         err = retire_unlisted(view, set, diag);
@@ -227,57 +156,65 @@ static enum tide_err update(struct tide_traces_index_view *view,
         const struct tide_block_entry *entry = &view->blocks[i].entry;
         const struct named_block *named = named_of(set, entry);
 
-        if (more != NULL && fragments >= TURN_FRAGMENTS) {
+        if (fragments >= TURN_FRAGMENTS) {
             *more = true;
             break;
         }
-        if (!needs_block(catalog, entry))
-            continue;
         fragments += named == NULL ? entry->series : 0;
         if (named == NULL || (named->number == 0 && tide_clock_mono_ms() >= named->retry_ms))
             err = tide__index_add_block(index, set, entry, diag);
     }
     pthread_mutex_lock(&index->lock);
-    (void)resolve_locked(view, catalog, set);
-    set_release_locked(index, set);
+    if (set->blocks.count == 0) {
+        tide_map_clear(&set->blocks, NULL);
+        tide_map_remove(&index->sets, &set->node);
+        tide_mem_free(set);
+    }
     pthread_mutex_unlock(&index->lock);
     return err;
 }
 
 /* ---- Views ---- */
 
+/* Gives the listed blocks their numbers. */
+static void resolve_locked(struct tide_traces_index_view *view, const struct block_set *set)
+{
+    view->ticket = ++view->index->last_ticket;
+    for (size_t i = 0; set != NULL && i < view->block_count; i++) {
+        const struct named_block *named = named_of(set, &view->blocks[i].entry);
+
+        view->blocks[i].number = named == NULL ? 0 : named->number;
+        view->indexed_count += view->blocks[i].number != 0;
+    }
+}
+
+/* The number 0 wraps around, and so comes last. */
 static int by_number(const void *a, const void *b)
 {
-    const uint64_t x = ((const struct tide_indexed_block *)a)->number,
-                   y = ((const struct tide_indexed_block *)b)->number;
+    const uint64_t x = ((const struct tide_indexed_block *)a)->number - 1,
+                   y = ((const struct tide_indexed_block *)b)->number - 1;
 
     return (x > y) - (x < y);
 }
 
 enum tide_err tide_traces_index_view_open(struct tide_traces_index *index,
                                           const struct tide_traces_catalog *catalog,
-                                          struct tide_slice tenant, enum tide_traces_index_use use,
-                                          struct tide_traces_index_view *view,
-                                          struct tide_diag *diag)
+                                          struct tide_slice tenant,
+                                          struct tide_traces_index_view *view)
 {
-    const bool completes = use == TIDE_TRACES_INDEX_COMPLETE;
-    bool is_complete;
     enum tide_err err;
 
     *view = (struct tide_traces_index_view){.index = NULL};
     err = list(catalog, tenant, view);
-    if (err != TIDE_OK || view->block_count == 0 || use == TIDE_TRACES_INDEX_UNUSED)
+    if (err != TIDE_OK || view->block_count == 0 || index == NULL)
         return err;
-    err = tide__index_attach(index, view, completes ? diag : NULL);
+    err = tide__index_attach(index, view, NULL);
     if (err != TIDE_OK)
-        return err == TIDE_ERR_UNAVAILABLE && !completes ? TIDE_OK : err;
+        return err == TIDE_ERR_UNAVAILABLE ? TIDE_OK : err;
     view->seed = tide__tenant_seed(index, tenant);
     pthread_mutex_lock(&index->lock);
-    is_complete =
-        resolve_locked(view, catalog, tide__set_locked(index, catalog->shard, tenant, false));
+    resolve_locked(view, tide__set_locked(index, catalog->shard, tenant, false));
     pthread_mutex_unlock(&index->lock);
-    if (completes && !is_complete)
-        err = update(view, catalog, tenant, NULL, diag);
     qsort(view->blocks, view->block_count, sizeof(*view->blocks), by_number);
     return err;
 }

@@ -234,19 +234,23 @@ static void expect_view(const struct tide_traces_index_view *view)
     tide_buf_deinit(&scratch);
 }
 
-/* Returns how many blocks have a number. */
-static size_t open_view(enum tide_traces_index_use use, struct tide_traces_index_view *view)
-{
-    size_t count = 0;
+enum index_use { AS_IT_IS, UPDATED };
 
-    assert_int_equal(tide_traces_index_view_open(world.index, &catalog, TENANT, use, view, NULL),
-                     TIDE_OK);
+/* Returns how many blocks have a number. */
+static size_t open_view(enum index_use use, struct tide_traces_index_view *view)
+{
+    enum tide_err err = use == UPDATED ? TIDE_ERR_BUSY : TIDE_OK;
+
+    while (err == TIDE_ERR_BUSY)
+        err = tide_traces_index_update(world.index, &catalog, NULL);
+    assert_int_equal(err, TIDE_OK);
+    assert_int_equal(tide_traces_index_view_open(world.index, &catalog, TENANT, view), TIDE_OK);
     for (size_t i = 0; i < view->block_count; i++)
-        count += view->blocks[i].number != 0;
-    return count;
+        assert_int_equal(view->blocks[i].number != 0, i < view->indexed_count);
+    return view->indexed_count;
 }
 
-static size_t expect_catalog(enum tide_traces_index_use use)
+static size_t expect_catalog(enum index_use use)
 {
     struct tide_traces_index_view view;
     const size_t count = open_view(use, &view);
@@ -272,33 +276,18 @@ static void test_index__agrees_with_the_catalog_and_keeps_what_a_view_reads(void
             assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL), TIDE_OK);
         } else if (choice < 25) {
             tide_traces_index_view_close(&old);
-            (void)open_view(TIDE_TRACES_INDEX_COMPLETE, &old);
-            assert_true(old.block_count == 0 || old.blocks[0].number != 0);
+            (void)open_view(UPDATED, &old);
+            assert_int_equal(old.indexed_count, old.block_count);
         } else if (choice < 29) {
             (void)tide_traces_index_maintain(world.index, true);
         } else {
             tide_traces_index_view_close(&old);
             crash();
         }
-        (void)expect_catalog(TIDE_TRACES_INDEX_AS_IT_IS);
+        (void)expect_catalog(AS_IT_IS);
         expect_view(&old);
     }
     tide_traces_index_view_close(&old);
-}
-
-static void test_index__adds_no_block_for_a_search_that_is_far_from_it(void **state)
-{
-    const struct tide_traces_catalog later = {
-        .list = list, .start_ns = INT64_MAX - 1, .end_ns = INT64_MAX};
-    struct tide_traces_index_view view;
-
-    (void)state;
-    world.blocks[0].is_listed = true;
-    assert_int_equal(tide_traces_index_view_open(world.index, &later, TENANT,
-                                                 TIDE_TRACES_INDEX_COMPLETE, &view, NULL),
-                     TIDE_OK);
-    assert_int_equal(view.blocks[0].number, 0);
-    tide_traces_index_view_close(&view);
 }
 
 static void test_index__marks_no_trace_that_is_in_one_block(void **state)
@@ -308,7 +297,7 @@ static void test_index__marks_no_trace_that_is_in_one_block(void **state)
 
     (void)state;
     world.blocks[0].is_listed = world.blocks[1].is_listed = true;
-    assert_int_equal(open_view(TIDE_TRACES_INDEX_COMPLETE, &view), 2);
+    assert_int_equal(open_view(UPDATED, &view), 2);
     assert_int_equal(tide_traces_index_split_traces(&view, 0, 0, &set, NULL), TIDE_OK);
     for (uint64_t n = 0; n < TRACES; n++)
         assert_int_equal(tide_traces_index_is_split(&view, &set, (struct tide_trace_id){1, n}),
@@ -331,14 +320,14 @@ static void test_index__exists_only_with_blocks_and_expires_with_them(void **sta
 
     (void)state;
     assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL), TIDE_OK);
-    assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_COMPLETE), 0);
+    assert_int_equal(expect_catalog(UPDATED), 0);
     assert_false(tide_traces_index_maintain(world.index, true));
     assert_int_not_equal(access(world.index_dir, F_OK), 0);
 
     list_all(true);
     assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL), TIDE_OK);
     reopen();
-    assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_AS_IT_IS), BLOCKS);
+    assert_int_equal(expect_catalog(AS_IT_IS), BLOCKS);
 
     list_all(false);
     assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL), TIDE_OK);
@@ -349,7 +338,7 @@ static void test_index__exists_only_with_blocks_and_expires_with_them(void **sta
     assert_int_equal(count, 0);
 }
 
-/* Different tenants are indexed at the same time, and may use the same ids. */
+/* Different tenants may use the same ids. */
 static void test_index__has_separate_keys_for_each_tenant(void **state)
 {
     const struct tide_slice tenants[] = {TENANT, TIDE_SLICE("other")};
@@ -360,8 +349,9 @@ static void test_index__has_separate_keys_for_each_tenant(void **state)
     for (size_t i = 0; i < 2; i++) {
         struct tide_traces_index_view view;
 
-        assert_int_equal(tide_traces_index_view_open(world.index, &catalog, tenants[i],
-                                                     TIDE_TRACES_INDEX_COMPLETE, &view, NULL),
+        world.blocks[0].entry.tenant = tenants[i];
+        assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL), TIDE_OK);
+        assert_int_equal(tide_traces_index_view_open(world.index, &catalog, tenants[i], &view),
                          TIDE_OK);
         expect_view(&view);
         tide_traces_index_view_close(&view);
@@ -393,28 +383,26 @@ static void test_index__is_rebuilt_if_it_is_damaged(void **state)
     (void)state;
     list_all(true);
     for (size_t i = 0; i < 6; i++) {
-        assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_COMPLETE), BLOCKS);
+        assert_int_equal(expect_catalog(UPDATED), BLOCKS);
         close_index();
         each_file(ends[i / 2], i % 2 == 0 ? remove_file : overwrite_start);
         reopen();
-        assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_AS_IT_IS), 0);
+        assert_int_equal(expect_catalog(AS_IT_IS), 0);
     }
 
     /* If damage is found later, the index is replaced once no view uses it. */
     {
-        struct tide_traces_index_view view, other;
+        struct tide_traces_index_view view;
 
-        assert_int_equal(open_view(TIDE_TRACES_INDEX_COMPLETE, &view), BLOCKS);
+        assert_int_equal(open_view(UPDATED, &view), BLOCKS);
         assert_int_equal(
             tide__index_check(world.index, TIDE_ERR_CORRUPT, &(struct tide_diag){""}, NULL),
             TIDE_ERR_UNAVAILABLE);
-        assert_int_equal(tide_traces_index_view_open(world.index, &catalog, TENANT,
-                                                     TIDE_TRACES_INDEX_COMPLETE, &other, NULL),
+        assert_int_equal(tide_traces_index_update(world.index, &catalog, NULL),
                          TIDE_ERR_UNAVAILABLE);
-        tide_traces_index_view_close(&other);
-        assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_AS_IT_IS), 0);
+        assert_int_equal(expect_catalog(AS_IT_IS), 0);
         tide_traces_index_view_close(&view);
-        assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_COMPLETE), BLOCKS);
+        assert_int_equal(expect_catalog(UPDATED), BLOCKS);
     }
 }
 
@@ -428,23 +416,20 @@ static void test_index__recovers_from_failed_writes(void **state)
     signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
     for (rlim_t bytes = 0; bytes < 100000; bytes = 8 * bytes + 8) {
-        struct tide_traces_index_view view;
         enum tide_err err;
 
         assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){bytes, usual.rlim_max}), 0);
-        err = tide_traces_index_view_open(world.index, &catalog, TENANT, TIDE_TRACES_INDEX_COMPLETE,
-                                          &view, NULL);
-        tide_traces_index_view_close(&view);
+        err = tide_traces_index_update(world.index, &catalog, NULL);
         tide_traces_index_maintain(world.index, true);
         reopen();
         assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
         assert_true(err == TIDE_ERR_UNAVAILABLE || (err == TIDE_OK && bytes > 0));
-        assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_COMPLETE), BLOCKS);
+        assert_int_equal(expect_catalog(UPDATED), BLOCKS);
         reopen();
     }
 }
 
-static void test_index__names_a_block_that_it_cannot_read(void **state)
+static void test_index__skips_a_block_that_it_cannot_read(void **state)
 {
     struct tide_traces_index_view view;
     char path[128];
@@ -453,9 +438,8 @@ static void test_index__names_a_block_that_it_cannot_read(void **state)
     list_all(true);
     snprintf(path, sizeof(path), "%s/objects/3", world.dir);
     remove_file(path);
-    assert_int_equal(open_view(TIDE_TRACES_INDEX_COMPLETE, &view), BLOCKS - 1);
-    assert_true(tide_slice_eq(view.blocks[0].entry.name, TIDE_SLICE("3")));
-    assert_int_equal(view.blocks[0].failure, TIDE_ERR_NOT_FOUND);
+    assert_int_equal(open_view(UPDATED, &view), BLOCKS - 1);
+    assert_true(tide_slice_eq(view.blocks[BLOCKS - 1].entry.name, TIDE_SLICE("3")));
     expect_view(&view);
     tide_traces_index_view_close(&view);
 }
@@ -468,9 +452,9 @@ static void test_index__stays_out_of_the_reserve_of_the_disk(void **state)
     list_all(true);
     world.blocks[3].entry.series = 1000000;
     tide_disk_reserve_set(UINT64_C(1) << 62);
-    assert_int_equal(open_view(TIDE_TRACES_INDEX_COMPLETE, &view), BLOCKS - 1);
+    assert_int_equal(open_view(UPDATED, &view), BLOCKS - 1);
     tide_disk_reserve_set(0);
-    assert_int_equal(view.blocks[0].failure, TIDE_ERR_DISK_FULL);
+    assert_true(tide_slice_eq(view.blocks[BLOCKS - 1].entry.name, TIDE_SLICE("3")));
     expect_view(&view);
     tide_traces_index_view_close(&view);
 }
@@ -481,13 +465,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(agrees_with_the_catalog_and_keeps_what_a_view_reads),
-        TEST(adds_no_block_for_a_search_that_is_far_from_it),
         TEST(marks_no_trace_that_is_in_one_block),
         TEST(exists_only_with_blocks_and_expires_with_them),
         TEST(has_separate_keys_for_each_tenant),
         TEST(is_rebuilt_if_it_is_damaged),
         TEST(recovers_from_failed_writes),
-        TEST(names_a_block_that_it_cannot_read),
+        TEST(skips_a_block_that_it_cannot_read),
         TEST(stays_out_of_the_reserve_of_the_disk),
     };
 

@@ -1,12 +1,12 @@
-/* The thread that keeps the index of trace ids up to date, for leaders and followers alike, so that
- * queries rarely have to. */
+/* The thread that keeps the index of trace ids up to date, for leaders and followers alike. */
 #include "traceingest_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/thread.h"
 #include "tide/base/waiter.h"
 
-/* Flushes and compactions wake the thread. This is for restores, new replicas and retries. */
+/* Flushes, compactions and scans wake the thread. This is for restores, new replicas and retries.
+ */
 #define POLL_MS 15000
 /* The entries of a shard stay this long without a replica, which may only be catching up. */
 #define ABSENT_MS INT64_C(3600000)
@@ -53,7 +53,7 @@ int64_t tide__indexer_turn(void *context)
     bool more = false;
     enum tide_err err = TIDE_OK;
 
-    tide_thread_lower_priority(); /* Not the lowest, because searches may wait for it. */
+    tide_thread_lower_priority(); /* Not the lowest, because queries are slower meanwhile. */
     (void)tide_waiter_set(
         (struct tide_waiter){.check = check_stopping, .context = traces->indexer});
     /* The index logs its failures. */

@@ -11,6 +11,8 @@
 #define PARTITION_MS INT64_C(1800000)
 /* The index of trace ids gets this part of the memory that the heads may have. */
 #define INDEX_MEMORY_DIVISOR 4u
+/* They take 40 to 90 MB. With fewer, a long scan reads the ids of unindexed blocks more often. */
+#define SCAN_IDS_MAX 2000000u
 
 static bool read_header(struct tide_slice bytes, struct tide_push_header *out)
 {
@@ -67,6 +69,7 @@ static enum tide_err traces_open(struct tide_ingester *ingester,
         return TIDE_ERR_NO_MEMORY;
     traces->heads.format = &push_format;
     traces->ingester = ingester;
+    traces->scan_ids_max = SCAN_IDS_MAX;
     pthread_mutex_init(&traces->decoder_lock, NULL);
     atomic_init(&traces->ready.ingester, ingester);
     traces->source = tide_traces_ingester_source_when_ready(&traces->ready);

@@ -15,6 +15,7 @@ struct traces {
     struct tide_traces_index *index;
     struct tide_ingester_readiness ready; /* Always has the ingester. The context of `source`. */
     struct tide_traces_source source;
+    uint64_t scan_ids_max; /* How many ids of unindexed blocks a scan should keep at a time. */
 
     struct tide_worker *indexer;
     /* For the indexer alone. For each shard: since when this node has had no current replica, by

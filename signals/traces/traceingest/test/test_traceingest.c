@@ -14,6 +14,7 @@
 
 #include "tide/base/format.h"
 #include "tide/base/log.h"
+#include "tide/base/worker.h"
 #include "tide/signal/push_group.h"
 
 #include <stdio.h>
@@ -50,6 +51,12 @@ static void close_store(void)
     store.ingester = NULL;
 }
 
+static struct traces *traces(void)
+{
+    return tide_ingester_context(store.ingester, TIDE_SIGNAL_TRACES);
+}
+
+/* Only update_index() adds blocks to the index. */
 static void reopen(void)
 {
     struct tide_diag diag = {{0}};
@@ -57,6 +64,7 @@ static void reopen(void)
     close_store();
     if (tide_ingester_open(&store.options, &store.ingester, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
+    tide_worker_stop(traces()->indexer);
 }
 
 static int setup(void **state)
@@ -152,6 +160,25 @@ static void flush(void)
 {
     for (uint32_t shard = 0; shard < SHARDS; shard++)
         assert_int_equal(tide_ingester_flush(store.ingester, shard, NULL), TIDE_OK);
+}
+
+static void list_pinned(void *pinned, struct tide_slice tenant,
+                        const struct tide_catalog_sink *sink)
+{
+    tide_pinned_list(pinned, 0, tenant, sink);
+}
+
+static void update_index(void)
+{
+    for (uint32_t shard = 0; shard < SHARDS; shard++) {
+        const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, TENANT, &shard, 1};
+        struct tide_pinned pinned;
+        const struct tide_traces_catalog catalog = {shard, &pinned, list_pinned};
+
+        assert_int_equal(tide_ingester_pin(store.ingester, &request, NULL, &pinned, NULL), TIDE_OK);
+        assert_int_equal(tide_traces_index_update(traces()->index, &catalog, NULL), TIDE_OK);
+        tide_pinned_release(&pinned);
+    }
 }
 
 static void delete_spans(int64_t min_ms, int64_t max_ms)
@@ -337,6 +364,7 @@ static void expect_random_queries(void)
             select.hints.columns = 0;
         if (random_below(&store.seed, 4) == 0)
             select.per_trace.spans_max = 3;
+        traces()->scan_ids_max = UINT64_C(1) << random_below(&store.seed, 12);
         expect_lookup(&select, 1 + random_below(&store.seed, TRACES + 1));
         expect_scan(&select);
     }
@@ -377,6 +405,8 @@ static void test_traceingest__agrees_with_a_list_of_spans(void **state)
     (void)state;
     for (long step = steps == NULL ? 60 : atol(steps); step > 0; step--) {
         random_step();
+        if (random_below(&store.seed, 10) == 0)
+            update_index();
         expect_random_queries();
     }
     tide_format_set(TIDE_FORMAT_LAST);
@@ -386,21 +416,23 @@ static void test_traceingest__agrees_with_a_list_of_spans(void **state)
     expect_random_queries();
 }
 
-/* Each fragment is at another time, and only one of them meets each condition. */
-static void test_traceingest__joins_fragments_that_meet_different_conditions(void **state)
+/* Each fragment is at another time, and only one of them meets each condition. The first ones are
+ * in blocks, and the first of those in the index. */
+static void expect_joined_fragments(unsigned flushed, unsigned indexed)
 {
     static const char *const names[] = {"a", "b", "c", "d"};
     struct tide_span_condition conditions[2] = {{.is_error = false}, {.is_error = false}};
 
-    (void)state;
     for (unsigned i = 0; i < 4; i++) {
         struct tide_span span = plain_span(1 + i, START_NS + (i * 3 % 4) * HOUR_NS, 1);
 
         span.name = tide_slice_str(names[i]);
         send_span(1, span);
         push(i);
-        if (i < 2)
+        if (i < flushed)
             flush();
+        if (i < indexed)
+            update_index();
     }
     for (unsigned i = 0; i < 4 * 4 * 4; i++) {
         struct tide_traces_select select = select_all();
@@ -412,6 +444,19 @@ static void test_traceingest__joins_fragments_that_meet_different_conditions(voi
         select.end_ns = select.start_ns + 1;
         assert_int_equal(scan(&select, SIZE_MAX).count, 1);
     }
+    assert_int_equal(tide_traces_index_usage(traces()->index).blocks, indexed);
+}
+
+static void test_traceingest__joins_fragments_that_meet_different_conditions(void **state)
+{
+    (void)state;
+    expect_joined_fragments(2, 2);
+}
+
+static void test_traceingest__joins_fragments_of_blocks_without_indexing_them(void **state)
+{
+    (void)state;
+    expect_joined_fragments(4, 1);
 }
 
 static void test_traceingest__keeps_spans_that_differ_in_unread_columns(void **state)
@@ -457,6 +502,8 @@ static void test_traceingest__cuts_a_large_trace_in_bounded_memory(void **state)
     assert_int_equal(limits.memory_bytes, 0);
     select.per_trace.spans_max = SIZE_MAX;
     expect_scan(&select);
+    update_index();
+    expect_scan(&select);
 }
 
 static enum tide_err count_spans(void *count, const struct tide_trace *trace)
@@ -491,11 +538,11 @@ static void test_traceingest__counts_a_large_resource_for_each_span(void **state
 
 static size_t indexed_blocks(void)
 {
-    const struct traces *traces = tide_ingester_context(store.ingester, TIDE_SIGNAL_TRACES);
     const struct tide_traces_select select = select_all();
 
-    expect_scan(&select); /* It brings the index up to date. */
-    return tide_traces_index_usage(traces->index).blocks;
+    update_index();
+    expect_scan(&select);
+    return tide_traces_index_usage(traces()->index).blocks;
 }
 
 static void test_traceingest__drops_an_expired_block_from_catalog_and_index(void **state)
@@ -541,6 +588,7 @@ static void test_traceingest__reads_the_newest_traces_first(void **state)
     }
     for (unsigned i = 0; i < count; i++)
         span_model_add(&store.stored, store.sent.spans[i].trace, &store.sent.spans[i].span);
+    traces()->scan_ids_max = count / 8; /* The blocks need several tables. */
     for (unsigned round = 0; round < 2; round++) {
         const struct result first = scan(&select, 20);
 
@@ -581,6 +629,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(agrees_with_a_list_of_spans),
         TEST(joins_fragments_that_meet_different_conditions),
+        TEST(joins_fragments_of_blocks_without_indexing_them),
         TEST(keeps_spans_that_differ_in_unread_columns),
         TEST(cuts_a_large_trace_in_bounded_memory),
         TEST(counts_a_large_resource_for_each_span),

@@ -104,6 +104,30 @@ static bool overlaps(const struct reader *reader, const struct tide_trace_fragme
            fragment->min_ns < reader->select->end_ns;
 }
 
+static enum tide_err add_other_chunk(void *context, size_t block, uint32_t chunk)
+{
+    const struct adding *adding = context;
+    const struct place place = {(uint32_t)block, chunk};
+
+    return tide__place_order(place) == adding->owner ? TIDE_OK : add_place(adding, place);
+}
+
+/* Adds the places that the node's index does not know, except the chunk that is being planned. */
+static enum tide_err add_unindexed(struct adding *adding)
+{
+    const struct id_table *ids = adding->reader->ids;
+    const enum tide_err err = add_pushes(adding);
+
+    return err != TIDE_OK || ids == NULL
+               ? err
+               : tide__id_table_find(ids, adding->id, add_other_chunk, adding);
+}
+
+static bool is_indexed(const struct reader *reader, struct place place)
+{
+    return place.block < reader->shard->catalog.indexed_count;
+}
+
 static enum tide_err add_chunks_of_head_trace(struct adding *adding)
 {
     struct reader *reader = adding->reader;
@@ -130,7 +154,7 @@ enum tide_err tide__plan_push(struct reader *reader, uint32_t record)
         struct adding adding =
             adding_begin(reader, fragment.id, tide__place_order((struct place){IN_HEAD, record}));
 
-        err = add_pushes(&adding);
+        err = add_unindexed(&adding);
         if (err == TIDE_OK)
             err = add_chunks_of_head_trace(&adding);
         err = adding_end(&adding, err);
@@ -143,14 +167,16 @@ static enum tide_err plan_fragment(struct reader *reader, struct tide_trace_id i
 {
     const struct cursor *cursor = &reader->cursor;
     struct adding adding = adding_begin(reader, id, tide__place_order(cursor->place));
-    enum tide_err err = add_pushes(&adding);
+    enum tide_err err = add_unindexed(&adding);
 
+    if (err == TIDE_OK &&
+        (cursor->info.is_piece || !is_indexed(reader, cursor->place) ||
+         tide_traces_index_is_split(&reader->shard->catalog, &reader->split_traces, id)))
+        err = tide_traces_index_find(&reader->shard->catalog, id, &reader->locations,
+                                     add_other_chunk, &adding, reader->diag);
     if (err != TIDE_OK)
         return adding_end(&adding, err);
-    if (cursor->info.is_piece ||
-        tide_traces_index_is_split(&reader->shard->catalog, &reader->split_traces, id))
-        return adding_end(&adding, add_chunks(&adding, reader->diag));
-    *is_whole = reader->reference_count == adding.first;
+    *is_whole = reader->reference_count == adding.first && !cursor->info.is_piece;
     return *is_whole ? TIDE_OK : adding_end(&adding, add_place(&adding, cursor->place));
 }
 
@@ -200,15 +226,17 @@ static enum tide_err plan_fragments(struct reader *reader, bool has_matches)
 }
 
 /* A chunk that cannot meet the conditions still counts for those of its traces that have other
- * fragments. The index knows those in blocks. Those with a push that the scan reads belong to it.
- */
+ * fragments. For an indexed chunk, the index knows those in indexed blocks. Those with another
+ * place that the scan reads belong to that. */
 enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
 {
     const struct shard_view *shard = reader->shard;
     bool may_match = true;
-    enum tide_err err = tide_traces_index_split_traces(&shard->catalog, place.block, place.number,
-                                                       &reader->split_traces, reader->diag);
+    enum tide_err err = TIDE_OK;
 
+    if (is_indexed(reader, place))
+        err = tide_traces_index_split_traces(&shard->catalog, place.block, place.number,
+                                             &reader->split_traces, reader->diag);
     if (err != TIDE_OK)
         return err;
     err = tide__cursor_move(reader, place);
@@ -219,8 +247,8 @@ enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
         err = tide__cursor_match(reader, 0, reader->condition_count, &may_match);
     if (err != TIDE_OK)
         return tide__cursor_failure(reader, err);
-    return may_match || reader->split_traces.len > 0 || reader->cursor.info.is_piece ||
-                   shard->skips_pushes
+    return may_match || !is_indexed(reader, place) || reader->split_traces.len > 0 ||
+                   reader->cursor.info.is_piece || shard->skips_unindexed
                ? plan_fragments(reader, may_match)
                : TIDE_OK;
 }

@@ -7,7 +7,7 @@
  * 3. join.c joins the others, some MiB at a time.
  *
  * In a scan, a trace belongs to the last of its places (tide__place_order()) that the scan reads.
- * Each part decides this alone, so a scan remembers no ids. */
+ * Each part decides this alone, so a scan need not remember what it has passed on. */
 #ifndef TIDE_TRACEINGEST_READER_PRIVATE_H
 #define TIDE_TRACEINGEST_READER_PRIVATE_H
 
@@ -58,6 +58,7 @@ struct reader {
     /* These are for one read. */
     const struct shard_view *shard;
     const struct tide_traces_select *select;
+    const struct id_table *ids; /* NULL unless a scan probes blocks. */
     size_t condition_count;
     tide_trace_sink sink;
     void *sink_context;

@@ -4,18 +4,17 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/worker.h"
 
 /* The newest part of a head is small, for searches that end early. Later ones grow, because a push
  * is decoded for each part that owns one of its traces. */
 #define FIRST_PART_SPANS 2048u
 #define PART_SPANS_MAX 32768u
-
-struct part {
-    int64_t bound_ns;
-    const struct shard_view *shard;
-    struct place place; /* The first. */
-    uint32_t count;     /* Of records in the head; else 1. */
-};
+/* For the same searches, the first table of ids serves this share of the parts that later ones do.
+ */
+#define FIRST_TABLE_DIVISOR 16u
+/* The tables of ids take about this part of the query's memory at most. */
+#define TABLES_MEMORY_DIVISOR 4u
 
 /* By rising bound, once they are sorted. */
 struct parts {
@@ -23,10 +22,18 @@ struct parts {
     size_t count, capacity;
 };
 
+/* The blocks of a shard that are probed. */
+struct probed {
+    uint64_t fragments;
+    struct id_table *all_ids; /* Once it is needed, if they fit into one table. */
+    bool has_blocks, has_begun;
+};
+
 struct scan {
     struct view view;
     struct parts ready;
-    struct parts blocks; /* Not opened yet. */
+    struct parts blocks;   /* Not opened yet. */
+    struct probed *probed; /* For each shard of the view. */
 };
 
 static enum tide_err parts_add(struct parts *parts, struct part part)
@@ -61,7 +68,7 @@ static int64_t bound_of(const struct shard_view *shard, struct place place, int6
 
 /* ---- Finding parts ---- */
 
-static enum tide_err add_head(struct scan *scan, const struct shard_view *shard)
+static enum tide_err add_head(struct scan *scan, struct shard_view *shard)
 {
     struct part part = {.bound_ns = INT64_MIN, .shard = shard};
     uint64_t spans = 0, spans_max = FIRST_PART_SPANS;
@@ -79,9 +86,12 @@ static enum tide_err add_head(struct scan *scan, const struct shard_view *shard)
 
             part.bound_ns = bound_ns > part.bound_ns ? bound_ns : part.bound_ns;
             spans += record->items;
+        } else if (record->kind == TIDE_RECORD_PUSH) {
+            shard->skips_unindexed = true;
         }
         if (spans < spans_max && (i > 0 || spans == 0))
             continue;
+        part.fragments = spans;
         err = parts_add(&scan->ready, part);
         part.bound_ns = INT64_MIN;
         spans = 0;
@@ -91,25 +101,41 @@ static enum tide_err add_head(struct scan *scan, const struct shard_view *shard)
     return err;
 }
 
-static enum tide_err add_block(struct scan *scan, const struct shard_view *shard, uint32_t position,
-                               struct tide_diag *diag)
+static enum tide_err add_block(struct scan *scan, struct shard_view *shard, uint32_t position)
 {
-    const struct tide_indexed_block *block = &shard->catalog.blocks[position];
+    const struct tide_block_entry *entry = &shard->catalog.blocks[position].entry;
     const struct place place = {position, 0};
-    const int64_t min_ns = tide_ms_first_ns(block->entry.min_ms),
-                  max_ns = tide_ms_last_ns(block->entry.max_ms);
+    const int64_t min_ns = tide_ms_first_ns(entry->min_ms), max_ns = tide_ms_last_ns(entry->max_ms);
 
-    if (block->number != 0)
-        return !tide__view_scans_block(shard, position)
-                   ? TIDE_OK
-                   : parts_add(&scan->blocks,
-                               (struct part){bound_of(shard, place, min_ns, max_ns, max_ns), shard,
-                                             place, 1});
-    if (tide__view_hides(shard, place, min_ns, max_ns) == HIDDEN_ALL ||
-        !tide_traces_block_is_near(&block->entry, scan->view.select.start_ns,
-                                   scan->view.select.end_ns))
+    if (tide__view_probes_block(shard, position)) {
+        scan->probed[shard->pin].has_blocks = true;
+        scan->probed[shard->pin].fragments += entry->series;
+        shard->skips_unindexed |=
+            min_ns < scan->view.select.start_ns || max_ns >= scan->view.select.end_ns;
+    }
+    if (!tide__view_scans_block(shard, position))
         return TIDE_OK;
-    return tide_block_failure(&block->entry, block->failure, "", scan->view.select.limits, diag);
+    return parts_add(&scan->blocks, (struct part){bound_of(shard, place, min_ns, max_ns, max_ns),
+                                                  shard, place, 1, entry->series, NULL});
+}
+
+static enum tide_err add_shard(struct scan *scan, struct shard_view *shard)
+{
+    const struct tide_traces_index_view *catalog = &shard->catalog;
+    enum tide_err err = add_head(scan, shard);
+
+    for (uint32_t i = 0; err == TIDE_OK && i < catalog->block_count; i++)
+        err = add_block(scan, shard, i);
+    if (shard->head_index != NULL && catalog->indexed_count > 0) {
+        uint64_t digest = 0;
+
+        for (size_t i = 0; i < catalog->indexed_count; i++)
+            digest += tide_hash_keyed(catalog->blocks[i].entry.name);
+        shard->blocks_tag = tide__head_index_tag(shard->head_index, digest);
+    }
+    if (scan->probed[shard->pin].has_blocks)
+        tide_worker_wake(scan->view.traces->indexer);
+    return err;
 }
 
 struct opening {
@@ -123,6 +149,7 @@ static enum tide_err add_chunk(void *context, const struct tide_traces_chunk_inf
     struct part part = *opening->block;
 
     part.place.number = chunk->number;
+    part.fragments = chunk->fragment_count;
     if (!tide__view_scans(part.shard, part.place, chunk->min_ns, chunk->max_ns))
         return TIDE_OK;
     part.bound_ns =
@@ -163,16 +190,94 @@ static enum tide_err open_newest(struct scan *scan, struct tide_diag *diag)
     return err;
 }
 
+/* ---- Tables of ids ---- */
+
+/* Returns how many ids the table of one shard should have at most. That is at least 1. */
+static uint64_t table_ids_max(const struct view *view)
+{
+    const uint64_t bytes = view->select.limits == NULL ? 0 : view->select.limits->memory_bytes_max;
+    const uint64_t fitting = bytes / TABLES_MEMORY_DIVISOR / ID_TABLE_FRAGMENT_BYTES,
+                   most = view->traces->scan_ids_max;
+
+    return 1 + (bytes > 0 && fitting < most ? fitting : most) / view->pinned.count;
+}
+
+/* Opens the next blocks of a shard, until they have so many fragments. */
+static enum tide_err open_ahead(struct scan *scan, const struct shard_view *shard,
+                                uint64_t fragments_max, struct tide_diag *diag)
+{
+    struct parts *blocks = &scan->blocks;
+    uint64_t fragments = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = blocks->count; err == TIDE_OK && fragments < fragments_max && i-- > 0;) {
+        if (blocks->list[i].shard != shard)
+            continue;
+        fragments += blocks->list[i].fragments;
+        err = open_block(scan, &blocks->list[i], diag);
+        blocks->list[i] = blocks->list[--blocks->count];
+    }
+    parts_sort(blocks);
+    parts_sort(&scan->ready);
+    return err;
+}
+
+/* Builds a table for a part, and for the next ones of its shard that have none. */
+static enum tide_err share_table(struct scan *scan, struct part *part, uint64_t fragments_max,
+                                 struct tide_diag *diag)
+{
+    struct parts *ready = &scan->ready, batch = {.list = NULL};
+    uint64_t fragments = part->fragments;
+    enum tide_err err = open_ahead(scan, part->shard, fragments_max, diag);
+    size_t at = ready->count;
+
+    if (err == TIDE_OK)
+        err = parts_add(&batch, *part);
+    while (err == TIDE_OK && fragments < fragments_max && at > 0) {
+        const struct part *other = &ready->list[--at];
+
+        if (other->shard == part->shard && other->ids == NULL) {
+            fragments += other->fragments;
+            err = parts_add(&batch, *other);
+        }
+    }
+    if (err == TIDE_OK)
+        err = tide__id_table_new(part->shard, batch.list, batch.count, &part->ids, diag);
+    for (; err == TIDE_OK && at < ready->count; at++)
+        if (ready->list[at].shard == part->shard && ready->list[at].ids == NULL)
+            ready->list[at].ids = tide__id_table_ref(part->ids);
+    tide_mem_free(batch.list);
+    return err;
+}
+
+/* Sets part->ids, if its shard has probed blocks. */
+static enum tide_err attach_table(struct scan *scan, struct part *part, struct tide_diag *diag)
+{
+    struct probed *probed = &scan->probed[part->shard->pin];
+    const uint64_t ids_max = table_ids_max(&scan->view);
+    const bool is_first = !probed->has_begun;
+    enum tide_err err = TIDE_OK;
+
+    if (!probed->has_blocks || part->ids != NULL)
+        return TIDE_OK;
+    probed->has_begun = true;
+    if (probed->fragments > ids_max)
+        return share_table(scan, part, is_first ? ids_max / FIRST_TABLE_DIVISOR : ids_max, diag);
+    if (probed->all_ids == NULL)
+        err = tide__id_table_new(part->shard, NULL, 0, &probed->all_ids, diag);
+    if (err == TIDE_OK)
+        part->ids = tide__id_table_ref(probed->all_ids);
+    return err;
+}
+
 /* ---- The interface ---- */
 
-static enum tide_err next(void *state, struct tide_traces_part *out, struct tide_diag *diag)
+static enum tide_err take_part(struct scan *scan, struct tide_traces_part *out,
+                               struct tide_diag *diag)
 {
-    struct scan *scan = state;
-    const struct tide_waiter outer = tide_waiter_set(tide_query_waiter(scan->view.select.limits));
-    const enum tide_err err = open_newest(scan, diag);
+    enum tide_err err = open_newest(scan, diag);
     struct part *part;
 
-    (void)tide_waiter_set(outer);
     if (err != TIDE_OK || scan->ready.count == 0)
         return err != TIDE_OK ? err : TIDE_END;
     part = tide_mem_alloc(sizeof(*part));
@@ -184,14 +289,29 @@ static enum tide_err next(void *state, struct tide_traces_part *out, struct tide
                 scan->ready.list[scan->ready.count - 1].bound_ns <= part->bound_ns);
     TIDE_ASSERT(scan->blocks.count == 0 ||
                 scan->blocks.list[scan->blocks.count - 1].bound_ns <= part->bound_ns);
-    *out = (struct tide_traces_part){part->bound_ns, part};
-    return TIDE_OK;
+    err = attach_table(scan, part, diag);
+    if (err == TIDE_OK)
+        *out = (struct tide_traces_part){part->bound_ns, part};
+    else
+        tide_mem_free(part);
+    return err;
+}
+
+static enum tide_err next(void *state, struct tide_traces_part *out, struct tide_diag *diag)
+{
+    struct scan *scan = state;
+    const struct tide_waiter outer = tide_waiter_set(tide_query_waiter(scan->view.select.limits));
+    const enum tide_err err = take_part(scan, out, diag);
+
+    (void)tide_waiter_set(outer);
+    return err;
 }
 
 static enum tide_err plan(struct reader *reader, const struct part *part)
 {
     enum tide_err err = TIDE_OK;
 
+    reader->ids = part->ids;
     if (part->place.block != IN_HEAD)
         return tide__plan_chunk(reader, part->place);
     /* The snapshot is the one that was divided into parts. */
@@ -206,22 +326,28 @@ static enum tide_err read_part(void *state, struct tide_traces_part *given, void
                                tide_trace_sink sink, void *context, struct tide_diag *diag)
 {
     const struct part part = *(const struct part *)given->state;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     (void)state;
     tide_mem_free(given->state);
     given->state = NULL;
-    if (sink == NULL)
-        return TIDE_OK;
-    err = tide__reader_begin(scratch, part.shard, sink, context, diag);
-    return err == TIDE_OK ? tide__reader_finish(*scratch, plan(*scratch, &part)) : err;
+    if (sink != NULL &&
+        (err = tide__reader_begin(scratch, part.shard, sink, context, diag)) == TIDE_OK)
+        err = tide__reader_finish(*scratch, plan(*scratch, &part));
+    tide__id_table_unref(part.ids);
+    return err;
 }
 
 static void scan_close(void *state)
 {
     struct scan *scan = state;
 
+    for (size_t i = 0; i < scan->ready.count; i++)
+        tide__id_table_unref(scan->ready.list[i].ids);
+    for (size_t i = 0; scan->probed != NULL && i < scan->view.pinned.count; i++)
+        tide__id_table_unref(scan->probed[i].all_ids);
     tide__view_close(&scan->view);
+    tide_mem_free(scan->probed);
     tide_mem_free(scan->ready.list);
     tide_mem_free(scan->blocks.list);
     tide_mem_free(scan);
@@ -236,14 +362,12 @@ enum tide_err tide__scan_open(struct tide_ingester *ingester,
 
     if (scan == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__view_open(ingester, select, TIDE_TRACES_INDEX_COMPLETE, &scan->view, diag);
-    for (size_t i = 0; err == TIDE_OK && i < scan->view.pinned.count; i++) {
-        const struct shard_view *shard = &scan->view.shards[i];
-
-        err = add_head(scan, shard);
-        for (uint32_t k = 0; err == TIDE_OK && k < shard->catalog.block_count; k++)
-            err = add_block(scan, shard, k, diag);
-    }
+    err = tide__view_open(ingester, select, true, &scan->view, diag);
+    if (err == TIDE_OK &&
+        (scan->probed = tide_mem_array(scan->view.pinned.count, sizeof(*scan->probed))) == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < scan->view.pinned.count; i++)
+        err = add_shard(scan, &scan->view.shards[i]);
     if (err != TIDE_OK) {
         scan_close(scan);
         return err;

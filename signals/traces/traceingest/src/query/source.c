@@ -116,7 +116,7 @@ static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_trace
     select.end_ns = INT64_MAX;
     select.hints.condition_count = 0;
     select.hints.ignores_other_spans = false;
-    err = tide__view_open(ingester, &select, TIDE_TRACES_INDEX_AS_IT_IS, &view, diag);
+    err = tide__view_open(ingester, &select, true, &view, diag);
     if (err == TIDE_OK && view.pinned.count > 0)
         err = read_trace(&view, id, &(struct found){sink, context, 0, INT64_MAX}, diag);
     tide__view_close(&view);
@@ -261,7 +261,7 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
 
     if (err != TIDE_OK)
         return end(outer, err);
-    err = tide__view_open(ingester, select, TIDE_TRACES_INDEX_UNUSED, &view, diag);
+    err = tide__view_open(ingester, select, false, &view, diag);
     for (size_t i = 0; err == TIDE_OK && i < view.pinned.count; i++)
         err = list_shard(&view.shards[i], &listing);
     tide__view_close(&view);

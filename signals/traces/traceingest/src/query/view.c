@@ -34,9 +34,6 @@ static enum tide_err take_head(struct shard_view *shard, bool needs_ids)
         if (record->kind == TIDE_RECORD_TOMBSTONE)
             err = add_deletion(shard, (struct deletion){true, i, tide__deletion_of(record)});
     }
-    for (uint32_t i = 0; i < shard->head.count && !shard->skips_pushes; i++)
-        shard->skips_pushes =
-            shard->head.records[i]->kind == TIDE_RECORD_PUSH && !tide__view_scans_record(shard, i);
     if (err == TIDE_OK && (shard->head_index = tide__head_index_get(head, &shard->head)) == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK && needs_ids)
@@ -44,31 +41,17 @@ static enum tide_err take_head(struct shard_view *shard, bool needs_ids)
     return err;
 }
 
-static uint64_t digest_of(const struct tide_traces_index_view *catalog)
-{
-    uint64_t digest = 0;
-
-    for (size_t i = 0; i < catalog->block_count; i++)
-        digest +=
-            catalog->blocks[i].number == 0 ? 0 : tide_hash_keyed(catalog->blocks[i].entry.name);
-    return digest;
-}
-
 /* Reads the head before the catalog, so that a push that is flushed meanwhile is not missed. */
-static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index_use use,
-                                struct tide_diag *diag)
+static enum tide_err shard_open(struct shard_view *shard, bool finds_ids)
 {
     const struct view *view = shard->view;
     const struct tide_traces_catalog catalog = {tide_pinned_shard(&view->pinned, shard->pin), shard,
-                                                list, view->select.start_ns, view->select.end_ns};
-    enum tide_err err = take_head(shard, use != TIDE_TRACES_INDEX_UNUSED);
+                                                list};
+    enum tide_err err = take_head(shard, finds_ids);
 
     if (err == TIDE_OK)
-        err = tide_traces_index_view_open(view->traces->index, &catalog, view->select.tenant, use,
-                                          &shard->catalog, diag);
-    if (use == TIDE_TRACES_INDEX_COMPLETE && shard->head_index != NULL &&
-        shard->catalog.block_count > 0)
-        shard->blocks_tag = tide__head_index_tag(shard->head_index, digest_of(&shard->catalog));
+        err = tide_traces_index_view_open(finds_ids ? view->traces->index : NULL, &catalog,
+                                          view->select.tenant, &shard->catalog);
     for (size_t i = 0; err == TIDE_OK && i < shard->catalog.tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &shard->catalog.tombstones[i];
 
@@ -81,9 +64,8 @@ static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index
 }
 
 enum tide_err tide__view_open(struct tide_ingester *ingester,
-                              const struct tide_traces_select *select,
-                              enum tide_traces_index_use use, struct view *view,
-                              struct tide_diag *diag)
+                              const struct tide_traces_select *select, bool finds_ids,
+                              struct view *view, struct tide_diag *diag)
 {
     const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, select->tenant, select->shards,
                                              select->shard_count};
@@ -106,7 +88,7 @@ enum tide_err tide__view_open(struct tide_ingester *ingester,
     tide_pinned_hold_blocks(&view->pinned);
     for (size_t i = 0; err == TIDE_OK && i < view->pinned.count; i++) {
         view->shards[i] = (struct shard_view){.view = view, .pin = i};
-        err = shard_open(&view->shards[i], use, diag);
+        err = shard_open(&view->shards[i], finds_ids);
         for (size_t k = 0; err == TIDE_OK && k < view->shards[i].catalog.tombstone_count; k++)
             err = tide_query_memory_charge(&view->memory,
                                            view->shards[i].catalog.tombstones[k].item_ids.len);
@@ -218,6 +200,17 @@ bool tide__view_scans_block(const struct shard_view *shard, uint32_t block)
 
     return tide__view_scans(shard, (struct place){block, 0}, tide_ms_first_ns(entry->min_ms),
                             tide_ms_last_ns(entry->max_ms));
+}
+
+bool tide__view_probes_block(const struct shard_view *shard, uint32_t block)
+{
+    const struct tide_block_entry *entry = &shard->catalog.blocks[block].entry;
+
+    return block >= shard->catalog.indexed_count &&
+           tide_traces_block_is_near(entry, shard->view->select.start_ns,
+                                     shard->view->select.end_ns) &&
+           tide__view_hides(shard, (struct place){block, 0}, tide_ms_first_ns(entry->min_ms),
+                            tide_ms_last_ns(entry->max_ms)) != HIDDEN_ALL;
 }
 
 /* ---- Blocks ---- */

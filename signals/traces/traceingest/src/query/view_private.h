@@ -11,7 +11,7 @@ struct place {
 };
 #define IN_HEAD UINT32_MAX
 
-/* Places are ordered by this number, so pushes come after all blocks. */
+/* Places are ordered by this number, so indexed blocks come first, then the others, then pushes. */
 static inline uint64_t tide__place_order(struct place place)
 {
     return (uint64_t)place.block << 32 | place.number;
@@ -31,8 +31,10 @@ struct shard_view {
     struct tide_traces_index_view catalog;
     struct deletion *deletions;
     size_t deletion_count, deletion_capacity;
-    uint32_t blocks_tag; /* For a scan: see tide__head_index_tag(). 0 without a head or blocks. */
-    bool skips_pushes;   /* A scan leaves out some pushes, because of their times. */
+
+    /* For a scan. */
+    uint32_t blocks_tag;  /* See tide__head_index_tag(). 0 without a head or indexed blocks. */
+    bool skips_unindexed; /* It may leave out pushes or probed chunks, because of their times. */
 };
 
 /* Immutable once it is open. */
@@ -56,11 +58,11 @@ static inline bool tide__is_damage(enum tide_err err)
 
 /* ---- view.c ---- */
 
-/* Opens a view, which must be closed also after an error. Heads have their ids indexed unless the
- * index is unused. Errors: those of tide_traces_source. */
+/* Opens a view, which must be closed also after an error. Only with finds_ids does it use the
+ * indexes of the heads and of the node. Errors: those of tide_traces_source. */
 TIDE_CHECK_RESULT enum tide_err tide__view_open(struct tide_ingester *ingester,
                                                 const struct tide_traces_select *select,
-                                                enum tide_traces_index_use use, struct view *view,
+                                                bool finds_ids, struct view *view,
                                                 struct tide_diag *diag);
 void tide__view_close(struct view *view);
 
@@ -82,6 +84,8 @@ bool tide__view_scans(const struct shard_view *shard, struct place place, int64_
 /* Do the same for a record of the head, and for all of a block. */
 bool tide__view_scans_record(const struct shard_view *shard, uint32_t record);
 bool tide__view_scans_block(const struct shard_view *shard, uint32_t block);
+/* Returns whether a scan looks for its traces in a block, because that is not in the index. */
+bool tide__view_probes_block(const struct shard_view *shard, uint32_t block);
 
 /* Opens a block into out->block, which the caller releases. out->diag is `cause`. */
 TIDE_CHECK_RESULT enum tide_err tide__view_open_block(const struct shard_view *shard,
@@ -93,6 +97,37 @@ TIDE_CHECK_RESULT enum tide_err tide__view_open_block(const struct shard_view *s
 TIDE_CHECK_RESULT enum tide_err tide__view_failure(const struct shard_view *shard, uint32_t block,
                                                    enum tide_err err, const struct tide_diag *cause,
                                                    struct tide_diag *diag);
+
+/* ---- id_table.c ---- */
+
+/* The places of traces in the blocks of a shard that a scan probes. It is immutable,
+ * reference-counted and charged to the query. */
+struct id_table;
+
+/* The most that it takes for each id. */
+#define ID_TABLE_FRAGMENT_BYTES 44u
+
+/* What a thread of a scan reads at once: a run of pushes, or a chunk of a block. */
+struct part {
+    int64_t bound_ns;
+    const struct shard_view *shard;
+    struct place place;   /* The first. */
+    uint32_t count;       /* Of records in the head; else 1. */
+    uint64_t fragments;   /* At most. */
+    struct id_table *ids; /* A reference, or NULL. */
+};
+
+/* Builds a table for the traces of some parts, which it reorders, or for all traces if count is 0.
+ * Errors: those of tide_traces_source. */
+TIDE_CHECK_RESULT enum tide_err tide__id_table_new(const struct shard_view *shard,
+                                                   struct part *parts, size_t count,
+                                                   struct id_table **out, struct tide_diag *diag);
+struct id_table *tide__id_table_ref(struct id_table *table);
+void tide__id_table_unref(struct id_table *table); /* NULL is allowed. */
+/* Passes the chunks that have spans of such a trace, and rarely others. Errors: those of sink. */
+TIDE_CHECK_RESULT enum tide_err tide__id_table_find(const struct id_table *table,
+                                                    struct tide_trace_id id,
+                                                    tide_trace_location_sink sink, void *context);
 
 /* ---- scan.c ---- */
 

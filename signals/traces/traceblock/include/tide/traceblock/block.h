@@ -96,6 +96,15 @@ void tide_traces_chunk_release(struct tide_traces_chunk_pages *pages);
 /* For tide_page_prefetch(). */
 extern const struct tide_page_type tide_traces_table_page_type, tide_traces_columns_page_type;
 
+typedef enum tide_err (*tide_traces_table_sink)(void *context,
+                                                const struct tide_traces_chunk_info *chunk,
+                                                struct tide_traces_table table);
+/* Passes the tables of the chunks from `first` to before `end` in order, and reads ahead. Each is
+ * borrowed during the call. Errors: also those of sink and of the thread's waiter. */
+TIDE_CHECK_RESULT enum tide_err
+tide_traces_block_tables(const struct tide_block_index_reader *reader, uint32_t first, uint32_t end,
+                         tide_traces_table_sink sink, void *context);
+
 /* ---- Operations ---- */
 
 /* Passes the operations of a service, or of all services if `service` is empty. Some may be passed

@@ -31,8 +31,6 @@ struct tide_traces_catalog {
     void *context;
     /* Passes the present blocks and tombstones of traces of a tenant, or of all if it is empty. */
     void (*list)(void *context, struct tide_slice tenant, const struct tide_catalog_sink *sink);
-    /* A complete view needs only the blocks near this time range. Both 0: it needs all. */
-    int64_t start_ns, end_ns;
 };
 
 /* ---- Reading ---- */
@@ -40,14 +38,13 @@ struct tide_traces_catalog {
 struct tide_indexed_block {
     struct tide_block_entry entry; /* Its name is NUL-terminated. */
     uint64_t number;               /* 0: it is not in the index. */
-    enum tide_err failure;         /* Why it could not be read for the index, or TIDE_OK. */
 };
 
 /* The blocks and tombstones of a tenant in a shard at one moment. The index keeps what it has of
  * these blocks while the view is open. It must not be moved. All zeros is a closed one. */
 struct tide_traces_index_view {
-    struct tide_indexed_block *blocks; /* By rising number. */
-    size_t block_count;
+    struct tide_indexed_block *blocks; /* By rising number, and then those without one. */
+    size_t block_count, indexed_count;
     struct tide_tombstone
         *tombstones; /* Those of deletions. Only indexes, ids and times are set. */
     size_t tombstone_count;
@@ -62,14 +59,9 @@ struct tide_traces_index_view {
     bool failed;
 };
 
-enum tide_traces_index_use {
-    TIDE_TRACES_INDEX_UNUSED,   /* Only lists the catalog. */
-    TIDE_TRACES_INDEX_AS_IT_IS, /* Some blocks, or all, may have no number. */
-    TIDE_TRACES_INDEX_COMPLETE, /* Adds missing blocks first. Each has a number or a failure. */
-};
-
 /* Returns whether a block is within a day of a time range. A block that is not in the index may
- * have fragments of any trace, but only reads that come so near wait for it or fail with it. */
+ * have fragments of any trace, but only scans that come so near read it, and only such reads fail
+ * with it. */
 static inline bool tide_traces_block_is_near(const struct tide_block_entry *entry, int64_t min_ns,
                                              int64_t max_ns)
 {
@@ -80,13 +72,13 @@ static inline bool tide_traces_block_is_near(const struct tide_block_entry *entr
 }
 
 /* Opens a view, which must be closed also after an error. The tenant is borrowed until then.
- * Errors: TIDE_ERR_NO_MEMORY, those of the waiter; for a complete view TIDE_ERR_UNAVAILABLE with
- * diag, if the database has failed. It is opened again once all views are closed. */
+ * It adds no block to the index. No block has a number if `index` is NULL, or if the database has
+ * failed, which is opened again once all views are closed. Errors: TIDE_ERR_NO_MEMORY, those of the
+ * waiter. */
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_index_view_open(struct tide_traces_index *index,
                             const struct tide_traces_catalog *catalog, struct tide_slice tenant,
-                            enum tide_traces_index_use use, struct tide_traces_index_view *view,
-                            struct tide_diag *diag);
+                            struct tide_traces_index_view *view);
 void tide_traces_index_view_close(struct tide_traces_index_view *view);
 
 /* Receives a chunk of view->blocks[block]. An error ends the call. */
@@ -99,8 +91,8 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_index_find(const struct tide_traces_
                                                        tide_trace_location_sink sink, void *context,
                                                        struct tide_diag *diag);
 
-/* Replaces the content of `set` by the traces of a chunk that have spans in other blocks of the
- * view, in an opaque form. It is empty if there are none. The block has a number. Errors:
+/* Replaces the content of `set` by the traces of a chunk that have spans in other indexed blocks of
+ * the view, in an opaque form. It is empty if there are none. The block has a number. Errors:
  * TIDE_ERR_NO_MEMORY; TIDE_ERR_UNAVAILABLE with diag. */
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_index_split_traces(const struct tide_traces_index_view *view, size_t block,
@@ -111,7 +103,8 @@ bool tide_traces_index_is_split(const struct tide_traces_index_view *view,
 /* ---- In the background. Threads: one at a time. ---- */
 
 /* Adds the blocks of all tenants of a shard, and removes those that have left its catalog. Errors:
- * as for a complete view; TIDE_ERR_BUSY, each tenant has had a turn, and blocks may be left. */
+ * those of a view; TIDE_ERR_UNAVAILABLE with diag, the database has failed; TIDE_ERR_BUSY, each
+ * tenant has had a turn, and blocks may be left. */
 TIDE_CHECK_RESULT enum tide_err tide_traces_index_update(struct tide_traces_index *index,
                                                          const struct tide_traces_catalog *catalog,
                                                          struct tide_diag *diag);
