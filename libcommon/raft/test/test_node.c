@@ -71,13 +71,17 @@ static void test_node__applies_each_proposal_once_and_in_order(void **state)
 
 static _Thread_local size_t items_on_this_thread;
 
+static _Thread_local struct tide__wal *log_to_fail;
+
 static bool count_item(void *context, struct tide_slice item)
 {
     (void)context, (void)item;
+    if (log_to_fail != NULL)
+        tide__wal_fail(log_to_fail, tide__wal_generation(log_to_fail));
     return ++items_on_this_thread > 0;
 }
 
-static void test_node__replays_on_the_opening_thread(void **state)
+static void test_node__replays_on_the_opening_thread_even_if_the_log_fails(void **state)
 {
     char dir[TEST_PATH_BYTES];
     struct test_app app;
@@ -87,11 +91,13 @@ static void test_node__replays_on_the_opening_thread(void **state)
 
     (void)state;
     test_dir_make(dir);
-    for (int life = 0; life < 2; life++) {
+    for (int life = 0; life < 3; life++) {
         test_app_init(&app);
         options.app = test_app_hooks(&app);
         options.app.readable = count_item;
         node = test_node_open(dir, 1);
+        log_to_fail = life == 2 ? node->wal : NULL;
+        items_on_this_thread = 0;
         assert_int_equal(tide_raft_group_open(node, &options, &group, NULL), TIDE_OK);
         assert_int_equal(tide_raft_group_wait_ready(group, 60000), TIDE_OK);
         for (uint64_t i = 0; life == 0 && i < 10; i++) {
@@ -101,8 +107,9 @@ static void test_node__replays_on_the_opening_thread(void **state)
         tide_raft_node_close(node);
         assert_values(&app, 0, 10);
         test_app_deinit(&app);
+        if (life == 1)
+            assert_int_equal(items_on_this_thread, 9);
     }
-    assert_int_equal(items_on_this_thread, 9);
     test_dir_remove(dir);
 }
 
@@ -614,7 +621,7 @@ static void test_node__forgets_a_destroyed_group(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_node__replays_on_the_opening_thread),
+        cmocka_unit_test(test_node__replays_on_the_opening_thread_even_if_the_log_fails),
         cmocka_unit_test(test_node__removes_old_files_without_further_writes),
         cmocka_unit_test(test_node__applies_each_proposal_once_and_in_order),
         cmocka_unit_test(test_node__starts_from_its_checkpoint),

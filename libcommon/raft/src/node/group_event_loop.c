@@ -215,16 +215,16 @@ static void call_run(struct tide__loop *loop, struct tide__call *call)
 
     switch (call->kind) {
     case TIDE__CALL_ATTACH:
+        /* If the log's generation has ended in the meantime, that was already announced, so the
+         * group must not wait for it. */
+        if (group->generation != tide__wal_generation(loop->node->wal)) {
+            err = TIDE_END;
+            break;
+        }
         /* Attached even if starting fails, because some of its operations may be in progress. */
         attach(loop, group);
         *call->out = group;
-        /* If the log's generation has ended in the meantime, that was already announced, so it must
-         * not be waited for. */
-        err = group->generation == tide__wal_generation(loop->node->wal)
-                  ? tide__replica_start(group, call->stored, call->diag)
-                  : tide_diag_err(call->diag, TIDE_ERR_UNAVAILABLE,
-                                  "raft log: group %u cannot be opened: the log cannot be written",
-                                  (unsigned)group->id);
+        err = tide__replica_start(group, call->stored, call->diag);
         if (err != TIDE_OK) {
             group->failed = err;
             tide__replica_close(group, err);

@@ -13,6 +13,10 @@
 #define QUEUE_BYTES_MAX_DEFAULT ((uint64_t)32 << 20)
 #define GROUP_ID_MAX (1u << 20)
 #define MANIFEST_BYTES_MAX ((size_t)256 << 10)
+/* A single process cannot start without a group, so it waits this long for a log that has failed.
+ * A cluster opens the group again later. */
+#define RECOVERY_WAIT_MS 30000
+#define RECOVERY_POLL_MS 50
 
 TIDE_COUNTER(proposals_total, "tide_raft_proposals_total", "", "Raft proposals submitted.");
 TIDE_COUNTER(proposal_failures_total, "tide_raft_proposal_failures_total", "",
@@ -185,6 +189,22 @@ static uint64_t stored_replica(const struct tide__stored *stored)
     return stored->replica != 0 ? stored->replica : TIDE__REPLICA_ALONE;
 }
 
+/* Loads what the log has of a group. Uses up *wait_ms while the log is being opened again. */
+static enum tide_err group_load(struct tide_raft_group *group, int64_t *wait_ms,
+                                struct tide__stored *stored, struct tide_diag *diag)
+{
+    for (;; *wait_ms -= RECOVERY_POLL_MS) {
+        struct tide_diag cause = {""};
+        enum tide_err err;
+
+        group->generation = tide__wal_generation(group->node->wal);
+        err = tide__wal_load(group->node->wal, group->generation, group->id, stored, &cause);
+        if (err != TIDE_ERR_UNAVAILABLE || *wait_ms <= 0)
+            return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
+        tide_clock_sleep_ms(RECOVERY_POLL_MS);
+    }
+}
+
 enum tide_err tide_raft_group_open(struct tide_raft_node *node,
                                    const struct tide_raft_group_options *options,
                                    struct tide_raft_group **out, struct tide_diag *diag)
@@ -193,6 +213,7 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
     struct tide__call call = {.kind = TIDE__CALL_ATTACH, .diag = diag, .out = out};
     struct tide__stored stored = {0};
     struct tide_raft_group *group = NULL;
+    int64_t wait_ms = options->replica == 0 ? RECOVERY_WAIT_MS : 0;
     enum tide_err err = group_options_check(options, diag);
 
     if (err != TIDE_OK)
@@ -205,8 +226,7 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
         err = TIDE_ERR_NO_MEMORY;
         goto fail;
     }
-    group->generation = tide__wal_generation(node->wal);
-    err = tide__wal_load(node->wal, group->generation, id, &stored, diag);
+    err = group_load(group, &wait_ms, &stored, diag);
     if (err != TIDE_OK)
         goto fail;
     if (stored.term > 0 && stored_replica(&stored) != group->replica) {
@@ -241,7 +261,15 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
         tide__replay(group, stored.last);
     call.group = group;
     call.stored = &stored;
-    err = tide__loop_call(group->loop, &call);
+    /* A write of another group may have failed meanwhile. What was replayed stays applied. */
+    while ((err = tide__loop_call(group->loop, &call)) == TIDE_END) {
+        call.done = false;
+        tide__stored_deinit(&stored);
+        err = group_load(group, &wait_ms, &stored, diag);
+        if (err != TIDE_OK)
+            goto fail;
+        tide__stored_begin(&stored, group->first_snapshot);
+    }
     if (err != TIDE_OK)
         goto fail;
     tide__stored_deinit(&stored);

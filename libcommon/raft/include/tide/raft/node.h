@@ -130,7 +130,8 @@ void tide_raft_node_close(struct tide_raft_node *node);
 /* Opens a group. Several threads may open different groups at the same time. Callbacks may come
  * before this returns. *out is set before the first of them, except for restore; after a failure it
  * is NULL or unchanged. Errors: those of tide_raft_node_open() and of restore; TIDE_ERR_EXISTS, the
- * group is open, or the log has another replica of it. */
+ * group is open, or the log has another replica of it; TIDE_ERR_UNAVAILABLE, the log has failed,
+ * and in a single process has not recovered within 30 s. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_group_open(struct tide_raft_node *node,
                                                      const struct tide_raft_group_options *options,
                                                      struct tide_raft_group **out,
