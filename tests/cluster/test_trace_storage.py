@@ -89,6 +89,7 @@ class Storage(unittest.TestCase):
         admin(tide, "traces/delete?start=0&end=%d" % (NOW - DAY))
         send(tide, middle)  # A deletion does not apply to what comes later.
         self.expect(tide, middle, new)
+        open(other.data_dir + "/trace-index", "x").close()  # Queries work without an index, too.
         with tempfile.TemporaryDirectory() as place:
             self.assertIn(" spans", backups.run("backup", tide, place))
             for _ in range(2):
