@@ -1,1 +1,1 @@
-tide_library(blockfile DEPS base labels object signal PACKAGES liblz4)
+tide_library(blockfile DEPS base codec labels object signal PACKAGES liblz4)

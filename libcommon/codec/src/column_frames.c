@@ -158,6 +158,23 @@ struct tide_slice tide_frame_get(struct tide_frame_reader *reader, size_t bytes_
     return (struct tide_slice){to, len};
 }
 
+#define WIDTH(s) (((s) / 4 - 2) * ((s) >= (int)LITERAL_SYMBOLS))
+#define SYMBOL(s)                                                                                  \
+    {                                                                                              \
+        (uint64_t)(WIDTH(s) == 0 ? (s) : 4 + (s) % 4) << WIDTH(s), (UINT64_C(1) << WIDTH(s)) - 1,  \
+            WIDTH(s)                                                                               \
+    }
+#define SYMBOLS_4(s) SYMBOL(s), SYMBOL((s) + 1), SYMBOL((s) + 2), SYMBOL((s) + 3)
+#define SYMBOLS_16(s) SYMBOLS_4(s), SYMBOLS_4((s) + 4), SYMBOLS_4((s) + 8), SYMBOLS_4((s) + 12)
+#define SYMBOLS_64(s)                                                                              \
+    SYMBOLS_16(s), SYMBOLS_16((s) + 16), SYMBOLS_16((s) + 32), SYMBOLS_16((s) + 48)
+
+/* The high bits that a symbol stands for, and the mask and the number of the stored ones. */
+static const struct symbol {
+    uint64_t high, mask;
+    unsigned width;
+} symbol_table[256] = {SYMBOLS_64(0), SYMBOLS_64(64), SYMBOLS_64(128), SYMBOLS_64(192)};
+
 uint64_t *tide_frame_get_integers(struct tide_frame_reader *reader, size_t count)
 {
     uint64_t *values = tide_frame_reader_array(reader, count, sizeof(*values));
@@ -169,20 +186,65 @@ uint64_t *tide_frame_get_integers(struct tide_frame_reader *reader, size_t count
     if (values == NULL || bits.ptr == NULL || !tide_frame_expect(reader, symbols.len == count))
         return NULL;
     for (size_t i = 0; i < count && at / 8 <= bits.len; i++) {
-        const unsigned symbol = symbols.ptr[i];
-        /* A mask, because the processor cannot predict which symbols are literals. */
-        const unsigned large = 0u - (symbol >= LITERAL_SYMBOLS);
-        const unsigned width = (symbol / 4 - 2) & large;
-        const uint64_t high = symbol - ((4 * width + 4) & large);
+        const struct symbol symbol = symbol_table[symbols.ptr[i]];
+        const unsigned width = symbol.width;
         uint64_t word;
 
         memcpy(&word, bits.ptr + at / 8, sizeof(word));
         word >>= at % 8;
-        if (at % 8 + width > 64)
+        if (width > 56 && at % 8 + width > 64)
             word |= (uint64_t)bits.ptr[at / 8 + 8] << (64 - at % 8);
-        values[i] = high << width | (word & ((UINT64_C(1) << width) - 1));
+        values[i] = symbol.high | (word & symbol.mask);
         at += width;
     }
     tide_arena_rewind(reader->arena, mark);
     return tide_frame_expect(reader, (at + 7) / 8 == bits.len) ? values : NULL;
+}
+
+void tide_frame_skip(struct tide_frame_reader *reader, unsigned count)
+{
+    while (count-- > 0) {
+        const uint64_t header = tide_get_uvarint(&reader->section);
+
+        if (header % 2 != 0)
+            (void)tide_get_bytes(&reader->section);
+        else
+            (void)tide_get_slice(&reader->section, (size_t)header / 2);
+    }
+}
+
+struct tide_slice *tide_frame_entries(struct tide_frame_reader *reader, struct tide_slice contents,
+                                      size_t count, size_t bytes_max)
+{
+    struct tide_slice *entries = tide_frame_reader_array(reader, count + 1, sizeof(*entries));
+    struct tide_reader from = tide_reader(contents);
+
+    if (entries == NULL)
+        return NULL;
+    entries[0] = (struct tide_slice){NULL, 0};
+    for (size_t i = 1; i <= count; i++) {
+        const size_t len = (size_t)tide_frame_code(&from);
+
+        if (!tide_frame_expect(reader, !from.failed && len <= from.rest.len && len <= bytes_max))
+            return NULL;
+        entries[i] = (struct tide_slice){from.rest.ptr, len};
+        from.rest = (struct tide_slice){from.rest.ptr + len, from.rest.len - len};
+    }
+    return tide_frame_expect(reader, from.rest.len == 0) ? entries : NULL;
+}
+
+struct tide_slice tide_frame_fetch(struct tide_frame_reader *reader, struct tide_slice first_page,
+                                   const struct tide_pager *pager, size_t offset, size_t len)
+{
+    struct tide_slice page = first_page;
+
+    if (!tide_frame_expect(reader, true) || len == 0)
+        return (struct tide_slice){NULL, 0};
+    if (offset >= page.len && offset - page.len < pager->bytes) {
+        reader->err = pager->read(pager->context, offset - page.len, &page);
+        offset = 0;
+    }
+    if (!tide_frame_expect(reader, offset <= page.len && len <= page.len - offset))
+        return (struct tide_slice){NULL, 0};
+    return (struct tide_slice){page.ptr + offset, len};
 }

@@ -222,20 +222,11 @@ static enum tide_err chunk_write(struct tide_logs_writer *w, struct tide_diag *d
 {
     struct tide_logs_chunk_info *chunk = &w->chunks[w->chunk_count];
     size_t ends[TIDE_LOGS_PAGES] = {w->encoded.len};
-    enum tide_err err = chunk_index(w, ends, diag);
+    const enum tide_err err = chunk_index(w, ends, diag);
 
-    for (size_t i = 0, at = 0; err == TIDE_OK && i < TIDE_LOGS_PAGES; i++) {
-        struct tide_extent frame = {0, 0};
-
-        if (ends[i] <= at)
-            continue;
-        err = tide_page_writer_add_uncompressed(
-            w->file, (struct tide_slice){w->encoded.ptr + at, ends[i] - at}, &frame, diag);
-        chunk->offset = i == 0 ? frame.offset : chunk->offset;
-        chunk->frame_bytes[i] = frame.bytes;
-        at = ends[i];
-    }
-    return err;
+    return err == TIDE_OK ? tide_chunk_pages_write(w->file, w->encoded.ptr, ends, TIDE_LOGS_PAGES,
+                                                   &chunk->offset, chunk->frame_bytes, diag)
+                          : err;
 }
 
 static enum tide_err chunk_end(struct tide_logs_writer *w, struct tide_diag *diag)

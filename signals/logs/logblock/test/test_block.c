@@ -297,7 +297,7 @@ static void indexes_expect(struct file *file, bool has_them)
                             "{\"a_b\":7,\"level\":\"warn\"}\nlevel=info\n");
     tide_logs_decoder_free(decoder);
     assert_int_equal(chunk.frame_bytes[TIDE_LOGS_PAGE_TEXT] > 0, has_them);
-    assert_null(pages.loaded[TIDE_LOGS_PAGE_TEXT]);
+    assert_null(pages.stored.loaded[TIDE_LOGS_PAGE_TEXT]);
     tide_logs_chunk_close(&pages);
     tide_buf_deinit(&encoded);
     tide_blockfile_unref(reader.block);

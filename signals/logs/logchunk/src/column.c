@@ -145,16 +145,6 @@ static const uint32_t *read_offsets(struct tide_frame_reader *reader, size_t cou
     return tide_frame_expect(reader, !is_too_long && at <= bytes_max + count) ? offsets : NULL;
 }
 
-/* Most numbers have one byte. A call for each would be a large part of what counting lines costs.
- */
-static inline uint64_t read_number(struct tide_reader *from)
-{
-    if (from->rest.len == 0 || from->rest.ptr[0] >= 0x80)
-        return tide_get_uvarint(from);
-    from->rest.len--;
-    return *from->rest.ptr++;
-}
-
 /* Reads the template of each value, from which its offset follows. */
 static const uint32_t *read_template_numbers(struct tide_frame_reader *reader,
                                              struct tide__logs_decoded *decoded)
@@ -170,7 +160,7 @@ static const uint32_t *read_template_numbers(struct tide_frame_reader *reader,
         return NULL;
     offsets[0] = 0;
     for (size_t i = 0; i < count; i++) {
-        const uint64_t code = read_number(&from);
+        const uint64_t code = tide_frame_code(&from);
         const uint64_t number = code == 0 ? seen++ : code - 1;
 
         if (number >= seen || seen > decoded->template_count) {

@@ -96,13 +96,12 @@ static bool read_directory(struct tide_logs_decoder *decoder)
 enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder, struct tide_slice chunk,
                                      const struct tide_logs_hints *hints, struct tide_diag *diag)
 {
-    return tide_logs_decoder_open_paged(decoder, chunk, (struct tide_logs_pager){.bytes = 0}, hints,
+    return tide_logs_decoder_open_paged(decoder, chunk, (struct tide_pager){.bytes = 0}, hints,
                                         diag);
 }
 
 enum tide_err tide_logs_decoder_open_paged(struct tide_logs_decoder *decoder,
-                                           struct tide_slice first_page,
-                                           struct tide_logs_pager pager,
+                                           struct tide_slice first_page, struct tide_pager pager,
                                            const struct tide_logs_hints *hints,
                                            struct tide_diag *diag)
 {

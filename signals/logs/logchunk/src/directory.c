@@ -88,17 +88,7 @@ enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *director
 /* Returns bytes of the chunk, or an empty slice if the reader has failed. */
 static struct tide_slice fetch(struct tide__logs_input *input, size_t offset, size_t len)
 {
-    struct tide_slice chunk = input->chunk;
-
-    if (!tide_frame_expect(&input->reader, true) || len == 0)
-        return (struct tide_slice){NULL, 0};
-    if (offset >= chunk.len && offset - chunk.len < input->pager.bytes) {
-        input->reader.err = input->pager.read(input->pager.context, offset - chunk.len, &chunk);
-        offset = 0;
-    }
-    if (!tide_frame_expect(&input->reader, offset <= chunk.len && len <= chunk.len - offset))
-        return (struct tide_slice){NULL, 0};
-    return (struct tide_slice){chunk.ptr + offset, len};
+    return tide_frame_fetch(&input->reader, input->chunk, &input->pager, offset, len);
 }
 
 bool tide__logs_section_open(struct tide__logs_input *input,

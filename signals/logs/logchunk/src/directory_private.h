@@ -71,7 +71,7 @@ TIDE_CHECK_RESULT enum tide_err tide__logs_chunk_write(const struct tide__logs_d
 struct tide__logs_input {
     struct tide_frame_reader reader;
     struct tide_slice chunk; /* Without the pages of the pager. */
-    struct tide_logs_pager pager;
+    struct tide_pager pager;
     size_t sections_offset;
     struct tide_diag *diag; /* Of the current call. */
     struct tide__logs_directory directory;

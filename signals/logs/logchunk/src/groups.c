@@ -128,7 +128,7 @@ static bool add_field(struct grouper *g, struct tide_slice name, double threshol
 {
     const struct tide__logs_directory *directory = &g->input->directory;
     struct dictionary d = {.name = name};
-    struct tide_reader values;
+    struct tide_slice values, *entries;
     uint16_t *codes;
     size_t i = 0;
 
@@ -140,20 +140,16 @@ static bool add_field(struct grouper *g, struct tide_slice name, double threshol
         !tide__logs_section_open(g->input, &directory->fields[i].section))
         return false;
     d.count = (size_t)tide_get_uvarint_max(&g->reader->section, TIDE__LOGS_FIELD_VALUES_MAX);
-    values =
-        tide_reader(tide_frame_get(g->reader, d.count * (TIDE__LOGS_FIELD_VALUE_BYTES_MAX + 2)));
+    values = tide_frame_get(g->reader, d.count * (TIDE__LOGS_FIELD_VALUE_BYTES_MAX + 2));
     d.codes = codes = read_codes(g, d.count);
-    d.values = tide_frame_reader_array(g->reader, d.count, sizeof(*d.values));
-    if (d.codes == NULL || d.values == NULL)
+    entries = tide_frame_entries(g->reader, values, d.count, TIDE__LOGS_FIELD_VALUE_BYTES_MAX);
+    if (d.codes == NULL || entries == NULL)
         return false;
-    for (size_t k = 0; k < d.count; k++)
-        d.values[k] = tide_get_slice(
-            &values, (size_t)tide_get_uvarint_max(&values, TIDE__LOGS_FIELD_VALUE_BYTES_MAX));
+    d.values = entries + 1;
     if (!isnan(threshold))
         merge_numbers(&d, threshold, codes, g->entries);
     g->dictionaries[g->dictionary_count++] = d;
-    return tide_frame_expect(g->reader, tide_get_end(&values) == TIDE_OK) &&
-           refine(g, d.codes, d.count);
+    return refine(g, d.codes, d.count);
 }
 
 static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,

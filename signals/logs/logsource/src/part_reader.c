@@ -93,7 +93,7 @@ static void block_prefetch(void *context, size_t i)
            count + TIDE_LOGS_PAGES <= PREFETCH_PAGES_MAX;
          i++)
         count += tide_logs_chunk_extents(part->chunks[i]->info, r->needs_text, pages + count);
-    (void)!tide_page_prefetch(block->file, &tide_logs_chunk_page_type, pages, count, NULL);
+    (void)!tide_page_prefetch(block->file, &tide_chunk_page_type, pages, count, NULL);
 }
 
 static void part_prefetch(struct reading *r)
@@ -116,7 +116,7 @@ static void chunk_prefetch(const struct reading *r)
         file->blob.remote ? tide_logs_chunk_extents(r->chunk->info, r->needs_text, pages) : 0;
 
     if (count > 1)
-        (void)!tide_page_prefetch(file, &tide_logs_chunk_page_type, pages, count, NULL);
+        (void)!tide_page_prefetch(file, &tide_chunk_page_type, pages, count, NULL);
 }
 
 /* ---- The current chunk ---- */
@@ -138,7 +138,7 @@ static enum tide_err chunk_end(struct reading *r, enum tide_err err)
 {
     tide__stream_reader_deinit(&r->streams);
     /* If the columns of this chunk did not suffice, those of the next ones will hardly do. */
-    if (err == TIDE_OK && !r->needs_text && r->pages.loaded[TIDE_LOGS_PAGE_TEXT] != NULL) {
+    if (err == TIDE_OK && !r->needs_text && r->pages.stored.loaded[TIDE_LOGS_PAGE_TEXT] != NULL) {
         r->needs_text = true;
         part_prefetch(r);
     }

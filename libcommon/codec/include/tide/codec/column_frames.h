@@ -58,5 +58,38 @@ void *tide_frame_reader_array(struct tide_frame_reader *reader, size_t count, si
  * bytes_max. */
 struct tide_slice tide_frame_get(struct tide_frame_reader *reader, size_t bytes_max);
 uint64_t *tide_frame_get_integers(struct tide_frame_reader *reader, size_t count);
+/* Moves past frames without decompressing them. A sequence of integers is two frames. */
+void tide_frame_skip(struct tide_frame_reader *reader, unsigned count);
+/* Divides the contents of a frame into the `count` entries of a dictionary, which are numbered
+ * from 1. Item 0 is empty. It fails if an entry is longer than bytes_max. */
+struct tide_slice *tide_frame_entries(struct tide_frame_reader *reader, struct tide_slice contents,
+                                      size_t count, size_t bytes_max);
+
+/* Reads a uvarint from the contents of a frame, without a call if it has one byte. */
+static inline uint64_t tide_frame_code(struct tide_reader *codes)
+{
+    if (codes->rest.len == 0 || *codes->rest.ptr >= 0x80) {
+        struct tide_reader copy = *codes; /* So that the caller can keep its reader in registers. */
+        const uint64_t code = tide_get_uvarint(&copy);
+
+        *codes = copy;
+        return code;
+    }
+    codes->rest.len--;
+    return *codes->rest.ptr++;
+}
+
+/* The pages of a chunk behind its first one, which are read when they are needed. Zeroed: none. */
+struct tide_pager {
+    size_t bytes; /* Of these pages. */
+    /* Gets the bytes from an offset in them, below `bytes`, to the end of its page. They are
+     * borrowed like the chunk. Its errors become those of the frame reader. */
+    enum tide_err (*read)(void *context, size_t offset, struct tide_slice *out);
+    void *context;
+};
+
+/* Returns the bytes at an offset in a chunk. It fails unless they are in one page. */
+struct tide_slice tide_frame_fetch(struct tide_frame_reader *reader, struct tide_slice first_page,
+                                   const struct tide_pager *pager, size_t offset, size_t len);
 
 #endif

@@ -12,6 +12,7 @@
 #define TIDE_LOGBLOCK_BLOCK_H
 
 #include "tide/blockfile/bloom_filter.h"
+#include "tide/blockfile/chunk_pages.h"
 #include "tide/blockfile/label_reader.h"
 #include "tide/blockfile/open_blocks.h"
 #include "tide/logchunk/chunk.h"
@@ -87,7 +88,7 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_runs_load(const struct tide_block_inde
                                                     const struct tide_logs_chunk_info *chunk,
                                                     struct tide_logs_runs_page **out);
 /* For tide_page_prefetch(). */
-extern const struct tide_page_type tide_logs_runs_page_type, tide_logs_chunk_page_type;
+extern const struct tide_page_type tide_logs_runs_page_type;
 
 /* ---- Chunks ---- */
 
@@ -101,7 +102,7 @@ size_t tide_logs_chunk_extents(const struct tide_logs_chunk_info *chunk, bool ha
 struct tide_logs_chunk_pages {
     const struct tide_block_index_reader *reader;
     const struct tide_logs_chunk_info *chunk;
-    struct tide_cached_page *loaded[TIDE_LOGS_PAGES];
+    struct tide_chunk_pages stored;
 };
 
 /* Opens the chunk in a decoder, which borrows `pages`. Close them afterwards, also on failure. */

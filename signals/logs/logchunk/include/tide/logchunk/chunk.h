@@ -95,19 +95,10 @@ enum tide_logs_page {
 /* Gets the offset in the open chunk at which each page ends. All but the first may be empty. */
 void tide_logs_decoder_pages(const struct tide_logs_decoder *decoder, size_t ends[TIDE_LOGS_PAGES]);
 
-/* The pages of a chunk behind its first one. */
-struct tide_logs_pager {
-    size_t bytes; /* Of these pages. */
-    /* Gets the bytes from an offset in them, below `bytes`, to the end of its page. They are
-     * borrowed like the chunk. Its errors become those of the decoder. */
-    enum tide_err (*read)(void *context, size_t offset, struct tide_slice *out);
-    void *context;
-};
-
 /* Like tide_logs_decoder_open(), but further pages are read when they are needed. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open_paged(struct tide_logs_decoder *decoder,
                                                              struct tide_slice first_page,
-                                                             struct tide_logs_pager pager,
+                                                             struct tide_pager pager,
                                                              const struct tide_logs_hints *hints,
                                                              struct tide_diag *diag);
 
