@@ -2,7 +2,7 @@
 
 One more trace has rare values of each type. Each search must find exactly that trace, and each aggregation must count
 as many spans as the store has accepted. The CPU time of ingestion includes span metrics, flush, compaction and the
-index of trace IDs."""
+index of trace IDs. The cache of pages is too small for the columns of some million spans, so queries read them again."""
 import json
 import time
 
@@ -14,6 +14,7 @@ from harness.stores import NO_SELF_SCRAPE, Tidemark
 from traces import S, Span, protobuf_body
 
 STORES, SUPPORTS = "tidemark", (Tidemark,)
+SMALL_CACHE = {"blocks.cache_size": "16MiB"}
 RARE = {
     "user.id": "user-x",
     "http.response.status_code": 418,
@@ -77,4 +78,4 @@ def measure(bench, store, spans, services, end_s):
 
 
 def run(bench, spans=Size(10_000_000, 2000), services=100):
-    bench.each(measure, spans, services, int(time.time()) // 60 * 60 - 60, settings=NO_SELF_SCRAPE)
+    bench.each(measure, spans, services, int(time.time()) // 60 * 60 - 60, settings={**NO_SELF_SCRAPE, **SMALL_CACHE})

@@ -168,7 +168,7 @@ static void test_traces__otlp_keeps_all_fields(void **state)
 {
     const struct tide_trace_id id = {0x0102030405060708, 0x090a0b0c0d0e0f10};
     const struct tide_span_resource resource = {PACKED("r"), TIDE_SLICE("unknown_service"),
-                                                TIDE_SLICE("ru"), 1};
+                                                TIDE_SLICE("ru"), 1, 0};
     const struct tide_span_scope scope = {TIDE_SLICE("n"), TIDE_SLICE("v"), PACKED("s"),
                                           TIDE_SLICE("su"), 2};
     struct tide_span span = {.id = 0xa1a2a3a4a5a6a7a8,

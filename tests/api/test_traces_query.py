@@ -615,6 +615,9 @@ class Tempo(Shared):
         keys = {label["key"] for series in reply["series"] for label in series["labels"]}
         self.assertEqual(sum(key.startswith("span.k") for key in keys), 2000 + 50)
         self.assertIn("resource.service.name", keys)
+        self.assertEqual(reply["status"], "PARTIAL")
+        self.assertIn("compare() counts at most 2000 names", reply["message"])
+        self.assertNotIn("status", self.ok("metrics/query", q="{ span.k1.0 = 1 } | compare({})", tenant="keys"))
 
     def test_queries_are_accounted_for(self):
         self.ok("search", q="{ .listed = 1 }", tenant="listed")

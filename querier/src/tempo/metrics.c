@@ -4,6 +4,8 @@
 /* Tempo's defaults. */
 #define STEPS 240
 #define EXEMPLARS 100u
+#define ATTRIBUTES_MISSING                                                                         \
+    "attributes are missing: compare() counts at most 2000 names of each scope; narrow the query"
 
 static void write_value(struct tide_json *json, double value)
 {
@@ -88,7 +90,11 @@ static enum tide_err query(struct call *call, bool instant)
     }
     tide_json_array_end(json);
     if (result->stats.truncated > 0)
-        tide__tempo_write_partial(json, TIDE__TRACES_TRUNCATED);
+        tide__tempo_write_partial(json, result->is_partial ? TIDE__TRACES_TRUNCATED
+                                            "; " ATTRIBUTES_MISSING
+                                                           : TIDE__TRACES_TRUNCATED);
+    else if (result->is_partial)
+        tide__tempo_write_partial(json, ATTRIBUTES_MISSING);
     return tide__tempo_response_end(&response, result);
 }
 

@@ -8,6 +8,17 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static enum tide_err batch_read(struct tide_traces_decoder *decoder)
+{
+    static const bool none[TIDE_TRACES_CHUNK_BYTES_MAX / TIDE_SPAN_OVERHEAD_BYTES];
+    const struct tide_traces_hints hints = {.columns =
+                                                TIDE_SPAN_COLUMN_NAMED | TIDE_SPAN_COLUMN_REST,
+                                            .batch_parts = TIDE_BATCH_RESOURCE | TIDE_BATCH_IDS};
+    struct tide_span_batch batch;
+
+    return tide_traces_decoder_batch(decoder, &hints, none, &batch, NULL);
+}
+
 /* Queries read chunks that were not checked, and other parts of them than the check does. */
 static void chunk_read(struct tide_traces_chunk chunk, const struct tide_attribute_test *test)
 {
@@ -20,6 +31,8 @@ static void chunk_read(struct tide_traces_chunk chunk, const struct tide_attribu
     tide_traces_decoder_set_keys(decoder, &test->key, 1);
     if (err == TIDE_OK)
         err = tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL);
+    if (err == TIDE_OK)
+        err = batch_read(decoder);
     if (err == TIDE_OK)
         err = tide_traces_decoder_trace(decoder, 0, TIDE_SPAN_COLUMN_NAMED, &trace, NULL);
     if (err == TIDE_OK)

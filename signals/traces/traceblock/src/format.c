@@ -26,7 +26,8 @@ enum {
     COLUMN_RANGES_OFFSET,
     COLUMN_RANGES_BYTES,
     COLUMN_RANGES_START,
-    COLUMNS
+    COLUMN_SECOND_FRAME_BYTES,
+    COLUMNS = COLUMN_SECOND_FRAME_BYTES + TIDE_CHUNK_PAGES_MAX - 1
 };
 enum { FLAG_ERROR = 1, FLAG_PIECE = 2, FLAG_TYPED = 4 };
 
@@ -117,7 +118,7 @@ static void row_of(const struct tide_traces_chunk_info *c, uint64_t row[COLUMNS]
                         (c->is_typed ? FLAG_TYPED : 0u);
     row[COLUMN_OFFSET] = c->table.offset;
     row[COLUMN_TABLE_BYTES] = c->table.bytes;
-    row[COLUMN_COLUMNS_BYTES] = c->columns.bytes;
+    row[COLUMN_COLUMNS_BYTES] = c->frame_bytes[0];
     row[COLUMN_BLOOM_OFFSET] = c->filter.first.offset;
     row[COLUMN_BLOOM_BYTES] = c->filter.first.bytes;
     row[COLUMN_BLOOM_PAGES] = c->filter.pages;
@@ -126,6 +127,8 @@ static void row_of(const struct tide_traces_chunk_info *c, uint64_t row[COLUMNS]
     row[COLUMN_RANGES_OFFSET] = c->ranges.offset;
     row[COLUMN_RANGES_BYTES] = c->ranges.bytes;
     row[COLUMN_RANGES_START] = c->ranges_start;
+    for (size_t i = 1; i < TIDE_CHUNK_PAGES_MAX; i++)
+        row[COLUMN_SECOND_FRAME_BYTES + i - 1] = c->frame_bytes[i];
 }
 
 static struct tide_traces_chunk_info chunk_of(const uint64_t row[COLUMNS])
@@ -146,8 +149,7 @@ static struct tide_traces_chunk_info chunk_of(const uint64_t row[COLUMNS])
         .ranges = {row[COLUMN_RANGES_OFFSET], (uint32_t)row[COLUMN_RANGES_BYTES]},
         .ranges_start = (uint32_t)row[COLUMN_RANGES_START],
         .table = {row[COLUMN_OFFSET], (uint32_t)row[COLUMN_TABLE_BYTES]},
-        .columns = {row[COLUMN_OFFSET] + row[COLUMN_TABLE_BYTES],
-                    (uint32_t)row[COLUMN_COLUMNS_BYTES]},
+        .frame_bytes = {(uint32_t)row[COLUMN_COLUMNS_BYTES]},
         .filter = {{row[COLUMN_BLOOM_OFFSET], (uint32_t)row[COLUMN_BLOOM_BYTES]},
                    (uint32_t)row[COLUMN_BLOOM_PAGES]}};
 }
@@ -192,6 +194,11 @@ static enum tide_err chunk_read(struct tide_btree_cursor *cursor, uint32_t numbe
         row[column] =
             column < cursor->leaf->column_count ? tide_btree_get(cursor->leaf, column, index) : 0;
     *out = chunk_of(row);
+    for (size_t i = 1; i < TIDE_CHUNK_PAGES_MAX; i++)
+        out->frame_bytes[i] = (uint32_t)row[COLUMN_SECOND_FRAME_BYTES + i - 1];
+    if (out->is_typed && cursor->leaf->column_count < COLUMNS)
+        return tide_block_index_corrupt(cursor->reader,
+                                        "a chunk has the layout of an unreleased version");
     if (out->number != number || number >= tide_traces_block_chunk_count(block) ||
         out->bytes > TIDE_TRACES_CHUNK_BYTES_MAX ||
         out->span_count > out->bytes / TIDE_SPAN_OVERHEAD_BYTES ||
@@ -241,8 +248,6 @@ static enum tide_err table_parse(struct tide_slice raw, struct tide_cached_page 
 
 const struct tide_page_type tide_traces_table_page_type = {.name = "a table of traces",
                                                            .parse = table_parse};
-const struct tide_page_type tide_traces_columns_page_type = {.name = "a chunk of spans",
-                                                             .parse = tide_bytes_page_parse};
 
 struct resources_page {
     struct tide_cached_page base;
@@ -277,18 +282,25 @@ static void resources_free(struct tide_cached_page *page)
 static const struct tide_page_type resources_page_type = {"a table of resources", resources_parse,
                                                           resources_free};
 
-static enum tide_err page_load(const struct tide_block_index_reader *reader,
-                               const struct tide_page_type *type, struct tide_extent extent,
-                               struct tide_bytes_page **page, struct tide_slice *bytes)
+static enum tide_err columns_open(const struct tide_block_index_reader *reader,
+                                  const struct tide_traces_chunk_info *chunk,
+                                  struct tide_traces_chunk_pages *pages)
 {
-    struct tide_cached_page *cached;
-    const enum tide_err err = tide_page_load(reader->block, type, extent, &cached, reader->diag);
+    struct tide_extent extents[TIDE_CHUNK_PAGES_MAX];
+    enum tide_err err = TIDE_OK;
 
-    if (err == TIDE_OK) {
-        *page = (struct tide_bytes_page *)cached;
-        *bytes = (*page)->bytes;
-    }
-    return err;
+    pages->columns = (struct tide_chunk_pages){.reader = *reader,
+                                               .offset = chunk->table.offset + chunk->table.bytes,
+                                               .frame_bytes = chunk->frame_bytes,
+                                               .count = TIDE_CHUNK_PAGES_MAX};
+    /* One request for all pages is faster than one after another for those that are needed. */
+    if (reader->block->blob.remote && chunk->frame_bytes[1] > 0)
+        err = tide_page_prefetch(reader->block, &tide_chunk_page_type, extents,
+                                 tide_chunk_pages_extents(&pages->columns, UINT32_MAX, extents),
+                                 reader->diag);
+    return err == TIDE_OK
+               ? tide_chunk_pages_open(&pages->columns, &pages->chunk.columns, &pages->chunk.pager)
+               : err;
 }
 
 enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reader,
@@ -299,10 +311,11 @@ enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reade
     enum tide_err err;
 
     tide_traces_chunk_release(pages);
-    err = page_load(reader, &tide_traces_table_page_type, chunk->table, &pages->table,
-                    &pages->chunk.table);
+    err = tide_page_load(reader->block, &tide_traces_table_page_type, chunk->table, &pages->table,
+                         reader->diag);
     if (err != TIDE_OK)
         return err;
+    pages->chunk.table = ((const struct tide_bytes_page *)pages->table)->bytes;
     if (!tide_traces_table_open(pages->chunk.table, &table) ||
         table.fragment_count != chunk->fragment_count || table.span_count != chunk->span_count ||
         table.bytes != chunk->bytes || table.min_ns != chunk->min_ns ||
@@ -316,15 +329,13 @@ enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reade
             return err;
         pages->chunk.resources = &((struct resources_page *)pages->resources)->resources;
     }
-    return columns ? page_load(reader, &tide_traces_columns_page_type, chunk->columns,
-                               &pages->columns, &pages->chunk.columns)
-                   : TIDE_OK;
+    return columns ? columns_open(reader, chunk, pages) : TIDE_OK;
 }
 
 void tide_traces_chunk_release(struct tide_traces_chunk_pages *pages)
 {
-    tide_page_unref((struct tide_cached_page *)pages->table);
-    tide_page_unref((struct tide_cached_page *)pages->columns);
+    tide_page_unref(pages->table);
+    tide_chunk_pages_close(&pages->columns);
     tide_page_unref(pages->resources);
     *pages = (struct tide_traces_chunk_pages){.table = NULL};
 }

@@ -76,7 +76,9 @@ static enum tide_err chunk_verify(void *context, const struct tide_traces_chunk_
     enum tide_err err =
         chunk_expect(c, chunk, chunk->table.offset >= c->end, "its place in the file");
 
-    c->end = chunk->columns.offset + chunk->columns.bytes;
+    c->end = chunk->table.offset + chunk->table.bytes;
+    for (size_t i = 0; i < TIDE_CHUNK_PAGES_MAX; i++)
+        c->end += chunk->frame_bytes[i];
     c->found.series += chunk->fragment_count;
     c->found.samples += chunk->span_count;
     if (tide_span_ms(chunk->min_ns) < c->found.min_ms)

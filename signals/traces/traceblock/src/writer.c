@@ -210,15 +210,31 @@ static enum tide_err resources_write(struct tide__traces_writer *w, size_t bytes
     return err;
 }
 
-/* Adds the values of the last chunk to the Bloom filter and to the list of operations. */
-static enum tide_err values_add(struct tide__traces_writer *w, struct tide_traces_chunk chunk,
-                                struct tide_diag *diag)
+/* Writes the last chunk, and leaves it open in the decoder. */
+static enum tide_err pages_write(struct tide__traces_writer *w, struct tide_traces_chunk chunk,
+                                 struct tide_diag *diag)
 {
+    struct tide_traces_chunk_info *info = &w->chunks[w->chunk_count - 1];
+    size_t ends[TIDE_CHUNK_PAGES_MAX];
+    uint64_t offset;
     enum tide_err err = tide_traces_decoder_open(w->decoder, chunk, diag);
 
     if (err == TIDE_OK)
-        err = tide__traces_items_add(w->decoder, &w->chunks[w->chunk_count - 1], &w->items,
-                                     &w->ranges, diag);
+        err = tide_traces_decoder_pages(w->decoder, ends, TIDE_CHUNK_PAGES_MAX, diag);
+    if (err == TIDE_OK)
+        err = tide_page_writer_add(w->file, chunk.table, &info->table, diag);
+    return err == TIDE_OK
+               ? tide_chunk_pages_write(w->file, chunk.columns.ptr, ends, TIDE_CHUNK_PAGES_MAX,
+                                        &offset, info->frame_bytes, diag)
+               : err;
+}
+
+/* Adds the values of that chunk to the Bloom filter and to the list of operations. */
+static enum tide_err values_add(struct tide__traces_writer *w, struct tide_diag *diag)
+{
+    enum tide_err err = tide__traces_items_add(w->decoder, &w->chunks[w->chunk_count - 1],
+                                               &w->items, &w->ranges, diag);
+
     if (err == TIDE_OK)
         err =
             tide_traces_decoder_operations(w->decoder, tide__operations_add, &w->operations, diag);
@@ -279,10 +295,8 @@ static enum tide_err chunk_write(struct tide__traces_writer *w, const struct tid
                                             .ranges_start = (uint32_t)w->ranges.len};
     for (size_t i = 0; i < count; i++)
         tide__traces_chunk_describe(info, &traces[i]);
-    err = tide_page_writer_add(w->file, chunk.table, &info->table, diag);
-    if (err == TIDE_OK)
-        err = tide_page_writer_add_uncompressed(w->file, chunk.columns, &info->columns, diag);
-    return err == TIDE_OK ? values_add(w, chunk, diag) : err;
+    err = pages_write(w, chunk, diag);
+    return err == TIDE_OK ? values_add(w, diag) : err;
 }
 
 enum tide_err tide__traces_writer_add(struct tide__traces_writer *w,

@@ -404,6 +404,37 @@ static void test_may_match__skips_only_chunks_without_a_match(void **state)
     tide_traces_decoder_free(s.decoder);
 }
 
+static void test_chunk_load__reads_only_the_pages_that_are_decoded(void **state)
+{
+    const struct tide_attribute_test test = {.key = TIDE_SLICE("db"),
+                                             .substring = TIDE_SLICE("none"),
+                                             .ignored_places = ~(1u << TIDE_PLACE_SPAN)};
+    const struct tide_span_condition condition = {.attributes = &test, .attribute_count = 1};
+    struct tide_traces_decoder *decoder = tide_traces_decoder_new();
+    struct tide_block_index_reader reader = {NULL, NULL, NULL};
+    struct tide_traces_chunk_pages pages = {.table = NULL};
+    struct tide_traces_chunk_info chunk;
+    uint64_t seed = 7, stored = 0, loaded = 0;
+    bool any;
+
+    (void)state;
+    span_model_fill(&model, &seed, 3000, 200, NOON, SECOND);
+    flush_from(0, 3000);
+    reader.block = test_block_open(&in.entries[0]);
+    assert_int_equal(tide_traces_block_chunk(&reader, 0, &chunk), TIDE_OK);
+    assert_int_equal(tide_traces_chunk_load(&reader, &chunk, true, &pages), TIDE_OK);
+    assert_int_equal(tide_traces_decoder_open(decoder, pages.chunk, NULL), TIDE_OK);
+    assert_int_equal(tide_traces_decoder_match(decoder, &condition, NULL, &any, NULL), TIDE_OK);
+    for (size_t i = 0; i < TIDE_CHUNK_PAGES_MAX; i++) {
+        stored += chunk.frame_bytes[i];
+        loaded += pages.columns.loaded[i] != NULL ? chunk.frame_bytes[i] : 0;
+    }
+    assert_true(tide_format() < TIDE_FORMAT_0_2 ? loaded == stored : loaded < stored / 3);
+    tide_traces_chunk_release(&pages);
+    tide_blockfile_unref(reader.block);
+    tide_traces_decoder_free(decoder);
+}
+
 static enum tide_err operation_count(void *context, const struct tide_span_operation *operation)
 {
     unsigned *seen = context;
@@ -642,6 +673,7 @@ int main(void)
         TEST(test_reshard__sends_each_trace_to_its_shard),
         TEST(test_reshard__reads_only_the_keys_of_a_shared_block),
         TEST(test_may_match__skips_only_chunks_without_a_match),
+        TEST(test_chunk_load__reads_only_the_pages_that_are_decoded),
         TEST(test_operations__are_listed_from_several_pages),
         TEST(test_golden__block_is_read),
         TEST(test_sampling__keeps_errors_slow_traces_and_those_of_exemplars),

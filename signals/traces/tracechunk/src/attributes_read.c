@@ -10,25 +10,27 @@ void tide__attributes_open(struct tide_traces_decoder *d)
     struct tide__attributes *a = &d->attributes;
     struct tide_reader *section = &d->reader.section;
     const bool is_plain = d->resource_table == NULL;
+    size_t end = d->offsets[TIDE__VALUES];
 
     a->count = is_plain ? 1 : 1 + (uint32_t)tide_get_uvarint_max(section, TIDE__COLUMNS_MAX - 1);
     a->columns = tide_frame_reader_array(&d->reader, a->count, sizeof(*a->columns));
     if (a->columns == NULL)
         return;
     if (is_plain) {
-        a->columns[0] = (struct tide__column){.values = d->columns[TIDE__ATTRIBUTES]};
+        a->columns[0] =
+            (struct tide__column){.is_open = true, .values = d->columns[TIDE__ATTRIBUTES]};
         return;
     }
     for (uint32_t i = 0; i < a->count; i++) {
         struct tide_reader prefix = tide_reader(tide_get_bytes(section));
 
-        a->columns[i] = (struct tide__column){
-            .prefix = prefix.rest, .encoded = tide_get_slice(section, tide_get_u32(section))};
+        a->columns[i] = (struct tide__column){.prefix = prefix.rest, .start = end};
+        a->columns[i].end = end += tide_get_u32(section);
         if (i > 0)
             a->columns[i].key = tide_get_bytes(&prefix);
         (void)tide_frame_expect(&d->reader, prefix.rest.len == (i > 0));
     }
-    a->encoded_schemas = tide_get_slice(section, section->rest.len);
+    (void)tide_frame_expect(&d->reader, end == d->offsets[TIDE__SECTIONS]);
 }
 
 /* ---- Columns ---- */
@@ -43,29 +45,40 @@ static struct tide_slice varint_of(uint64_t value, uint8_t room[VARINT_BYTES_MAX
     return (struct tide_slice){room, len};
 }
 
+bool tide__column_open(struct tide_traces_decoder *d, struct tide__column *column)
+{
+    struct tide_frame_reader *reader = &d->reader;
+
+    if (column->is_open || column->start == column->end ||
+        !tide__bytes_open(d, column->start, column->end))
+        return reader->err == TIDE_OK;
+    column->is_open = true;
+    column->values.count = (uint32_t)tide_get_uvarint_max(&reader->section, d->table.span_count);
+    if (!tide__prefix_is_of_integers(column->prefix))
+        column->entries = tide_frame_get(reader, d->table.bytes);
+    column->encoded = reader->section.rest;
+    /* Each entry is part of a span, and its length takes less room than that part. */
+    d->attributes.text_bytes += column->values.count * column->prefix.len + column->entries.len;
+    return tide_frame_expect(reader, d->attributes.text_bytes <= 2 * (size_t)d->table.bytes);
+}
+
 bool tide__column_texts(struct tide_traces_decoder *d, struct tide__column *column)
 {
     struct tide_frame_reader *reader = &d->reader;
     struct tide__texts *values = &column->values;
-    struct tide_reader entries = {.failed = false};
+    struct tide_reader entries;
     const uint64_t *integers = NULL;
     uint8_t *to, room[VARINT_BYTES_MAX];
     size_t bytes;
 
-    if (reader->err != TIDE_OK || values->texts != NULL)
+    if (values->texts != NULL || !tide__column_open(d, column))
         return reader->err == TIDE_OK;
     reader->section = tide_reader(column->encoded);
-    values->count = (uint32_t)tide_get_uvarint_max(&reader->section, d->table.span_count);
-    if (tide__prefix_is_of_integers(column->prefix))
+    if (values->count > 0 && tide__prefix_is_of_integers(column->prefix))
         integers = tide_frame_get_integers(reader, values->count);
-    else
-        entries = tide_reader(tide_frame_get(reader, d->table.bytes));
     column->encoded = reader->section.rest;
-    column->entries = entries.rest;
+    entries = tide_reader(column->entries);
     bytes = values->count * column->prefix.len + entries.rest.len;
-    /* Each entry is part of a span, and its length takes less room than that part. */
-    d->attributes.text_bytes += bytes;
-    (void)tide_frame_expect(reader, d->attributes.text_bytes <= 2 * (size_t)d->table.bytes);
     to = tide_frame_reader_array(
         reader, bytes + (integers == NULL ? 0 : values->count * VARINT_BYTES_MAX), 1);
     values->texts = tide_frame_reader_array(reader, values->count + 1, sizeof(*values->texts));
@@ -82,23 +95,6 @@ bool tide__column_texts(struct tide_traces_decoder *d, struct tide__column *colu
         to += column->prefix.len + value.len;
     }
     return tide_frame_expect(reader, tide_get_end(&entries) == TIDE_OK);
-}
-
-static bool schemas_decode(struct tide_traces_decoder *d)
-{
-    struct tide__attributes *a = &d->attributes;
-    uint32_t *rows;
-
-    if (!tide__section_decode(d, TIDE__OPERATIONS) || a->schemas.rows != NULL)
-        return d->reader.err == TIDE_OK;
-    d->reader.section = tide_reader(a->encoded_schemas);
-    rows = tide_frame_reader_array(&d->reader, d->table.span_count, sizeof(*rows));
-    if (rows == NULL || !tide__group_texts_read(d, &a->schemas))
-        return false;
-    for (size_t row = 0; row < d->table.span_count; row++)
-        rows[row] = a->schemas.rows[d->columns[TIDE__OPERATIONS].rows[row]];
-    a->schemas.rows = rows;
-    return tide_frame_expect(&d->reader, d->reader.section.rest.len == 0);
 }
 
 /* Returns the rows whose schema has a column. */
@@ -127,7 +123,8 @@ bool tide__column_rows(struct tide_traces_decoder *d, struct tide__column *colum
     struct tide__texts *values = &column->values;
     const void *mark;
 
-    if (values->rows != NULL || !tide__column_texts(d, column) || !schemas_decode(d))
+    if (values->rows != NULL || !tide__column_texts(d, column) ||
+        !tide__section_decode(d, TIDE__SCHEMAS))
         return d->reader.err == TIDE_OK;
     values->rows = tide_frame_reader_array(&d->reader, d->table.span_count, sizeof(*values->rows));
     if (values->rows == NULL)
@@ -199,7 +196,7 @@ static void projection_prepare(struct tide_traces_decoder *d, struct tide__proje
             count++;
         }
     }
-    if (last == NULL || (d->resource_table != NULL && !schemas_decode(d)) ||
+    if (last == NULL || (d->resource_table != NULL && !tide__section_decode(d, TIDE__SCHEMAS)) ||
         (p->has_column[0] && !tide__column_rows(d, a->columns)))
         return;
     if (count == 1 && (p == &a->all || !p->has_column[0])) {
@@ -210,6 +207,15 @@ static void projection_prepare(struct tide_traces_decoder *d, struct tide__proje
     p->rows = tide_frame_reader_array(&d->reader, d->table.span_count, sizeof(*p->rows));
     if (p->rows != NULL)
         memset(p->rows, 0, d->table.span_count * sizeof(*p->rows));
+}
+
+struct tide__projection *tide__projection_of(struct tide_traces_decoder *d, bool all)
+{
+    struct tide__projection *p = all ? &d->attributes.all : &d->attributes.named;
+
+    if (!p->is_ready)
+        projection_prepare(d, p);
+    return p;
 }
 
 /* Takes the next attribute of column 0, and returns it if it is wanted. */
@@ -284,10 +290,8 @@ static struct tide_slice row_get(struct tide_traces_decoder *d, struct tide__pro
 void tide__attributes_get(struct tide_traces_decoder *d, bool all, size_t first_row, size_t count,
                           struct tide_span *spans)
 {
-    struct tide__projection *p = all ? &d->attributes.all : &d->attributes.named;
+    struct tide__projection *p = tide__projection_of(d, all);
 
-    if (!p->is_ready)
-        projection_prepare(d, p);
     if (d->reader.err != TIDE_OK)
         return;
     for (size_t i = 0; p->only != NULL && i < count; i++)

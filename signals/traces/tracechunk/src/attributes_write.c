@@ -15,6 +15,7 @@ struct column {
     size_t count, row_capacity, number_capacity;
     struct tide_buf entries; /* Its distinct values, each after its length. */
     uint32_t entry_count;
+    size_t length_offset; /* Where its length is in the chunk. */
 };
 
 struct tide__attributes_writer {
@@ -172,14 +173,11 @@ static void column_write(struct tide_frame_writer *frames, const struct column *
 {
     const void *mark = tide_arena_mark(frames->arena);
     const struct tide_slice prefix = column->node.key;
-    size_t start;
-    uint32_t len = 0;
+    const size_t start = frames->out.len;
+    uint32_t len;
 
     rows.rows = column->rows;
     rows.count = column->count;
-    tide_buf_bytes(&frames->out, prefix);
-    tide_buf_u32(&frames->out, len);
-    start = frames->out.len;
     tide_buf_uvarint(&frames->out, column->entry_count);
     if (tide__prefix_is_of_integers(prefix))
         integers_write(frames, column);
@@ -188,13 +186,25 @@ static void column_write(struct tide_frame_writer *frames, const struct column *
     tide__codes_write(frames, rows, column->numbers, column->entry_count);
     len = (uint32_t)(frames->out.len - start);
     if (!frames->out.failed)
-        memcpy(frames->out.ptr + start - sizeof(len), &len, sizeof(len));
+        memcpy(frames->out.ptr + column->length_offset, &len, sizeof(len));
     tide_arena_rewind(frames->arena, mark);
+}
+
+void tide__attributes_list(struct tide__attributes_writer *w)
+{
+    struct tide_buf *out = &w->frames->out;
+
+    tide_buf_uvarint(out, w->by_prefix.count);
+    for (size_t i = 0; i <= w->by_prefix.count; i++) {
+        tide_buf_bytes(out, w->columns[i].node.key);
+        w->columns[i].length_offset = out->len;
+        tide_buf_u32(out, 0);
+    }
 }
 
 void tide__attributes_write(struct tide__attributes_writer *w, struct tide__rows all)
 {
-    tide_buf_uvarint(&w->frames->out, w->by_prefix.count);
     for (size_t i = 0; i <= w->by_prefix.count; i++)
-        column_write(w->frames, &w->columns[i], all);
+        if (w->columns[i].count > 0)
+            column_write(w->frames, &w->columns[i], all);
 }

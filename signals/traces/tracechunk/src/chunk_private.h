@@ -16,6 +16,11 @@ enum tide__section {
     TIDE__TEXT_SECTIONS,
     TIDE__TIMES = TIDE__TEXT_SECTIONS,
     TIDE__IDS,
+    TIDE__PLAIN_SECTIONS, /* Only a typed chunk has the others. */
+    TIDE__GROUPS = TIDE__PLAIN_SECTIONS,
+    TIDE__SCHEMAS,
+    TIDE__RESOURCES,
+    TIDE__VALUES, /* The columns of attributes. */
     TIDE__SECTIONS
 };
 
@@ -66,6 +71,8 @@ void tide__attributes_writer_free(struct tide__attributes_writer *writer); /* NU
  * is valid until the next call. */
 struct tide_slice tide__attributes_add(struct tide__attributes_writer *writer,
                                        struct tide_slice attributes);
+/* Writes the list of the columns, and later the columns, which fills in their lengths. */
+void tide__attributes_list(struct tide__attributes_writer *writer);
 void tide__attributes_write(struct tide__attributes_writer *writer, struct tide__rows all);
 
 /* ---- table.c ---- */
@@ -84,6 +91,8 @@ void tide__scope_pack(struct tide_buf *out, const struct tide_span_scope *scope)
 void tide__rest_pack(struct tide_buf *out, const struct tide_span *span);
 /* The results borrow from `packed`. These return false if it is invalid. */
 bool tide__resource_unpack(struct tide_slice packed, struct tide_span_resource *out);
+/* Also sets the fingerprint, which pays for a resource of many chunks. */
+bool tide__table_resource_unpack(struct tide_slice packed, struct tide_span_resource *out);
 bool tide__scope_unpack(struct tide_slice packed, struct tide_span_scope *out);
 bool tide__rest_unpack(struct tide_slice packed, struct tide_span *out);
 

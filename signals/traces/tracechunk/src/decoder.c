@@ -4,6 +4,8 @@
 #include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
+/* Reading fewer bytes takes about as long. */
+#define PAGE_BYTES_MIN 1024u
 /* The most bytes of the code of a text or of a parent. */
 #define CODE_BYTES_MAX 3u
 _Static_assert(2 * TIDE__SPANS_MAX + TIDE__PARENT_ROW < 1u << 7 * CODE_BYTES_MAX,
@@ -66,20 +68,25 @@ enum tide_err tide_traces_decoder_open(struct tide_traces_decoder *d,
                                        struct tide_traces_chunk chunk, struct tide_diag *diag)
 {
     struct tide_reader *columns = &d->reader.section;
-    uint32_t lengths[TIDE__SECTIONS];
+    const size_t count = chunk.resources != NULL ? TIDE__SECTIONS : TIDE__PLAIN_SECTIONS;
 
     tide_arena_reuse(d->reader.arena);
     d->reader.err = TIDE_OK;
     d->decoded = 0;
     d->marks = NULL;
+    d->starts_ns = NULL;
+    d->ids = NULL;
+    d->first_page = chunk.columns;
+    d->pager = chunk.pager;
     d->attributes = (struct tide__attributes){.columns = NULL};
     d->resource_table = chunk.resources;
     d->epoch += 1u + (d->epoch == UINT32_MAX); /* It is never 0. */
     *columns = tide_reader(chunk.columns);
-    tide_get_copy(columns, lengths, sizeof(lengths));
+    d->offsets[0] = count * sizeof(uint32_t);
     for (unsigned i = 0; i < TIDE__SECTIONS; i++)
-        d->sections[i] = tide_get_slice(columns, lengths[i]);
-    if (tide_frame_expect(&d->reader, columns->rest.len == 0))
+        d->offsets[i + 1] = d->offsets[i] + (i < count ? tide_get_u32(columns) : 0);
+    if (tide_frame_expect(&d->reader,
+                          d->offsets[TIDE__SECTIONS] == chunk.columns.len + chunk.pager.bytes))
         fragments_read(d, chunk.table);
     return tide__decoder_result(d, diag);
 }
@@ -91,41 +98,57 @@ const struct tide_trace_fragment *tide_traces_decoder_fragments(const struct tid
     return d->fragments;
 }
 
+bool tide__bytes_open(struct tide_traces_decoder *d, size_t start, size_t end)
+{
+    d->reader.section =
+        tide_reader(tide_frame_fetch(&d->reader, d->first_page, &d->pager, start, end - start));
+    return d->reader.err == TIDE_OK;
+}
+
+static bool section_open(struct tide_traces_decoder *d, enum tide__section section)
+{
+    return tide__bytes_open(d, d->offsets[section], d->offsets[section + 1]);
+}
+
+enum tide_err tide_traces_decoder_pages(struct tide_traces_decoder *d, size_t *ends, size_t count,
+                                        struct tide_diag *diag)
+{
+    /* Any two adjacent pages exceed this size, so `count` suffices. */
+    const size_t target = d->offsets[TIDE__SECTIONS] / ((count - 1) / 2);
+    size_t page = 0, start = 0;
+
+    memset(ends, 0, count * sizeof(*ends));
+    ends[0] = d->offsets[d->resource_table == NULL ? TIDE__SECTIONS : 1];
+    if (d->resource_table == NULL || !tide__section_decode(d, TIDE__ATTRIBUTES))
+        return tide__decoder_result(d, diag);
+    for (size_t i = 1; i < TIDE__VALUES + d->attributes.count; i++) {
+        const size_t end =
+            i < TIDE__VALUES ? d->offsets[i + 1] : d->attributes.columns[i - TIDE__VALUES].end;
+
+        if (end > ends[page] && end - start > target && end - start > PAGE_BYTES_MIN)
+            start = ends[page++];
+        TIDE_ASSERT(page < count);
+        ends[page] = end;
+    }
+    return TIDE_OK;
+}
+
 /* ---- Texts ---- */
 
-bool tide__dictionary_read(struct tide_traces_decoder *d, struct tide__texts *out)
+static bool dictionary_read(struct tide_traces_decoder *d, struct tide__texts *out)
 {
     struct tide_frame_reader *reader = &d->reader;
-    struct tide_reader texts = {.failed = false};
 
     out->count = (uint32_t)tide_get_uvarint_max(&reader->section, d->table.span_count);
-    if (out->count > 0)
-        texts = tide_reader(tide_frame_get(reader, d->table.bytes));
-    out->texts = tide_frame_reader_array(reader, out->count + 1, sizeof(*out->texts));
-    if (out->texts == NULL)
-        return false;
-    out->texts[0] = (struct tide_slice){NULL, 0};
-    for (uint32_t i = 1; i <= out->count; i++)
-        out->texts[i] = tide_get_bytes(&texts);
-    return tide_frame_expect(reader, tide_get_end(&texts) == TIDE_OK);
+    out->texts = tide_frame_entries(
+        reader, out->count > 0 ? tide_frame_get(reader, d->table.bytes) : TIDE_SLICE(""),
+        out->count, SIZE_MAX);
+    return out->texts != NULL;
 }
 
 static struct tide_reader codes_read(struct tide_traces_decoder *d)
 {
     return tide_reader(tide_frame_get(&d->reader, (size_t)d->table.span_count * CODE_BYTES_MAX));
-}
-
-static inline uint64_t code_get(struct tide_reader *codes)
-{
-    if (codes->rest.len == 0 || *codes->rest.ptr >= 0x80) {
-        struct tide_reader copy = *codes; /* So that the caller can keep its reader in registers. */
-        const uint64_t code = tide_get_uvarint(&copy);
-
-        *codes = copy;
-        return code;
-    }
-    codes->rest.len--;
-    return *codes->rest.ptr++;
 }
 
 static bool texts_read(struct tide_traces_decoder *d, struct tide__texts *out)
@@ -135,7 +158,7 @@ static bool texts_read(struct tide_traces_decoder *d, struct tide__texts *out)
     uint32_t known = 0;
 
     out->rows = tide_frame_reader_array(&d->reader, count, sizeof(*out->rows));
-    if (out->rows == NULL || !tide__dictionary_read(d, out))
+    if (out->rows == NULL || !dictionary_read(d, out))
         return false;
     if (out->count == 0) {
         memset(out->rows, 0, count * sizeof(*out->rows));
@@ -143,7 +166,7 @@ static bool texts_read(struct tide_traces_decoder *d, struct tide__texts *out)
     }
     codes = codes_read(d);
     for (size_t row = 0; row < count; row++) {
-        const uint64_t code = code_get(&codes);
+        const uint64_t code = tide_frame_code(&codes);
 
         if (code > known + 1)
             tide_get_fail(&codes);
@@ -152,11 +175,12 @@ static bool texts_read(struct tide_traces_decoder *d, struct tide__texts *out)
     return tide_frame_expect(&d->reader, known == out->count && tide_get_end(&codes) == TIDE_OK);
 }
 
-bool tide__group_texts_read(struct tide_traces_decoder *d, struct tide__texts *out)
+/* Reads a dictionary, and then which text each group has into out->rows. */
+static bool group_texts_read(struct tide_traces_decoder *d, struct tide__texts *out)
 {
     const uint32_t count = d->columns[TIDE__OPERATIONS].count;
     const uint64_t *indexes =
-        tide__dictionary_read(d, out) ? tide_frame_get_integers(&d->reader, count) : NULL;
+        dictionary_read(d, out) ? tide_frame_get_integers(&d->reader, count) : NULL;
     bool is_valid = true;
 
     out->rows = tide_frame_reader_array(&d->reader, count + 1, sizeof(*out->rows));
@@ -187,7 +211,7 @@ static bool plain_resources_read(struct tide_traces_decoder *d)
     struct tide__texts texts;
     bool is_valid = true;
 
-    if (!tide__dictionary_read(d, &texts) || !resources_allocate(d, texts.count))
+    if (!dictionary_read(d, &texts) || !resources_allocate(d, texts.count))
         return false;
     resources = tide_frame_reader_array(&d->reader, texts.count + 1, sizeof(*resources));
     for (uint32_t i = 1; resources != NULL && i <= texts.count; i++) {
@@ -224,7 +248,7 @@ static bool scopes_read(struct tide_traces_decoder *d)
     struct tide__texts texts;
     bool is_valid = true;
 
-    if (!tide__dictionary_read(d, &texts))
+    if (!dictionary_read(d, &texts))
         return false;
     d->scope_count = texts.count;
     d->scopes = tide_frame_reader_array(&d->reader, texts.count + 1, sizeof(*d->scopes));
@@ -289,14 +313,26 @@ static bool row_groups_read(struct tide_traces_decoder *d)
     return tide_frame_expect(&d->reader, is_valid);
 }
 
-static void groups_read(struct tide_traces_decoder *d)
+static void schemas_read(struct tide_traces_decoder *d)
+{
+    struct tide__texts *schemas = &d->attributes.schemas;
+    const size_t count = d->table.span_count;
+    uint32_t *rows = tide_frame_reader_array(&d->reader, count, sizeof(*rows));
+
+    if (rows == NULL || !group_texts_read(d, schemas))
+        return;
+    for (size_t row = 0; row < count; row++)
+        rows[row] = schemas->rows[d->columns[TIDE__OPERATIONS].rows[row]];
+    schemas->rows = rows;
+}
+
+static void typed_operations_read(struct tide_traces_decoder *d)
 {
     const struct tide__texts *groups = &d->columns[TIDE__OPERATIONS];
     const struct tide__operation *distinct;
     struct tide__texts texts;
 
-    if (!row_groups_read(d) || !typed_resources_read(d) || !scopes_read(d) ||
-        !tide__group_texts_read(d, &texts))
+    if (!scopes_read(d) || !group_texts_read(d, &texts))
         return;
     distinct = operations_unpack(d, &texts);
     d->operations = tide_frame_reader_array(&d->reader, groups->count + 1, sizeof(*d->operations));
@@ -310,35 +346,67 @@ static void groups_read(struct tide_traces_decoder *d)
 
 /* ---- Times and ids ---- */
 
-static void times_read(struct tide_traces_decoder *d)
+/* The units of times, and the most of each that a time can have. */
+static const struct unit {
+    uint64_t ns, count_max;
+} units[] = {{1, INT64_MAX}, {1000, INT64_MAX / 1000}, {1000000, INT64_MAX / 1000000}};
+
+void tide__starts_decode(struct tide_traces_decoder *d)
 {
-    static const int64_t units_ns[] = {1, 1000, 1000000};
     struct tide_frame_reader *reader = &d->reader;
-    struct tide_reader units = tide_reader(tide_frame_get(reader, d->table.fragment_count));
-    uint64_t *durations = tide_frame_get_integers(reader, d->table.span_count);
-    uint64_t *starts = tide_frame_get_integers(reader, d->table.span_count);
+    struct tide_reader kinds;
+    uint64_t *starts, signs = 0; /* Its highest bit tells of an overflow. */
     bool is_invalid = false;
 
-    if (durations == NULL || starts == NULL)
+    if (d->starts_ns != NULL || !section_open(d, TIDE__TIMES))
         return;
-    for (size_t i = 0; i < d->table.fragment_count; i++) {
-        const int64_t unit_ns = units_ns[tide_get_kind(&units, TIDE__UNIT_MS)];
-        int64_t start_ns = d->fragments[i].min_ns, delta_ns, duration_ns, end_ns;
+    kinds = tide_reader(tide_frame_get(reader, d->table.fragment_count));
+    tide_frame_skip(reader, 2);
+    starts = tide_frame_get_integers(reader, d->table.span_count);
+    for (size_t i = 0; starts != NULL && i < d->table.fragment_count; i++) {
+        const struct unit unit = units[tide_get_kind(&kinds, TIDE__UNIT_MS)];
+        uint64_t start_ns = (uint64_t)d->fragments[i].min_ns;
 
         is_invalid |= starts[d->first_rows[i]] != 0;
-        for (size_t row = d->first_rows[i]; row < d->first_rows[i + 1]; row++) {
-            is_invalid |= __builtin_mul_overflow(starts[row], unit_ns, &delta_ns);
-            is_invalid |= __builtin_add_overflow(start_ns, delta_ns, &start_ns);
-            is_invalid |= __builtin_mul_overflow(durations[row], unit_ns, &duration_ns);
-            is_invalid |= __builtin_add_overflow(start_ns, duration_ns, &end_ns);
-            starts[row] = (uint64_t)start_ns;
-            durations[row] = (uint64_t)duration_ns;
+        for (size_t row = d->first_rows[i], end = d->first_rows[i + 1]; row < end; row++) {
+            is_invalid |= starts[row] > unit.count_max;
+            starts[row] = start_ns += starts[row] * unit.ns;
+            signs |= start_ns;
         }
-        is_invalid |= start_ns != d->fragments[i].max_ns;
+        is_invalid |= start_ns != (uint64_t)d->fragments[i].max_ns;
     }
     d->starts_ns = (const int64_t *)starts;
+    (void)tide_frame_expect(reader, !is_invalid && signs <= INT64_MAX && !kinds.failed);
+}
+
+static void durations_read(struct tide_traces_decoder *d)
+{
+    struct tide_frame_reader *reader = &d->reader;
+    struct tide_reader kinds = tide_reader(tide_frame_get(reader, d->table.fragment_count));
+    uint64_t *durations = tide_frame_get_integers(reader, d->table.span_count), signs = 0;
+    bool is_invalid = false;
+
+    tide_frame_skip(reader, 2);
+    for (size_t i = 0; durations != NULL && i < d->table.fragment_count; i++) {
+        const struct unit unit = units[tide_get_kind(&kinds, TIDE__UNIT_MS)];
+
+        for (size_t row = d->first_rows[i], end = d->first_rows[i + 1]; row < end; row++) {
+            is_invalid |= durations[row] > unit.count_max;
+            durations[row] *= unit.ns;
+            signs |= (uint64_t)d->starts_ns[row] + durations[row];
+        }
+    }
     d->durations_ns = (const int64_t *)durations;
-    (void)tide_frame_expect(reader, !is_invalid && !units.failed);
+    (void)tide_frame_expect(reader, !is_invalid && signs <= INT64_MAX);
+}
+
+void tide__span_ids_decode(struct tide_traces_decoder *d)
+{
+    if (d->ids != NULL || !section_open(d, TIDE__IDS))
+        return;
+    tide_frame_skip(&d->reader, 1);
+    d->ids = tide_get_slice(&d->reader.section, d->table.span_count * sizeof(uint64_t)).ptr;
+    (void)tide_frame_expect(&d->reader, true);
 }
 
 static uint64_t id_at(const struct tide_traces_decoder *d, size_t row)
@@ -359,7 +427,7 @@ static void ids_read(struct tide_traces_decoder *d)
     if (d->parents == NULL)
         return;
     for (size_t row = 0; row < d->table.span_count; row++) {
-        const uint64_t code = code_get(&codes);
+        const uint64_t code = tide_frame_code(&codes);
         const uint64_t parent = row - (uint64_t)tide_unzigzag(code - TIDE__PARENT_ROW);
         const uint64_t mask = 0 - (uint64_t)(code != TIDE__PARENT_NONE);
 
@@ -373,24 +441,57 @@ static void ids_read(struct tide_traces_decoder *d)
     (void)tide_frame_expect(reader, !codes.failed && codes.rest.len == 0);
 }
 
+static void section_read(struct tide_traces_decoder *d, enum tide__section section)
+{
+    const bool is_typed = d->resource_table != NULL;
+
+    switch (section) {
+    case TIDE__ATTRIBUTES:
+        if (is_typed || texts_read(d, &d->columns[section]))
+            tide__attributes_open(d);
+        break;
+    case TIDE__OPERATIONS:
+        if (is_typed)
+            typed_operations_read(d);
+        else
+            operations_read(d);
+        break;
+    case TIDE__TIMES:
+        durations_read(d);
+        break;
+    case TIDE__IDS:
+        ids_read(d);
+        break;
+    case TIDE__GROUPS:
+        (void)row_groups_read(d);
+        break;
+    case TIDE__SCHEMAS:
+        schemas_read(d);
+        break;
+    case TIDE__RESOURCES:
+        (void)typed_resources_read(d);
+        break;
+    default:
+        TIDE_ASSERT(section < TIDE__TEXT_SECTIONS);
+        (void)texts_read(d, &d->columns[section]);
+    }
+}
+
 bool tide__section_decode(struct tide_traces_decoder *d, enum tide__section section)
 {
+    if (section == TIDE__RESOURCES && d->resource_table == NULL)
+        section = TIDE__OPERATIONS; /* That is where a plain chunk has them. */
     if (d->reader.err != TIDE_OK || (d->decoded >> section & 1) != 0)
         return d->reader.err == TIDE_OK;
     d->decoded |= 1u << section;
-    d->reader.section = tide_reader(d->sections[section]);
-    if (section == TIDE__OPERATIONS && d->resource_table != NULL)
-        groups_read(d);
-    else if (section == TIDE__OPERATIONS)
-        operations_read(d);
+    if (section == TIDE__SCHEMAS || section == TIDE__RESOURCES)
+        (void)tide__section_decode(d, TIDE__GROUPS);
+    else if (section == TIDE__OPERATIONS && d->resource_table != NULL)
+        (void)tide__section_decode(d, TIDE__RESOURCES);
     else if (section == TIDE__TIMES)
-        times_read(d);
-    else if (section == TIDE__IDS)
-        ids_read(d);
-    else if (section != TIDE__ATTRIBUTES || d->resource_table == NULL)
-        (void)texts_read(d, &d->columns[section]);
-    if (section == TIDE__ATTRIBUTES)
-        tide__attributes_open(d);
+        tide__starts_decode(d);
+    if (section_open(d, section))
+        section_read(d, section);
     return tide_frame_expect(&d->reader, d->reader.section.rest.len == 0);
 }
 
@@ -407,19 +508,13 @@ static void spans_get(const struct tide_traces_decoder *restrict d, uint32_t row
                       struct tide_span *restrict spans)
 {
     for (struct tide_span *out = spans; out < spans + count; out++, row++) {
-        const struct tide__operation *operation =
-            &d->operations[d->columns[TIDE__OPERATIONS].rows[row]];
-
         out->id = id_at(d, row);
         out->parent_id = d->parents[row];
         out->start_ns = d->starts_ns[row];
         out->duration_ns = d->durations_ns[row];
         out->resource = d->resources[d->row_resources[row]];
-        out->scope = &d->scopes[operation->scope];
-        out->name = operation->name;
-        out->kind = operation->kind;
-        out->status = operation->status;
         out->row = row;
+        tide__operation_get(d, out);
     }
 }
 
@@ -432,7 +527,7 @@ static inline struct tide_slice text_at(const struct tide_traces_decoder *d, uns
                                          : (struct tide_slice){NULL, 0};
 }
 
-static void details_get(struct tide_traces_decoder *d, unsigned columns, struct tide_span *span)
+void tide__details_get(struct tide_traces_decoder *d, unsigned columns, struct tide_span *span)
 {
     const struct tide_slice rest = text_at(d, columns, TIDE__REST, span->row);
 
@@ -451,7 +546,7 @@ enum tide_err tide_traces_decoder_trace(struct tide_traces_decoder *d, size_t in
         (columns & TIDE_SPAN_COLUMN_CODED) != 0 ? tide__attributes_coded(d) : NULL;
     const struct tide_trace_fragment *fragment;
 
-    for (unsigned section = 0; section < TIDE__SECTIONS; section++)
+    for (unsigned section = 0; section < TIDE__PLAIN_SECTIONS; section++)
         if ((missing >> section & 1) != 0)
             (void)tide__section_decode(d, section);
     if (d->reader.err != TIDE_OK)
@@ -465,7 +560,7 @@ enum tide_err tide_traces_decoder_trace(struct tide_traces_decoder *d, size_t in
     spans_get(d, d->first_rows[index], fragment->span_count, d->spans);
     if ((columns & (TIDE_SPAN_COLUMN_EVENTS | TIDE_SPAN_COLUMN_LINKS | TIDE_SPAN_COLUMN_REST)) != 0)
         for (size_t i = 0; i < fragment->span_count; i++)
-            details_get(d, columns, &d->spans[i]);
+            tide__details_get(d, columns, &d->spans[i]);
     if ((columns & (TIDE_SPAN_COLUMN_ATTRIBUTES | TIDE_SPAN_COLUMN_NAMED)) != 0)
         tide__attributes_get(d, coded == NULL && (columns & TIDE_SPAN_COLUMN_ATTRIBUTES) != 0,
                              d->first_rows[index], fragment->span_count, d->spans);

@@ -15,8 +15,10 @@ struct tide__texts {
  * has only that column. */
 struct tide__column {
     struct tide_slice key, prefix;
-    struct tide_slice encoded; /* What is not decoded yet. */
-    struct tide_slice entries; /* The values as they are stored, once the texts are decoded. Empty
+    size_t start, end; /* Its offsets in the chunk. */
+    bool is_open;
+    struct tide_slice encoded; /* What is not decoded yet, once it is open. */
+    struct tide_slice entries; /* The values as they are stored, once it is open. Empty
                                   for integers and in a plain chunk. */
     struct tide__texts values; /* Each array is NULL until it is decoded. */
 };
@@ -33,8 +35,7 @@ struct tide__projection {
 struct tide__attributes {
     struct tide__column *columns;
     uint32_t count;
-    size_t text_bytes; /* Of the columns that are decoded. */
-    struct tide_slice encoded_schemas;
+    size_t text_bytes;          /* Of the columns that are decoded. */
     struct tide__texts schemas; /* Its `rows` are NULL until they are decoded. */
     const struct tide_slice *keys;
     size_t key_count;
@@ -55,8 +56,10 @@ struct tide_traces_decoder {
     struct tide_traces_table table;
     struct tide_trace_fragment *fragments;
     uint32_t *first_rows; /* Of each fragment, and then the number of spans. */
-    struct tide_slice sections[TIDE__SECTIONS];
-    unsigned decoded; /* A bit for each section. */
+    struct tide_slice first_page;
+    struct tide_pager pager;
+    size_t offsets[TIDE__SECTIONS + 1]; /* Of each section, and then of the end. */
+    unsigned decoded;                   /* A bit for each section. */
 
     struct tide__texts columns[TIDE__TEXT_SECTIONS];
     struct tide__attributes attributes;
@@ -77,26 +80,46 @@ struct tide_traces_decoder {
     size_t span_capacity;
 };
 
-/* Decodes a section unless it is decoded. Returns false if the reader has failed. */
+/* Sets the name, kind, status and scope of a span by its row. The operations are decoded. */
+static inline void tide__operation_get(const struct tide_traces_decoder *d, struct tide_span *span)
+{
+    const struct tide__operation *operation =
+        &d->operations[d->columns[TIDE__OPERATIONS].rows[span->row]];
+
+    span->scope = &d->scopes[operation->scope];
+    span->name = operation->name;
+    span->kind = operation->kind;
+    span->status = operation->status;
+}
+
+/* Points the reader at the bytes between two offsets. Returns false if it has failed. */
+bool tide__bytes_open(struct tide_traces_decoder *decoder, size_t start, size_t end);
+/* These decode only starts_ns, and only ids, unless that is done. */
+void tide__starts_decode(struct tide_traces_decoder *decoder);
+void tide__span_ids_decode(struct tide_traces_decoder *decoder);
+/* Sets the events, the links and the rest of a span by its row, if they are among `columns`. */
+void tide__details_get(struct tide_traces_decoder *decoder, unsigned columns,
+                       struct tide_span *span);
+/* Decodes a section and those that it refers to, unless that is done. Returns false if the reader
+ * has failed. */
 bool tide__section_decode(struct tide_traces_decoder *decoder, enum tide__section section);
 /* Returns the error of the reader, and describes it. */
 enum tide_err tide__decoder_result(const struct tide_traces_decoder *decoder,
                                    struct tide_diag *diag);
 
-/* Reads a dictionary from the current section. Returns false if the reader has failed. */
-bool tide__dictionary_read(struct tide_traces_decoder *decoder, struct tide__texts *out);
-/* Does the same, and then reads which text each group has into out->rows. */
-bool tide__group_texts_read(struct tide_traces_decoder *decoder, struct tide__texts *out);
-
 /* ---- attributes_read.c. Those with a result return false if the reader has failed. ---- */
 
 /* Lists the columns of attributes. For a plain chunk, its texts have been read. */
 void tide__attributes_open(struct tide_traces_decoder *decoder);
-/* These decode values.texts, and all of `values`, unless that is done. */
+/* These decode `entries` and values.count, also values.texts, and all of `values`, unless that is
+ * done. */
+bool tide__column_open(struct tide_traces_decoder *decoder, struct tide__column *column);
 bool tide__column_texts(struct tide_traces_decoder *decoder, struct tide__column *column);
 bool tide__column_rows(struct tide_traces_decoder *decoder, struct tide__column *column);
 /* Returns NULL if column 0 has attributes, or if the reader has failed. */
 const struct tide_coded_attributes *tide__attributes_coded(struct tide_traces_decoder *decoder);
+/* Returns the projection of all attributes, or of the named ones, with its columns chosen. */
+struct tide__projection *tide__projection_of(struct tide_traces_decoder *decoder, bool all);
 /* Sets all attributes, or only the named ones, in the spans of `count` rows. */
 void tide__attributes_get(struct tide_traces_decoder *decoder, bool all, size_t first_row,
                           size_t count, struct tide_span *spans);

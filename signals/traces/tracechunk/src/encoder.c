@@ -257,8 +257,8 @@ static uint32_t resource_index(struct tide_traces_encoder *e, struct tide_label 
                       sizeof(*unpacked->items)) != TIDE_OK)
         e->writer.out.failed = true;
     if (!e->writer.out.failed && index == unpacked->count) {
-        (void)tide__resource_unpack(table->texts.entries[index].pair.value,
-                                    &unpacked->items[unpacked->count++]);
+        (void)tide__table_resource_unpack(table->texts.entries[index].pair.value,
+                                          &unpacked->items[unpacked->count++]);
         table->bytes += tide_span_resource_bytes(&unpacked->items[index]);
     }
     return index;
@@ -266,7 +266,6 @@ static uint32_t resource_index(struct tide_traces_encoder *e, struct tide_label 
 
 static void groups_write(struct tide_traces_encoder *e)
 {
-    const struct tide_dictionary *resources = &e->resources.texts;
     uint64_t *integers = tide_frame_writer_array(&e->writer, e->span_count, sizeof(*integers));
 
     if (integers == NULL)
@@ -276,19 +275,47 @@ static void groups_write(struct tide_traces_encoder *e)
         known += integers[row] == 0;
     }
     tide_frame_put_integers(&e->writer, integers, e->span_count);
+}
+
+static void resources_write(struct tide_traces_encoder *e)
+{
+    const struct tide_dictionary *resources = &e->resources.texts;
+    uint64_t *integers = tide_frame_writer_array(&e->writer, resources->count, sizeof(*integers));
+
+    if (integers == NULL)
+        return;
     for (size_t i = 0; i < resources->count; i++)
         integers[i] = resource_index(e, resources->entries[i].pair);
     tide_buf_uvarint(&e->writer.out, resources->count);
     tide_frame_put_integers(&e->writer, integers, resources->count);
     tide__codes_write(&e->writer, all_rows(e), e->typed.row_resources, (uint32_t)resources->count);
-    dictionary_write(e, &e->scopes.texts);
-    group_field_write(e, false);
 }
 
-static void attributes_write(struct tide_traces_encoder *e)
+static void typed_section_write(struct tide_traces_encoder *e, enum tide__section section)
 {
-    tide__attributes_write(e->typed.attributes, all_rows(e));
-    group_field_write(e, true);
+    switch (section) {
+    case TIDE__ATTRIBUTES:
+        tide__attributes_list(e->typed.attributes);
+        break;
+    case TIDE__OPERATIONS:
+        dictionary_write(e, &e->scopes.texts);
+        group_field_write(e, false);
+        break;
+    case TIDE__GROUPS:
+        groups_write(e);
+        break;
+    case TIDE__SCHEMAS:
+        group_field_write(e, true);
+        break;
+    case TIDE__RESOURCES:
+        resources_write(e);
+        break;
+    case TIDE__VALUES:
+        tide__attributes_write(e->typed.attributes, all_rows(e));
+        break;
+    default:
+        texts_write(e, section);
+    }
 }
 
 /* ---- Times ---- */
@@ -408,27 +435,26 @@ static void ids_write(struct tide_traces_encoder *e)
 static enum tide_err sections_write(struct tide_traces_encoder *e)
 {
     struct tide_buf *out = &e->writer.out;
+    const unsigned count = e->typed.attributes != NULL ? TIDE__SECTIONS : TIDE__PLAIN_SECTIONS;
     uint32_t lengths[TIDE__SECTIONS] = {0};
 
-    tide_buf_add(out, lengths, sizeof(lengths));
-    for (unsigned section = 0; section < TIDE__SECTIONS; section++) {
+    tide_buf_add(out, lengths, count * sizeof(*lengths));
+    for (unsigned section = 0; section < count; section++) {
         const size_t start = out->len;
 
         if (section == TIDE__TIMES)
             times_write(e);
         else if (section == TIDE__IDS)
             ids_write(e);
-        else if (section == TIDE__OPERATIONS && e->typed.attributes != NULL)
-            groups_write(e);
-        else if (section == TIDE__ATTRIBUTES && e->typed.attributes != NULL)
-            attributes_write(e);
+        else if (e->typed.attributes != NULL)
+            typed_section_write(e, section);
         else
             texts_write(e, section);
         lengths[section] = (uint32_t)(out->len - start);
     }
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
-    memcpy(out->ptr, lengths, sizeof(lengths));
+    memcpy(out->ptr, lengths, count * sizeof(*lengths));
     return TIDE_OK;
 }
 
@@ -482,8 +508,8 @@ enum tide_err tide_traces_encode(struct tide_traces_encoder *e, const struct tid
     }
     encoder_reset(e);
     if (err == TIDE_OK)
-        *out = (struct tide_traces_chunk){tide_buf_view(&e->table), tide_buf_view(&e->writer.out),
-                                          NULL};
+        *out = (struct tide_traces_chunk){.table = tide_buf_view(&e->table),
+                                          .columns = tide_buf_view(&e->writer.out)};
     return err;
 }
 

@@ -51,8 +51,8 @@ static void columns_test(struct match *m, const struct tide_attribute_test *test
         struct tide__column *column = &d->attributes.columns[i];
         bool any = false;
 
-        if ((i > 0 && !tide_slice_eq(column->key, test->key)) || !tide__column_texts(d, column) ||
-            !may_contain(column, test->substring))
+        if ((i > 0 && !tide_slice_eq(column->key, test->key)) || !tide__column_open(d, column) ||
+            !may_contain(column, test->substring) || !tide__column_texts(d, column))
             continue;
         for (uint32_t number = 1; number <= column->values.count; number++) {
             m->passes[number] =

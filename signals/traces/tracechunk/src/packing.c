@@ -1,6 +1,8 @@
 /* Resources, scopes and the rare fields of a span as texts, for dictionaries. */
 #include "chunk_private.h"
 
+#include "tide/base/hash.h"
+
 static uint32_t get_u32_varint(struct tide_reader *r)
 {
     return (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
@@ -21,7 +23,16 @@ bool tide__resource_unpack(struct tide_slice packed, struct tide_span_resource *
     out->schema_url = tide_get_bytes(&r);
     out->dropped_attributes = get_u32_varint(&r);
     out->service = tide_span_service(out->attributes);
+    out->fingerprint = 0;
     return tide_get_end(&r) == TIDE_OK;
+}
+
+bool tide__table_resource_unpack(struct tide_slice packed, struct tide_span_resource *out)
+{
+    if (!tide__resource_unpack(packed, out))
+        return false;
+    out->fingerprint = tide_hash_keyed(out->attributes);
+    return true;
 }
 
 enum tide_err tide_traces_resources_read(struct tide_slice bytes, struct tide_arena *arena,
@@ -36,8 +47,8 @@ enum tide_err tide_traces_resources_read(struct tide_slice bytes, struct tide_ar
     out->items = tide_frame_reader_array(&reader, out->count, sizeof(*out->items));
     texts = tide_reader(tide_frame_get(&reader, bytes_max));
     for (size_t i = 0; reader.err == TIDE_OK && i < out->count; i++)
-        (void)tide_frame_expect(&reader,
-                                tide__resource_unpack(tide_get_bytes(&texts), &out->items[i]));
+        (void)tide_frame_expect(
+            &reader, tide__table_resource_unpack(tide_get_bytes(&texts), &out->items[i]));
     (void)tide_frame_expect(&reader,
                             tide_get_end(&texts) == TIDE_OK && reader.section.rest.len == 0);
     reader.arena = NULL;

@@ -46,10 +46,31 @@ void tide__traces_table_write(const struct tide_trace *traces, size_t count, siz
     }
 }
 
+/* Like tide_get_uvarint_max(), without a branch on the length, which the processor cannot predict
+ * here. */
+static inline uint64_t get_number(struct tide_reader *r, uint64_t max)
+{
+    uint64_t word = UINT64_MAX, last;
+    size_t len;
+
+    if (r->rest.len >= sizeof(word))
+        memcpy(&word, r->rest.ptr, sizeof(word));
+    last = ~word & UINT64_C(0x8080808080808080);
+    word &= last ^ (last - 1);
+    word = (word & UINT64_C(0x007f007f007f007f)) | (word & UINT64_C(0x7f007f007f007f00)) >> 1;
+    word = (word & UINT64_C(0x00003fff00003fff)) | (word & UINT64_C(0x3fff00003fff0000)) >> 2;
+    word = (word & UINT32_MAX) | word >> 32 << 28;
+    if (last == 0 || word > max)
+        return tide_get_uvarint_max(r, max);
+    len = (size_t)__builtin_ctzll(last) / 8 + 1;
+    r->rest = (struct tide_slice){r->rest.ptr + len, r->rest.len - len};
+    return word;
+}
+
 /* Reads a time from from_ns to max_ns, as its distance from the former. */
 static int64_t get_time(struct tide_reader *r, int64_t from_ns, int64_t max_ns)
 {
-    return from_ns + (int64_t)tide_get_uvarint_max(r, (uint64_t)(max_ns - from_ns));
+    return from_ns + (int64_t)get_number(r, (uint64_t)(max_ns - from_ns));
 }
 
 bool tide_traces_table_open(struct tide_slice table, struct tide_traces_table *out)
@@ -76,9 +97,8 @@ bool tide_traces_table_next(struct tide_traces_table *table, struct tide_trace_f
     out->id.lo = tide_get_u64(r);
     out->min_ns = table->previous_ns = get_time(r, table->previous_ns, table->max_ns);
     out->max_ns = get_time(r, out->min_ns, table->max_ns);
-    out->span_count = (uint32_t)tide_get_uvarint_max(r, table->span_count);
-    out->bytes = (uint32_t)tide_get_uvarint_max(r, table->bytes) +
-                 out->span_count * TIDE_SPAN_OVERHEAD_BYTES;
+    out->span_count = (uint32_t)get_number(r, table->span_count);
+    out->bytes = (uint32_t)get_number(r, table->bytes) + out->span_count * TIDE_SPAN_OVERHEAD_BYTES;
     if (out->span_count == 0 || (out->id.hi | out->id.lo) == 0)
         tide_get_fail(r);
     return !r->failed;

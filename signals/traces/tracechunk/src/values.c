@@ -8,8 +8,9 @@ _Static_assert((int)TIDE_PLACE_EVENTS == TIDE__EVENTS && (int)TIDE_PLACE_LINKS =
 
 uint32_t tide__place_count(struct tide_traces_decoder *d, enum tide_attribute_place place)
 {
-    if (!tide__section_decode(d, place < TIDE_PLACE_RESOURCE ? (enum tide__section)place
-                                                             : TIDE__OPERATIONS))
+    if (!tide__section_decode(d, place < TIDE_PLACE_RESOURCE    ? (enum tide__section)place
+                                 : place == TIDE_PLACE_RESOURCE ? TIDE__RESOURCES
+                                                                : TIDE__OPERATIONS))
         return 0;
     return place == TIDE_PLACE_RESOURCE ? d->resource_count
            : place == TIDE_PLACE_SCOPE  ? d->scope_count

@@ -66,8 +66,12 @@ struct tide__traces_consumer {
     bool (*is_done)(void *context, int64_t bound_ns);
     void *context;
     const struct tide_traceql_node
-        *query;       /* Traces that cannot match may be skipped. May be NULL. */
-    unsigned columns; /* What is needed beyond that. */
+        *query;           /* Traces that cannot match may be skipped. May be NULL. */
+    unsigned columns;     /* What is needed beyond that. */
+    unsigned batch_parts; /* As in the hints. */
+    /* Takes traces like `take`, while the evaluator has the representatives. May be NULL. */
+    enum tide_err (*take_batch)(void *context, struct tide__traces_worker *worker,
+                                const struct tide_span_batch *batch);
 };
 
 /* Reads the selected traces. Errors: those of the source, of tide_query_check(), of the evaluators

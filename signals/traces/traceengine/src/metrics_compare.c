@@ -12,7 +12,9 @@
 #define COMPARE_FIELDS_MAX 2000u
 /* The most memory of the resources whose spans are not in the rows yet. */
 #define PENDING_BYTES_MAX ((size_t)4 << 20)
-#define SLOT_BITS 12u
+#define SLOT_BITS 13u
+/* About as many loads from memory as a processor has under way at once. */
+#define QUEUE_LENGTH 32u
 
 /* A value is identified by its keyed hash. With so few values, a wrong count is less likely than
  * one in a million for a billion spans, and a search touches one line of the processor's cache. */
@@ -59,6 +61,14 @@ struct slot {
     };
 };
 
+/* A count that waits while the processor loads the entry of its value, and then its cell. */
+struct queued {
+    struct field *field;
+    struct tide_traceql_value value;
+    uint64_t hash, count;
+    size_t step;
+};
+
 struct tide__comparison {
     const struct tide_traceql_node *metric;
     struct tide__traces_worker *worker;
@@ -70,6 +80,9 @@ struct tide__comparison {
     struct tide__traces_cell *discarded; /* For what has no row. */
     const struct tide_trace *trace;
     struct tide_traceql_value root_name, root_service;
+    struct target roots[2][2]; /* Theirs for each side; zeroed until they are needed. */
+    struct queued queue[QUEUE_LENGTH];
+    size_t queued_count;
     uint64_t generation, flush_count;
     struct slot *slots;
     struct tally *tallies;
@@ -80,6 +93,7 @@ struct tide__comparison {
     size_t step;
     uint64_t count;
     bool is_selected;
+    bool is_partial; /* A field was left out. */
     enum tide_err err;
 };
 
@@ -107,10 +121,10 @@ struct tide__comparison *tide__comparison_new(const struct tide_traceql_node *me
 /* ---- Fields. These functions return NULL, and set c->err, on a failure. ---- */
 
 /* The value of a total is nil. */
-static struct tide__traces_row *row_of(struct tide__comparison *c,
-                                       const struct tide_traceql_field *name,
+static struct tide__traces_row *row_of(struct tide__comparison *c, const struct field *field,
                                        struct tide_traceql_value value)
 {
+    const struct tide_traceql_field name = {field->variant >> 16, field->key};
     const struct tide_slice types[2][2] = {
         {TIDE_SLICE("baseline"), TIDE_SLICE("baseline_total")},
         {TIDE_SLICE("selection"), TIDE_SLICE("selection_total")}};
@@ -119,8 +133,8 @@ static struct tide__traces_row *row_of(struct tide__comparison *c,
     tide_buf_reset(labels);
     tide_buf_bytes(labels, TIDE_SLICE("__meta_type"));
     tide_traceql_value_pack(
-        labels, tide_traceql_string(types[c->is_selected][value.type == TIDE_TRACEQL_NIL]));
-    tide__traces_pack_label(labels, name, value);
+        labels, tide_traceql_string(types[field->variant & 1][value.type == TIDE_TRACEQL_NIL]));
+    tide__traces_pack_label(labels, &name, value);
     c->err = tide_buf_ok(labels);
     return labels->failed ? NULL : tide__traces_row_of(c->rows, tide_buf_view(labels), &c->err);
 }
@@ -143,12 +157,13 @@ static struct field *field_find(struct tide__comparison *c, const struct tide_tr
                 ? tide_map_get(&c->fields, tide_buf_view(key))
                 : tide_query_memory_entry(&c->worker->memory, &c->fields, tide_buf_view(key),
                                           sizeof(*field), &c->err);
+    c->is_partial |= field == NULL;
     if (field == NULL || field->total != NULL)
         return field;
     ++*count;
     field->variant = variant;
     field->key = (struct tide_slice){field->node.key.ptr + sizeof(variant), name->key.len};
-    field->total = row_of(c, name, (struct tide_traceql_value){0});
+    field->total = row_of(c, field, (struct tide_traceql_value){0});
     return field->total == NULL ? NULL : field;
 }
 
@@ -192,45 +207,82 @@ static struct value *values_grow(struct tide__comparison *c, struct field *field
     return field->values = values;
 }
 
-/* Also returns NULL if the field has too many values. */
+/* Returns c->discarded instead, also if the field has too many values. */
 static struct tide__traces_cell *cells_of(struct tide__comparison *c, struct field *field,
-                                          const struct tide_traceql_field *name,
                                           const struct tide_traceql_value *value, uint64_t hash)
 {
     const struct tide__traces_row *row;
     struct value *place;
 
-    if (2 * field->value_count == field->capacity && values_grow(c, field) == NULL)
-        return NULL;
+    if (c->err != TIDE_OK ||
+        (2 * field->value_count == field->capacity && values_grow(c, field) == NULL))
+        return c->discarded;
     place = value_place(field->values, field->capacity, hash);
     if (place->cells == NULL && field->total->value_count < COMPARE_VALUES_MAX &&
-        (row = row_of(c, name, *value)) != NULL) {
+        (row = row_of(c, field, *value)) != NULL) {
         *place = (struct value){hash, row->cells};
         field->value_count++;
         field->total->value_count++;
     }
-    return place->cells;
+    return place->cells != NULL ? place->cells : c->discarded;
 }
 
 /* ---- Counting ---- */
 
 /* No field of compare() is an id. */
+static inline uint64_t hash_of(const struct tide_traceql_value *value)
+{
+    return tide_hash_keyed(value->type == TIDE_TRACEQL_STRING || value->type == TIDE_TRACEQL_ARRAY
+                               ? value->bytes
+                               : TIDE_MAP_KEY(value->integer));
+}
+
 static struct target target_find(struct tide__comparison *c, const struct tide_traceql_field *name,
                                  struct tide_traceql_value value)
 {
-    const struct tide_slice key =
-        value.type == TIDE_TRACEQL_STRING || value.type == TIDE_TRACEQL_ARRAY
-            ? value.bytes
-            : TIDE_MAP_KEY(value.integer);
     struct field *field =
         c->err == TIDE_OK && value.type != TIDE_TRACEQL_NIL ? field_of(c, name, value.type) : NULL;
-    struct tide__traces_cell *cells;
 
     if (field == NULL)
         return (struct target){c->discarded, c->discarded};
     c->previous = field;
-    cells = cells_of(c, field, name, &value, tide_hash_keyed(key));
-    return (struct target){cells != NULL ? cells : c->discarded, field->total->cells};
+    return (struct target){cells_of(c, field, &value, hash_of(&value)), field->total->cells};
+}
+
+static void queue_flush(struct tide__comparison *c)
+{
+    const size_t count = c->queued_count;
+    struct tide__traces_cell *cells[QUEUE_LENGTH];
+
+    for (size_t i = 0; i < count; i++) {
+        const struct queued *item = &c->queue[i];
+
+        cells[i] = cells_of(c, item->field, &item->value, item->hash) + item->step;
+        __builtin_prefetch(cells[i]);
+    }
+    for (size_t i = 0; i < count; i++)
+        cells[i]->count += c->queue[i].count;
+    c->queued_count = 0;
+}
+
+/* Implements tide_traceql_visitor. It borrows the value until queue_flush(). */
+static bool field_queue(void *context, const struct tide_traceql_field *name,
+                        struct tide_traceql_value value)
+{
+    struct tide__comparison *c = context;
+    struct field *field = c->err == TIDE_OK ? field_of(c, name, value.type) : NULL;
+    const uint64_t hash = hash_of(&value);
+
+    if (field == NULL)
+        return c->err == TIDE_OK;
+    c->previous = field;
+    field->total->cells[c->step].count += c->count;
+    if (field->capacity > 0)
+        __builtin_prefetch(&field->values[hash & (field->capacity - 1)]);
+    c->queue[c->queued_count++] = (struct queued){field, value, hash, c->count, c->step};
+    if (c->queued_count == QUEUE_LENGTH)
+        queue_flush(c);
+    return c->err == TIDE_OK;
 }
 
 static inline void target_count(struct target target, size_t step, uint64_t count)
@@ -249,32 +301,42 @@ static bool field_count(void *context, const struct tide_traceql_field *name,
     return c->err == TIDE_OK;
 }
 
+static inline struct slot *slot_of(const struct tide__comparison *c,
+                                   enum tide_traceql_source source, uint64_t address,
+                                   uint64_t detail)
+{
+    return &c->slots[tide__cache_slot(address + ((detail << 8 | source) << 24), SLOT_BITS)];
+}
+
 /* Gets the slot for a key, and returns whether it had that key before. */
 static inline bool slot_take(struct tide__comparison *c, enum tide_traceql_source source,
-                             uint64_t address, uint64_t detail, struct slot **out)
+                             uint64_t generation, uint64_t address, uint64_t detail,
+                             struct slot **out)
 {
     const uint64_t rest = detail << 8 | source;
-    struct slot *slot = *out = &c->slots[tide__cache_slot(address + (rest << 24), SLOT_BITS)];
+    struct slot *slot = *out = slot_of(c, source, address, detail);
 
-    if (slot->generation == c->generation && slot->address == address && slot->rest == rest)
+    if (slot->generation == generation && slot->address == address && slot->rest == rest)
         return true;
-    *slot = (struct slot){.generation = c->generation, .address = address, .rest = rest};
+    *slot = (struct slot){.generation = generation, .address = address, .rest = rest};
     return false;
 }
 
-static inline void intrinsic_count(struct tide__comparison *c, enum tide_traceql_source source,
-                                   const struct tide_traceql_value *value)
+static inline struct target intrinsic_target(struct tide__comparison *c,
+                                             enum tide_traceql_source source,
+                                             const struct tide_traceql_value *value)
 {
     const bool is_text = value->type == TIDE_TRACEQL_STRING;
     struct slot *slot;
 
-    if (!slot_take(c, source, is_text ? (uintptr_t)value->bytes.ptr : (uint64_t)value->integer,
+    if (!slot_take(c, source, c->generation,
+                   is_text ? (uintptr_t)value->bytes.ptr : (uint64_t)value->integer,
                    (is_text ? 2 * value->bytes.len : 0) + c->is_selected, &slot))
         slot->target = target_find(c, &(struct tide_traceql_field){.source = source}, *value);
-    target_count(slot->target, c->step, c->count);
+    return slot->target;
 }
 
-/* Adds packed attributes to the rows of both sides, and clears their counts. */
+/* Queues packed attributes for the rows of both sides, and clears their counts. */
 static void attributes_flush(struct tide__comparison *c, struct tide_slice attributes,
                              enum tide_traceql_source source, size_t step, uint64_t counts[2])
 {
@@ -284,7 +346,7 @@ static void attributes_flush(struct tide__comparison *c, struct tide_slice attri
         c->is_selected = side != 0;
         counts[side] = 0;
         if (c->count > 0)
-            (void)tide_traceql_visit(attributes, source, field_count, c);
+            (void)tide_traceql_visit(attributes, source, field_queue, c);
     }
 }
 
@@ -303,6 +365,7 @@ static void tallies_flush(struct tide__comparison *c)
 {
     for (size_t i = 0; i < c->tally_count && c->err == TIDE_OK; i++)
         tally_flush(c, &c->tallies[i]);
+    queue_flush(c);
     c->tally_count = 0;
 }
 
@@ -360,6 +423,7 @@ static void pending_flush(struct tide__comparison *c)
 {
     TIDE_MAP_EACH (struct pending_resource, resource, &c->pending)
         resource_flush(c, resource);
+    queue_flush(c);
     tide_map_clear(&c->pending, tide_mem_free);
     tide_query_memory_release(&c->worker->memory, c->pending_bytes);
     c->pending_bytes = 0;
@@ -394,7 +458,16 @@ enum tide_err tide__comparison_load(struct tide__comparison *c, const struct tid
 
     if (trace->coded != NULL && generation != c->generation)
         tallies_begin(c, trace->coded);
+    for (const struct tide_span *span = trace->spans; span < trace->spans + trace->span_count;
+         span++) {
+        __builtin_prefetch(
+            slot_of(c, TIDE_TRACEQL_RESOURCE, span->resource->fingerprint, c->flush_count)
+                ->resource);
+        __builtin_prefetch(
+            slot_of(c, TIDE_TRACEQL_SPAN_NAME, (uintptr_t)span->name.ptr, 2 * span->name.len));
+    }
     c->trace = trace;
+    memset(c->roots, 0, sizeof(c->roots));
     c->generation = generation;
     c->root_name = tide_traceql_field_value(
         evaluator, &(struct tide_traceql_field){.source = TIDE_TRACEQL_TRACE_ROOT_NAME}, 0);
@@ -411,13 +484,19 @@ static void intrinsics_count(struct tide__comparison *c, const struct tide_span 
     const struct tide_traceql_value kind = tide_traceql_integer(TIDE_TRACEQL_KIND, span->kind),
                                     status =
                                         tide_traceql_integer(TIDE_TRACEQL_STATUS, span->status);
+    struct target *roots = c->roots[c->is_selected];
 
-    intrinsic_count(c, TIDE_TRACEQL_SPAN_NAME, &name);
-    intrinsic_count(c, TIDE_TRACEQL_SPAN_KIND, &kind);
-    intrinsic_count(c, TIDE_TRACEQL_SPAN_STATUS, &status);
-    intrinsic_count(c, TIDE_TRACEQL_SPAN_STATUS_MESSAGE, &message);
-    intrinsic_count(c, TIDE_TRACEQL_TRACE_ROOT_NAME, &c->root_name);
-    intrinsic_count(c, TIDE_TRACEQL_TRACE_ROOT_SERVICE, &c->root_service);
+    if (roots[0].total == NULL) {
+        roots[0] = intrinsic_target(c, TIDE_TRACEQL_TRACE_ROOT_NAME, &c->root_name);
+        roots[1] = intrinsic_target(c, TIDE_TRACEQL_TRACE_ROOT_SERVICE, &c->root_service);
+    }
+    target_count(roots[0], c->step, c->count);
+    target_count(roots[1], c->step, c->count);
+    target_count(intrinsic_target(c, TIDE_TRACEQL_SPAN_NAME, &name), c->step, c->count);
+    target_count(intrinsic_target(c, TIDE_TRACEQL_SPAN_KIND, &kind), c->step, c->count);
+    target_count(intrinsic_target(c, TIDE_TRACEQL_SPAN_STATUS, &status), c->step, c->count);
+    target_count(intrinsic_target(c, TIDE_TRACEQL_SPAN_STATUS_MESSAGE, &message), c->step,
+                 c->count);
     if (span->events.len > 0)
         tide_traceql_field_values(c->worker->evaluator,
                                   &(struct tide_traceql_field){.source = TIDE_TRACEQL_EVENT_NAME},
@@ -433,9 +512,12 @@ enum tide_err tide__comparison_add(struct tide__comparison *c, uint32_t index, s
     const unsigned counted =
         1u << TIDE_TRACEQL_RESOURCE | (c->trace->coded != NULL ? 1u << TIDE_TRACEQL_SPAN : 0);
     struct pending_resource *resource;
+    const uint64_t fingerprint = span->resource->fingerprint; /* It holds in all epochs. */
     struct slot *slot;
 
-    if (!slot_take(c, TIDE_TRACEQL_RESOURCE, (uintptr_t)span->resource, c->flush_count, &slot))
+    if (!slot_take(c, TIDE_TRACEQL_RESOURCE, fingerprint != 0 ? UINT64_MAX : c->generation,
+                   fingerprint != 0 ? fingerprint : (uintptr_t)span->resource, c->flush_count,
+                   &slot))
         slot->resource = pending_of(c, span->resource->attributes);
     resource = slot->resource;
     if (resource == NULL)
@@ -456,13 +538,14 @@ enum tide_err tide__comparison_add(struct tide__comparison *c, uint32_t index, s
     return c->err == TIDE_OK ? tide_traceql_evaluator_error(evaluator) : c->err;
 }
 
-enum tide_err tide__comparison_end(struct tide__comparison *c, enum tide_err err)
+enum tide_err tide__comparison_end(struct tide__comparison *c, enum tide_err err, bool *is_partial)
 {
     if (c == NULL)
         return err;
     c->err = err;
     tallies_flush(c);
     pending_flush(c);
+    *is_partial |= c->is_partial;
     tide_map_clear(&c->fields, NULL);
     tide_mem_free(c->tallies);
     tide_mem_free(c->texts);

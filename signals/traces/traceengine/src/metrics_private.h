@@ -117,12 +117,19 @@ static inline int64_t tide__slot_ns(const struct tide__traces_request *request)
     return (request->end_ns - request->start_ns - 1) / request->limit + 1;
 }
 
+static inline uint64_t tide__exemplar_hash(struct tide_trace_id trace_id, uint64_t span_id,
+                                           int64_t start_ns)
+{
+    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+    const uint64_t identity =
+        (((trace_id.hi * odd + trace_id.lo) * odd + span_id) * odd + (uint64_t)start_ns) * odd;
+
+    return (identity ^ identity >> 32) * odd;
+}
+
 static inline void tide__slot_offer(struct tide__traces_slot *slot, struct tide__traces_slot offer)
 {
-    const uint64_t identity[] = {offer.trace_id.hi, offer.trace_id.lo, offer.span_id,
-                                 (uint64_t)offer.start_ns};
-
-    offer.hash = tide_hash64(TIDE_MAP_KEY(identity), 0);
+    offer.hash = tide__exemplar_hash(offer.trace_id, offer.span_id, offer.start_ns);
     if (slot->row == NULL || offer.hash < slot->hash)
         *slot = offer;
 }
@@ -144,9 +151,10 @@ TIDE_CHECK_RESULT enum tide_err tide__comparison_load(struct tide__comparison *c
 /* Counts the fields of one of its spans. `count` is as in a cell. */
 TIDE_CHECK_RESULT enum tide_err tide__comparison_add(struct tide__comparison *comparison,
                                                      uint32_t index, size_t step, uint64_t count);
-/* Completes the rows unless `err` is an error, and frees what is on the heap. NULL is allowed. */
+/* Completes the rows unless `err` is an error, and frees what is on the heap. NULL is allowed. Sets
+ * *is_partial if it has left out attributes. */
 TIDE_CHECK_RESULT enum tide_err tide__comparison_end(struct tide__comparison *comparison,
-                                                     enum tide_err err);
+                                                     enum tide_err err, bool *is_partial);
 
 /* ---- metrics_rows.c ---- */
 

@@ -1,8 +1,9 @@
 /* Adds the spans of a scan to rows. Packing labels and searching them costs more than decoding a
- * span, so the group of a span is cached by the addresses of its fields. */
+ * span, so the group of a span is cached by the addresses of its fields. In a batch, it is found
+ * once for each class. */
 #include "metrics_private.h"
 
-#define GROUP_SLOT_BITS 11u
+#define GROUP_SLOT_BITS 12u
 #define BUCKET_SLOT_BITS 13u
 #define RESOLUTION_MAX 8
 #define MANTISSA_BITS 52u
@@ -16,7 +17,7 @@ struct group {
 
 /* What decides the group of a span within an epoch. What by() does not read is 0. */
 struct group_key {
-    uint64_t attributes, resource, name; /* Addresses. */
+    uint64_t attributes, resource, name; /* Addresses, or the fingerprint of the resource. */
     uint64_t rest;                       /* Lengths, kind and status. */
 };
 
@@ -38,6 +39,14 @@ struct intervals {
     size_t index;
 };
 
+/* What a span adds to the rows, apart from its times. The spans of a class share it. */
+struct observation {
+    struct tide__traces_row *row; /* NULL if it depends on the duration. */
+    const struct group *group;    /* NULL: the span does not count. */
+    uint64_t count;               /* As in a cell. 0 for a class without spans. */
+    double value;                 /* Of the argument, unless that is the duration. */
+};
+
 struct observer {
     const struct tide_traceql_node *metric;
     struct tide__traces_worker *worker;
@@ -50,13 +59,19 @@ struct observer {
     uint64_t generation; /* Counts the changes of the epoch. */
     struct bucket_slot *bucket_slots;
     uint64_t mantissas[RESOLUTION_MAX]; /* Of the bounds of buckets, ascending from 0. */
+    bool is_of_durations;
     uint32_t epoch;
     enum tide_err err;
 };
 
+static inline bool interval_has(const struct intervals *intervals, int64_t offset_ns)
+{
+    return (uint64_t)(offset_ns - intervals->start_ns) < (uint64_t)intervals->length_ns;
+}
+
 static inline size_t interval_of(struct intervals *intervals, int64_t offset_ns)
 {
-    if ((uint64_t)(offset_ns - intervals->start_ns) >= (uint64_t)intervals->length_ns) {
+    if (!interval_has(intervals, offset_ns)) {
         intervals->index = (size_t)(offset_ns / intervals->length_ns);
         intervals->start_ns = (int64_t)intervals->index * intervals->length_ns;
     }
@@ -116,26 +131,41 @@ static struct group *group_find(struct observer *o, uint32_t index)
                                          sizeof(struct group), &o->err);
 }
 
+static inline bool slot_has(const struct group_slot *slot, struct group_key key,
+                            uint64_t generation)
+{
+    return slot->generation == generation && slot->key.attributes == key.attributes &&
+           slot->key.resource == key.resource && slot->key.name == key.name &&
+           slot->key.rest == key.rest;
+}
+
 static struct group *group_of(struct observer *o, const struct tide_span *span, uint32_t index)
 {
     const struct group_key *mask = &o->key_mask;
+    const uint64_t fingerprint = mask->resource != 0 ? span->resource->fingerprint : 0;
     const struct group_key key = {
         (uintptr_t)span->attributes.ptr & mask->attributes,
-        (uintptr_t)span->resource & mask->resource, (uintptr_t)span->name.ptr & mask->name,
+        fingerprint != 0 ? fingerprint : (uintptr_t)span->resource & mask->resource,
+        (uintptr_t)span->name.ptr & mask->name,
         ((uint64_t)span->attributes.len << 40 | (uint64_t)span->name.len << 16 |
          (uint64_t)span->kind << 8 | span->status) &
             mask->rest};
-    struct group_slot *slot;
+    /* A key without addresses holds in all epochs. */
+    const uint64_t generation =
+        fingerprint != 0 && (key.attributes | key.name) == 0 ? UINT64_MAX : o->generation;
+    struct group_slot *pair;
 
     if (o->group_slots == NULL)
         return group_find(o, index);
-    slot = &o->group_slots[tide__cache_slot(
-        key.attributes + 31 * key.resource + 1023 * key.name + key.rest, GROUP_SLOT_BITS)];
-    if (slot->generation != o->generation || slot->key.attributes != key.attributes ||
-        slot->key.resource != key.resource || slot->key.name != key.name ||
-        slot->key.rest != key.rest)
-        *slot = (struct group_slot){key, group_find(o, index), o->generation};
-    return slot->group;
+    pair = &o->group_slots[2 * tide__cache_slot(key.attributes + 31 * key.resource +
+                                                    1023 * key.name + key.rest,
+                                                GROUP_SLOT_BITS - 1)];
+    for (size_t i = 0; i < 2; i++)
+        if (slot_has(&pair[i], key, generation))
+            return pair[i].group;
+    pair[1] = pair[0];
+    pair[0] = (struct group_slot){key, group_find(o, index), generation};
+    return pair[0].group;
 }
 
 /* ---- Buckets ---- */
@@ -180,7 +210,7 @@ static void mantissas_init(struct observer *o)
 
 /* Returns a number that only values of the same bucket share. The values of one field are all
  * durations, or none is. */
-static uint64_t bucket_key(const struct observer *o, struct tide_traceql_value value)
+static inline uint64_t bucket_key(const struct observer *o, struct tide_traceql_value value)
 {
     const uint64_t bits =
         bits_of(value.type == TIDE_TRACEQL_FLOAT ? value.number : (double)value.integer);
@@ -189,72 +219,134 @@ static uint64_t bucket_key(const struct observer *o, struct tide_traceql_value v
 
     if (mantissa == 0 || mantissa == bits) /* A power of two, or subnormal. */
         return bits;
-    for (size_t half = RESOLUTION_MAX / 2; half > 0; half /= 2)
+    for (size_t half = (size_t)tide__bucket_resolution(&o->rows) / 2; half > 0; half /= 2)
         below += half * (o->mantissas[below + half] < mantissa);
     return bits - mantissa + 1 + below;
 }
 
-static struct tide__traces_row *bucket_row(struct observer *o, const struct group *group,
-                                           struct tide_traceql_value value)
+static struct tide__traces_row *bucket_find(struct observer *o, const struct group *group,
+                                            double bound)
 {
-    const uint64_t bucket = bucket_key(o, value);
-    struct bucket_slot *slot =
-        &o->bucket_slots[(tide__cache_slot((uintptr_t)group, BUCKET_SLOT_BITS) +
-                          (bucket >> MANTISSA_BITS) * RESOLUTION_MAX + bucket) %
-                         (1u << BUCKET_SLOT_BITS)];
     struct tide_buf *labels = &o->worker->buffers[0];
 
-    if (slot->group == group && slot->bucket == bucket)
-        return slot->row;
+    if (o->err != TIDE_OK)
+        return NULL;
     tide_buf_reset(labels);
     tide_buf_slice(labels, group->node.key);
     tide_buf_bytes(labels, TIDE_SLICE("__bucket"));
-    tide_traceql_value_pack(
-        labels, tide_traceql_float(bucket_of(value, tide__bucket_resolution(&o->rows))));
+    tide_traceql_value_pack(labels, tide_traceql_float(bound));
     o->err = tide_buf_ok(labels);
-    *slot = (struct bucket_slot){
-        group, bucket,
-        labels->failed ? NULL : tide__traces_row_of(&o->rows, tide_buf_view(labels), &o->err)};
+    return labels->failed ? NULL : tide__traces_row_of(&o->rows, tide_buf_view(labels), &o->err);
+}
+
+static inline __attribute__((always_inline)) struct tide__traces_row *
+bucket_row(struct observer *o, const struct group *group, struct tide_traceql_value value)
+{
+    const uint64_t bucket = bucket_key(o, value);
+    const size_t index =
+        (bucket >> MANTISSA_BITS) * (size_t)tide__bucket_resolution(&o->rows) + bucket;
+    struct bucket_slot *slot =
+        &o->bucket_slots[(tide__cache_slot((uintptr_t)group, BUCKET_SLOT_BITS) + index) %
+                         (1u << BUCKET_SLOT_BITS)];
+
+    if (slot->group != group || slot->bucket != bucket)
+        *slot = (struct bucket_slot){
+            group, bucket,
+            bucket_find(o, group, bucket_of(value, tide__bucket_resolution(&o->rows)))};
     return slot->row;
 }
 
 /* ---- Spans ---- */
 
-static void observe(struct observer *o, const struct tide_trace *trace, uint32_t index, size_t step,
-                    uint64_t count)
+static uint64_t count_of(const struct observer *o, const struct tide_span *span)
 {
-    const struct tide__traces_request *request = o->rows.request;
-    const struct tide_traceql_node *field = o->metric->right;
-    const struct tide_span *span = &trace->spans[index];
-    struct tide_traceql_value argument =
-        tide_traceql_integer(TIDE_TRACEQL_DURATION, span->duration_ns);
-    struct tide__traces_row *row;
-    struct group *group;
-    double value = 0, weight = 1;
+    return o->rows.request->extrapolates ? tide_span_adjusted_count(span->trace_state) : 1;
+}
 
-    if (field != NULL && field->field.source != TIDE_TRACEQL_SPAN_DURATION) {
-        argument = tide_traceql_field_value(o->worker->evaluator, &field->field, index);
-        value = tide_traceql_value_sample(argument);
-    } else if (field != NULL) {
-        value = tide_units_seconds(span->duration_ns);
+/* Evaluates a span of the evaluator. */
+static inline void observe(struct observer *o, const struct tide_span *span, uint32_t index,
+                           struct observation *out)
+{
+    struct tide_traceql_value argument = {0};
+    struct group *group;
+
+    *out = (struct observation){.count = count_of(o, span)};
+    if (o->metric->right != NULL && !o->is_of_durations) {
+        argument = tide_traceql_field_value(o->worker->evaluator, &o->metric->right->field, index);
+        out->value = tide_traceql_value_sample(argument);
     }
-    if (isnan(value) || (group = group_of(o, span, index)) == NULL)
+    if (isnan(out->value) || (group = group_of(o, span, index)) == NULL)
         return;
     if (o->bucket_slots == NULL && group->row == NULL)
         group->row = tide__traces_row_of(&o->rows, group->node.key, &o->err);
-    row = o->bucket_slots == NULL ? group->row : bucket_row(o, group, argument);
-    if (row == NULL)
+    out->row =
+        o->bucket_slots == NULL || o->is_of_durations ? group->row : bucket_row(o, group, argument);
+    out->group = o->err == TIDE_OK ? group : NULL;
+}
+
+/* Also returns NULL if the span does not count. */
+static inline __attribute__((always_inline)) struct tide__traces_row *
+row_of(struct observer *o, const struct observation *seen, int64_t duration_ns)
+{
+    return seen->row != NULL || seen->group == NULL
+               ? seen->row
+               : bucket_row(o, seen->group,
+                            tide_traceql_integer(TIDE_TRACEQL_DURATION, duration_ns));
+}
+
+static inline double value_of(const struct observer *o, const struct observation *seen,
+                              int64_t duration_ns)
+{
+    return o->is_of_durations ? tide_units_seconds(duration_ns) : seen->value;
+}
+
+static inline void cell_add(struct observer *o, struct tide__traces_row *row, size_t step,
+                            const struct observation *seen, int64_t duration_ns)
+{
+    const bool is_sum =
+        o->rows.function == TIDE_TRACEQL_SUM || o->rows.function == TIDE_TRACEQL_AVG;
+    const double weight = is_sum ? tide__count_of(o->rows.request, seen->count) : 1;
+
+    tide__row_merge(
+        &o->rows, row, step,
+        (struct tide__traces_cell){seen->count, value_of(o, seen, duration_ns) * weight});
+}
+
+static inline void exemplar_offer(struct observer *o, const struct observation *seen,
+                                  struct tide_trace_id trace_id, uint64_t span_id, int64_t start_ns,
+                                  int64_t duration_ns)
+{
+    const struct tide__traces_row *row = row_of(o, seen, duration_ns);
+
+    if (row != NULL)
+        tide__slot_offer(
+            &o->rows.slots[interval_of(&o->slots, start_ns - o->rows.request->start_ns)],
+            (struct tide__traces_slot){.row = row,
+                                       .trace_id = trace_id,
+                                       .span_id = span_id,
+                                       .start_ns = start_ns,
+                                       .value = value_of(o, seen, duration_ns)});
+}
+
+static void span_add(struct observer *o, const struct tide_trace *trace, uint32_t index,
+                     size_t step)
+{
+    const struct tide_span *span = &trace->spans[index];
+    struct observation seen;
+
+    observe(o, span, index, &seen);
+    seen.row = row_of(o, &seen, span->duration_ns);
+    if (seen.row == NULL)
         return;
-    if (o->rows.function == TIDE_TRACEQL_SUM || o->rows.function == TIDE_TRACEQL_AVG)
-        weight = tide__count_of(request, count);
-    tide__row_merge(&o->rows, row, step, (struct tide__traces_cell){count, value * weight});
-    if (request->limit > 0)
-        tide__slot_offer(&o->rows.slots[interval_of(&o->slots, span->start_ns - request->start_ns)],
-                         (struct tide__traces_slot){.row = row,
-                                                    .trace_id = trace->id,
-                                                    .span_id = span->id,
-                                                    .start_ns = span->start_ns,
-                                                    .value = value});
+    cell_add(o, seen.row, step, &seen, span->duration_ns);
+    if (o->rows.request->limit > 0)
+        exemplar_offer(o, &seen, trace->id, span->id, span->start_ns, span->duration_ns);
+}
+
+static void epoch_enter(struct observer *o, uint32_t epoch)
+{
+    o->generation += epoch == 0 || epoch != o->epoch;
+    o->epoch = epoch;
 }
 
 static enum tide_err take_trace(void *context, struct tide__traces_worker *worker,
@@ -263,8 +355,7 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
     const struct tide__traces_job *job = context;
     struct observer *o = worker->state;
 
-    o->generation += trace->epoch == 0 || trace->epoch != o->epoch;
-    o->epoch = trace->epoch;
+    epoch_enter(o, trace->epoch);
     if (o->comparison != NULL && o->err == TIDE_OK)
         o->err = tide__comparison_load(o->comparison, trace, o->generation);
     for (const struct tide_traceql_set *set =
@@ -272,18 +363,155 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
          set != NULL; set = set->next)
         for (size_t i = 0; i < set->count && o->err == TIDE_OK; i++) {
             const struct tide_span *span = &trace->spans[set->spans[i]];
-            uint64_t count;
             size_t step;
 
             if (!tide__starts_in(span, &job->select))
                 continue;
             step = interval_of(&o->steps, span->start_ns - job->request->start_ns);
-            count = job->request->extrapolates ? tide_span_adjusted_count(span->trace_state) : 1;
             if (o->comparison != NULL)
-                o->err = tide__comparison_add(o->comparison, set->spans[i], step, count);
+                o->err =
+                    tide__comparison_add(o->comparison, set->spans[i], step, count_of(o, span));
             else
-                observe(o, trace, set->spans[i], step, count);
+                span_add(o, trace, set->spans[i], step);
         }
+    return o->err;
+}
+
+/* ---- Batches ---- */
+
+/* Adds the parts of a batch that a field needs. Returns false if it may differ within a class. */
+static bool field_parts(const struct tide_traceql_field *field, unsigned *parts)
+{
+    switch (field->source) {
+    case TIDE_TRACEQL_UNSCOPED:
+    case TIDE_TRACEQL_RESOURCE:
+        *parts |= tide_slice_eq(field->key, TIDE_SLICE("service.name")) ? TIDE_BATCH_OPERATION
+                                                                        : TIDE_BATCH_RESOURCE;
+        return true;
+    case TIDE_TRACEQL_SPAN_NAME:
+    case TIDE_TRACEQL_SPAN_KIND:
+    case TIDE_TRACEQL_SPAN_STATUS:
+    case TIDE_TRACEQL_INSTRUMENTATION:
+    case TIDE_TRACEQL_INSTRUMENTATION_NAME:
+    case TIDE_TRACEQL_INSTRUMENTATION_VERSION:
+        *parts |= TIDE_BATCH_OPERATION;
+        return true;
+    default:
+        return tide_traceql_sources[field->source].column != 0;
+    }
+}
+
+static bool expression_parts(const struct tide_traceql_node *node, unsigned *parts)
+{
+    return node == NULL ||
+           ((node->op != TIDE_TRACEQL_FIELD || field_parts(&node->field, parts)) &&
+            expression_parts(node->left, parts) && expression_parts(node->right, parts));
+}
+
+/* Returns whether a function can take batches, and gets the parts that it needs. */
+static bool metric_parts(const struct observer *o, unsigned *parts)
+{
+    const struct tide_traceql_node *metric = o->metric;
+
+    *parts = (o->is_of_durations ? TIDE_BATCH_DURATIONS : 0u) |
+             (o->rows.request->limit > 0 ? TIDE_BATCH_IDS : 0u);
+    for (size_t i = 0; i < metric->field_count; i++)
+        if (!field_parts(&metric->fields[i], parts))
+            return false;
+    return o->comparison == NULL && metric->left->op == TIDE_TRACEQL_FILTER &&
+           expression_parts(metric->left, parts) &&
+           (o->is_of_durations || expression_parts(metric->right, parts));
+}
+
+/* Returns the rows of a trace that start in the range. Starts ascend. */
+static struct tide_batch_trace trace_clip(const struct tide_span_batch *batch, size_t index,
+                                          const struct tide_traces_select *select)
+{
+    struct tide_batch_trace trace = batch->traces[index];
+
+    while (trace.first_row < trace.end_row && batch->starts_ns[trace.first_row] < select->start_ns)
+        trace.first_row++;
+    while (trace.first_row < trace.end_row && batch->starts_ns[trace.end_row - 1] >= select->end_ns)
+        trace.end_row--;
+    return trace;
+}
+
+/* Evaluates only the classes with a span in the range, because that adds their rows. */
+static void classes_observe(struct observer *o, const struct tide_span_batch *batch,
+                            const struct tide_traces_select *select, struct observation *classes)
+{
+    const struct tide_trace *all = &batch->representatives;
+
+    for (uint32_t i = 0; i < all->span_count; i++)
+        __builtin_prefetch(&all->spans[i].resource->fingerprint);
+    for (size_t i = 0; i < batch->trace_count; i++) {
+        const struct tide_batch_trace trace = trace_clip(batch, i, select);
+
+        for (size_t row = trace.first_row; row < trace.end_row; row++)
+            classes[batch->classes[row]].count = 1;
+    }
+    for (uint32_t i = 0; i < all->span_count && o->err == TIDE_OK; i++)
+        if (classes[i].count > 0 && tide_traceql_matches(o->worker->evaluator, o->metric->left, i))
+            observe(o, &all->spans[i], i, &classes[i]);
+}
+
+static bool is_current(const struct observer *o, int64_t offset_ns)
+{
+    return interval_has(&o->steps, offset_ns) && interval_has(&o->slots, offset_ns);
+}
+
+/* Adds spans of the current step and slot. The loops are short, so that the processor overlaps
+ * their loads from memory. */
+static void run_add(struct observer *o, const struct tide_span_batch *batch,
+                    const struct observation *classes, struct tide_batch_trace run)
+{
+    const size_t step = o->steps.index;
+    const bool only_counts = !tide__has_values(o->rows.function);
+
+    for (size_t i = run.first_row; i < run.end_row; i++) {
+        const struct observation *seen = &classes[batch->classes[i]];
+        const int64_t duration_ns = batch->durations_ns != NULL ? batch->durations_ns[i] : 0;
+        struct tide__traces_row *row = row_of(o, seen, duration_ns);
+
+        if (row != NULL && only_counts)
+            row->cells[step].count += seen->count;
+        else if (row != NULL)
+            cell_add(o, row, step, seen, duration_ns);
+    }
+    for (size_t i = run.first_row; batch->ids != NULL && i < run.end_row; i++) {
+        const struct tide__traces_slot *slot = &o->rows.slots[o->slots.index];
+        uint64_t id;
+
+        memcpy(&id, batch->ids + i * sizeof(id), sizeof(id));
+        if (slot->row == NULL || tide__exemplar_hash(run.id, id, batch->starts_ns[i]) < slot->hash)
+            exemplar_offer(o, &classes[batch->classes[i]], run.id, id, batch->starts_ns[i],
+                           batch->durations_ns != NULL ? batch->durations_ns[i] : 0);
+    }
+}
+
+static enum tide_err take_batch(void *context, struct tide__traces_worker *worker,
+                                const struct tide_span_batch *batch)
+{
+    const struct tide__traces_job *job = context;
+    const int64_t from_ns = job->request->start_ns, *starts_ns = batch->starts_ns;
+    struct observer *o = worker->state;
+    struct observation *classes = tide_traceql_scratch(
+        worker->evaluator, batch->representatives.span_count, sizeof(*classes));
+
+    if (classes == NULL)
+        return tide_traceql_evaluator_error(worker->evaluator);
+    epoch_enter(o, batch->representatives.epoch);
+    classes_observe(o, batch, &job->select, classes);
+    for (size_t i = 0; i < batch->trace_count && o->err == TIDE_OK; i++) {
+        struct tide_batch_trace run = trace_clip(batch, i, &job->select);
+
+        for (const uint32_t end = run.end_row; run.first_row < end; run.first_row = run.end_row) {
+            (void)interval_of(&o->steps, starts_ns[run.first_row] - from_ns);
+            (void)interval_of(&o->slots, starts_ns[run.first_row] - from_ns);
+            run.end_row = is_current(o, starts_ns[end - 1] - from_ns) ? end : run.first_row + 1;
+            run_add(o, batch, classes, run);
+        }
+    }
     return o->err;
 }
 
@@ -306,8 +534,10 @@ static enum tide_err observer_new(const struct tide__traces_request *request,
         .metric = metric,
         .worker = worker,
         .rows = {request, metric->function, memory, &worker->table, &worker->diag, slots},
+        .is_of_durations =
+            metric->right != NULL && metric->right->field.source == TIDE_TRACEQL_SPAN_DURATION,
         .steps.length_ns = request->step_ns,
-        .slots.length_ns = request->limit > 0 ? tide__slot_ns(request) : 1};
+        .slots.length_ns = request->limit > 0 ? tide__slot_ns(request) : INT64_MAX};
     for (size_t i = 0; i < metric->field_count; i++)
         has_key &= key_mask_add(&o->key_mask, metric->fields[i].source);
     if (metric->function == TIDE_TRACEQL_COMPARE)
@@ -328,21 +558,23 @@ enum tide_err tide__traces_job_metric(struct tide__traces_job *job)
     enum tide_err err = tide__traces_job_parse(job);
     const struct tide_traceql_node *metric =
         err == TIDE_OK ? job->query.metrics[job->request->metric_index] : NULL;
+    struct tide__traces_consumer consumer = {
+        .take = take_trace,
+        .context = job,
+        .query = metric,
+        .columns = job->request->extrapolates ? TIDE_SPAN_COLUMN_REST : 0u};
 
     for (unsigned i = 0; err == TIDE_OK && i < job->threads; i++)
         err = observer_new(job->request, metric, &job->workers[i]);
+    if (err == TIDE_OK && metric_parts(job->workers[0].state, &consumer.batch_parts))
+        consumer.take_batch = take_batch;
     if (err == TIDE_OK)
-        err = tide__traces_scan(
-            job, (struct tide__traces_consumer){
-                     .take = take_trace,
-                     .context = job,
-                     .query = metric,
-                     .columns = job->request->extrapolates ? TIDE_SPAN_COLUMN_REST : 0u});
+        err = tide__traces_scan(job, consumer);
     for (unsigned i = 0; i < job->threads && job->workers[i].state != NULL; i++) {
         struct observer *o = job->workers[i].state;
 
         tide_map_clear(&o->groups, NULL);
-        err = tide__comparison_end(o->comparison, err);
+        err = tide__comparison_end(o->comparison, err, &job->is_partial);
         if (err == TIDE_OK)
             err = tide__traces_rows_send(&o->rows, &job->workers[i].buffers[0], job->shared->sink);
     }

@@ -18,14 +18,22 @@ struct reader {
     struct tide_traces_stats stats;
 };
 
+static uint64_t text_bytes(const struct tide_trace *trace)
+{
+    uint64_t bytes = 0;
+
+    for (const struct tide_span *span = trace->spans; span < trace->spans + trace->span_count;
+         span++)
+        bytes += span->name.len + span->attributes.len + span->events.len + span->links.len;
+    return bytes;
+}
+
 void tide__traces_stats_count(struct tide_traces_stats *stats, const struct tide_trace *trace)
 {
     stats->traces++;
     stats->spans += trace->span_count;
     stats->truncated += trace->is_truncated;
-    for (const struct tide_span *span = trace->spans; span < trace->spans + trace->span_count;
-         span++)
-        stats->bytes += span->name.len + span->attributes.len + span->events.len + span->links.len;
+    stats->bytes += text_bytes(trace);
 }
 
 static enum tide_err take_trace(void *context, const struct tide_trace *trace)
@@ -39,6 +47,21 @@ static enum tide_err take_trace(void *context, const struct tide_trace *trace)
     tide__traces_stats_count(&reader->stats, trace);
     tide_traceql_load(reader->worker->evaluator, trace);
     err = consumer->take(consumer->context, reader->worker, trace);
+    return err == TIDE_OK ? tide_traceql_evaluator_error(reader->worker->evaluator) : err;
+}
+
+static enum tide_err take_batch(void *context, const struct tide_span_batch *batch)
+{
+    struct reader *reader = context;
+    const struct tide__traces_consumer *consumer = &reader->scan->consumer;
+    enum tide_err err;
+
+    reader->stats.traces += batch->trace_count;
+    reader->stats.bytes += text_bytes(&batch->representatives);
+    for (size_t i = 0; i < batch->trace_count; i++)
+        reader->stats.spans += batch->traces[i].end_row - batch->traces[i].first_row;
+    tide_traceql_load(reader->worker->evaluator, &batch->representatives);
+    err = consumer->take_batch(consumer->context, reader->worker, batch);
     return err == TIDE_OK ? tide_traceql_evaluator_error(reader->worker->evaluator) : err;
 }
 
@@ -125,6 +148,8 @@ enum tide_err tide__traces_scan(struct tide__traces_job *job, struct tide__trace
         err = tide_traceql_hints(consumer.query, job->shared->limits, job->memory.arena,
                                  &job->select.hints, &id);
     job->select.hints.columns |= consumer.columns;
+    job->select.hints.batch_parts = consumer.batch_parts;
+    job->select.hints.batch_sink = consumer.take_batch != NULL ? take_batch : NULL;
     if (err != TIDE_OK || job->select.start_ns >= job->select.end_ns)
         return err;
     if (id.hi != 0 || id.lo != 0)

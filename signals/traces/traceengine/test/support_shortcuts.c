@@ -45,7 +45,9 @@ static void condition_print(uint64_t *seed, unsigned depth, struct tide_buf *out
                                         " !~ \".*zz\"",
                                         " =~ \"GET.[/]\"",
                                         " =~ \"api|db\""};
-    static const char *const intrinsics[] = {"status = error", "name = \"db\"", "duration > 500ms"};
+    static const char *const intrinsics[] = {"status = error",      "name = \"db\"",
+                                             "duration > 500ms",    "statusMessage = \"db\"",
+                                             "nestedSetParent < 0", "event:name = \"api\""};
     const size_t choice = random_below(seed, depth == 0 ? 5 : 10);
     const char *field = PICK(seed, fields), *literal = PICK(seed, literals);
 
@@ -67,11 +69,24 @@ static void condition_print(uint64_t *seed, unsigned depth, struct tide_buf *out
 
 static void query_print(uint64_t *seed, struct tide_buf *out)
 {
-    static const char *const functions[] = {"count_over_time()", "max_over_time(span.db)",
+    static const char *const functions[] = {"count_over_time()",
+                                            "max_over_time(span.db)",
                                             "histogram_over_time(.api)",
+                                            "histogram_over_time(duration)",
+                                            "min_over_time(duration)",
+                                            "max_over_time(event:timeSinceStart)",
+                                            "max_over_time(traceDuration)",
                                             "quantile_over_time(duration, .5, .9)"};
-    static const char *const groups[] = {"",          "",          ", name", ", kind, status",
-                                         ", span.db", ", rootName"};
+    static const char *const groups[] = {"",
+                                         "",
+                                         ", name",
+                                         ", kind, status",
+                                         ", span.db",
+                                         ", rootName",
+                                         ", statusMessage",
+                                         ", instrumentation:name",
+                                         ", link:spanID",
+                                         ", span:id"};
     static const char *const joins[] = {"} && {", "} || {", "} !> {", "} | {"};
 
     tide_buf_str(out, "{");
@@ -98,14 +113,16 @@ static size_t results_print(struct tide_traces_engine *engine, struct tide_slice
                             const struct tide_attribute *tag, struct tide_buf *out)
 {
     const struct tide_traces_params params = {
-        .tenant = TIDE_SLICE("t"), .expr = query, .end_ns = 10 * SECOND_NS};
+        .tenant = TIDE_SLICE("t"), .expr = query, .end_ns = 8 * SECOND_NS};
     const struct tide_traces_criteria criteria = {.tags = tag, .tag_count = 1};
     struct tide_query_limits limits = {0};
     struct tide_traces_result *result = NULL;
     struct tide_diag diag = {{0}};
-    enum tide_err err = tide_traces_metrics(engine, &params,
-                                            &(struct tide_traces_metrics){.step_ns = 4 * SECOND_NS},
-                                            &limits, &result, &diag);
+    enum tide_err err = tide_traces_metrics(
+        engine, &params,
+        &(struct tide_traces_metrics){.step_ns = 4 * SECOND_NS,
+                                      .exemplars_max = query.len % 2 == 0 ? 0 : 5},
+        &limits, &result, &diag);
     const size_t count = err == TIDE_OK ? result->series_count : 0;
 
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_INVALID);
@@ -113,6 +130,8 @@ static size_t results_print(struct tide_traces_engine *engine, struct tide_slice
         tide_buf_bytes(out, result->series[i].labels);
         tide_buf_add(out, result->series[i].samples,
                      result->series[i].sample_count * sizeof(struct tide_traces_sample));
+        tide_buf_add(out, result->series[i].exemplars,
+                     result->series[i].exemplar_count * sizeof(struct tide_traces_exemplar));
     }
     tide_traces_result_free(result);
     err = tide_traces_search(engine, &params,

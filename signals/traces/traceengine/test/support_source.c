@@ -85,7 +85,8 @@ static enum tide_err read_chunk(const struct scan *scan, size_t first, void **de
     struct tide_traces_encoder *encoder = tide_traces_encoder_new();
     struct tide_trace traces[64], trace;
     struct tide_traces_chunk chunk;
-    bool matches[64], is_skipped[64] = {false}, any;
+    struct tide_span_batch batch;
+    bool matches[64], is_skipped[64] = {false}, is_batched[64] = {false}, any;
     enum tide_err err;
 
     *decoder = *decoder != NULL ? *decoder : tide_traces_decoder_new();
@@ -102,10 +103,16 @@ static enum tide_err read_chunk(const struct scan *scan, size_t first, void **de
         for (size_t i = 0; err == TIDE_OK && i < count; i++)
             is_skipped[i] |= !matches[i];
     }
+    /* As in a block, some traces come by themselves. */
+    for (size_t i = 0; i < count; i++)
+        is_batched[i] = !is_skipped[i] && hints->batch_sink != NULL && i % 8 != 7;
     for (size_t i = count; err == TIDE_OK && i-- > 0;)
-        if (!is_skipped[i] &&
+        if (!is_skipped[i] && !is_batched[i] &&
             (err = tide_traces_decoder_trace(*decoder, i, hints->columns, &trace, NULL)) == TIDE_OK)
             err = sink(context, &trace);
+    if (err == TIDE_OK && hints->batch_sink != NULL &&
+        (err = tide_traces_decoder_batch(*decoder, hints, is_batched, &batch, NULL)) == TIDE_OK)
+        err = hints->batch_sink(context, &batch);
     tide_traces_encoder_free(encoder);
     return err;
 }

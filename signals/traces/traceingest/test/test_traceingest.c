@@ -246,6 +246,28 @@ static enum tide_err take_trace(void *context, const struct tide_trace *trace)
     return TIDE_OK;
 }
 
+static enum tide_err take_batch(void *context, const struct tide_span_batch *batch)
+{
+    struct result *result = context;
+
+    for (size_t i = 0; i < batch->trace_count; i++) {
+        const struct tide_batch_trace *trace = &batch->traces[i];
+        size_t count;
+        const struct model_span *expected =
+            &store.stored.spans[span_model_find(&store.stored, trace->id, &count)];
+
+        assert_int_equal(trace->end_row - trace->first_row, count);
+        assert_true(count <= result->select->per_trace.spans_max);
+        assert_false(result->seen[trace->id.lo]);
+        for (uint32_t row = trace->first_row; row < trace->end_row; row++, expected++) {
+            assert_int_equal(batch->starts_ns[row], expected->span.start_ns);
+            result->seen[trace->id.lo] |= batch->starts_ns[row] >= result->start_ns &&
+                                          batch->starts_ns[row] < result->select->end_ns;
+        }
+    }
+    return TIDE_OK;
+}
+
 /* Reads parts until it has that many traces. */
 static struct result scan(const struct tide_traces_select *select, size_t count_max)
 {
@@ -366,6 +388,8 @@ static void expect_random_queries(void)
             select.per_trace.spans_max = 3;
         traces()->scan_ids_max = UINT64_C(1) << random_below(&store.seed, 12);
         expect_lookup(&select, 1 + random_below(&store.seed, TRACES + 1));
+        expect_scan(&select);
+        select.hints.batch_sink = take_batch;
         expect_scan(&select);
     }
     (void)expect_operations(random_below(&store.seed, 2) == 0 ? TIDE_SLICE("") : TIDE_SLICE("db"));

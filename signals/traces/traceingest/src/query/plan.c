@@ -5,6 +5,8 @@
 
 /* The limits of the query are checked each time that the plan has grown by this much. */
 #define CHECK_REFERENCES 1024u
+/* A batch costs as much as building the spans of about this part of its chunk. */
+#define BATCH_PART 8u
 
 /* A trace that is being added. */
 struct adding {
@@ -190,6 +192,33 @@ static bool is_small(const struct reader *reader, const struct tide_trace_fragme
                reader->select->per_trace.bytes_max;
 }
 
+/* Returns whether the matching traces of the cursor's chunk should be passed on as a batch. */
+static bool prefers_batch(const struct reader *reader)
+{
+    const struct tide_traces_chunk_info *chunk = &reader->cursor.info;
+    size_t count = 0;
+
+    if (reader->select->hints.batch_sink == NULL ||
+        tide__view_hides(reader->shard, reader->cursor.place, chunk->min_ns, chunk->max_ns) !=
+            HIDDEN_NONE)
+        return false;
+    for (size_t i = 0; i < chunk->fragment_count; i++)
+        count += reader->matches[i];
+    return count > chunk->fragment_count / BATCH_PART;
+}
+
+/* Passes on the fragments in reader->matches. */
+static enum tide_err emit_batch(struct reader *reader)
+{
+    const struct tide_traces_hints *hints = &reader->select->hints;
+    struct tide_span_batch batch;
+    const enum tide_err err = tide_traces_decoder_batch(reader->decoder, hints, reader->matches,
+                                                        &batch, &reader->cursor.cause);
+
+    return err == TIDE_OK ? hints->batch_sink(reader->sink_context, &batch)
+                          : tide__cursor_failure(reader, err);
+}
+
 /* Plans the traces of the cursor's chunk, and passes on those that are whole and match. */
 static enum tide_err plan_fragments(struct reader *reader, bool has_matches)
 {
@@ -198,6 +227,7 @@ static enum tide_err plan_fragments(struct reader *reader, bool has_matches)
     size_t count;
     const struct tide_trace_fragment *decoded =
         reader->cursor.is_decoding ? tide_traces_decoder_fragments(reader->decoder, &count) : NULL;
+    const bool has_batch = has_matches && prefers_batch(reader);
     enum tide_err err = tide__cursor_table(reader, &table);
 
     if (err != TIDE_OK)
@@ -212,8 +242,12 @@ static enum tide_err plan_fragments(struct reader *reader, bool has_matches)
             break;
         if (owns(reader->shard, reader->cursor.place.block, fragment.id))
             err = plan_fragment(reader, fragment.id, &is_whole);
-        if (!is_whole || !has_matches || !reader->matches[i] || !overlaps(reader, &fragment))
+        if (!has_matches)
             continue;
+        reader->matches[i] &= is_whole && overlaps(reader, &fragment);
+        if (!reader->matches[i] || (has_batch && is_small(reader, &fragment, table.shared_bytes)))
+            continue;
+        reader->matches[i] = false; /* Those that stay are the batch. */
         err = tide__cursor_spans(reader, i, reader->select->hints.columns, &trace);
         if (err != TIDE_OK)
             return tide__cursor_failure(reader, err);
@@ -222,7 +256,7 @@ static enum tide_err plan_fragments(struct reader *reader, bool has_matches)
                       ? reader->sink(reader->sink_context, &trace)
                       : tide__reader_emit(reader, trace);
     }
-    return err;
+    return err == TIDE_OK && has_batch ? emit_batch(reader) : err;
 }
 
 /* A chunk that cannot meet the conditions still counts for those of its traces that have other

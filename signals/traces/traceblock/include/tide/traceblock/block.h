@@ -13,6 +13,7 @@
 #define TIDE_TRACEBLOCK_BLOCK_H
 
 #include "tide/blockfile/bloom_filter.h"
+#include "tide/blockfile/chunk_pages.h"
 #include "tide/blockfile/open_blocks.h"
 #include "tide/tracechunk/chunk.h"
 
@@ -43,7 +44,8 @@ struct tide_traces_chunk_info {
     /* For a typed chunk: its place in `ranges`, and two pages that it shares with others. */
     uint32_t ranges_start;
     struct tide_extent resources, ranges;
-    struct tide_extent table, columns;
+    struct tide_extent table;
+    uint32_t frame_bytes[TIDE_CHUNK_PAGES_MAX]; /* Of its columns, which follow the table. */
     struct tide_bloom_filter filter;
 };
 
@@ -81,20 +83,22 @@ bool tide_traces_filter_may_match(const struct tide_traces_filter *filter,
 /* The loaded pages of a chunk. A zeroed one has none. */
 struct tide_traces_chunk_pages {
     struct tide_traces_chunk chunk; /* Borrows from the pages. */
-    struct tide_bytes_page *table, *columns;
+    struct tide_cached_page *table;
+    struct tide_chunk_pages columns;
     struct tide_cached_page *resources;
 };
 
 /* Releases what *pages had, and loads the table of a chunk, for tide_traces_table_open(). It takes
- * about 25 bytes for each trace, and has been checked. With `columns`, it loads those and its
- * resources too, for tide_traces_decoder_open(). */
+ * about 25 bytes for each trace, and has been checked. With `columns`, it also loads what
+ * tide_traces_decoder_open() needs. The decoder then loads further pages, so *chunk and the block
+ * and diag of the reader are borrowed, and *pages must not move. */
 TIDE_CHECK_RESULT enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reader,
                                                        const struct tide_traces_chunk_info *chunk,
                                                        bool columns,
                                                        struct tide_traces_chunk_pages *pages);
 void tide_traces_chunk_release(struct tide_traces_chunk_pages *pages);
 /* For tide_page_prefetch(). */
-extern const struct tide_page_type tide_traces_table_page_type, tide_traces_columns_page_type;
+extern const struct tide_page_type tide_traces_table_page_type;
 
 typedef enum tide_err (*tide_traces_table_sink)(void *context,
                                                 const struct tide_traces_chunk_info *chunk,

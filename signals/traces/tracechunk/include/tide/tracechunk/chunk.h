@@ -65,6 +65,7 @@ struct tide_traces_chunk {
     struct tide_slice table; /* Lists the fragments. It is not compressed. */
     struct tide_slice columns;
     const struct tide_traces_resources *resources; /* NULL: the chunk is plain. */
+    struct tide_pager pager;                       /* For the rest of the columns. */
 };
 
 /* ---- The table. These functions do not allocate. ---- */
@@ -128,7 +129,8 @@ TIDE_CHECK_RESULT enum tide_err tide_traces_resources_read(struct tide_slice byt
                                                            struct tide_traces_resources *out);
 
 /* ---- Reading. A column is decoded when it is first needed. Errors with diag: TIDE_ERR_CORRUPT.
- * Without diag: TIDE_ERR_NO_MEMORY. After an error, only opening a chunk is allowed. ---- */
+ * Without diag: TIDE_ERR_NO_MEMORY. Also those of the pager. After an error, only opening a chunk
+ * is allowed. ---- */
 
 struct tide_traces_decoder;
 
@@ -158,6 +160,20 @@ tide_traces_decoder_fragments(const struct tide_traces_decoder *decoder, size_t 
 TIDE_CHECK_RESULT enum tide_err tide_traces_decoder_trace(struct tide_traces_decoder *decoder,
                                                           size_t index, unsigned columns,
                                                           struct tide_trace *out,
+                                                          struct tide_diag *diag);
+
+/* Gets the fragments i with selected[i] as a batch, which is valid until the next chunk is opened.
+ * Call it once for a chunk. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_decoder_batch(struct tide_traces_decoder *decoder,
+                                                          const struct tide_traces_hints *hints,
+                                                          const bool *selected,
+                                                          struct tide_span_batch *out,
+                                                          struct tide_diag *diag);
+
+/* Divides the columns of the open chunk into at most `count` pages, and gets the offset at which
+ * each ends; 0 for those that are left over. `count` is at least 3. A plain chunk has one page. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_decoder_pages(struct tide_traces_decoder *decoder,
+                                                          size_t *ends, size_t count,
                                                           struct tide_diag *diag);
 
 /* Sets matches[i] to whether fragment i has a span that satisfies a condition, for all fragments.

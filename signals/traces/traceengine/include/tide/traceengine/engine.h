@@ -200,7 +200,7 @@ struct tide_traces_result {
     size_t dependency_count;
     const struct tide_traces_series *series;
     size_t series_count;
-    bool is_partial; /* Only for tags: a bound was reached, so there may be more. */
+    bool is_partial; /* For tags and compare(): a bound was reached, so there may be more. */
     struct tide_traces_stats stats;
 };
 

@@ -23,6 +23,33 @@ enum tide_span_column {
     TIDE_SPAN_COLUMN_CODED = 32,
 };
 
+/* The spans of many whole traces as columns, for aggregations. A class is the spans that are equal
+ * in all that the query reads, apart from their ids and times. So a query evaluates its expressions
+ * once for each class. */
+struct tide_span_batch {
+    /* A span for each class, with its start and with what the hints name. Only the spans and the
+     * epoch are set, and the spans are in any order. */
+    struct tide_trace representatives;
+    const struct tide_batch_trace {
+        struct tide_trace_id id;
+        uint32_t first_row, end_row; /* The end is exclusive. */
+    } * traces;
+    size_t trace_count;
+    /* These are indexed by row. Rows of none of the traces do not count. */
+    const uint32_t *classes;     /* Indexes of representatives. */
+    const int64_t *starts_ns;    /* Ascending within a trace. */
+    const int64_t *durations_ns; /* NULL without TIDE_BATCH_DURATIONS. */
+    const uint8_t *ids;          /* An unaligned uint64_t each. NULL without TIDE_BATCH_IDS. */
+};
+
+/* What a batch has besides the `columns` of the hints. */
+enum tide_batch_part {
+    TIDE_BATCH_OPERATION = 1, /* Service, name, kind, status and scope. */
+    TIDE_BATCH_RESOURCE = 2,
+    TIDE_BATCH_DURATIONS = 4,
+    TIDE_BATCH_IDS = 8,
+};
+
 /* What a query needs. A reader may use it to skip work, and may also ignore it: the query applies
  * its filters to all traces that it gets. */
 struct tide_traces_hints {
@@ -35,6 +62,10 @@ struct tide_traces_hints {
     /* There is one condition, and the query looks at no other spans. A trace that must be truncated
      * loses these first. */
     bool ignores_other_spans;
+    unsigned batch_parts; /* A set of tide_batch_part. */
+    /* Unless this is NULL, a scan may pass traces to it instead of the sink, with the same context.
+     * The batch is borrowed during the call, and its traces are not truncated. */
+    enum tide_err (*batch_sink)(void *context, const struct tide_span_batch *batch);
 };
 
 /* A trace with more spans, or with more bytes in its spans, is truncated. */

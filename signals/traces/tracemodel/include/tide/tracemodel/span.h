@@ -57,6 +57,9 @@ struct tide_span_resource {
     struct tide_slice service;
     struct tide_slice schema_url;
     uint32_t dropped_attributes;
+    /* The tide_hash_keyed() of its attributes, by which queries cache results; 0 if it is not
+     * known. It is no part of the resource. */
+    uint64_t fingerprint;
 };
 
 struct tide_span_scope {
