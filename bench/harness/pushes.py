@@ -9,6 +9,7 @@ from harness.client import PROTOBUF, Client
 from harness.queries import repeat
 
 CONNECTIONS = 4
+SLOW_QUERY_S = 3  # A query that takes so long is not repeated.
 
 
 def read_json_lines(path):
@@ -32,7 +33,7 @@ def search(bench, store, queries, count, expected):
     `expected`, by name. Sizes that are not there yet are added, so the first store's count for the others."""
     times = []
     for query in queries:
-        timing = repeat([store], query, 50, bench.duration(1), warmup=0)[store]
+        timing = repeat([store], query, 50, bench.duration(1), warmup=0, seconds_max=SLOW_QUERY_S)[store]
         found = count(query, timing.body)
         bench.expect(store, query.name, found, expected.setdefault(query.name, found))
         bench.record(store, query.name + ", CPU ms", timing.mean_cpu_ms)

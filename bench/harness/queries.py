@@ -32,15 +32,16 @@ class Timing:
     mean_cpu_ms: float = 0
 
 
-def repeat(stores, query, rounds, seconds=math.inf, warmup=1):
+def repeat(stores, query, rounds, seconds=math.inf, warmup=1, seconds_max=math.inf):
     """Sends a query to the stores in turns, and returns {store: Timing}. Ends after `rounds`, or earlier if ROUNDS_MIN
-    or more have taken `seconds`. Before these come `warmup` rounds that are not counted."""
+    or more have taken `seconds`, or any number `seconds_max`. Before these come `warmup` rounds that are not
+    counted."""
     if warmup:
         repeat(stores, query, warmup, seconds / 5, 0)
     timings, probes = {store: Timing() for store in stores}, {store: store.probe for store in stores}
     first_cpu_s = {store: probe.cpu_s() for store, probe in probes.items()}
-    deadline, done = time.monotonic() + seconds, 0
-    while done < rounds and (done < ROUNDS_MIN or time.monotonic() < deadline):
+    start, done = time.monotonic(), 0
+    while done < rounds and time.monotonic() - start < (seconds_max if done < ROUNDS_MIN else seconds):
         done += 1
         for store, timing in timings.items():
             before = probes[store].cpu_s()

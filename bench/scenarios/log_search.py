@@ -2,10 +2,13 @@
 
 Each line has its own request id and time, and one of a million users. The generator counts the right answers. Each
 query is first sent to a restarted store, for the share of the stored bytes that it reads. VictoriaLogs splits JSON
-into fields, as it does by default, and gets filters on whole words where these find the same lines.
+into fields, as it does by default, and gets filters on whole words or their prefixes where these find the same
+lines. The requests wait in a temporary file, which takes 1.15 times --mb.
 
 With --field-names, each line of JSON has one more field, with one of so many names. With --files, each file of plain
 lines is a service instead. It is repeated until there are --mb, each time with its digits permuted."""
+import array
+import binascii
 import collections
 import functools
 import itertools
@@ -13,6 +16,7 @@ import json
 import mmap
 import pathlib
 import random
+import struct
 import tempfile
 import time
 
@@ -27,13 +31,15 @@ from tidemark import field_bytes, field_varint, snappy, varint
 
 STORES, SUPPORTS = "tidemark", (Tidemark, VictoriaLogs)
 SERVICES, PODS, LINES_PER_POD = 20, 100, 40
+ERROR_EVENTS = 1280  # Of 65,536.
 KINDS = ("json", "logfmt", "json", "plain")
+# The first formatting fills in an event, and the second what differs in each line.
 FORMATS = {
-    "json": b'{"ts":"%s.%03dZ","level":"%s","msg":"%s","method":"%s","path":"/api/v2/%s/%d","status":%d,"took_ms":%d,'
-    b'"user_id":"u%07d","request_id":"%032x"}',
-    "logfmt": b'ts=%s.%03dZ level=%s msg="%s" method=%s path=/api/v2/%s/%d status=%d took_ms=%d user_id=u%07d '
-    b"request_id=%032x",
-    "plain": b'[%s.%03dZ] %s "%s" "%s /api/v2/%s/%d HTTP/1.1" %d %d u%07d %032x',
+    "json": b'{"ts":"%%s.%%sZ","level":"%s","msg":"%s","method":"%s","path":"/api/v2/%s/%%d","status":%d,"took_ms":%%d,'
+    b'"user_id":"u%%07d","request_id":"%%s"}',
+    "logfmt": b'ts=%%s.%%sZ level=%s msg="%s" method=%s path=/api/v2/%s/%%d status=%d took_ms=%%d user_id=u%%07d '
+    b"request_id=%%s",
+    "plain": b'[%%s.%%sZ] %s "%s" "%s /api/v2/%s/%%d HTTP/1.1" %d %%d u%%07d %%s',
 }
 NOUNS = b"order cart invoice customer shipment coupon session payment review address".split()
 VERBS = b"created updated loaded validated cached published rejected archived".split()
@@ -43,12 +49,17 @@ ALL, BY = '{kind!=""}', "| stats by (_time:1m, %s) count() lines"
 # The name, LogQL, LogsQL, and the number of lines or the generator's counter for it.
 QUERIES = (
     ("absent word", ALL + ' |= "segfault"', "segfault", 0),
-    ("part of a rare word", ALL + ' |= "otaExceed"', '~"otaExceed"', 4),
-    ("regex", ALL + ' |~ "(?i)quota.*exception|livelock"', '~"(?i)quota.*exception|livelock"', 4),
+    ("part of a rare word", ALL + ' |= "otaExceed"', "*otaExceed*", 4),
+    ("regex", ALL + ' |~ "(?i)quota.*exception|livelock"', '(i(quota*) ~"(?i)quota.*exception") or i(livelock)', 4),
     ("request id", ALL + f' |= "{RARE_ID}"', f"{RARE_ID} or request_id:={RARE_ID}", 4),
-    ("part of that id", '{kind="plain"} |= "%s"' % RARE_ID[5:17], '{kind="plain"} ~"%s"' % RARE_ID[5:17], "plain rare"),
+    ("part of that id", '{kind="plain"} |= "%s"' % RARE_ID[5:17], '{kind="plain"} *%s*' % RARE_ID[5:17], "plain rare"),
     ("JSON field", '{kind="json"} | json | user_id="%s"' % RARE_USER, '{kind="json"} user_id:=' + RARE_USER, 2),
-    ("logfmt field", '{kind="logfmt"} | logfmt | user_id="%s"' % RARE_USER, '"user_id=%s"' % RARE_USER, 1),
+    (
+        "logfmt field",
+        '{kind="logfmt"} | logfmt | user_id="%s"' % RARE_USER,
+        '{kind="logfmt"} "user_id=%s"' % RARE_USER,
+        1,
+    ),
     (
         "errors by service, JSON",
         'sum by (service_name) (count_over_time({kind="json"} | json | level="error" [1m]))',
@@ -82,8 +93,13 @@ FILE_QUERIES = (
 
 
 def rare_line(kind):
-    values = (b"-", 0, b"info", RARE_MESSAGE.encode(), b"GET", b"cart", 1, 200, 1)
-    return FORMATS[kind] % (*values, int(RARE_USER[1:]), int(RARE_ID, 16))
+    event = FORMATS[kind] % (b"info", RARE_MESSAGE.encode(), b"GET", b"cart", 200)
+    return event % (b"-", b"000", 1, 1, int(RARE_USER[1:]), RARE_ID.encode())
+
+
+def random_integers(rng, code, count):
+    """`code` is a type of the module struct."""
+    return memoryview(rng.randbytes(count * struct.calcsize(code))).cast(code).tolist()
 
 
 class GeneratedLines:
@@ -93,33 +109,35 @@ class GeneratedLines:
 
     def __init__(self, rng, counts, start_s, field_names):
         self.rng, self.counts, self.field_names = rng, counts, field_names
-        self.durations_ms = [int(rng.lognormvariate(4, 1.2)) for _ in range(1 << 16)]
-        self.clocks = {
-            s: time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(s)).encode() for s in range(start_s, start_s + HOUR_S)
-        }
+        self.durations_ms = array.array("I", (int(rng.lognormvariate(4, 1.2)) for _ in range(1 << 16)))
+        self.clocks = [time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(start_s + s)).encode() for s in range(HOUR_S)]
+        self.fractions = [b"%03d" % ms for ms in range(1000)]
         levels, methods = (b"info", b"info", b"info", b"debug"), (b"GET", b"GET", b"POST", b"PUT")
-        self.events = [
+        usual = list(itertools.product(levels, (200, 200, 200, 201, 404)))
+        outcomes = [(b"error", 503)] * ERROR_EVENTS + rng.choices(usual, k=(1 << 16) - ERROR_EVENTS)
+        actions = itertools.cycle(itertools.product(NOUNS, VERBS, methods))
+        events = [
             (level, b"the %s was %s" % (noun, verb), method, noun, status)
-            for level, noun, verb, method, status in itertools.product(
-                levels, NOUNS, VERBS, methods, (200, 200, 200, 201, 404)
-            )
+            for (level, status), (noun, verb, method) in zip(outcomes, actions)
         ]
+        self.events = {kind: list(map(functools.cache(form.__mod__), events)) for kind, form in FORMATS.items()}
 
-    def lines(self, pod, times_ns):
-        kind, draw, bits = KINDS[pod % len(KINDS)], self.rng.random, self.rng.getrandbits
-        for ns in times_ns:
-            level, message, method, noun, status = self.events[int(draw() * len(self.events))]
-            took_ms = self.durations_ms[bits(16)]
-            if draw() < 0.02:
-                level, status = b"error", 503
-                self.counts[kind + " error"] += 1
-            if took_ms > 500:
-                self.counts[kind + " slow"] += 1
-            clock, ms, item, user = self.clocks[ns // S], ns % S // 10**6, int(draw() * 1e5), int(draw() * 1e6)
-            line = FORMATS[kind] % (clock, ms, level, message, method, noun, item, status, took_ms, user, bits(128))
-            if self.field_names and kind == "json":
-                line = b'%s,"key%d":1}' % (line[:-1], draw() * self.field_names)
-            yield line
+    def lines(self, pod, times):
+        kind, rng, count = KINDS[pod % len(KINDS)], self.rng, len(times)
+        events, clocks, fractions = self.events[kind], self.clocks, self.fractions
+        numbers = random_integers(rng, "H", count)
+        durations_ms = [self.durations_ms[n] for n in random_integers(rng, "H", count)]
+        items, users = random_integers(rng, "I", count), random_integers(rng, "I", count)
+        ids = binascii.hexlify(rng.randbytes(16 * count), " ", 16).split()
+        self.counts[kind + " error"] += len([n for n in numbers if n < ERROR_EVENTS])
+        self.counts[kind + " slow"] += len([ms for ms in durations_ms if ms > 500])
+        lines = [
+            events[n] % (clocks[s], fractions[ns // 10**6], item % 10**5, ms, user % 10**6, request)
+            for n, (s, ns), item, ms, user, request in zip(numbers, times, items, durations_ms, users, ids)
+        ]
+        if self.field_names and kind == "json":
+            return [b'%s,"key%d":1}' % (line[:-1], rng.random() * self.field_names) for line in lines]
+        return lines
 
 
 class FileLines:
@@ -137,8 +155,8 @@ class FileLines:
             yield from filter(None, text.splitlines())
             text = text.translate(bytes.maketrans(digits, bytes(self.rng.sample(digits, len(digits)))))
 
-    def lines(self, pod, times_ns):
-        lines = list(itertools.islice(self.sources[pod % self.services], len(times_ns)))
+    def lines(self, pod, times):
+        lines = list(itertools.islice(self.sources[pod % self.services], len(times)))
         self.counts["failed"] += sum(b" failed " in line for line in lines)
         return lines
 
@@ -155,25 +173,26 @@ def requests_of(source, mb, start_s):
     rounds = max(1, mb * 10**6 // (PODS * LINES_PER_POD * source.line_bytes))
     gap_ns, counts, draw = (HOUR_S - 2) * S // (rounds * LINES_PER_POD), source.counts, source.rng.random
     # The parts of a timestamp. The varint of its nanoseconds is padded.
-    seconds = {s: field_varint(1, s) + b"\x10" for s in range(start_s, start_s + HOUR_S)}
+    seconds = [field_varint(1, start_s + s) + b"\x10" for s in range(HOUR_S)]
     low = [bytes((n & 127 | 128, n >> 7 | 128)) for n in range(1 << 14)]
-    high = [low[n & 16383] + bytes((n >> 14,)) for n in range(1 << 16)]
+    high = [bytes((n,)) for n in range(4)]
+    pods = [(source.kinds[pod % len(source.kinds)], f"service-{pod % source.services}") for pod in range(PODS)]
+    labels = [
+        field_bytes(1, selector({"kind": kind, "service_name": service, "pod": f"pod-{pod}"}))
+        for pod, (kind, service) in enumerate(pods)
+    ]
     for number in range(rounds):
-        streams, first_ns = [], (start_s + 1) * S + number * LINES_PER_POD * gap_ns
-        for pod in range(PODS):
-            kind = source.kinds[pod % len(source.kinds)]
-            times_ns = [first_ns + int((i + draw()) * gap_ns) for i in range(LINES_PER_POD)]
+        streams, starts_ns = [], [S + (number * LINES_PER_POD + i) * gap_ns for i in range(LINES_PER_POD)]
+        for pod, (kind, service) in enumerate(pods):
+            times = [divmod(ns + int(draw() * gap_ns), S) for ns in starts_ns]  # Since start_s.
             rare = [rare_line(kind)] if pod < 4 and number == rounds // 2 else []
-            lines = [*rare, *source.lines(pod, times_ns[len(rare) :])]
-            counts.update(
-                {"all": len(lines), kind: len(lines), kind + " rare": len(rare), "bytes": sum(map(len, lines))}
-            )
-            labels = {"kind": kind, "service_name": f"service-{pod % source.services}", "pod": f"pod-{pod}"}
-            counts[labels["service_name"]] += len(lines)
-            parts = [field_bytes(1, selector(labels))]
-            for ns, line in zip(times_ns, lines):
-                (s, ns), (before, behind) = divmod(ns, S), entry_parts(len(line))
-                parts += before, seconds[s], low[ns & 16383], high[ns >> 14], behind, line
+            lines, parts = rare + source.lines(pod, times[len(rare) :]), [labels[pod]]
+            for name in ("all", kind, service):
+                counts[name] += len(lines)
+            counts[kind + " rare"] += len(rare)
+            counts["bytes"] += sum(map(len, lines))
+            for (s, ns), (before, behind), line in zip(times, map(entry_parts, map(len, lines)), lines):
+                parts += before, seconds[s], low[ns & 16383], low[ns >> 14 & 16383], high[ns >> 28], behind, line
             streams.append(field_bytes(1, b"".join(parts)))
         yield snappy(b"".join(streams))
 
