@@ -154,12 +154,40 @@ void tide__logs_counter_add_levels(struct tide__logs_counter *c, int64_t time_ns
             row_add(c, time_ns, i, counts[i]);
 }
 
+/* Counts up to eight groups in the bytes of a register. Increments in memory would each wait for
+ * the previous one. */
+static void add_few_groups(struct tide__logs_counter *c, int64_t time_ns, const uint16_t *groups,
+                           size_t count, size_t group_count)
+{
+    static const uint64_t ones[sizeof(uint64_t)] = {1,          1ull << 8,  1ull << 16, 1ull << 24,
+                                                    1ull << 32, 1ull << 40, 1ull << 48, 1ull << 56};
+    size_t totals[sizeof(uint64_t)] = {0};
+
+    for (size_t first = 0; first < count; first += UINT8_MAX) {
+        const size_t end = count - first < UINT8_MAX ? count : first + UINT8_MAX;
+        uint64_t sums = 0;
+
+#pragma GCC unroll 8
+        for (size_t i = first; i < end; i++)
+            sums += ones[groups[i]];
+        for (size_t group = 0; group < group_count; group++, sums >>= 8)
+            totals[group] += sums & UINT8_MAX;
+    }
+    for (size_t group = 0; group < group_count; group++)
+        if (totals[group] > 0)
+            row_add(c, time_ns, group, totals[group]);
+}
+
 bool tide__logs_counter_add_groups(struct tide__logs_input *input, struct tide__logs_counter *c,
                                    int64_t time_ns, const uint16_t *groups, size_t count,
                                    size_t group_count)
 {
     if (group_count == 1) {
         row_add(c, time_ns, 0, count);
+        return true;
+    }
+    if (group_count <= sizeof(uint64_t)) {
+        add_few_groups(c, time_ns, groups, count, group_count);
         return true;
     }
     if (c->pending == NULL) {

@@ -36,7 +36,7 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
 struct tide__logs_groups {
     bool is_tried;
     const uint8_t *syntaxes; /* By entry. NULL if they are all the same. */
-    uint8_t syntax;          /* That one. 0 if the hints have no parser. */
+    uint8_t syntax;          /* That of the first. 0 if the hints have no parser. */
     const uint16_t *numbers; /* By entry. NULL if the entries cannot be grouped. */
     struct tide_logs_batch representatives;
 };

@@ -16,13 +16,21 @@
 #define EXACT_DIGITS_MAX 15u
 /* Bounds the table of all groups with all values of the next dictionary. */
 #define COMBINATIONS_MAX ((size_t)1 << 18)
+/* Up to so many combinations are all groups, whether they occur or not. */
+#define FEW_COMBINATIONS 8u
+/* Loops take so many entries at once, and end within the padding of their arrays. */
+#define LANES 8u
+
+typedef uint16_t code_vector __attribute__((vector_size(LANES * sizeof(uint16_t))));
 
 struct dictionary {
     struct tide_slice name;
     bool is_metadata;
-    const uint16_t *codes; /* By entry: 0, or the index of its value + 1. */
-    struct tide_slice *values;
+    struct tide_slice *values; /* The code of a value is its index + 1, and 0 stands for none. */
     size_t count;
+    /* For each group that it has made: the group before * (count + 1) + the code. NULL if that is
+     * the group's own number. */
+    uint32_t *combinations;
 };
 
 /* Functions that take one return false if there are no groups, or if the reader has failed. */
@@ -32,37 +40,68 @@ struct grouper {
     size_t entries;
     struct dictionary dictionaries[2 * TIDE_LOGS_GROUP_NAMES_MAX]; /* Sorted by name. */
     size_t dictionary_count;
-    uint16_t *numbers;           /* The group of each entry. */
-    uint32_t firsts[GROUPS_MAX]; /* The first entry of each group. */
+    uint16_t *numbers; /* The group of each entry. A group may have no entries. */
     size_t group_count;
 };
 
-/* Splits the groups by a code for each entry. */
-static bool refine(struct grouper *g, const uint16_t *codes, size_t code_max)
+static inline code_vector codes_load(const uint16_t *from)
 {
-    const void *mark = tide_arena_mark(g->reader->arena);
-    const size_t slots = g->group_count * (code_max + 1), entries = g->entries;
-    uint16_t *refined = slots > COMBINATIONS_MAX
-                            ? NULL
-                            : tide_frame_reader_array(g->reader, slots, sizeof(*refined));
+    code_vector codes;
 
-    if (refined == NULL)
+    memcpy(&codes, from, sizeof(codes));
+    return codes;
+}
+
+static inline code_vector bytes_load(const uint8_t *from)
+{
+    uint8_t bytes __attribute__((vector_size(LANES)));
+
+    memcpy(&bytes, from, sizeof(bytes));
+    return __builtin_convertvector(bytes, code_vector);
+}
+
+static inline void codes_store(uint16_t *to, code_vector codes)
+{
+    memcpy(to, &codes, sizeof(codes));
+}
+
+/* Adds a dictionary, and splits the groups by its code for each entry. Overwrites the codes. */
+static bool refine(struct grouper *g, struct dictionary dictionary, uint16_t *codes)
+{
+    struct dictionary *d = &g->dictionaries[g->dictionary_count++];
+    const size_t radix = dictionary.count + 1, slots = g->group_count * radix, entries = g->entries;
+    const uint16_t *before = g->numbers;
+    const void *mark;
+    uint16_t *refined;
+
+    *d = dictionary;
+    g->numbers = codes;
+    if (g->group_count == 1 || slots <= FEW_COMBINATIONS) {
+        for (size_t i = 0; slots > radix && i < entries; i += LANES)
+            codes_store(codes + i,
+                        codes_load(before + i) * (uint16_t)radix + codes_load(codes + i));
+        g->group_count = slots;
+        return slots <= GROUPS_MAX;
+    }
+    if (slots > COMBINATIONS_MAX)
+        return false;
+    d->combinations = tide_frame_reader_array(g->reader, GROUPS_MAX, sizeof(*d->combinations));
+    mark = tide_arena_mark(g->reader->arena);
+    refined = tide_frame_reader_array(g->reader, slots, sizeof(*refined));
+    if (d->combinations == NULL || refined == NULL)
         return false;
     memset(refined, 0xff, slots * sizeof(*refined));
     g->group_count = 0;
     for (size_t i = 0; i < entries; i++) {
-        uint16_t *number;
+        const size_t combination = before[i] * radix + codes[i];
 
-        if (codes[i] > code_max)
-            return tide_frame_expect(g->reader, false);
-        number = &refined[g->numbers[i] * (code_max + 1) + codes[i]];
-        if (*number == UINT16_MAX) {
+        if (refined[combination] == UINT16_MAX) {
             if (g->group_count == GROUPS_MAX)
                 return false;
-            g->firsts[g->group_count] = (uint32_t)i;
-            *number = (uint16_t)g->group_count++;
+            d->combinations[g->group_count] = (uint32_t)combination;
+            refined[combination] = (uint16_t)g->group_count++;
         }
-        g->numbers[i] = *number;
+        codes[i] = refined[combination];
     }
     tide_arena_rewind(g->reader->arena, mark);
     return true;
@@ -75,25 +114,49 @@ static uint16_t *read_codes(struct grouper *g, size_t code_max)
     uint16_t *codes = tide_frame_reader_array(g->reader, entries, sizeof(*codes));
     const struct tide_slice low = tide_frame_get(g->reader, entries);
     const struct tide_slice high = code_max > UINT8_MAX ? tide_frame_get(g->reader, entries) : low;
-    const unsigned factor = code_max > UINT8_MAX ? 256 : 0;
+    const uint16_t factor = code_max > UINT8_MAX ? 256 : 0;
+    code_vector exceeds = {0};
 
     if (codes == NULL || !tide_frame_expect(g->reader, low.len == entries && high.len == entries))
         return NULL;
-    for (size_t i = 0; i < entries; i++)
-        codes[i] = (uint16_t)(low.ptr[i] + factor * high.ptr[i]);
+    for (size_t i = 0; i < entries; i += LANES) {
+        const code_vector joined = bytes_load(low.ptr + i) + bytes_load(high.ptr + i) * factor;
+
+        exceeds |= (code_vector)(joined > (uint16_t)code_max);
+        codes_store(codes + i, joined);
+    }
+    for (size_t i = 0; i < LANES; i++)
+        tide_frame_expect(g->reader, exceeds[i] == 0);
     return tide__logs_section_close(g->input) ? codes : NULL;
 }
 
-/* Returns the value of a field that is a short decimal without a sign, or else NaN. */
+/* Parses one to four digits, behind which there is padding. It has no loop, because the processor
+ * cannot predict the lengths. */
+static bool parse_short_integer(struct tide_slice text, uint32_t *out)
+{
+    uint32_t digits, pairs;
+
+    memcpy(&digits, text.ptr, sizeof(digits));
+    digits = (digits ^ 0x30303030u) << 8 * (sizeof(digits) - text.len);
+    pairs = digits * 10 + (digits >> 8);
+    *out = (pairs & 0xff) * 100 + (pairs >> 16 & 0xff);
+    return ((digits | (digits + 0x06060606u)) & 0xf0f0f0f0u) == 0;
+}
+
+/* Returns the value of a field that is a short decimal without a sign, or else NaN. Padding
+ * follows the text. */
 static double number_of(struct tide_slice text)
 {
     size_t fraction_digits = 0;
     uint64_t digits = 0;
+    uint32_t integer;
 
-    if (text.len > 2 && text.ptr[0] == '"')
+    if (text.ptr[0] == '"' && text.len > 2)
         text = (struct tide_slice){text.ptr + 1, text.len - 2};
     if (text.len == 0 || text.len > EXACT_DIGITS_MAX)
         return NAN;
+    if (text.len <= sizeof(integer) && parse_short_integer(text, &integer))
+        return integer;
     for (size_t i = 0; i < text.len; i++) {
         if (tide_is_digit(text.ptr[i]))
             digits = 10 * digits + (uint64_t)(text.ptr[i] - '0');
@@ -105,23 +168,26 @@ static double number_of(struct tide_slice text)
     return (double)digits / (double)tide__logs_powers_of_ten[fraction_digits];
 }
 
-/* Gives one code to all numbers below a threshold, and one to all above it. */
-static void merge_numbers(const struct dictionary *d, double threshold, uint16_t *codes,
-                          size_t entries)
+/* Keeps only one of the numbers below a threshold, and one of those above it. */
+static void merge_numbers(struct dictionary *d, double threshold, uint16_t *codes, size_t entries)
 {
-    uint16_t merged[TIDE__LOGS_FIELD_VALUES_MAX + 1] = {0}, sides[2] = {0, 0};
+    uint16_t merged[TIDE__LOGS_FIELD_VALUES_MAX + 1] = {0}, sides[2] = {0, 0}, kept = 0;
 
-    for (size_t code = 1; code <= d->count; code++) {
-        const double number = number_of(d->values[code - 1]);
-        uint16_t *side = &sides[number > threshold];
+    for (size_t i = 0; i < d->count; i++) {
+        const double number = number_of(d->values[i]);
+        uint16_t own = 0,
+                 *code = islessgreater(number, threshold) ? &sides[number > threshold] : &own;
 
-        merged[code] = (uint16_t)code;
-        if (islessgreater(number, threshold))
-            merged[code] = *side = *side == 0 ? (uint16_t)code : *side;
+        if (*code == 0) {
+            d->values[kept++] = d->values[i];
+            *code = kept;
+        }
+        merged[i + 1] = *code;
     }
+    d->count = kept;
+#pragma GCC unroll 4
     for (size_t i = 0; i < entries; i++)
-        if (codes[i] <= d->count) /* refine() reports the others. */
-            codes[i] = merged[codes[i]];
+        codes[i] = merged[codes[i]];
 }
 
 static bool add_field(struct grouper *g, struct tide_slice name, double threshold)
@@ -141,15 +207,14 @@ static bool add_field(struct grouper *g, struct tide_slice name, double threshol
         return false;
     d.count = (size_t)tide_get_uvarint_max(&g->reader->section, TIDE__LOGS_FIELD_VALUES_MAX);
     values = tide_frame_get(g->reader, d.count * (TIDE__LOGS_FIELD_VALUE_BYTES_MAX + 2));
-    d.codes = codes = read_codes(g, d.count);
+    codes = read_codes(g, d.count);
     entries = tide_frame_entries(g->reader, values, d.count, TIDE__LOGS_FIELD_VALUE_BYTES_MAX);
-    if (d.codes == NULL || entries == NULL)
+    if (codes == NULL || entries == NULL)
         return false;
     d.values = entries + 1;
     if (!isnan(threshold))
         merge_numbers(&d, threshold, codes, g->entries);
-    g->dictionaries[g->dictionary_count++] = d;
-    return refine(g, d.codes, d.count);
+    return refine(g, d, codes);
 }
 
 static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,
@@ -167,7 +232,7 @@ static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,
         decoded->template_count > TIDE__LOGS_FIELD_VALUES_MAX ||
         !tide__logs_column_read_templates(g->input, decoded))
         return false;
-    d.codes = codes = tide_frame_reader_array(g->reader, g->entries, sizeof(*codes));
+    codes = tide_frame_reader_array(g->reader, g->entries, sizeof(*codes));
     d.values = tide_frame_reader_array(g->reader, decoded->template_count, sizeof(*d.values));
     if (codes == NULL || d.values == NULL)
         return false;
@@ -186,11 +251,10 @@ static bool add_metadata(struct grouper *g, struct tide__logs_decoded *metadata,
     for (size_t i = 0; i < decoded->column->count; i++)
         codes[tide__logs_row(decoded->rows, i)] =
             (uint16_t)(1 + (decoded->template_numbers == NULL ? i : decoded->template_numbers[i]));
-    g->dictionaries[g->dictionary_count++] = d;
-    return refine(g, codes, d.count);
+    return refine(g, d, codes);
 }
 
-/* Makes the first groups: the objects, and the other lines. */
+/* Makes the first groups: the objects, and the other lines. The first line is in group 0. */
 static bool add_syntaxes(struct grouper *g, struct tide__logs_groups *out)
 {
     struct tide_slice syntaxes;
@@ -205,35 +269,52 @@ static bool add_syntaxes(struct grouper *g, struct tide__logs_groups *out)
     if (memcmp(syntaxes.ptr, syntaxes.ptr + 1, syntaxes.len - 1) == 0)
         return true;
     out->syntaxes = syntaxes.ptr;
-    for (size_t i = syntaxes.len; i-- > 0;) {
-        g->numbers[i] = ((syntaxes.ptr[i] ^ out->syntax) & TIDE__LOGS_IS_OBJECT) != 0;
-        g->firsts[g->numbers[i]] = (uint32_t)i;
-    }
-    g->group_count += g->firsts[1] > 0;
+    for (size_t i = 0; i < syntaxes.len; i += LANES)
+        codes_store(g->numbers + i,
+                    (bytes_load(syntaxes.ptr + i) ^ (uint16_t)out->syntax) / TIDE__LOGS_IS_OBJECT &
+                        1);
+    g->group_count = 2;
     return true;
 }
 
 /* ---- Representatives ---- */
 
-/* Appends the line and the metadata of an entry, with only what the dictionaries have. */
-static void print_entry(const struct grouper *g, size_t entry, bool is_object,
+/* Gets the code of a group in each dictionary, and returns its group from add_syntaxes(). */
+static size_t codes_of(const struct grouper *g, size_t number, size_t *codes)
+{
+    for (size_t i = g->dictionary_count; i-- > 0;) {
+        const struct dictionary *d = &g->dictionaries[i];
+        const size_t combination = d->combinations == NULL ? number : d->combinations[number];
+
+        codes[i] = combination % (d->count + 1);
+        number = combination / (d->count + 1);
+    }
+    return number;
+}
+
+/* Appends the line and the metadata of a group, with only what the dictionaries have. */
+static void print_group(const struct grouper *g, size_t number, uint8_t first_syntax,
                         struct tide_buf *line, struct tide_buf *metadata)
 {
+    size_t codes[2 * TIDE_LOGS_GROUP_NAMES_MAX] = {0};
+    const bool is_object =
+        (codes_of(g, number, codes) == 0) == ((first_syntax & TIDE__LOGS_IS_OBJECT) != 0);
     const char *separator = is_object ? "\"" : "";
 
     tide_buf_str(line, is_object ? "{" : "");
-    for (const struct dictionary *d = g->dictionaries; d < g->dictionaries + g->dictionary_count;
-         d++) {
-        if (d->codes[entry] == 0)
+    for (size_t i = 0; i < g->dictionary_count; i++) {
+        const struct dictionary *d = &g->dictionaries[i];
+
+        if (codes[i] == 0)
             continue;
         if (d->is_metadata) {
             tide_buf_bytes(metadata, d->name);
-            tide_buf_bytes(metadata, d->values[d->codes[entry] - 1]);
+            tide_buf_bytes(metadata, d->values[codes[i] - 1]);
         } else {
             tide_buf_str(line, separator);
             tide_buf_slice(line, d->name);
             tide_buf_str(line, is_object ? "\":" : "=");
-            tide_buf_slice(line, d->values[d->codes[entry] - 1]);
+            tide_buf_slice(line, d->values[codes[i] - 1]);
             separator = is_object ? ",\"" : " ";
         }
     }
@@ -268,10 +349,7 @@ static bool print_groups(const struct grouper *g, struct tide__logs_groups *grou
         return false;
     line_offsets[0] = metadata_offsets[0] = 0;
     for (size_t i = 0; i < g->group_count; i++) {
-        const uint8_t syntax =
-            groups->syntaxes == NULL ? groups->syntax : groups->syntaxes[g->firsts[i]];
-
-        print_entry(g, g->firsts[i], (syntax & TIDE__LOGS_IS_OBJECT) != 0, &lines, &metadata);
+        print_group(g, i, groups->syntax, &lines, &metadata);
         line_offsets[i + 1] = (uint32_t)lines.len;
         metadata_offsets[i + 1] = (uint32_t)metadata.len;
     }
@@ -322,6 +400,10 @@ bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_lo
     groups->is_tried = true;
     if (groups->numbers == NULL)
         return false;
+    /* The lines of a stream mostly have one syntax, which memcmp() finds fastest. */
+    if (groups->syntaxes != NULL && first < end &&
+        memcmp(groups->syntaxes + first, groups->syntaxes + first + 1, end - first - 1) == 0)
+        end = first + 1;
     for (size_t i = first; groups->syntaxes != NULL && i < end; i++)
         syntaxes |= groups->syntaxes[i];
     return ((groups->syntaxes == NULL ? groups->syntax : syntaxes) & hints->parsers) == 0;

@@ -45,8 +45,7 @@ bool tide__logs_times_read(struct tide__logs_input *input)
 {
     const struct tide__logs_directory *directory = &input->directory;
     struct tide_frame_reader *reader = &input->reader;
-    uint64_t min_ns, unit_ns, *values, *value;
-    bool overflows = false;
+    uint64_t min_ns, unit_ns, delta_max, *values, *value;
 
     if (input->times_ns != NULL)
         return true;
@@ -54,18 +53,20 @@ bool tide__logs_times_read(struct tide__logs_input *input)
         return false;
     min_ns = tide_get_u64(&reader->section);
     unit_ns = tide_get_uvarint(&reader->section);
+    delta_max = unit_ns == 0 ? UINT64_MAX : INT64_MAX / unit_ns;
     values = value = tide_frame_get_integers(reader, directory->lines.count);
     if (values == NULL || !tide_frame_expect(reader, min_ns <= INT64_MAX))
         return false;
     for (size_t i = 0; i < directory->run_count; i++) {
-        int64_t time_ns = (int64_t)min_ns, delta_ns;
+        uint64_t time_ns = min_ns;
 
-        for (size_t left = directory->runs[i].count; left > 0; left--, value++) {
-            overflows |= __builtin_mul_overflow(*value, unit_ns, &delta_ns);
-            overflows |= __builtin_add_overflow(time_ns, delta_ns, &time_ns);
-            *value = (uint64_t)time_ns;
+        for (const uint64_t *end = value + directory->runs[i].count; value < end; value++) {
+            time_ns += *value * unit_ns;
+            if (*value > delta_max || time_ns > INT64_MAX)
+                return tide_frame_expect(reader, false);
+            *value = time_ns;
         }
     }
     input->times_ns = (const int64_t *)values;
-    return tide_frame_expect(reader, !overflows) && tide__logs_section_close(input);
+    return tide__logs_section_close(input);
 }

@@ -121,6 +121,8 @@ static void add_query(struct tide_buf *out, struct tide_slice lines)
 static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
 {
     static const char damage[] = "\"\\{}[]=,: \t\xc3";
+    static const char *const numbers[] = {"9",    "99",   "0100",  "499", "500", "501", "\"610\"",
+                                          "1000", "9999", "10000", "4:",  "/9",  "1e3", "5.5"};
     const char *wanted = getenv("TIDE_MODEL_SEEDS");
     const size_t seeds = wanted == NULL ? 200 : strtoul(wanted, NULL, 10);
     struct shortcut_counts counts = {0};
@@ -138,6 +140,10 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
             tide_buf_byte(&lines, 0);
             tide_buf_printf(&lines, "a=%zu b=%s", below(4), values[5 + below(3)][0]);
         }
+        for (size_t left = seed % 4 == 1 ? 3 : 0; left > 0; left--) {
+            tide_buf_byte(&lines, 0);
+            tide_buf_printf(&lines, "d=%s", PICK(numbers));
+        }
         for (size_t left = below(3); left > 0 && lines.len > 1; left--) {
             const size_t at = 1 + below(lines.len - 1);
 
@@ -153,7 +159,8 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
         tide_buf_str(
             &input, "|detected_level=`warn`\n|detected_level!=`warn`\n|=`c0ffee42c0`\n|=`3456789`\n"
                     "|=`f3577b34`\n|logfmt|b>=1.5\n|json|b<12\n|logfmt|b>1|b<10\n|logfmt|a>1.0\n"
-                    "|logfmt|b>1|unwrap b\n|logfmt|drop b=`12`|b>1\n");
+                    "|logfmt|b>1|unwrap b\n|logfmt|drop "
+                    "b=`12`|b>1\n|logfmt|d>500\n|logfmt|d<=99\n|logfmt|d>1000\n");
         tide_buf_str(&input, "|regexp `(?P<a>oo)`|a=`oo`\n|pattern `<_>F<a>r`|a=`ooBa`");
         tide_buf_slice(&input, tide_buf_view(&lines));
         shortcuts_check(tide_buf_view(&input), &counts);
