@@ -331,6 +331,11 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     TIDE_SEARCH(low, end, mid, input->times_ns[mid] <= max_ns);
     if (first == end)
         return TIDE_OK;
+    if (decoder->hints.needs_only_times) {
+        *out = (struct tide_logs_batch){
+            .stream = stream, .count = end - first, .times_ns = input->times_ns + first};
+        return TIDE_OK;
+    }
 
     is_grouped = read_groups(decoder, first, end);
     if (input->reader.err != TIDE_OK)

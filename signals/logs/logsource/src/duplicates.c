@@ -4,6 +4,7 @@
 #include "scan_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/mem.h"
 
 struct tide__time_slot {
     int64_t time_ns;
@@ -32,26 +33,16 @@ static size_t slots_for(size_t entries)
     return count;
 }
 
-enum tide_err tide__duplicates_init(struct tide__duplicates *d, const struct tide__part *part,
-                                    struct tide_query_limits *limits)
+void tide__duplicates_init(struct tide__duplicates *d, struct tide_query_limits *limits)
 {
-    size_t entries = 0;
-    enum tide_err err = TIDE_OK;
-
-    *d = (struct tide__duplicates){.memory.limits = limits};
-    if (part->overlap_count == 0)
-        return TIDE_OK;
-    for (size_t i = 0; i < part->overlap_count; i++)
-        entries += part->overlaps[i].is_own ? part->overlaps[i].run->count : 0;
     /* Senders choose the timestamps and lines, and must not be able to make them collide. */
-    d->seed = tide_hash_keyed(TIDE_SLICE("duplicates"));
-    d->slot_count = slots_for(entries);
-    d->slots = tide_query_memory_calloc(&d->memory, d->slot_count, sizeof(*d->slots), &err);
-    return err;
+    *d = (struct tide__duplicates){.seed = tide_hash_keyed(TIDE_SLICE("duplicates")),
+                                   .memory.limits = limits};
 }
 
 void tide__duplicates_deinit(struct tide__duplicates *d)
 {
+    tide_mem_free(d->slots);
     tide_query_memory_deinit(&d->memory);
 }
 
@@ -68,18 +59,47 @@ static struct tide__time_slot *slot_of(const struct tide__duplicates *d, uint32_
     return &d->slots[i];
 }
 
-void tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *part,
-                                struct tide__overlap *overlap, const struct tide_logs_batch *batch)
+/* Makes room for more timestamps. */
+static enum tide_err slots_reserve(struct tide__duplicates *d, size_t more)
+{
+    const size_t count = slots_for(d->time_count + more), old_count = d->slot_count;
+    struct tide__time_slot *slots, *old = d->slots;
+    enum tide_err err;
+
+    if (count <= old_count)
+        return TIDE_OK;
+    err = tide_query_memory_charge(&d->memory, count * sizeof(*slots));
+    if (err != TIDE_OK)
+        return err;
+    slots = tide_mem_array(count, sizeof(*slots));
+    if (slots == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    d->slots = slots;
+    d->slot_count = count;
+    for (size_t i = 0; i < old_count; i++)
+        if (old[i].first != 0)
+            *slot_of(d, old[i].key, old[i].time_ns) = old[i];
+    tide_mem_free(old);
+    tide_query_memory_release(&d->memory, old_count * sizeof(*old));
+    return TIDE_OK;
+}
+
+enum tide_err tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *part,
+                                         struct tide__overlap *overlap,
+                                         const struct tide_logs_batch *batch)
 {
     const uint32_t key = overlap->run->key, number = (uint32_t)(overlap - part->overlaps) + 1;
+    const enum tide_err err = slots_reserve(d, overlap->is_own ? batch->count : 0);
 
     TIDE_ASSERT(number <= part->overlap_count); /* Slots refer to overlaps by this number. */
     TIDE_ASSERT(d->entry_slots == NULL); /* That table is sized when all collisions are known. */
-    for (size_t i = 0; i < batch->count; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < batch->count; i++) {
         struct tide__time_slot *slot = slot_of(d, key, batch->times_ns[i]);
 
-        if (slot->first == 0 && overlap->is_own)
+        if (slot->first == 0 && overlap->is_own) {
             *slot = (struct tide__time_slot){batch->times_ns[i], key, number};
+            d->time_count++;
+        }
         if (slot->first == 0 || slot->first == number)
             continue;
         if (slot->first != SHARED)
@@ -87,6 +107,7 @@ void tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *p
         overlap->collides = true;
         slot->first = SHARED;
     }
+    return err;
 }
 
 enum tide_err tide__duplicates_end_times(struct tide__duplicates *d, const struct tide__part *part)

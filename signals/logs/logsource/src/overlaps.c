@@ -75,9 +75,28 @@ static enum tide_err candidates_gather(struct tide__part *part, struct tide__chu
             if ((own.keys[run->key % KEY_BITS / 64] >> run->key % 64 & 1) != 0 &&
                 tide__spans_overlap(run->span, own.span))
                 part->overlaps[(*count)++] =
-                    (struct tide__overlap){chunk, run, chunk->is_own, false};
+                    (struct tide__overlap){chunk, run, TIDE__SPAN_EMPTY, chunk->is_own, false};
     }
     return TIDE_OK;
+}
+
+/* Sets the shared time of runs that are sorted by their start. If pushes have overtaken each other
+ * before a flush, that is only a short part of two long runs. */
+static void shared_times_set(struct tide__overlap *overlaps, size_t count)
+{
+    int64_t earlier_max_ns = -1;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct tide__time_span span = overlaps[i].run->span;
+        struct tide__time_span *shared = &overlaps[i].shared;
+
+        if (earlier_max_ns >= span.min_ns)
+            *shared = tide__span_intersect(span, (struct tide__time_span){0, earlier_max_ns});
+        if (i + 1 < count && overlaps[i + 1].run->span.min_ns <= span.max_ns)
+            *shared = tide__span_join(
+                *shared, (struct tide__time_span){overlaps[i + 1].run->span.min_ns, span.max_ns});
+        earlier_max_ns = span.max_ns > earlier_max_ns ? span.max_ns : earlier_max_ns;
+    }
 }
 
 /* Keeps those of some connected runs that matter: the own ones, and those that arrived before one
@@ -102,6 +121,7 @@ static void group_keep(struct tide__part *part, size_t first, size_t end)
         has_several_origins |= overlap.chunk->origin != last.chunk->origin;
         part->overlaps[kept++] = overlap;
     }
+    shared_times_set(part->overlaps + start, kept - start);
     while (has_several_origins && part->overlap_count < kept)
         (void)tide__chunk_ref(part->overlaps[part->overlap_count++].chunk);
 }

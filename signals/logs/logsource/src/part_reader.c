@@ -367,12 +367,16 @@ static enum tide_err overlaps_each(struct reading *r, struct tide_logs_hints hin
 
 static enum tide_err times_add(struct reading *r, struct tide__overlap *overlap)
 {
+    struct tide__run shared = *overlap->run;
     struct tide_logs_batch batch;
-    const enum tide_err err = run_decode(r, overlap->run, (struct tide_labels){NULL, 0}, &batch);
+    enum tide_err err;
 
-    if (err == TIDE_OK)
-        tide__duplicates_add_times(&r->duplicates, r->part, overlap, &batch);
-    return err;
+    shared.span = overlap->shared;
+    if (shared.span.min_ns > shared.span.max_ns)
+        return TIDE_OK;
+    err = run_decode(r, &shared, (struct tide_labels){NULL, 0}, &batch);
+    return err == TIDE_OK ? tide__duplicates_add_times(&r->duplicates, r->part, overlap, &batch)
+                          : err;
 }
 
 static enum tide_err own_times_add(struct reading *r, struct tide__overlap *overlap)
@@ -409,7 +413,7 @@ static enum tide_err other_entries_add(struct reading *r, struct tide__overlap *
 
 static enum tide_err overlaps_compare(struct reading *r)
 {
-    const struct tide_logs_hints times_only = {.needs_lines = false};
+    const struct tide_logs_hints times_only = {.needs_only_times = true};
     enum tide_err err = overlaps_each(r, times_only, own_times_add);
 
     if (err == TIDE_OK)
@@ -543,9 +547,8 @@ enum tide_err tide__part_read(const struct tide__read *read, struct tide__part *
     r.memory.limits = limits;
     r.needs_text = hints->needs_lines && !hints->allows_groups;
     part_prefetch(&r);
-    err = tide__duplicates_init(&r.duplicates, part, limits);
-    if (err == TIDE_OK)
-        err = overlaps_compare(&r);
+    tide__duplicates_init(&r.duplicates, limits);
+    err = overlaps_compare(&r);
     if (err == TIDE_OK)
         err = chunks_read(&r);
     tide__duplicates_deinit(&r.duplicates);

@@ -11,7 +11,8 @@
 struct tide__overlap {
     struct tide__chunk *chunk;
     const struct tide__run *run;
-    bool is_own;   /* Its chunk belongs to the part. */
+    struct tide__time_span shared; /* The other runs have no entries in the rest of its time. */
+    bool is_own;                   /* Its chunk belongs to the part. */
     bool collides; /* Set by the reader: another of these runs has one of its timestamps. */
 };
 
@@ -66,21 +67,21 @@ tide__overlaps_find(struct tide__part *part, struct tide__chunk *const *loaded, 
 struct tide__duplicates {
     uint64_t seed;
     struct tide__time_slot *slots; /* A hash table of the timestamps of the part's own runs. */
-    size_t slot_count;
+    size_t slot_count, time_count;
     struct tide__entry_slot *entry_slots; /* One of their entries with a colliding timestamp. */
     size_t entry_slot_count;
     bool others_collide; /* Runs of other parts do. */
     struct tide_query_memory memory;
 };
 
-TIDE_CHECK_RESULT enum tide_err tide__duplicates_init(struct tide__duplicates *duplicates,
-                                                      const struct tide__part *part,
-                                                      struct tide_query_limits *limits);
+void tide__duplicates_init(struct tide__duplicates *duplicates, struct tide_query_limits *limits);
 void tide__duplicates_deinit(struct tide__duplicates *duplicates);
 /* Compares the timestamps of an overlapping run with those of the part's own runs, which must come
- * first, and marks the runs that collide. The batch has at most as many entries as the run. */
-void tide__duplicates_add_times(struct tide__duplicates *duplicates, struct tide__part *part,
-                                struct tide__overlap *overlap, const struct tide_logs_batch *batch);
+ * first, and marks the runs that collide. Those of its shared time suffice. */
+TIDE_CHECK_RESULT enum tide_err tide__duplicates_add_times(struct tide__duplicates *duplicates,
+                                                           struct tide__part *part,
+                                                           struct tide__overlap *overlap,
+                                                           const struct tide_logs_batch *batch);
 /* Call it between the last timestamps and the first entries. */
 TIDE_CHECK_RESULT enum tide_err tide__duplicates_end_times(struct tide__duplicates *duplicates,
                                                            const struct tide__part *part);

@@ -115,7 +115,8 @@ enum tide_logs_parser { TIDE_LOGS_JSON = 1, TIDE_LOGS_LOGFMT = 2 };
 /* What a query needs of the entries. A reader may use it to skip work, and may also ignore it: the
  * query applies its filters to all entries that it gets. Everything is borrowed. */
 struct tide_logs_hints {
-    bool needs_lines; /* False: their lengths suffice. */
+    bool needs_lines;      /* False: their lengths suffice. */
+    bool needs_only_times; /* Not even those are needed: line_offsets may be NULL. */
     /* If this is false, only the metadata with one of the following names is needed. */
     bool needs_all_metadata;
     const struct tide_slice *metadata_names;
