@@ -10,6 +10,7 @@
 #define DENSE_BYTES_MIN 32u
 #define FAST_LEVEL 1
 #define DENSE_LEVEL 3
+#define LONG_MATCH_BYTES 7 /* The highest minimum that zstd has. */
 
 /* Integers below this are symbols themselves. The symbol of a larger one has its bit length and the
  * two bits after its highest one. Its other bits are close to random, and are stored as they are.
@@ -52,8 +53,15 @@ static struct tide_slice compress(struct tide_frame_writer *writer, struct tide_
         writer->out.failed = true;
         return (struct tide_slice){NULL, 0};
     }
-    len = ZSTD_compressCCtx(writer->zstd, to, capacity, bytes.ptr, bytes.len,
-                            is_dense ? DENSE_LEVEL : FAST_LEVEL);
+    if (is_dense && writer->long_matches_only) {
+        ZSTD_CCtx_reset(writer->zstd, ZSTD_reset_session_only);
+        ZSTD_CCtx_setParameter(writer->zstd, ZSTD_c_compressionLevel, FAST_LEVEL);
+        ZSTD_CCtx_setParameter(writer->zstd, ZSTD_c_minMatch, LONG_MATCH_BYTES);
+        len = ZSTD_compress2(writer->zstd, to, capacity, bytes.ptr, bytes.len);
+    } else { /* This call ignores the parameters of the context. */
+        len = ZSTD_compressCCtx(writer->zstd, to, capacity, bytes.ptr, bytes.len,
+                                is_dense ? DENSE_LEVEL : FAST_LEVEL);
+    }
     if (ZSTD_isError(len)) /* With this capacity, only memory can be short. */
         writer->out.failed = true;
     return (struct tide_slice){to, len < bytes.len - bytes.len / 32 ? len : 0};

@@ -113,11 +113,13 @@ static void column_write(struct splitter *s, const struct field *field)
         tide_buf_bytes(&values, tide_symbols_text(&field->values, i));
     s->writer->out.failed |= values.failed;
     tide_frame_put(s->writer, tide_buf_view(&values));
+    s->writer->long_matches_only = true;
     for (unsigned shift = 0; plane != NULL && field->values.count >> shift > 0; shift += 8) {
         for (size_t i = 0; i < s->line_count; i++)
             plane[i] = (uint8_t)(field->codes[i] >> shift);
         tide_frame_put(s->writer, (struct tide_slice){plane, s->line_count});
     }
+    s->writer->long_matches_only = false;
     tide_buf_deinit(&values);
     tide_arena_rewind(s->writer->arena, mark);
 }

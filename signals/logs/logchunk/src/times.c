@@ -37,7 +37,9 @@ void tide__logs_times_write(struct tide_frame_writer *writer, const int64_t *tim
         deltas[i] /= unit_ns;
     tide_buf_u64(&writer->out, (uint64_t)min_ns);
     tide_buf_uvarint(&writer->out, unit_ns);
+    writer->long_matches_only = true;
     tide_frame_put_integers(writer, deltas, count);
+    writer->long_matches_only = false;
     directory->times = tide__logs_section_end(writer, start);
 }
 

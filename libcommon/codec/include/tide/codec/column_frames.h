@@ -23,6 +23,9 @@ struct tide_frame_writer {
     struct tide_buf out;      /* The sections of the chunk. */
     struct tide_arena *arena; /* Reset after each chunk. */
     enum tide_frame_compression compression;
+    /* Set it while the bytes are independent draws from a small alphabet. Their short matches are
+     * then ignored in blocks: they take more space than Huffman codes, and decode slower. */
+    bool long_matches_only;
     struct ZSTD_CCtx_s *zstd; /* NULL until a frame is compressed. */
 };
 
