@@ -197,6 +197,7 @@ PARAMETERS = {
     "aggregateBy": (enum("series", "labels"), "What a volume is of."),
     "line_limit": (INTEGER, "The lines to look at."),
     "delay_for": (INTEGER, "Seconds between two looks for new entries, at most 5."),
+    "sample_mb": (INTEGER, "Of more megabytes of lines than this, an ingester reads a sample. The default is 256."),
     "q": (STRING, "TraceQL.", "{}"),
     "metrics-q": (STRING, "A metrics query in TraceQL.", "{} | rate()"),
     "spss": (INTEGER, "Spans of each span set."),
@@ -600,7 +601,7 @@ OPERATIONS = {
             "/loki/api/v1/patterns",
             "Patterns of lines, with their numbers in each step",
             as_json(record(data=OBJECTS)),
-            "loki-query! limit step" + RANGE,
+            "loki-query! limit sample_mb step" + RANGE,
         ),
         Operation(
             "/loki/api/v1/drilldown-limits",

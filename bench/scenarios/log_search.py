@@ -229,13 +229,15 @@ def record_reads(bench, store, query):
         bench.record(store, query.name + ", first run, ms", reply.seconds * 1e3)
 
 
-def record_patterns(bench, store, start_s, lines):
-    parameters = {"query": '{service_name="service-3"}', "start": start_s, "end": start_s + HOUR_S, "step": 60}
-    query = Query("patterns of a service", "/loki/api/v1/patterns", parameters, None)
-    timing = repeat([store], query, 2, warmup=0)[store]
-    found = sum(count for pattern in json.loads(timing.body)["data"] for _, count in pattern["samples"])
-    bench.expect(store, query.name, found, lines)
-    bench.record(store, query.name + ", CPU ms", timing.mean_cpu_ms)
+def record_patterns(bench, store, start_s, name, streams, lines):
+    """The sum of the counts must be exact, or within 0.1 % if the response says that they are estimates."""
+    parameters = {"query": streams, "start": start_s, "end": start_s + HOUR_S, "step": 60, "limit": 10**5}
+    timing = repeat([store], Query(name, "/loki/api/v1/patterns", parameters, None), 1, warmup=0)[store]
+    body = json.loads(timing.body)
+    found = sum(count for pattern in body["data"] for _, count in pattern["samples"])
+    if "warnings" not in body or abs(found / lines - 1) > 0.001:
+        bench.expect(store, name, found, lines)
+    bench.record(store, name + ", CPU ms", timing.mean_cpu_ms)
 
 
 def run(bench, mb=Size(1000, 1), field_names=0, files=()):
@@ -255,5 +257,13 @@ def run(bench, mb=Size(1000, 1), field_names=0, files=()):
             if not is_peer:
                 bench.record(store, "peak memory of the queries, MiB", store.probe.peak_rss_bytes() / MIB)
                 if store.reader.send("GET", "/loki/api/v1/patterns").status == 400:  # 0.1.0 has no patterns.
-                    record_patterns(bench, store, start_s, counts["service-3"])
+                    record_patterns(
+                        bench,
+                        store,
+                        start_s,
+                        "patterns of a service",
+                        '{service_name="service-3"}',
+                        counts["service-3"],
+                    )
+                    record_patterns(bench, store, start_s, "patterns of all lines", ALL, counts["all"])
             bench.record(store, "disk bytes per line, without Tidemark's WAL", store.stored_bytes() / counts["all"])

@@ -93,6 +93,33 @@ class Search(unittest.TestCase):
             self.post("/loki/api/v1/delete?" + urllib.parse.urlencode(deletion), tenant)
         self.compare()
 
+    def test_patterns_of_a_large_range_are_estimated_and_say_so(self):
+        def patterns(query=ALL, **params):
+            before = self.tide.metrics()["tide_logs_query_lines_total"]
+            body = self.tide.get("/loki/api/v1/patterns", tenant="t", query=query, step=100, **RANGE, **params).json()
+            counts = {(p["pattern"][:4], at): lines for p in body["data"] for at, lines in p["samples"]}
+            return counts, "warnings" in body, self.tide.metrics()["tide_logs_query_lines_total"] - before
+
+        # The range cuts the first push. The rate doubles after 300 seconds.
+        for second in range(-5, 695, 10):
+            count, texts = 100 if second < 300 else 200, ("paid %01000d",) * 3 + ("lost: %01000d",)
+            entries = [(T0 + second * S + i * 10 * S // count, texts[i % 4] % i) for i in range(count)]
+            self.push("t", [({"app": "shop"}, entries)])
+        # A chunk has up to 200 seconds, over which its lines are spread evenly.
+        for place, seconds in (("heads", range(0, 700, 100)), ("blocks", (0, 500, 600))):
+            exact, warns, all_lines = patterns()
+            self.assertEqual((sum(exact.values()), warns), (all_lines, False))
+            estimated, warns, lines = patterns(sample_mb=2)
+            self.assertTrue(warns)
+            self.assertLess(lines, all_lines / 3)
+            self.assertEqual(estimated.keys(), exact.keys())
+            self.assertAlmostEqual(sum(estimated.values()) / all_lines, 1, delta=0.003)
+            for key in ((text, T0 // S + second) for text in ("paid", "lost") for second in seconds):
+                self.assertAlmostEqual(estimated[key] / exact[key], 1, delta=0.05, msg=(place, key))
+            self.post("/api/v1/admin/compact?wait=true", "t")
+        self.push("t", [({"app": "shop"}, [(T0, "rare")])])
+        self.assertEqual(patterns(ALL + ' |= "rare"', sample_mb=1), ({("rare", T0 // S): 1}, False, 1))
+
     def test_a_search_for_what_is_absent_decodes_no_line(self):
         for stages in ('|~ "(?i)timeout"', '| json | user="user-3000"', '|= "panic" or "fatal"'):
             self.assertEqual(self.ask("blocks", ALL + stages), [])

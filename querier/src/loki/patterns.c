@@ -2,6 +2,8 @@
 #include "loki_private.h"
 
 #define PATTERNS_DEFAULT 300u
+/* Some hundred chunks, and about a second of CPU time. */
+#define SAMPLE_MB_DEFAULT 256u
 #define SECOND_NS (1000 * TIDE_NS_PER_MS)
 
 static enum tide_err run_patterns(struct call *call, const struct loki_request *request,
@@ -14,6 +16,9 @@ static enum tide_err run_patterns(struct call *call, const struct loki_request *
 static void respond(struct call *call, const struct tide_logs_params *params,
                     const struct tide_logs_result *result)
 {
+    const struct tide_slice warning =
+        TIDE_SLICE("The counts are estimated from a sample, and rare patterns may be missing. For "
+                   "exact counts, select fewer lines or raise sample_mb.");
     struct response response;
     struct tide_json *json = &response.json;
 
@@ -37,7 +42,7 @@ static void respond(struct call *call, const struct tide_logs_params *params,
         tide__response_flush(&response);
     }
     tide_json_array_end(json);
-    tide__response_end(&response, NULL, 0, NULL, 0);
+    tide__response_end(&response, &warning, result->stats.estimated_lines > 0, NULL, 0);
 }
 
 enum tide_err tide__loki_patterns(struct call *call)
@@ -45,6 +50,7 @@ enum tide_err tide__loki_patterns(struct call *call)
     struct loki_request request = {.run = run_patterns};
     struct tide_logs_params *params = &request.params;
     struct tide_logs_result *result = NULL;
+    uint32_t sample_mb = SAMPLE_MB_DEFAULT;
     enum tide_err err = tide__loki_params(call, params);
 
     if (err == TIDE_OK)
@@ -56,6 +62,9 @@ enum tide_err tide__loki_patterns(struct call *call)
     params->limit = PATTERNS_DEFAULT;
     if (err == TIDE_OK)
         err = tide__param_count(call, "limit", &params->limit);
+    if (err == TIDE_OK)
+        err = tide__param_count(call, "sample_mb", &sample_mb);
+    params->sample_bytes = sample_mb * UINT64_C(1000000);
     if (err == TIDE_OK)
         err = tide__loki_run(call, &request, &result);
     if (err == TIDE_OK)

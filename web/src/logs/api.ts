@@ -11,8 +11,12 @@ const HEADERS = { "X-Loki-Response-Encoding-Flags": "categorize-labels" };
 /** The selector of all streams: each has this label unless the server is set not to add it. */
 export const ALL_STREAMS = '{service_name=~".+"}';
 
+/** Returns the whole body of a response, with its warnings. */
+export const lokiBody = async (path: string, params: Params, signal?: AbortSignal) =>
+  (await call(BASE + path, params, { method: "POST", headers: HEADERS, signal })).json();
+
 export async function loki<T>(path: string, params: Params, signal?: AbortSignal): Promise<T> {
-  const body = await (await call(BASE + path, params, { method: "POST", headers: HEADERS, signal })).json();
+  const body = await lokiBody(path, params, signal);
   return body.data ?? body;
 }
 

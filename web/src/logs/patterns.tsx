@@ -4,7 +4,7 @@ import { Problem, Table, useFresh, type Column } from "../parts";
 import type { Place } from "../place";
 import { changedHref, type Period } from "../range";
 import { chooseStep } from "../series";
-import { loki } from "./api";
+import { lokiBody } from "./api";
 
 const PATTERNS_MAX = 300;
 
@@ -17,13 +17,14 @@ interface Pattern {
 export function Patterns({ place, query, period }: { place: Place; query: string; period: Period }) {
   const range = period.end - period.start,
     step = chooseStep(range, 60);
-  const { data, error } = useFresh(
-    (signal) => loki<Pattern[]>("patterns", { query, limit: PATTERNS_MAX, ...period, step }, signal),
+  const { data: body, error } = useFresh(
+    (signal): Promise<{ data: Pattern[]; warnings?: string[] }> =>
+      lokiBody("patterns", { query, limit: PATTERNS_MAX, ...period, step }, signal),
     [query],
     period,
   );
-  if (!data) return error ? <Problem error={error} what="Cannot get the patterns." /> : <p aria-busy="true" />;
-  const rows = data.map((one) => ({ ...one, count: one.samples.reduce((sum, [, count]) => sum + count, 0) }));
+  if (!body) return error ? <Problem error={error} what="Cannot get the patterns." /> : <p aria-busy="true" />;
+  const rows = body.data.map((one) => ({ ...one, count: one.samples.reduce((sum, [, count]) => sum + count, 0) }));
   const total = rows.reduce((sum, { count }) => sum + count, 0);
   const filtered = (operator: string, pattern: string) => `${query} ${operator} ${JSON.stringify(pattern)}`;
   const columns: Column<(typeof rows)[0]>[] = [
@@ -58,6 +59,11 @@ export function Patterns({ place, query, period }: { place: Place; query: string
   ];
   return (
     <>
+      {body.warnings?.map((text) => (
+        <p class="note" key={text}>
+          {text}
+        </p>
+      ))}
       {rows.length >= PATTERNS_MAX && (
         <p class="note">These are the {PATTERNS_MAX} most frequent patterns, and the shares count only their lines.</p>
       )}

@@ -281,6 +281,7 @@ enum tide_err tide_logs_patterns(struct tide_logs_engine *engine,
     if (err != TIDE_OK)
         return err;
     request.limit = params->limit;
+    request.sample_bytes = params->sample_bytes;
     err = set_steps(&request, params->step_ns, diag);
     if (err == TIDE_OK && request.step_count > 0)
         err = tide__fetch_patterns(result, &request);

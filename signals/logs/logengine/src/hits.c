@@ -258,7 +258,7 @@ enum tide_err tide__job_hits(struct tide__job *job)
         job->select.hints.needs_lines = job->select.hints.needs_all_metadata = true;
     pthread_mutex_init(&search.lock, NULL);
     if (err == TIDE_OK)
-        err = tide__scan(job, (struct tide__consumer){take_batch, is_beyond, &search});
+        err = tide__scan(job, (struct tide__consumer){take_batch, is_beyond, &search, NULL});
     pthread_mutex_destroy(&search.lock);
     for (size_t i = 0; err == TIDE_OK && i < search.hits.count; i++)
         err = job->sink.take(job->sink.context, search.hits.items[i]->record);

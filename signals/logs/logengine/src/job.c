@@ -100,6 +100,7 @@ static enum tide_err send_stats(const struct tide__job *job, int64_t clock_ms)
     tide_buf_uvarint(&record, job->stats.bytes);
     tide_buf_uvarint(&record, job->stats.matches);
     tide_buf_uvarint(&record, (uint64_t)clock_ms);
+    tide_buf_uvarint(&record, job->stats.estimated_lines);
     err = tide_record_send(job->sink, &record);
     tide_buf_deinit(&record);
     return err;

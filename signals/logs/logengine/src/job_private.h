@@ -71,6 +71,9 @@ struct tide__consumer {
     /* Returns whether no entry at this time or beyond it is needed. May be NULL. */
     bool (*is_done)(void *context, int64_t bound_ns);
     void *context;
+    /* Replaces scan->next(), and is called by one thread at a time. May be NULL. */
+    enum tide_err (*next)(void *context, struct tide__worker *worker,
+                          const struct tide_logs_scan *scan, struct tide_logs_part *out);
 };
 
 /* Reads the parts of job->select on several threads. Errors: those of the source, of

@@ -44,7 +44,7 @@ enum tide_err tide__job_matches(struct tide__job *job)
     job->select.hints.needs_lines = job->select.hints.needs_all_metadata = true;
     tide_matches_init(&matches, job->request->limit, job->limits);
     if (err == TIDE_OK)
-        err = tide__scan(job, (struct tide__consumer){take_batch, is_done, &matches});
+        err = tide__scan(job, (struct tide__consumer){take_batch, is_done, &matches, NULL});
     if (err == TIDE_OK)
         err = tide_matches_send(&matches, job->sink);
     tide_matches_deinit(&matches);

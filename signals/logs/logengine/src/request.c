@@ -29,6 +29,7 @@ enum tide_err tide__request_write(const struct tide__request *request, struct ti
     query.is_tail = request->is_tail;
     query.received_from_ms = request->received_from_ms;
     query.key = request->key;
+    query.sample_bytes = request->sample_bytes;
     tide_proto_write(&query, out);
     tide_mem_free(query.names);
     return tide_buf_ok(out);
@@ -82,7 +83,8 @@ enum tide_err tide__request_read(struct tide_slice message, struct tide_arena *a
                                   .received_from_ms = query->received_from_ms,
                                   .key = (enum tide_logs_volume_key)query->key,
                                   .names = names,
-                                  .name_count = query->n_names};
+                                  .name_count = query->n_names,
+                                  .sample_bytes = query->sample_bytes};
     return TIDE_OK;
 }
 

@@ -40,6 +40,7 @@ struct tide__request {
     enum tide_logs_volume_key key;
     const struct tide_slice *names;
     size_t name_count;
+    uint64_t sample_bytes;
 };
 
 /* Appends a logs.Query, which has neither tenant nor shards. Errors: TIDE_ERR_NO_MEMORY. */

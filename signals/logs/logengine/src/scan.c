@@ -84,7 +84,10 @@ static enum tide_err next_part(void *context)
     struct reader *reader = context;
     const struct tide_logs_scan *source = &reader->scan->source;
     const struct tide__consumer *consumer = &reader->scan->consumer;
-    const enum tide_err err = source->next(source->state, &reader->part, &reader->worker.diag);
+    const enum tide_err err =
+        consumer->next != NULL
+            ? consumer->next(consumer->context, &reader->worker, source, &reader->part)
+            : source->next(source->state, &reader->part, &reader->worker.diag);
 
     if (err != TIDE_OK || consumer->is_done == NULL ||
         !consumer->is_done(consumer->context, reader->part.bound_ns))

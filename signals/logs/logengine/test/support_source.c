@@ -89,6 +89,9 @@ static enum tide_err scan_next(void *state, struct tide_logs_part *out, struct t
     scan->parts_given++;
     *out =
         (struct tide_logs_part){.bound_ns = scan->sorted[scan->backward ? end - 1 : first]->time_ns,
+                                .last_ns = scan->sorted[scan->backward ? first : end - 1]->time_ns,
+                                .entries = end - first,
+                                .bytes = (end - first) * sizeof(scan->sorted[0]->line),
                                 .state = &scan->sorted[first]};
     return TIDE_OK;
 }

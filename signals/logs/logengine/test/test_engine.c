@@ -771,7 +771,8 @@ static enum tide_err run_kind(size_t kind, struct tide_logs_result **out)
     if (kind == 5)
         return tide_logs_explain(engine, &params, &limits, out, NULL);
     params.expr = TIDE_SLICE(ALL);
-    if (kind == 7)
+    params.sample_bytes = kind == 8;
+    if (kind >= 7)
         return tide_logs_patterns(engine, &params, &limits, out, NULL);
     if (kind == 6)
         return tide_logs_labels(engine, &params, TIDE_SLICE(""), &limits, out, NULL);
@@ -786,7 +787,7 @@ static void test_query__survives_each_failed_allocation(void **state)
 {
     (void)state;
     add_few();
-    for (size_t kind = 0; kind < 8; kind++) {
+    for (size_t kind = 0; kind < 9; kind++) {
         const long live = tide_test_mem_live();
         bool fired = true;
 

@@ -197,10 +197,20 @@ static int by_chunk(const void *a, const void *b)
     return tide__chunks_cmp(*(struct tide__chunk *const *)a, *(struct tide__chunk *const *)b);
 }
 
+/* Estimates the entries of a run in the time range of the read. */
+static uint64_t selected_entries(const struct tide__run *run)
+{
+    const double share = ((double)(run->span.max_ns - run->span.min_ns) + 1) /
+                         ((double)(run->whole.max_ns - run->whole.min_ns) + 1);
+
+    return 1 + (uint64_t)(share * (run->count - 1));
+}
+
 /* Moves the next chunks into a part, and gets the position at which they end. */
 static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part, int64_t *end,
                                struct tide_diag *diag)
 {
+    const uint64_t wanted_bytes = scan->read.view->select.part_bytes;
     size_t bytes = 0, entries = 0;
     size_t bytes_max =
         scan->compared_bytes > PART_BYTES_MAX ? scan->compared_bytes : PART_BYTES_MAX;
@@ -222,13 +232,15 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
         *end = end_of(scan, chunk->span) > *end ? end_of(scan, chunk->span) : *end;
         for (size_t i = 0; i < chunk->run_count; i++) {
             part->bytes += chunk->runs[i].bytes;
+            part->entries += selected_entries(&chunk->runs[i]);
             entries += chunk->runs[i].count;
         }
         if (chunk->block != NULL && chunk->block->file->blob.remote &&
             bytes_max < REMOTE_PART_BYTES_MAX)
             bytes_max = REMOTE_PART_BYTES_MAX;
         bytes += chunk->bytes + CHUNK_COST_BYTES;
-        err = bytes >= scan->part_bytes || bytes >= bytes_max || entries >= PART_ENTRIES_MAX
+        err = bytes >= scan->part_bytes || bytes >= bytes_max || entries >= PART_ENTRIES_MAX ||
+                      (wanted_bytes > 0 && part->bytes >= wanted_bytes)
                   ? TIDE_END
                   : ready_fill(scan, diag);
     }
@@ -264,6 +276,7 @@ enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
     part->memory.limits = scan->memory.limits;
     loaded_trim(scan, start);
     err = part_fill(scan, part, &end, diag);
+    part->last_ns = end < 0 ? -end : end;
     while (err == TIDE_OK && scan->pending.count > 0 && scan->pending.items[0].position <= end)
         err = step(scan, diag);
     if (err == TIDE_OK) {
@@ -362,7 +375,8 @@ static enum tide_err query_next(void *state, struct tide_logs_part *out, struct 
 
     tide_waiter_set(before);
     if (err == TIDE_OK)
-        *out = (struct tide_logs_part){part->bound_ns, part->bytes, part};
+        *out = (struct tide_logs_part){part->bound_ns, part->last_ns, part->entries, part->bytes,
+                                       part};
     return err;
 }
 

@@ -22,8 +22,8 @@ struct tide__part {
     size_t chunk_count, chunk_capacity;
     struct tide__overlap *overlaps; /* Those of a chunk are in the order of its runs. */
     size_t overlap_count, overlap_capacity;
-    int64_t bound_ns;
-    uint64_t bytes;
+    int64_t bound_ns, last_ns; /* These four are as in tide_logs_part. */
+    uint64_t entries, bytes;
     struct tide_query_memory memory;
 };
 

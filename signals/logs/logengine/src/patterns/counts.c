@@ -2,7 +2,7 @@
  * hold all, however the lines were divided among threads and ingesters. */
 #include "patterns_private.h"
 
-#include "job_private.h"
+#include "sampler_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -113,7 +113,7 @@ static enum tide_err partition_bound(struct tide__template_table *table,
 /* ---- Records ---- */
 
 static enum tide_err table_send(const struct tide__template_table *table,
-                                struct tide_record_sink sink)
+                                struct tide__sampler *sampler, struct tide_record_sink sink)
 {
     struct tide_buf record = {0};
     enum tide_err err = TIDE_OK;
@@ -125,11 +125,15 @@ static enum tide_err table_send(const struct tide__template_table *table,
             tide_buf_uvarint(&record, p);
             tide_buf_uvarint(&record, table->partitions[p].cut_words);
             tide_buf_bytes(&record, t->node.key);
-            for (size_t i = 0; i < t->count; i++) {
+            if (sampler->stratum_parts > 0)
+                tide__sampler_write(sampler, t->samples, t->count, &record);
+            for (size_t i = 0; sampler->stratum_parts == 0 && i < t->count; i++) {
                 tide_buf_uvarint(&record, t->samples[i].step);
                 tide_buf_uvarint(&record, t->samples[i].lines);
             }
-            err = tide_record_send(sink, &record);
+            err = tide_query_check(table->memory.limits);
+            if (err == TIDE_OK)
+                err = tide_record_send(sink, &record);
         }
     }
     tide_buf_deinit(&record);
@@ -167,7 +171,18 @@ enum tide_err tide__template_table_take(void *context, struct tide_slice record)
 struct counter {
     const struct tide__request *request;
     struct tide__template_table *tables; /* One for each thread. */
+    struct tide__sampler sampler;
+    uint32_t strata[TIDE_SCAN_THREADS_MAX]; /* Of each thread's part. Tables have them as steps. */
 };
+
+static enum tide_err next_sampled(void *context, struct tide__worker *worker,
+                                  const struct tide_logs_scan *scan, struct tide_logs_part *out)
+{
+    struct counter *counter = context;
+
+    counter->strata[worker->slot] = (uint32_t)counter->sampler.count;
+    return tide__sampler_next(&counter->sampler, scan, out, &worker->diag);
+}
 
 static enum tide_err count_line(struct tide__template_table *table, struct tide_slice line,
                                 uint32_t step)
@@ -196,7 +211,10 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
                                 tide__batch_search(batch, request->end_ns), false);
 
     while (err == TIDE_OK && (err = tide_logql_runner_next(worker->runner, &row)) == TIDE_OK) {
-        const int64_t step = (batch->times_ns[row.index] - request->start_ns) / request->step_ns;
+        const int64_t step =
+            counter->sampler.stratum_parts > 0
+                ? counter->strata[worker->slot]
+                : (batch->times_ns[row.index] - request->start_ns) / request->step_ns;
 
         worker->matches++;
         if (row.line.len > 0)
@@ -209,18 +227,24 @@ enum tide_err tide__job_patterns(struct tide__job *job)
 {
     const struct tide_logql_output lines_only = {.needs_lines = true, .grouping.written = true};
     enum tide_err err = tide__scan_compile(job, &job->query.root->u.log, &lines_only);
-    struct counter counter = {job->request, tide_query_memory_array(&job->memory, job->threads,
-                                                                    sizeof(*counter.tables), &err)};
+    struct counter counter = {.request = job->request,
+                              .tables = tide_query_memory_array(&job->memory, job->threads,
+                                                                sizeof(*counter.tables), &err)};
 
     if (counter.tables == NULL || job->request->step_count == 0)
         return err;
     for (unsigned slot = 0; slot < job->threads; slot++)
         counter.tables[slot].memory.limits = job->limits;
-    err = tide__scan(job, (struct tide__consumer){take_batch, NULL, &counter});
+    err = tide__sampler_init(&counter.sampler, job);
+    if (err == TIDE_OK)
+        err = tide__scan(
+            job, (struct tide__consumer){take_batch, NULL, &counter,
+                                         counter.sampler.stratum_parts > 0 ? next_sampled : NULL});
     for (unsigned slot = 0; slot < job->threads; slot++) {
         if (err == TIDE_OK)
-            err = table_send(&counter.tables[slot], job->sink);
+            err = table_send(&counter.tables[slot], &counter.sampler, job->sink);
         tide__template_table_deinit(&counter.tables[slot]);
     }
+    tide__sampler_deinit(&counter.sampler);
     return err;
 }

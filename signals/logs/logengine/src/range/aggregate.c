@@ -235,7 +235,7 @@ enum tide_err tide__aggregation_scan(struct tide__aggregation *aggregation, int6
         return TIDE_OK;
     job->select.start_ns = from_ns > 0 ? from_ns : 0;
     job->select.end_ns = to_ns;
-    return tide__scan(job, (struct tide__consumer){take_batch, NULL, aggregation});
+    return tide__scan(job, (struct tide__consumer){.take = take_batch, .context = aggregation});
 }
 
 enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation,

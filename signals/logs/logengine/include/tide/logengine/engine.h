@@ -66,6 +66,10 @@ struct tide_logs_params {
     uint32_t limit;      /* From 1 to TIDE_LOGS_LIMIT_MAX. */
     bool forward;        /* The oldest entries first. */
     int64_t interval_ns; /* Skips entries that are closer than this to the previous result. */
+
+    /* Patterns. A process that would read more than this of a tenant's lines reads a sample of at
+     * most about this size, and estimates the counts. 0: it reads all. */
+    uint64_t sample_bytes;
 };
 
 /* An entry after the pipeline. Each list is sorted by name, and no name is in two of them. Unlike
@@ -99,11 +103,12 @@ struct tide_logs_pattern {
 
 /* The work of all processes together. */
 struct tide_logs_stats {
-    uint64_t parts;   /* Parts of scans that were read. */
-    uint64_t lines;   /* Entries that were read, before the pipeline. */
-    uint64_t bytes;   /* The length of their lines. */
-    uint64_t matches; /* Entries that are known to have passed the pipeline. */
-    int64_t eval_ns;  /* Wall time of the query. */
+    uint64_t parts;           /* Parts of scans that were read. */
+    uint64_t lines;           /* Entries that were read, before the pipeline. */
+    uint64_t bytes;           /* The length of their lines. */
+    uint64_t matches;         /* Entries that are known to have passed the pipeline. */
+    uint64_t estimated_lines; /* Entries of which a sample was read. 0: the result is exact. */
+    int64_t eval_ns;          /* Wall time of the query. */
 };
 
 /* Each function sets one of the first five members, and the others are empty. */

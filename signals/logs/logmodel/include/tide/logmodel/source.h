@@ -22,6 +22,8 @@ struct tide_logs_select {
     /* For `streams`: the numbers are needed for each step of this length from start_ns on. 0: they
      * are not needed. */
     int64_t step_ns;
+    /* Scans: a part ends as soon as it can after this many selected bytes. 0: the usual size. */
+    uint64_t part_bytes;
     struct tide_logs_hints hints;
     struct tide_query_limits *limits; /* May be NULL. */
 };
@@ -31,7 +33,9 @@ struct tide_logs_part {
     /* No entry of this part or of a later one is before this time, or after it if the scan is
      * backward. So a query with a limit knows when to stop. */
     int64_t bound_ns;
-    uint64_t bytes; /* An estimate of its uncompressed size. */
+    int64_t last_ns;  /* The other end of its own time. Both are within the selected time. */
+    uint64_t entries; /* An estimate, above 0. */
+    uint64_t bytes;   /* An estimate of its uncompressed size. */
     void *state;
 };
 
