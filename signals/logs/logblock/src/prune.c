@@ -122,8 +122,9 @@ static enum tide_err streams_with(const struct tide_block_index_reader *reader,
     return err == TIDE_OK ? tide_block_index_match(reader, &matcher, 1, out) : err;
 }
 
-/* Passes the chunks that may have such a label, as metadata or in a selected stream. */
-static void pass_by_label(struct pruner *p, struct tide_label pair)
+/* Passes the chunks that may have such a label, as metadata or in a selected stream. Testing its
+ * name removes false positives, but only chunks with a text index have the names. */
+static void pass_by_label(struct pruner *p, struct tide_label pair, bool tests_name)
 {
     struct tide_ranges labeled = {.memory.limits = p->reader->limits};
 
@@ -134,7 +135,10 @@ static void pass_by_label(struct pruner *p, struct tide_label pair)
         p->candidates[i].terms = !p->candidates[i].passes;
     }
     tide_ranges_deinit(&labeled);
-    lookup(p, pair.value.len > 0 ? tide__logs_pair_hash(pair) : tide__logs_name_hash(pair.name));
+    if (pair.value.len > 0)
+        lookup(p, tide__logs_pair_hash(pair));
+    if (tests_name)
+        lookup(p, tide__logs_name_hash(pair.name));
     for (size_t i = 0; i < p->selection->chunk_count; i++)
         p->candidates[i].passes |= p->candidates[i].terms != 0;
 }
@@ -201,7 +205,7 @@ static void pass_by_condition(struct pruner *p, const struct tide_logs_condition
     for (size_t i = 0; i < p->selection->chunk_count; i++)
         p->candidates[i].passes = p->selection->chunks[i].text_index == TIDE_LOGS_INDEX_NONE;
     if (condition->label.name.len > 0)
-        pass_by_label(p, condition->label);
+        pass_by_label(p, condition->label, true);
     for (size_t i = 0; p->err == TIDE_OK && i < condition->needle_count; i++)
         pass_by_needle(p, condition, condition->needles[i]);
 }
@@ -219,7 +223,7 @@ enum tide_err tide__logs_chunks_prune(const struct tide_block_index_reader *read
                                                 sizeof(*p.candidates), &p.err);
     for (size_t i = 0; p.err == TIDE_OK && i < tests && selection->chunk_count > 0; i++) {
         if (i < query->pair_count)
-            pass_by_label(&p, query->pairs[i]);
+            pass_by_label(&p, query->pairs[i], false);
         else
             pass_by_condition(&p, &query->conditions[i - query->pair_count]);
         keep_passed(&p);
