@@ -18,13 +18,17 @@ TIDE_COUNTER(built_samples, "tide_ingester_flushed_samples_total", "",
 TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
              "Bytes of blocks created by flushing heads.");
 
+/* Heads of a bulk signal with this size are flushed one at a time, and all by the calling thread.
+ * If the threads took turns, the allocator would keep the buffers of a flush for each of them. */
+#define LARGE_HEAD_BYTES ((uint64_t)128 << 10)
+
 /* Storing a small block takes much longer than building it, because the disk or the store must
  * confirm it. So several threads share the tenants of a shard. */
 struct work {
     struct flush_job *job;
     struct head **heads;
-    size_t count;
-    atomic_size_t next; /* Relaxed: it only divides the tenants. */
+    size_t count, large_count; /* The large heads come first. */
+    atomic_size_t next;        /* Relaxed: it only divides the other heads. */
 
     /* Held while the blocks of a large tenant are made, so that these take the memory and the
      * processor time of one thread. */
@@ -90,11 +94,17 @@ static void flush_heads(void *context, unsigned thread)
                                      .upload = upload,
                                      .context = work};
     enum tide_err err = TIDE_OK;
-    size_t i;
+    size_t own = thread == 0 ? 0 : work->large_count;
 
     snprintf(path, sizeof(path), "%s/shard-%u-%u", m->dir, m->shard->id, thread);
-    while (err == TIDE_OK &&
-           (i = atomic_fetch_add_explicit(&work->next, 1, memory_order_relaxed)) < work->count) {
+    while (err == TIDE_OK) {
+        const size_t i = own < work->large_count
+                             ? own++
+                             : work->large_count +
+                                   atomic_fetch_add_explicit(&work->next, 1, memory_order_relaxed);
+
+        if (i >= work->count)
+            break;
         err = m->signal->flush(work->heads[i]->data, &flush, &diag);
         pthread_mutex_lock(&work->lock);
         if (err != TIDE_OK && work->err == TIDE_OK) {
@@ -105,6 +115,23 @@ static void flush_heads(void *context, unsigned thread)
         pthread_mutex_unlock(&work->lock);
     }
     (void)unlink(path); /* A signal that fails may leave it behind. */
+}
+
+/* Moves the large heads to the front, and returns how many threads have work. */
+static unsigned divide_work(struct work *work)
+{
+    size_t threads;
+
+    for (size_t i = 0; tide__is_bulk(work->job->signal) && i < work->count; i++) {
+        struct head *head = work->heads[i];
+
+        if (tide__state_head_usage(head).bytes < LARGE_HEAD_BYTES)
+            continue;
+        work->heads[i] = work->heads[work->large_count];
+        work->heads[work->large_count++] = head;
+    }
+    threads = work->count - work->large_count + (work->large_count > 0);
+    return threads < TIDE_THREAD_PARALLEL_MAX ? (unsigned)threads : TIDE_THREAD_PARALLEL_MAX;
 }
 
 /* Adds a tenant to those of a partial flush. */
@@ -135,9 +162,7 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
 
     pthread_mutex_init(&work.large, NULL);
     pthread_mutex_init(&work.lock, NULL);
-    tide_thread_parallel_for(work.count < TIDE_THREAD_PARALLEL_MAX ? (unsigned)work.count
-                                                                   : TIDE_THREAD_PARALLEL_MAX,
-                             flush_heads, &work);
+    tide_thread_parallel_for(divide_work(&work), flush_heads, &work);
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
     for (size_t i = 0; i < work.count; i++) {
