@@ -76,6 +76,13 @@ static bool has_attributes(const struct tide_traces_hints *hints)
     return (hints->columns & (TIDE_SPAN_COLUMN_ATTRIBUTES | TIDE_SPAN_COLUMN_NAMED)) != 0;
 }
 
+/* Both the operation and the resource tell the service. Resources are quicker to decode. */
+static bool has_resources(const struct tide_traces_hints *hints)
+{
+    return (hints->batch_parts & TIDE_BATCH_RESOURCE) != 0 ||
+           (hints->batch_parts & (TIDE_BATCH_SERVICE | TIDE_BATCH_OPERATION)) == TIDE_BATCH_SERVICE;
+}
+
 static struct classes classes_of(struct tide_traces_decoder *d,
                                  const struct tide_traces_hints *hints)
 {
@@ -88,7 +95,7 @@ static struct classes classes_of(struct tide_traces_decoder *d,
     if ((hints->batch_parts & TIDE_BATCH_OPERATION) != 0 &&
         tide__section_decode(d, TIDE__OPERATIONS))
         refine(&c, operations->rows, operations->count);
-    if ((hints->batch_parts & TIDE_BATCH_RESOURCE) != 0 && tide__section_decode(d, TIDE__RESOURCES))
+    if (has_resources(hints) && tide__section_decode(d, TIDE__RESOURCES))
         refine(&c, d->row_resources, d->resource_count);
     if (has_attributes(hints))
         refine_by_attributes(d, (hints->columns & TIDE_SPAN_COLUMN_ATTRIBUTES) != 0, &c);
@@ -107,7 +114,7 @@ static void representative_get(struct tide_traces_decoder *d, const struct tide_
 
     span->start_ns = d->starts_ns[span->row];
     span->scope = &no_scope;
-    span->resource = (hints->batch_parts & (TIDE_BATCH_OPERATION | TIDE_BATCH_RESOURCE)) != 0
+    span->resource = (hints->batch_parts & (TIDE_BATCH_SERVICE | TIDE_BATCH_RESOURCE)) != 0
                          ? d->resources[d->row_resources[span->row]]
                          : &no_resource;
     if ((hints->batch_parts & TIDE_BATCH_OPERATION) != 0)

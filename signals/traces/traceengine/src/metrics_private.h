@@ -29,7 +29,8 @@ struct tide__traces_row {
 };
 
 /* The range is cut into as many slots as exemplars are wanted. Each keeps the span with the lowest
- * hash, which is a uniform sample that does not depend on the order of spans. */
+ * hash, which is a uniform sample of the traces, and then of their spans, that does not depend on
+ * the order of spans. */
 struct tide__traces_slot {
     const struct tide__traces_row *row; /* NULL: the slot is empty. */
     uint64_t hash;
@@ -117,20 +118,29 @@ static inline int64_t tide__slot_ns(const struct tide__traces_request *request)
     return (request->end_ns - request->start_ns - 1) / request->limit + 1;
 }
 
-static inline uint64_t tide__exemplar_hash(struct tide_trace_id trace_id, uint64_t span_id,
-                                           int64_t start_ns)
+static inline uint32_t tide__pair_hash(uint64_t a, uint64_t b)
 {
-    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
-    const uint64_t identity =
-        (((trace_id.hi * odd + trace_id.lo) * odd + span_id) * odd + (uint64_t)start_ns) * odd;
+    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15), mixed = (a * odd + b) * odd;
 
-    return (identity ^ identity >> 32) * odd;
+    return (uint32_t)((mixed ^ mixed >> 32) * odd >> 32);
+}
+
+/* Returns the least hash that a span of a trace can have. */
+static inline uint64_t tide__exemplar_hash_min(struct tide_trace_id id)
+{
+    return (uint64_t)tide__pair_hash(id.hi, id.lo) << 32;
+}
+
+static inline bool tide__slot_takes(const struct tide__traces_slot *slot, uint64_t hash)
+{
+    return slot->row == NULL || hash < slot->hash;
 }
 
 static inline void tide__slot_offer(struct tide__traces_slot *slot, struct tide__traces_slot offer)
 {
-    offer.hash = tide__exemplar_hash(offer.trace_id, offer.span_id, offer.start_ns);
-    if (slot->row == NULL || offer.hash < slot->hash)
+    offer.hash = tide__exemplar_hash_min(offer.trace_id) |
+                 tide__pair_hash(offer.span_id, (uint64_t)offer.start_ns);
+    if (tide__slot_takes(slot, offer.hash))
         *slot = offer;
 }
 

@@ -385,7 +385,7 @@ static bool field_parts(const struct tide_traceql_field *field, unsigned *parts)
     switch (field->source) {
     case TIDE_TRACEQL_UNSCOPED:
     case TIDE_TRACEQL_RESOURCE:
-        *parts |= tide_slice_eq(field->key, TIDE_SLICE("service.name")) ? TIDE_BATCH_OPERATION
+        *parts |= tide_slice_eq(field->key, TIDE_SLICE("service.name")) ? TIDE_BATCH_SERVICE
                                                                         : TIDE_BATCH_RESOURCE;
         return true;
     case TIDE_TRACEQL_SPAN_NAME:
@@ -424,8 +424,8 @@ static bool metric_parts(const struct observer *o, unsigned *parts)
 }
 
 /* Returns the rows of a trace that start in the range. Starts ascend. */
-static struct tide_batch_trace trace_clip(const struct tide_span_batch *batch, size_t index,
-                                          const struct tide_traces_select *select)
+static inline struct tide_batch_trace trace_clip(const struct tide_span_batch *batch, size_t index,
+                                                 const struct tide_traces_select *select)
 {
     struct tide_batch_trace trace = batch->traces[index];
 
@@ -453,6 +453,11 @@ static void classes_observe(struct observer *o, const struct tide_span_batch *ba
     for (uint32_t i = 0; i < all->span_count && o->err == TIDE_OK; i++)
         if (classes[i].count > 0 && tide_traceql_matches(o->worker->evaluator, o->metric->left, i))
             observe(o, &all->spans[i], i, &classes[i]);
+    /* The spans of a chunk are close in time, so most of a class are in one cell. */
+    for (uint32_t i = 0; i < all->span_count; i++)
+        if (classes[i].row != NULL && tide__starts_in(&all->spans[i], select))
+            __builtin_prefetch(&classes[i].row->cells[interval_of(
+                &o->steps, all->spans[i].start_ns - o->rows.request->start_ns)]);
 }
 
 static bool is_current(const struct observer *o, int64_t offset_ns)
@@ -478,14 +483,15 @@ static void run_add(struct observer *o, const struct tide_span_batch *batch,
         else if (row != NULL)
             cell_add(o, row, step, seen, duration_ns);
     }
-    for (size_t i = run.first_row; batch->ids != NULL && i < run.end_row; i++) {
-        const struct tide__traces_slot *slot = &o->rows.slots[o->slots.index];
+    if (batch->ids == NULL ||
+        !tide__slot_takes(&o->rows.slots[o->slots.index], tide__exemplar_hash_min(run.id)))
+        return;
+    for (size_t i = run.first_row; i < run.end_row; i++) {
         uint64_t id;
 
         memcpy(&id, batch->ids + i * sizeof(id), sizeof(id));
-        if (slot->row == NULL || tide__exemplar_hash(run.id, id, batch->starts_ns[i]) < slot->hash)
-            exemplar_offer(o, &classes[batch->classes[i]], run.id, id, batch->starts_ns[i],
-                           batch->durations_ns != NULL ? batch->durations_ns[i] : 0);
+        exemplar_offer(o, &classes[batch->classes[i]], run.id, id, batch->starts_ns[i],
+                       batch->durations_ns != NULL ? batch->durations_ns[i] : 0);
     }
 }
 

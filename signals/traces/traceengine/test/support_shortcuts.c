@@ -169,6 +169,25 @@ static bool query_check(struct tide_traces_engine *engine, struct fake_traces *f
     return count > 0;
 }
 
+/* Adds two spans that differ only in the order of two attributes with one key. */
+static void swapped_attributes_add(struct span_model *model)
+{
+    struct model_span added = model->spans[0];
+    const struct tide_attribute_value values[] = {{TIDE_ATTRIBUTE_INT, .integer = 1},
+                                                  {TIDE_ATTRIBUTE_DOUBLE, .number = 2.5}};
+
+    for (size_t i = 0; i < 2; i++) {
+        struct tide_buf packed = {0};
+
+        tide_attribute_pack(&packed, TIDE_SLICE("db"), &values[i]);
+        tide_attribute_pack(&packed, TIDE_SLICE("db"), &values[1 - i]);
+        added.span.id = 1 + i;
+        added.span.attributes = tide_arena_copy(model->arena, tide_buf_view(&packed));
+        span_model_add(model, added.trace, &added.span);
+        tide_buf_deinit(&packed);
+    }
+}
+
 unsigned shortcuts_check(uint64_t seed, unsigned query_count)
 {
     struct span_model model = {.has_all_types = true};
@@ -183,6 +202,7 @@ unsigned shortcuts_check(uint64_t seed, unsigned query_count)
     enum tide_err err = tide_thread_pool_new(1, &options.local.pool);
 
     span_model_fill(&model, &seed, 80, TRACES, SECOND_NS, 8 * SECOND_NS);
+    swapped_attributes_add(&model);
     for (size_t i = 0; err == TIDE_OK && i < model.count; i++)
         err = tide_traces_builder_add(builder, model.spans[i].trace, &model.spans[i].span);
     if (err == TIDE_OK)

@@ -204,7 +204,7 @@ struct result {
     const struct tide_traces_select *select;
     int64_t start_ns; /* 0 for a lookup, which has no time range. */
     int64_t bound_ns;
-    size_t count, part_count;
+    size_t count, part_count, batched_count;
     bool seen[TRACES + 1];
 };
 
@@ -250,6 +250,7 @@ static enum tide_err take_batch(void *context, const struct tide_span_batch *bat
 {
     struct result *result = context;
 
+    result->batched_count += batch->trace_count;
     for (size_t i = 0; i < batch->trace_count; i++) {
         const struct tide_batch_trace *trace = &batch->traces[i];
         size_t count;
@@ -438,6 +439,27 @@ static void test_traceingest__agrees_with_a_list_of_spans(void **state)
     assert_int_equal(expect_operations(TIDE_SLICE("")), 0);
     flush();
     expect_random_queries();
+}
+
+static void test_traceingest__batches_only_whole_traces_within_the_limits(void **state)
+{
+    struct tide_traces_select select = select_all();
+
+    (void)state;
+    for (unsigned trace = 1; trace <= 4; trace++) /* Each has as many spans as its number. */
+        for (unsigned i = 0; i < trace; i++)
+            send_span(trace, plain_span(1 + i, START_NS + i * SECOND_NS, 1));
+    push(0);
+    flush();
+    update_index();
+    send_span(1, plain_span(2, START_NS + 5 * SECOND_NS, 1));
+    push(store.sent.count - 1);
+    select.per_trace.spans_max = 3;
+    select.hints.batch_sink = take_batch;
+    assert_int_equal(scan(&select, SIZE_MAX).batched_count, 2);
+    expect_scan(&select);
+    delete_spans(tide_span_ms(START_NS + SECOND_NS), tide_span_ms(START_NS + SECOND_NS));
+    expect_scan(&select);
 }
 
 /* Each fragment is at another time, and only one of them meets each condition. The first ones are
@@ -652,6 +674,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(agrees_with_a_list_of_spans),
+        TEST(batches_only_whole_traces_within_the_limits),
         TEST(joins_fragments_that_meet_different_conditions),
         TEST(joins_fragments_of_blocks_without_indexing_them),
         TEST(keeps_spans_that_differ_in_unread_columns),

@@ -44,10 +44,11 @@ struct tide_span_batch {
 
 /* What a batch has besides the `columns` of the hints. */
 enum tide_batch_part {
-    TIDE_BATCH_OPERATION = 1, /* Service, name, kind, status and scope. */
+    TIDE_BATCH_OPERATION = 1, /* Name, kind, status and scope. */
     TIDE_BATCH_RESOURCE = 2,
     TIDE_BATCH_DURATIONS = 4,
     TIDE_BATCH_IDS = 8,
+    TIDE_BATCH_SERVICE = 16, /* Of the resource, only this. */
 };
 
 /* What a query needs. A reader may use it to skip work, and may also ignore it: the query applies
