@@ -13,7 +13,7 @@ static enum tide_err batch_read(struct tide_traces_decoder *decoder)
     static const bool none[TIDE_TRACES_CHUNK_BYTES_MAX / TIDE_SPAN_OVERHEAD_BYTES];
     const struct tide_traces_hints hints = {.columns =
                                                 TIDE_SPAN_COLUMN_NAMED | TIDE_SPAN_COLUMN_REST,
-                                            .batch_parts = TIDE_BATCH_RESOURCE | TIDE_BATCH_IDS};
+                                            .batch_parts = TIDE_BATCH_RESOURCE};
     struct tide_span_batch batch;
 
     return tide_traces_decoder_batch(decoder, &hints, none, &batch, NULL);

@@ -130,7 +130,6 @@ enum tide_err tide_traces_decoder_batch(struct tide_traces_decoder *d,
                                         struct tide_span_batch *out, struct tide_diag *diag)
 {
     const bool has_durations = (hints->batch_parts & TIDE_BATCH_DURATIONS) != 0;
-    const bool has_ids = (hints->batch_parts & TIDE_BATCH_IDS) != 0;
     const struct classes c = classes_of(d, hints);
     struct tide_batch_trace *traces;
     struct tide_span *spans;
@@ -138,8 +137,6 @@ enum tide_err tide_traces_decoder_batch(struct tide_traces_decoder *d,
     tide__starts_decode(d);
     if (has_durations)
         (void)tide__section_decode(d, TIDE__TIMES);
-    if (has_ids)
-        tide__span_ids_decode(d);
     traces = tide_frame_reader_array(&d->reader, d->table.fragment_count, sizeof(*traces));
     spans = zeroes(&d->reader, c.count, sizeof(*spans));
     if (c.rows == NULL || traces == NULL || spans == NULL)
@@ -153,8 +150,7 @@ enum tide_err tide_traces_decoder_batch(struct tide_traces_decoder *d,
         .traces = traces,
         .classes = c.rows,
         .starts_ns = d->starts_ns,
-        .durations_ns = has_durations ? d->durations_ns : NULL,
-        .ids = has_ids ? d->ids : NULL};
+        .durations_ns = has_durations ? d->durations_ns : NULL};
     for (size_t i = 0; i < d->table.fragment_count; i++)
         if (selected[i])
             traces[out->trace_count++] = (struct tide_batch_trace){

@@ -75,7 +75,6 @@ enum tide_err tide_traces_decoder_open(struct tide_traces_decoder *d,
     d->decoded = 0;
     d->marks = NULL;
     d->starts_ns = NULL;
-    d->ids = NULL;
     d->first_page = chunk.columns;
     d->pager = chunk.pager;
     d->attributes = (struct tide__attributes){.columns = NULL};
@@ -398,15 +397,6 @@ static void durations_read(struct tide_traces_decoder *d)
     }
     d->durations_ns = (const int64_t *)durations;
     (void)tide_frame_expect(reader, !is_invalid && signs <= INT64_MAX);
-}
-
-void tide__span_ids_decode(struct tide_traces_decoder *d)
-{
-    if (d->ids != NULL || !section_open(d, TIDE__IDS))
-        return;
-    tide_frame_skip(&d->reader, 1);
-    d->ids = tide_get_slice(&d->reader.section, d->table.span_count * sizeof(uint64_t)).ptr;
-    (void)tide_frame_expect(&d->reader, true);
 }
 
 static uint64_t id_at(const struct tide_traces_decoder *d, size_t row)

@@ -94,9 +94,8 @@ static inline void tide__operation_get(const struct tide_traces_decoder *d, stru
 
 /* Points the reader at the bytes between two offsets. Returns false if it has failed. */
 bool tide__bytes_open(struct tide_traces_decoder *decoder, size_t start, size_t end);
-/* These decode only starts_ns, and only ids, unless that is done. */
+/* Decodes only starts_ns, unless that is done. */
 void tide__starts_decode(struct tide_traces_decoder *decoder);
-void tide__span_ids_decode(struct tide_traces_decoder *decoder);
 /* Sets the events, the links and the rest of a span by its row, if they are among `columns`. */
 void tide__details_get(struct tide_traces_decoder *decoder, unsigned columns,
                        struct tide_span *span);

@@ -222,9 +222,9 @@ static enum tide_err finish_series(struct tide__traces_result *result,
         const double sample = series->values[tide__step_of(request, it->slot.start_ns)];
 
         if (!isnan(sample))
-            exemplars[out->exemplar_count++] = (struct tide_traces_exemplar){
-                it->slot.trace_id, it->slot.span_id, tide_span_ms(it->slot.start_ns),
-                series->has_span_values ? it->slot.value : sample};
+            exemplars[out->exemplar_count++] =
+                (struct tide_traces_exemplar){it->slot.trace_id, tide_span_ms(it->slot.start_ns),
+                                              series->has_span_values ? it->slot.value : sample};
     }
     return TIDE_OK;
 }

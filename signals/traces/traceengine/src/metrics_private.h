@@ -35,7 +35,6 @@ struct tide__traces_slot {
     const struct tide__traces_row *row; /* NULL: the slot is empty. */
     uint64_t hash;
     struct tide_trace_id trace_id;
-    uint64_t span_id;
     int64_t start_ns;
     double value;
 };
@@ -131,16 +130,21 @@ static inline uint64_t tide__exemplar_hash_min(struct tide_trace_id id)
     return (uint64_t)tide__pair_hash(id.hi, id.lo) << 32;
 }
 
-static inline bool tide__slot_takes(const struct tide__traces_slot *slot, uint64_t hash)
+/* Spans of a trace with the same start have the same hash. */
+static inline bool tide__slot_prefers(const struct tide__traces_slot *slot,
+                                      const struct tide__traces_slot *offer)
 {
-    return slot->row == NULL || hash < slot->hash;
+    if (slot->row == NULL || offer->hash != slot->hash)
+        return slot->row == NULL || offer->hash < slot->hash;
+    return offer->row != slot->row ? tide_slice_cmp(offer->row->node.key, slot->row->node.key) < 0
+                                   : tide__is_below(offer->value, slot->value);
 }
 
 static inline void tide__slot_offer(struct tide__traces_slot *slot, struct tide__traces_slot offer)
 {
     offer.hash = tide__exemplar_hash_min(offer.trace_id) |
-                 tide__pair_hash(offer.span_id, (uint64_t)offer.start_ns);
-    if (tide__slot_takes(slot, offer.hash))
+                 tide__pair_hash(offer.trace_id.lo, (uint64_t)offer.start_ns);
+    if (tide__slot_prefers(slot, &offer))
         *slot = offer;
 }
 

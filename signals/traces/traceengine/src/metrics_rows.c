@@ -82,7 +82,7 @@ enum tide_err tide__traces_rows_send(const struct tide__traces_rows *rows, struc
         tide_buf_byte(record, TIDE__RECORD_EXEMPLAR);
         tide_buf_bytes(record, slot->row->node.key);
         tide__buf_trace_id(record, slot->trace_id);
-        tide_buf_u64(record, slot->span_id);
+        tide_buf_u64(record, 0); /* For 0.1.0, which expects the id of a span. */
         tide_buf_uvarint(record, (uint64_t)slot->start_ns);
         put_double(record, slot->value);
         err = tide_record_send(sink, record);
@@ -105,7 +105,7 @@ static enum tide_err take_exemplar(const struct tide__traces_rows *rows,
 {
     struct tide__traces_slot slot = {.row = row, .trace_id = tide__get_trace_id(in)};
 
-    slot.span_id = tide_get_u64(in);
+    (void)tide_get_u64(in);
     slot.start_ns = tide__get_ns(in);
     slot.value = get_double(in);
     if (tide_get_end(in) != TIDE_OK || rows->request->limit == 0 ||

@@ -313,7 +313,7 @@ static inline void cell_add(struct observer *o, struct tide__traces_row *row, si
 }
 
 static inline void exemplar_offer(struct observer *o, const struct observation *seen,
-                                  struct tide_trace_id trace_id, uint64_t span_id, int64_t start_ns,
+                                  struct tide_trace_id trace_id, int64_t start_ns,
                                   int64_t duration_ns)
 {
     const struct tide__traces_row *row = row_of(o, seen, duration_ns);
@@ -323,7 +323,7 @@ static inline void exemplar_offer(struct observer *o, const struct observation *
             &o->rows.slots[interval_of(&o->slots, start_ns - o->rows.request->start_ns)],
             (struct tide__traces_slot){.row = row,
                                        .trace_id = trace_id,
-                                       .span_id = span_id,
+
                                        .start_ns = start_ns,
                                        .value = value_of(o, seen, duration_ns)});
 }
@@ -340,7 +340,7 @@ static void span_add(struct observer *o, const struct tide_trace *trace, uint32_
         return;
     cell_add(o, seen.row, step, &seen, span->duration_ns);
     if (o->rows.request->limit > 0)
-        exemplar_offer(o, &seen, trace->id, span->id, span->start_ns, span->duration_ns);
+        exemplar_offer(o, &seen, trace->id, span->start_ns, span->duration_ns);
 }
 
 static void epoch_enter(struct observer *o, uint32_t epoch)
@@ -413,8 +413,7 @@ static bool metric_parts(const struct observer *o, unsigned *parts)
 {
     const struct tide_traceql_node *metric = o->metric;
 
-    *parts = (o->is_of_durations ? TIDE_BATCH_DURATIONS : 0u) |
-             (o->rows.request->limit > 0 ? TIDE_BATCH_IDS : 0u);
+    *parts = o->is_of_durations ? TIDE_BATCH_DURATIONS : 0u;
     for (size_t i = 0; i < metric->field_count; i++)
         if (!field_parts(&metric->fields[i], parts))
             return false;
@@ -470,6 +469,7 @@ static bool is_current(const struct observer *o, int64_t offset_ns)
 static void run_add(struct observer *o, const struct tide_span_batch *batch,
                     const struct observation *classes, struct tide_batch_trace run)
 {
+    const struct tide__traces_slot *slots = o->rows.slots;
     const size_t step = o->steps.index;
     const bool only_counts = !tide__has_values(o->rows.function);
 
@@ -483,16 +483,13 @@ static void run_add(struct observer *o, const struct tide_span_batch *batch,
         else if (row != NULL)
             cell_add(o, row, step, seen, duration_ns);
     }
-    if (batch->ids == NULL ||
-        !tide__slot_takes(&o->rows.slots[o->slots.index], tide__exemplar_hash_min(run.id)))
+    if (o->rows.request->limit == 0 ||
+        (slots[o->slots.index].row != NULL &&
+         slots[o->slots.index].hash < tide__exemplar_hash_min(run.id)))
         return;
-    for (size_t i = run.first_row; i < run.end_row; i++) {
-        uint64_t id;
-
-        memcpy(&id, batch->ids + i * sizeof(id), sizeof(id));
-        exemplar_offer(o, &classes[batch->classes[i]], run.id, id, batch->starts_ns[i],
+    for (size_t i = run.first_row; i < run.end_row; i++)
+        exemplar_offer(o, &classes[batch->classes[i]], run.id, batch->starts_ns[i],
                        batch->durations_ns != NULL ? batch->durations_ns[i] : 0);
-    }
 }
 
 static enum tide_err take_batch(void *context, struct tide__traces_worker *worker,

@@ -163,7 +163,6 @@ struct tide_traces_sample {
 
 struct tide_traces_exemplar {
     struct tide_trace_id trace_id;
-    uint64_t span_id;
     int64_t time_ms;
     double value; /* Of the span; for rates and counts that of the series at this time. */
 };

@@ -39,7 +39,6 @@ struct tide_span_batch {
     const uint32_t *classes;     /* Indexes of representatives. */
     const int64_t *starts_ns;    /* Ascending within a trace. */
     const int64_t *durations_ns; /* NULL without TIDE_BATCH_DURATIONS. */
-    const uint8_t *ids;          /* An unaligned uint64_t each. NULL without TIDE_BATCH_IDS. */
 };
 
 /* What a batch has besides the `columns` of the hints. */
@@ -47,8 +46,7 @@ enum tide_batch_part {
     TIDE_BATCH_OPERATION = 1, /* Name, kind, status and scope. */
     TIDE_BATCH_RESOURCE = 2,
     TIDE_BATCH_DURATIONS = 4,
-    TIDE_BATCH_IDS = 8,
-    TIDE_BATCH_SERVICE = 16, /* Of the resource, only this. */
+    TIDE_BATCH_SERVICE = 8, /* Of the resource, only this. */
 };
 
 /* What a query needs. A reader may use it to skip work, and may also ignore it: the query applies
