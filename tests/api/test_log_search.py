@@ -17,6 +17,8 @@ QUERIES = (
     ALL + ' |= "ser-123"',
     ALL + ' |~ "(?i)USER-77.|absent"',
     PARSED + ' | user="user-55"',
+    ALL + ' |= "item=12"',
+    PARSED + ' | item=~"45.*"',
     PARSED + ' | app="json" | zone="east"',
     "sum by (detected_level) (count_over_time(%s[1m]))" % ALL,
     "sum by (app) (count_over_time(%s | ms > 150 [1m]))" % PARSED,
@@ -42,6 +44,7 @@ def streams():
                 "level": rng.choice(("info", "error")),
                 "status": rng.choice((200, 404, 503)),
                 "user": f"user-{i}",
+                "item": rng.randrange(10**6),
             }
             fields |= {"ms": rng.randrange(300), "id": "%032x" % rng.getrandbits(128), f"key{i % 300}": 1}
             entries.append((T0 + i // 5 * S, form(fields), {"zone": "east"} if i % 7 == 0 else {}))

@@ -17,6 +17,11 @@
 /* A number is a Unix time if it differs from the entry's by this fraction at most: 7 hours. */
 #define UNIX_TIME_TOLERANCE_BITS 16
 #define CACHE_SLOTS_MAX ((size_t)1 << 14)
+/* A place has random integers if its score is at least this. Each integer that is new and far from
+ * the previous one adds 1, up to twice as much. Each other one takes off the penalty. */
+#define RANDOM_SCORE 32u
+#define PREDICTABLE_PENALTY 3u
+#define PLACE_BITS 8
 
 _Static_assert(WINDOW_BYTES <= TIDE_LOGS_PADDING, "the last window ends in the padding");
 
@@ -54,9 +59,16 @@ struct cache {
     size_t mask;
 };
 
+/* The integers that follow the same text, as the values of a field do. */
+struct place {
+    uint64_t last;
+    unsigned score;
+};
+
 struct extractor {
     struct tide__logs_variables *variables;
-    struct cache templates, ids, decimals;
+    struct cache templates, ids, decimals, integers;
+    struct place places[1u << PLACE_BITS];
     struct tide__logs_clocks clocks;
     /* The current value. */
     const uint8_t *original;
@@ -145,6 +157,27 @@ static uint8_t *take_id(struct extractor *extractor, uint8_t *start, size_t len)
     return start + len;
 }
 
+/* Notes an integer, and returns whether those in its place are random, as ids of users are. zstd
+ * does better with those that repeat or count up. */
+static bool is_random(struct extractor *extractor, const uint8_t *start, size_t len, uint64_t value)
+{
+    const size_t offset = (size_t)(start - extractor->copy), before = offset < 4 ? offset : 4;
+    struct place *place =
+        &extractor->places[tide_hash64((struct tide_slice){start - before, before}, 0) >>
+                           (64 - PLACE_BITS)];
+    struct cache_slot *slot =
+        cache_find(&extractor->integers, (struct tide_slice){extractor->original + offset, len});
+    const uint64_t distance = value > place->last ? value - place->last : place->last - value;
+
+    if (slot->number == 0 && distance > value / 64)
+        place->score += place->score < 2 * RANDOM_SCORE;
+    else
+        place->score -= place->score < PREDICTABLE_PENALTY ? place->score : PREDICTABLE_PENALTY;
+    slot->number = 1;
+    place->last = value;
+    return place->score >= RANDOM_SCORE;
+}
+
 /* Returns NULL if no decimal or Unix time begins at `start`. */
 static uint8_t *take_number(struct extractor *extractor, uint8_t *start)
 {
@@ -170,7 +203,9 @@ static uint8_t *take_number(struct extractor *extractor, uint8_t *start)
     }
     if (kind == TIDE__LOGS_UNIX_TIME)
         add_integer(&variables->time_errors, tide_zigzag((int64_t)(value - predicted)));
-    else if (fraction < FRACTION_DIGITS_MIN)
+    else if (fraction > 0
+                 ? fraction < FRACTION_DIGITS_MIN
+                 : len < TIDE__LOGS_DECIMAL_BYTES_MIN || !is_random(extractor, start, len, value))
         return NULL;
     else if (add_reference(extractor, start, len, &extractor->decimals,
                            &variables->decimal_references))
@@ -263,11 +298,11 @@ static uint8_t *take_candidate(struct extractor *extractor, uint8_t *at)
     return end != NULL ? end : at + 1;
 }
 
-/* Returns a bit for each byte of a window that may belong to a variable: the first of 10
+/* Returns a bit for each byte of a window that may belong to a variable: the first of 5
  * hexadecimal digits, the first colon of a clock, the point of a decimal. Markers get one too. */
 static uint64_t find_candidates(const uint8_t *window)
 {
-    uint64_t hex = 0, colons = 0, points = 0, markers = 0, hex_2, hex_4, hex_10;
+    uint64_t hex = 0, colons = 0, points = 0, markers = 0, hex_2, hex_5;
 
 #pragma GCC unroll 4
     for (unsigned at = 0; at < WINDOW_BYTES; at += VECTOR_BYTES) {
@@ -279,9 +314,8 @@ static uint64_t find_candidates(const uint8_t *window)
         markers |= vector_at_least(bytes, TIDE__LOGS_FILLER) << at;
     }
     hex_2 = hex & hex >> 1;
-    hex_4 = hex_2 & hex_2 >> 2;
-    hex_10 = hex_4 & hex_4 >> 4 & hex_2 >> 8;
-    return (hex_10 | (colons & hex_2 >> 1 & colons >> 3) | (points & hex >> 1 & hex_2 >> 2) |
+    hex_5 = hex_2 & hex_2 >> 2 & hex >> 4;
+    return (hex_5 | (colons & hex_2 >> 1 & colons >> 3) | (points & hex >> 1 & hex_2 >> 2) |
             markers) &
            ((UINT64_C(1) << STEP_BYTES) - 1);
 }
@@ -326,6 +360,7 @@ bool tide__logs_templates_extract(struct tide_frame_writer *writer,
     cache_init(writer, values->count, &extractor.templates);
     cache_init(writer, values->count, &extractor.ids);
     cache_init(writer, values->count, &extractor.decimals);
+    cache_init(writer, values->count, &extractor.integers);
     if (text == NULL || writer->out.failed)
         return false;
     *text++ = '\n';

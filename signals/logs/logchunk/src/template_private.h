@@ -18,7 +18,7 @@
 enum tide__logs_marker {
     TIDE__LOGS_FILLER = 0xf8,
     TIDE__LOGS_ID,          /* Hexadecimal. */
-    TIDE__LOGS_DECIMAL,     /* With a fraction of at least 3 digits: usually a measurement. */
+    TIDE__LOGS_DECIMAL,     /* With a fraction of at least 3 digits, or a random integer. */
     TIDE__LOGS_UNIX_TIME,   /* Close to the entry's timestamp, in any decimal unit. */
     TIDE__LOGS_CLOCK,       /* hh:mm:ss, with or without a fraction. */
     TIDE__LOGS_ENTRY_CLOCK, /* The same, and equal to the entry's timestamp in UTC. */

@@ -169,6 +169,41 @@ static void test_chunk__reads_lines_that_are_only_a_variable(void **state)
     }
 }
 
+static void test_chunk__makes_variables_only_of_random_integers(void **state)
+{
+    static const struct {
+        const char *format;
+        unsigned values; /* 0: they count up. */
+        bool is_variable;
+    } cases[] = {{"%05u", 100000, true},  {"u%019u.", 100000, true}, {"x=%07u:00:00", 100000, true},
+                 {"%04u.", 10000, false}, {"%05u.5", 100000, false}, {"%05ue", 100000, false},
+                 {"%05u", 50, false},     {"1%05u", 0, false}};
+    uint64_t random = 1;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        struct model *model = model_new(0, 0);
+        struct tide__logs_input input = {.reader.arena = model->arena};
+
+        for (unsigned row = 0; row < MODEL_ENTRIES_MAX; row++) {
+            const unsigned value =
+                cases[i].values == 0 ? row : (unsigned)random_below(&random, cases[i].values);
+
+            model->added[row].entry = (struct tide_logs_entry){
+                .time_ns = INT64_MAX / 2 + row,
+                .line = tide_slice_str(tide_arena_printf(model->arena, cases[i].format, value))};
+            model->sorted[row] = model->added[row];
+        }
+        model->added_count = model->sorted_count = MODEL_ENTRIES_MAX;
+        input.chunk = encode(model, TIDE_FRAME_DENSE);
+        assert_int_equal(decode(model, input.chunk), TIDE_OK);
+        assert_true(tide__logs_directory_read(&input));
+        assert_int_equal(input.directory.lines.sections[TIDE__LOGS_VARIABLES].len > 100,
+                         cases[i].is_variable);
+        model_free(model);
+    }
+}
+
 /* A few bytes of zstd can stand for megabytes. */
 static void test_chunk__rejects_sizes_beyond_its_directory(void **state)
 {
@@ -612,6 +647,7 @@ int main(void)
         TEST(test_chunk__detects_each_changed_or_missing_byte),
         TEST(test_chunk__survives_each_failed_allocation),
         TEST(test_chunk__reads_lines_that_are_only_a_variable),
+        TEST(test_chunk__makes_variables_only_of_random_integers),
         TEST(test_chunk__rejects_sizes_beyond_its_directory),
         TEST(test_builder__rejects_invalid_and_oversized_entries),
         TEST(test_hints__never_lose_an_entry),
