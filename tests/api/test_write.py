@@ -112,6 +112,13 @@ class Accepted(Write):
         )
         self.assertEqual(reply.status, 204, reply)
 
+    def test_the_handshake_of_vmagent(self):
+        path = "/api/v1/write?get_vm_proto_version=1"
+        reply = self.tide.request("POST", path, body=b"")
+        self.assertEqual((reply.status, reply.body), (200, b"1"))
+        self.assertEqual(self.write(v1_series(X, [(1000, 1.0)]), path=path).status, 204)
+        self.assertEqual(self.values("x[10s]", 3), [[[1, "1"]]])
+
     def test_stale_markers_and_nans_come_back(self):
         self.write(v1_series(X, [(1000, 1.0), (2000, STALE_BITS), (3000, 0x7FF8000000000001), (4000, 4.0)]))
         self.assertEqual(self.values("x[10s]", 5), [[[1, "1"], [3, "NaN"], [4, "4"]]])

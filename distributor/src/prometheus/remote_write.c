@@ -513,6 +513,19 @@ static enum tide_err exempt_import(const struct tide_distributor *distributor,
     return TIDE_OK;
 }
 
+/* Older versions of vmagent begin with an empty request that asks whether they may send zstd. */
+static bool answer_vmagent_handshake(struct tide_http_exchange *x)
+{
+    struct tide_slice value;
+    struct tide_buf version = {0};
+
+    if (tide_http_body(x).len > 0 || !tide_http_param_peek(x, "get_vm_proto_version", &value))
+        return false;
+    tide_buf_str(&version, "1");
+    tide_http_respond(x, 200, "text/plain", &version);
+    return true;
+}
+
 void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
 {
     const struct tide__write_caller caller = tide__http_caller(x);
@@ -520,6 +533,8 @@ void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
     struct tide_diag diag = {{0}};
     enum tide_err err = tide_tenant_of(x, &body.tenant, &diag);
 
+    if (err == TIDE_OK && answer_vmagent_handshake(x))
+        return;
     if (err == TIDE_OK)
         err = tide__reject_extra_label(x, &diag);
     if (err == TIDE_OK)
