@@ -5,6 +5,9 @@ query is first sent to a restarted store, for the share of the stored bytes that
 into fields, as it does by default, and gets filters on whole words or their prefixes where these find the same
 lines. The requests wait in a temporary file, which takes 1.15 times --mb.
 
+The stores do not do quite the same. Tidemark is told to compact, while VictoriaLogs is flushed and merges as it sees
+fit. Of JSON, VictoriaLogs searches only the message for words, and it has a level only for JSON.
+
 With --field-names, each line of JSON has one more field, with one of so many names. With --files, each file of plain
 lines is a service instead. It is repeated until there are --mb, each time with its digits permuted."""
 import array
