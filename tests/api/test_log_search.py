@@ -99,7 +99,7 @@ class Search(unittest.TestCase):
     def test_patterns_of_a_large_range_are_estimated_and_say_so(self):
         def patterns(query=ALL, **params):
             before = self.tide.metrics()["tide_logs_query_lines_total"]
-            body = self.tide.get("/loki/api/v1/patterns", tenant="t", query=query, step=100, **RANGE, **params).json()
+            body = self.tide.get("/loki/api/v1/patterns", tenant="t", query=query, step=100, **RANGE | params).json()
             counts = {(p["pattern"][:4], at): lines for p in body["data"] for at, lines in p["samples"]}
             return counts, "warnings" in body, self.tide.metrics()["tide_logs_query_lines_total"] - before
 
@@ -120,6 +120,9 @@ class Search(unittest.TestCase):
             for key in ((text, T0 // S + second) for text in ("paid", "lost") for second in seconds):
                 self.assertAlmostEqual(estimated[key] / exact[key], 1, delta=0.05, msg=(place, key))
             self.post("/api/v1/admin/compact?wait=true", "t")
+        self.push("t", [({"app": "slow"}, [(T0 + i * S, "%05000d" % i) for i in range(700)])])
+        self.assertEqual(patterns('{app="slow"}', sample_mb=1, end=T0 + 10 * S)[1:], (False, 10))
+        self.post("/api/v1/admin/compact?wait=true", "t")
         self.push("t", [({"app": "shop"}, [(T0, "rare")])])
         self.assertEqual(patterns(ALL + ' |= "rare"', sample_mb=1), ({("rare", T0 // S): 1}, False, 1))
 

@@ -30,6 +30,9 @@ struct item {
         struct tide__chunk *chunk;
     } is;
 };
+/* A part that is wanted small is still so large a fraction of what the last one was compared with.
+ * Otherwise the time would be quadratic in the number of pushes that overlap. */
+#define COMPARED_FRACTION 8u
 #define NO_INDEX SIZE_MAX
 
 struct heap {
@@ -197,13 +200,14 @@ static int by_chunk(const void *a, const void *b)
     return tide__chunks_cmp(*(struct tide__chunk *const *)a, *(struct tide__chunk *const *)b);
 }
 
-/* Estimates the entries of a run in the time range of the read. */
-static uint64_t selected_entries(const struct tide__run *run)
+/* Adds an estimate of what a run has in the time range of the read. */
+static void part_count(struct tide__part *part, const struct tide__run *run)
 {
     const double share = ((double)(run->span.max_ns - run->span.min_ns) + 1) /
                          ((double)(run->whole.max_ns - run->whole.min_ns) + 1);
 
-    return 1 + (uint64_t)(share * (run->count - 1));
+    part->entries += 1 + (uint64_t)(share * (run->count - 1));
+    part->bytes += (uint64_t)(share * (double)run->bytes);
 }
 
 /* Moves the next chunks into a part, and gets the position at which they end. */
@@ -231,8 +235,7 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
             tide__chunk_ref(heap_pop(&scan->ready).is.chunk);
         *end = end_of(scan, chunk->span) > *end ? end_of(scan, chunk->span) : *end;
         for (size_t i = 0; i < chunk->run_count; i++) {
-            part->bytes += chunk->runs[i].bytes;
-            part->entries += selected_entries(&chunk->runs[i]);
+            part_count(part, &chunk->runs[i]);
             entries += chunk->runs[i].count;
         }
         if (chunk->block != NULL && chunk->block->file->blob.remote &&
@@ -240,7 +243,8 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
             bytes_max = REMOTE_PART_BYTES_MAX;
         bytes += chunk->bytes + CHUNK_COST_BYTES;
         err = bytes >= scan->part_bytes || bytes >= bytes_max || entries >= PART_ENTRIES_MAX ||
-                      (wanted_bytes > 0 && part->bytes >= wanted_bytes)
+                      (wanted_bytes > 0 && part->bytes >= wanted_bytes &&
+                       bytes >= scan->compared_bytes / COMPARED_FRACTION)
                   ? TIDE_END
                   : ready_fill(scan, diag);
     }
@@ -266,6 +270,8 @@ enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
     int64_t start, end;
     enum tide_err err = ready_fill(scan, diag);
 
+    if (err == TIDE_OK) /* The caller may skip many parts whose chunks are already loaded. */
+        err = tide__view_check(scan->read.view);
     if (err != TIDE_OK)
         return err;
     part = tide_mem_new(sizeof(*part));

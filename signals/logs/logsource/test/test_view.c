@@ -222,9 +222,9 @@ static void test_scan__needs_no_memory_for_the_entries_of_other_parts(void **unu
 
 /* Returns the number of parts after the only push has been sent 1,000 times. Each of them decodes
  * all earlier ones. */
-static size_t retried_parts_count(struct world *world)
+static size_t retried_parts_count(struct world *world, uint64_t part_bytes)
 {
-    struct tide_logs_select select = ALL;
+    struct tide_logs_select select = {.end_ns = INT64_MAX, .part_bytes = part_bytes};
     struct tide_logs_scan scan;
     struct tide_logs_part part;
     void *scratch = NULL;
@@ -248,9 +248,11 @@ static void test_scan__parts_grow_with_their_overlaps_up_to_a_number_of_entries(
 
     (void)unused;
     entries_push(world, 0, 100, 0, 1, 10000);
-    assert_in_range(retried_parts_count(world), 1, 16);
+    assert_in_range(retried_parts_count(world, 0), 1, 16);
+    entries_push(world, 0, 100, 0, 1, 10000);
+    assert_in_range(retried_parts_count(world, 1), 17, 100);
     stuck_clock_push(world, 0, 0, 20000);
-    assert_in_range(retried_parts_count(world), 20000 * 1000 / 550000, 45);
+    assert_in_range(retried_parts_count(world, 0), 20000 * 1000 / 550000, 45);
     world_free(world);
 }
 
