@@ -619,6 +619,13 @@ class Tempo(Shared):
         self.assertIn("compare() counts at most 2000 names", reply["message"])
         self.assertNotIn("status", self.ok("metrics/query", q="{ span.k1.0 = 1 } | compare({})", tenant="keys"))
 
+    def test_compare_says_when_it_leaves_out_values(self):
+        traces.store(tide, [Span(1, n, T0 + n, attributes={"n": n}) for n in range(1, 2002)], tenant="values")
+        self.assertNotIn("status", self.ok("metrics/query", q="{ span.n > 1 } | compare({})", tenant="values"))
+        reply = self.ok("metrics/query", q="{} | compare({})", tenant="values")
+        self.assertEqual(reply.get("status"), "PARTIAL")
+        self.assertIn("2000 values", reply["message"])
+
     def test_queries_are_accounted_for(self):
         self.ok("search", q="{ .listed = 1 }", tenant="listed")
         wait_until(lambda: "{ .listed = 1 }" in tide.get("/api/v1/status/top_queries", tenant="listed").body.decode())

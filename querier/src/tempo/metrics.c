@@ -4,8 +4,9 @@
 /* Tempo's defaults. */
 #define STEPS 240
 #define EXEMPLARS 100u
-#define ATTRIBUTES_MISSING                                                                         \
-    "attributes are missing: compare() counts at most 2000 names of each scope; narrow the query"
+#define COMPARE_INCOMPLETE                                                                         \
+    "compare() counts at most 2000 names of each scope and 2000 values of each attribute, so "     \
+    "some are missing or have too low counts; narrow the query"
 
 static void write_value(struct tide_json *json, double value)
 {
@@ -91,10 +92,10 @@ static enum tide_err query(struct call *call, bool instant)
     tide_json_array_end(json);
     if (result->stats.truncated > 0)
         tide__tempo_write_partial(json, result->is_partial ? TIDE__TRACES_TRUNCATED
-                                            "; " ATTRIBUTES_MISSING
+                                            "; " COMPARE_INCOMPLETE
                                                            : TIDE__TRACES_TRUNCATED);
     else if (result->is_partial)
-        tide__tempo_write_partial(json, ATTRIBUTES_MISSING);
+        tide__tempo_write_partial(json, COMPARE_INCOMPLETE);
     return tide__tempo_response_end(&response, result);
 }
 

@@ -6,7 +6,7 @@
 #include "tide/base/mem.h"
 
 /* compare() counts at most this many values of an attribute in each thread. Attributes with more
- * are ids, whose most frequent values say nothing. */
+ * are mostly ids, but a frequent value may come late, so the result is partial then. */
 #define COMPARE_VALUES_MAX 2000u
 /* Likewise for the attributes of each scope and side, whose keys may have ids in them. */
 #define COMPARE_FIELDS_MAX 2000u
@@ -93,7 +93,7 @@ struct tide__comparison {
     size_t step;
     uint64_t count;
     bool is_selected;
-    bool is_partial; /* A field was left out. */
+    bool is_partial; /* A field or a value was left out. */
     enum tide_err err;
 };
 
@@ -224,6 +224,7 @@ static struct tide__traces_cell *cells_of(struct tide__comparison *c, struct fie
         field->value_count++;
         field->total->value_count++;
     }
+    c->is_partial |= place->cells == NULL;
     return place->cells != NULL ? place->cells : c->discarded;
 }
 

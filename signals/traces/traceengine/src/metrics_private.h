@@ -166,7 +166,7 @@ TIDE_CHECK_RESULT enum tide_err tide__comparison_load(struct tide__comparison *c
 TIDE_CHECK_RESULT enum tide_err tide__comparison_add(struct tide__comparison *comparison,
                                                      uint32_t index, size_t step, uint64_t count);
 /* Completes the rows unless `err` is an error, and frees what is on the heap. NULL is allowed. Sets
- * *is_partial if it has left out attributes. */
+ * *is_partial if it has left out attributes or values. */
 TIDE_CHECK_RESULT enum tide_err tide__comparison_end(struct tide__comparison *comparison,
                                                      enum tide_err err, bool *is_partial);
 

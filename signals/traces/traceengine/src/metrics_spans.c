@@ -323,7 +323,6 @@ static inline void exemplar_offer(struct observer *o, const struct observation *
             &o->rows.slots[interval_of(&o->slots, start_ns - o->rows.request->start_ns)],
             (struct tide__traces_slot){.row = row,
                                        .trace_id = trace_id,
-
                                        .start_ns = start_ns,
                                        .value = value_of(o, seen, duration_ns)});
 }
