@@ -92,6 +92,16 @@ static int on_seek(void *context, curl_off_t offset, int origin)
 }
 
 /* NOLINTNEXTLINE(readability-non-const-parameter): curl defines the signature. */
+static int on_request(void *context, char *peer_ip, char *local_ip, int peer_port, int local_port)
+{
+    struct tide__attempt *a = context;
+
+    (void)peer_ip, (void)local_ip, (void)peer_port, (void)local_port;
+    a->request_count++;
+    return CURL_PREREQFUNC_OK;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): curl defines the signature. */
 static size_t on_header(char *line, size_t size, size_t count, void *context)
 {
     struct tide__attempt *a = context;
@@ -346,6 +356,8 @@ void tide__attempt_begin(struct tide__attempt *a)
     SET(a, CURLOPT_HTTPHEADER, a->headers);
     SET(a, CURLOPT_USERAGENT, "tidemark");
     SET(a, CURLOPT_ERRORBUFFER, a->client->reason);
+    SET(a, CURLOPT_PREREQFUNCTION, on_request);
+    SET(a, CURLOPT_PREREQDATA, a);
     SET(a, CURLOPT_WRITEFUNCTION, on_download);
     SET(a, CURLOPT_WRITEDATA, a);
     SET(a, CURLOPT_HEADERFUNCTION, on_header);
@@ -387,7 +399,8 @@ enum tide_err tide__attempt_end(struct tide__attempt *a, CURLcode code,
     *out = (struct tide_http_client_response){.content_length = UINT64_MAX,
                                               .sent_bytes =
                                                   (uint64_t)number_of(curl, CURLINFO_SIZE_UPLOAD_T),
-                                              .received_bytes = a->received_bytes};
+                                              .received_bytes = a->received_bytes,
+                                              .was_resent = a->request_count > 1};
     if (a->err == TIDE_OK && code != CURLE_OK) {
         a->err = transport_error(a, code);
         out->is_transport_error = a->err != TIDE_ERR_NO_MEMORY;

@@ -22,6 +22,7 @@ struct tide__attempt {
     curl_off_t transferred;     /* Bytes in both directions at the last progress report. */
     size_t into_len;            /* Of the request's buffer, before the attempt. */
     uint64_t received_bytes, header_bytes;
+    size_t request_count;
     enum tide_err err; /* The first error of the preparation or of a callback. */
 };
 

@@ -378,6 +378,8 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
         err = transfer(prepared, &message, client, &http, diag);
     tide_arena_free(message.arena);
     response->status = http.status;
+    response->repeated |= http.was_resent;
+    tide_metric_add(&retries, http.was_resent);
     *again = http.is_retryable && err != TIDE_OK;
     response->size = http.content_length;
     if (err == TIDE_OK) {

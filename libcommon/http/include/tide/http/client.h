@@ -57,6 +57,9 @@ struct tide_http_client_response {
     int status;              /* 0: there was no complete response. */
     bool is_transport_error; /* The error is that of the connection, not of a callback or a file. */
     bool is_retryable;       /* The connection failed, or the status is retryable. */
+    /* curl sent the request again within the last attempt, after a redirect or because a reused
+     * connection was closed. The server may have carried it out twice. */
+    bool was_resent;
     /* The body if the status is not 2xx. Valid until the client's next request. */
     struct tide_slice error_body;
     uint64_t content_length; /* UINT64_MAX: unknown. */
