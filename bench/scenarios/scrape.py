@@ -3,6 +3,7 @@
 A target has the first series of a real node exporter, repeated with a further label if they are too few. A third of the
 values change in each scrape. `hanging` further targets accept a request and never respond."""
 import asyncio
+import contextlib
 import gzip
 import random
 import re
@@ -19,7 +20,8 @@ WARM_UP_SCRAPES = 4
 
 
 def node_exporter_lines(series):
-    with Process(["prometheus-node-exporter", "--web.listen-address={address}"]) as exporter:
+    with contextlib.closing(Process(["prometheus-node-exporter", "--web.listen-address={address}"])) as exporter:
+        exporter.launch().wait_for("/")
         lines = exporter.get("/metrics").body.decode().splitlines()
     copies = -(-series // sum(not line.startswith("#") for line in lines))
     for line in lines:
