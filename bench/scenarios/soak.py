@@ -2,7 +2,11 @@
 
 Each round writes samples, a native histogram, lines and a trace for each of --pods, replaces the oldest pod, and counts
 the data of the last rounds by PromQL, LogQL and TraceQL. Rules run, too. Each of --periods ends with a flush and a
-compaction. The retention and the caches are small, so that they fill early. The figures are sums for all processes."""
+compaction. The retention and the caches are small, so that they fill early. The figures are sums for all processes.
+
+Disk space is freed in cycles of two hours. To show several of these, the clocks of the processes skip --skip-s after
+each round. That needs `scripts/build.sh passed_time`."""
+import contextlib
 import json
 import random
 import statistics
@@ -10,13 +14,14 @@ import time
 
 import logs
 import traces
-from harness import MIB, ROOT
+from clocks import PASSED_TIME, Clock
+from harness import HOUR_S, MIB, ROOT
 from harness.bench import Size
 from harness.stores import Tidemark
 from tidemark import histogram, snappy, v1_series
 
 STORES, SUPPORTS = "cluster:nodes=3:shards=3", Tidemark
-PLOT = "minutes", ["heap, MiB", "file descriptors", "blocks, MiB", "disk, MiB"], float
+PLOT = "hours on the clock", ["heap, MiB", "file descriptors", "blocks, MiB", "disk, MiB"], float
 SETTINGS = {
     **{signal + "retention": "600s" for signal in ("", "logs.", "traces.")},
     "blocks.cache_size": "4MiB",
@@ -61,13 +66,13 @@ def counts(store, end_s):
     ]
 
 
-def measure(bench, store, pods, periods, rounds):
+def measure(bench, store, pods, periods, rounds, clock, skip_s):
     rng, times, begun = random.Random(1), [0], time.monotonic()
     for period in range(periods):
         readings = []
         for _ in range(rounds):
             # Data is at even seconds and windows end at odd ones, because the languages differ on their bounds.
-            times.append(max(times[-1] + 2, int(time.time()) // 2 * 2 - 10))
+            times.append(max(times[-1] + 2, int(time.time() + clock.seconds) // 2 * 2 - 10))
             write(store, range(len(times), len(times) + pods), times[-1], rng)
             expected = sum(at > times[-1] + 1 - WINDOW_S for at in times) * pods * PER_POD
             bench.expect(store, f"round {len(times) - 1}", counts(store, times[-1] + 1), [expected] * 3)
@@ -75,13 +80,16 @@ def measure(bench, store, pods, periods, rounds):
             heap = metrics['tide_allocator_bytes{state="allocated"}']
             disk = store.block_disk_bytes() / MIB, store.disk_bytes() / MIB
             readings.append((heap / MIB, metrics["process_open_fds"], *disk))
+            clock.move(clock.seconds + skip_s)
             time.sleep(max(0, begun + (len(times) - 1) * bench.duration(ROUND_S) - time.monotonic()))
         store.compact()
-        figures = [(time.monotonic() - begun) / 60, *map(statistics.median, zip(*readings))]
+        figures = [(time.monotonic() + clock.seconds - begun) / HOUR_S, *map(statistics.median, zip(*readings))]
         for name, value in zip([PLOT[0], *PLOT[1]], figures):
             bench.record(period + 1, name, value)
 
 
-def run(bench, pods=Size(50, 2), periods=Size(40, 2), rounds_per_period=Size(36, 1)):
+def run(bench, pods=Size(50, 2), periods=Size(40, 2), rounds_per_period=Size(36, 1), skip_s=Size(25, 0)):
     rules = (str(ROOT / "docs/examples/alerts.yml"),)
-    bench.each(measure, pods, periods, rounds_per_period, settings=SETTINGS, rule_files=rules)
+    with contextlib.closing(Clock(ROOT / PASSED_TIME)) as clock:
+        setup = {"settings": SETTINGS, "rule_files": rules, "env": clock.env}
+        bench.each(measure, pods, periods, rounds_per_period, clock, skip_s, **setup)
