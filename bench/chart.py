@@ -13,7 +13,7 @@ PANELS = {
     "Error ratio over 30 days: CPU ms": "each 60 s: error ratio, CPU ms",
     "Search of logs for an id: CPU ms": "request id, CPU ms",
     "Disk before compaction: bytes per sample": "disk bytes per sample",
-    "Errors by service in JSON logs: CPU ms": "errors by service, JSON, CPU ms",
+    "Query of one pod over a year: ms": "one pod, warm, ms",
     "Flushing histograms: CPU s per million": "writing blocks, CPU s per M samples",
     "Compacting a year: CPU s": "CPU s to compact",
 }

@@ -45,8 +45,8 @@ TABLES = {
         "CPU ms$",
     ),
     "logs": Table(
-        "2 GB of generated lines",
-        "log_search --mb 2000 --store tidemark,victorialogs",
+        "10 GB of generated lines",
+        "log_search --mb 10000 --store tidemark,victorialogs",
         "^(CPU s|disk|peak memory,)|CPU ms$",
     ),
     "traces": Table("10 million generated spans with 20 attributes", "span_search", ""),
