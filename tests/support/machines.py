@@ -53,7 +53,9 @@ class Server:
                 if reply.status == 200 and not reply.read().startswith(b"Tidemark is ready, but"):
                     return self
             time.sleep(0.05)
-        raise AssertionError("not ready: " + self.describe())
+        # The cause may be a server that this one waits for.
+        others = [each for machine in self.machine.site.machines.values() for each in machine.servers if each != self]
+        raise AssertionError("not ready: " + "\n".join(each.describe() for each in [self, *others]))
 
     def stop(self, how=signal.SIGKILL):
         self.process.send_signal(how)
