@@ -64,7 +64,6 @@ static struct tide__rpc_connection *connection_new(const struct tide_rpc_channel
     /* Despite its name, this is the least time that one attempt gets. */
     tide__rpc_arg(&args, GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, CONNECT_TIMEOUT_MS);
     tide__rpc_arg(&args, GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, RESOLVE_INTERVAL_MS);
-    tide__rpc_arg(&args, GRPC_ARG_DNS_ARES_QUERY_TIMEOUT_MS, CONNECT_TIMEOUT_MS);
     tide__rpc_arg(&args, GRPC_ARG_ENABLE_RETRIES, 0);
     tide__rpc_arg(&args, GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
     tide__rpc_arg(&args, GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);

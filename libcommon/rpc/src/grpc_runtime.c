@@ -10,6 +10,7 @@
 #include <grpc/support/time.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdlib.h>
 
 #define MESSAGE_BYTES_DEFAULT (80 << 20)
 /* Size of an HTTP/2 frame. Larger frames need less CPU for large messages (a call with 128 KiB
@@ -27,6 +28,14 @@
 #define TLS_CHECK_MS 10000
 /* gRPC logs each failed handshake, and anybody who reaches the port can cause one. */
 #define LOG_LINES_PER_SECOND 5
+
+/* Makes gRPC resolve names with getaddrinfo(). With c-ares, gRPC 1.51 shuts down the descriptor of
+ * a failed lookup after it was closed, when it may be any other socket (grpc/grpc#33871). Only the
+ * environment selects the resolver, and it must not change once there are threads. */
+__attribute__((constructor)) static void use_system_resolver(void)
+{
+    (void)setenv("GRPC_DNS_RESOLVER", "native", 1); /* NOLINT(concurrency-mt-unsafe) */
+}
 
 /* ---- Logs ---- */
 
