@@ -95,6 +95,11 @@ static void connection_unref(struct tide__rpc_connection *connection)
     }
 }
 
+static grpc_connectivity_state state_of(const struct tide__rpc_connection *connection)
+{
+    return grpc_channel_check_connectivity_state(connection->channel, 0);
+}
+
 static bool has_name(const struct tide_rpc_channel *channel)
 {
     return strncmp(channel->target, DNS_SCHEME, strlen(DNS_SCHEME)) == 0;
@@ -113,8 +118,7 @@ static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
     /* gRPC never resolves a name again while its connection works. */
     if (channel->is_suspect)
         return tide_clock_mono_ms() - channel->connection_made_ms >= RESOLVE_INTERVAL_MS;
-    return grpc_channel_check_connectivity_state(connection->channel, 0) ==
-               GRPC_CHANNEL_TRANSIENT_FAILURE &&
+    return state_of(connection) == GRPC_CHANNEL_TRANSIENT_FAILURE &&
            tide_clock_mono_ms() - channel->connection_made_ms >= FAILING_AGE_MAX_MS;
 }
 
@@ -234,13 +238,17 @@ void tide__rpc_channel_suspect(struct tide_rpc_channel *channel)
 
 void tide_rpc_channel_reset(struct tide_rpc_channel *channel)
 {
-    struct tide__rpc_connection *connection;
+    struct tide__rpc_connection *connection = NULL;
 
     if (!has_name(channel))
         return;
     pthread_mutex_lock(&channel->lock);
-    connection = channel->connection;
-    channel->connection = NULL;
+    /* No peer has responded on a connection that is being made. Its lookup cannot be canceled, and
+     * that of a new one would queue behind it. */
+    if (channel->connection != NULL && state_of(channel->connection) != GRPC_CHANNEL_CONNECTING) {
+        connection = channel->connection;
+        channel->connection = NULL;
+    }
     for (struct tide__rpc_outgoing *o = channel->outgoing; o != NULL; o = o->next)
         grpc_call_cancel(o->call, NULL);
     pthread_mutex_unlock(&channel->lock);

@@ -38,7 +38,7 @@
 #define JOIN_MS 4000
 #define RETRY_MS 300
 /* A seed has no id that would show a wrong peer, so its name is resolved again at this interval. It
- * grows with the time of waiting, because each time abandons a slow lookup and queues another. */
+ * grows with the time of waiting, so that all seeds are connected at once despite slow lookups. */
 #define RESOLVE_MS_MIN 5000
 #define RESOLVE_MS_MAX 60000
 #define LOG_INTERVAL_MS 5000
