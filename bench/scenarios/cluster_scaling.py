@@ -90,7 +90,7 @@ def measure(bench, store, series, scrapes):
             bench.settle(store, 1)  # Followers apply the last entries, and shards become quiescent.
         sent += count
     held = collections.Counter()
-    for shard in store.cluster.status()["shards"]:
+    for shard in store.cluster.wait_settled()["shards"]:
         held.update({replica["node"]: shard["series"] for replica in shard["replicas"]})
     bench.record(store, "series of an ingester, most / mean", max(held.values()) * len(ingesters) / (held.total() or 1))
     measure_queries(bench, store, fleet)

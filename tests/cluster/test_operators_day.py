@@ -16,7 +16,6 @@ from backups import run
 from cluster import Cluster
 from steps import Load
 from tidemark import PROGRAM, Tidemark
-from waiting import TIMEOUT_S
 
 RATE = int(os.environ.get("DAY_SAMPLES_PER_SECOND", "2000"))
 PAUSE = float(os.environ.get("DAY_PAUSE", "0"))
@@ -65,21 +64,9 @@ class Day(unittest.TestCase):
         time.sleep(PAUSE)
         say(text)
 
-    def wait_until(self, cluster, is_so):
-        """Waits until is_so(status) is true. While the cluster elects a leader, there may be no status."""
-        deadline, status = time.monotonic() + TIMEOUT_S, None
-        while status is None or not is_so(status):
-            self.assertLess(time.monotonic(), deadline, status)
-            time.sleep(0.2)
-            try:
-                status = cluster.status()
-            except RuntimeError:
-                status = None
-
     def wait_replicas(self, cluster):
         """Waits until each shard has three replicas. Blocks may still be copied, which begins once a minute."""
-        self.wait_until(
-            cluster,
+        cluster.wait_status(
             lambda status: all(
                 [(r["state"], r["live"]) for r in shard["replicas"]] == [("voter", True)] * 3
                 for shard in status["shards"]
@@ -147,8 +134,8 @@ class Day(unittest.TestCase):
             cluster.nodes["i3"].kill()
             shutil.rmtree(cluster.nodes["i3"].data_dir)
             cluster.add("i5", "ingester").launch()
-            self.wait_until(
-                cluster, lambda status: not any(node["alive"] for node in status["nodes"] if str(node["id"]) == number)
+            cluster.wait_status(
+                lambda status: not any(node["alive"] for node in status["nodes"] if str(node["id"]) == number)
             )
             cluster.cli("decommission", number, "--force")
             self.wait_replicas(cluster)

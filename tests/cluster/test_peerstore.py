@@ -203,7 +203,7 @@ class Readiness(unittest.TestCase):
                 return sorted(glob.glob(of.data_dir + "/blocks/t?/*/*.block"))
 
             def has_alarm():
-                return "incomplete_replicas" in [alarm["alarm"] for alarm in cluster.status()["alarms"]]
+                return "incomplete_replicas" in cluster.alarms()
 
             body = v1_series({"__name__": "x"}, [(int(time.time() * 1000) - 50 * HOUR_MS, 1.0)])
             for tenant in ("t1", "t2"):

@@ -17,10 +17,6 @@ from waiting import answered, wait_until
 HOUR_MS = 3600 * 1000
 
 
-def alarms(cluster):
-    return [alarm["alarm"] for alarm in cluster.status()["alarms"]]
-
-
 def holders(cluster):
     return [replica["node"] for replica in cluster.status()["shards"][0]["replicas"]]
 
@@ -55,12 +51,12 @@ class Repair(unittest.TestCase):
             cluster.nodes["i3"].kill()
             small = cluster.add("i5", "ingester").launch()
             wait_unready(small, "no ingester has the memory")
-            self.assertIn("insufficient_capacity", alarms(cluster))
+            wait_until(lambda: "insufficient_capacity" in cluster.alarms(), cluster.status)
             gray.write(writer, "meanwhile")
             large.launch().wait_for("/-/ready")
             small.wait_for("/-/ready")
             self.assertIn(cluster.number_of(large), holders(cluster))
-            self.assertNotIn("insufficient_capacity", alarms(cluster))
+            self.assertNotIn("insufficient_capacity", cluster.alarms())
 
     def test_a_node_with_a_stalled_disk_is_replaced(self):
         cluster = Cluster(ingesters=4, distributors=1, queriers=0, more="  dead_node_timeout: 3s")
@@ -89,7 +85,7 @@ class Repair(unittest.TestCase):
                 new = cluster.add("i5", "ingester").launch()
                 wait_unready(new, "an ingester is down")
                 cluster.cli("move", "0", *move)
-                wait_until(lambda: "incomplete_replicas" in alarms(cluster))
+                wait_until(lambda: "incomplete_replicas" in cluster.alarms())
                 wait_unready(new, "copying their blocks")
             new.wait_for("/-/ready")
             self.assertNotEqual(glob.glob(spare.data_dir + "/blocks/t/*/*.block"), [])
@@ -133,7 +129,7 @@ class FullNodes(unittest.TestCase):
             for node in old:  # Not even the Raft log has room then.
                 with open(node.data_dir + "/filler", "wb") as filler:
                     filler.write(bytes(shutil.disk_usage(node.data_dir).free - (14 << 20)))
-            wait_until(lambda: all(node["writes"] != "accepted" for node in cluster.status()["nodes"]))
+            cluster.wait_status(lambda status: all(n.get("writes", "accepted") != "accepted" for n in status["nodes"]))
             for name in ("i4", "i5", "i6"):
                 cluster.add(name, "ingester").launch()
             for _ in range(5):

@@ -114,7 +114,7 @@ class Recover(unittest.TestCase):
             for node in cluster.ingesters:
                 node.wait_for_log("failed to split a replica")
             # It has the newest map.
-            survivor = eventually(lambda: cluster.by_number(cluster.status()["controlLeader"]))
+            survivor = cluster.by_number(cluster.status()["controlLeader"])
             others = [node for node in cluster.ingesters if node is not survivor]
             lost = [str(cluster.number_of(node)) for node in others]
             for node in others:

@@ -161,13 +161,14 @@ class AllRoles(unittest.TestCase):
                 self.assertEqual(node.write(body(step)).status, 204)
                 for reader in cluster.nodes.values():
                     self.assertEqual(reader.query("count(x)", at(step))[0]["value"][1], "200")
-            killed = cluster.by_number(wait_until(lambda: cluster.status()["controlLeader"]))
+            killed = cluster.by_number(cluster.status()["controlLeader"])
             killed.kill()
             survivor = next(node for node in cluster.nodes.values() if node is not killed)
             survivor.wait_for("/-/ready")
             # Shards that the killed process led are without a leader for some seconds.
             wait_until(
-                lambda: "lost_quorum" not in cluster.cli("status", check=False)[1],
+                lambda: "control leader is node" in (text := cluster.cli("status", check=False)[1])
+                and "lost_quorum" not in text,
                 lambda: cluster.cli("status", check=False)[1],
             )
             self.assertEqual(answered(lambda: survivor.write(body(9))).status, 204)

@@ -77,13 +77,12 @@ class Rolling(TwoVersions):
 
     def await_known(self, level):
         """Waits until the cluster knows that all running processes read a level."""
-        wait_until(
-            lambda: {
-                process["level"] for process in self.cluster.status()["processes"] if process["lastSeenMsAgo"] == 0
-            }
-            == {level},
-            lambda: self.cluster.status()["processes"],
-        )
+
+        def is_known(status):
+            levels = [process["level"] for process in status["processes"] if process["lastSeenMsAgo"] == 0]
+            return levels == [level] * len(self.cluster.nodes)
+
+        self.cluster.wait_status(is_known)
 
     def await_forgotten(self):
         """Waits until the cluster knows only the running processes."""

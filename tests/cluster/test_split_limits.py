@@ -165,8 +165,8 @@ class BulkSizeLimit(SplitTest):
         self.cluster = Cluster(
             distributors=0, queriers=0, ingesters=0, all_roles=3, shards=2, replication=1, more=more + ONLY_LOAD_OF_TEST
         )
-        self.enterContext(self.cluster).wait_settled()
-        self.node, other = map(self.cluster.by_number, self.cluster.leaders().values())
+        shards = self.enterContext(self.cluster).wait_settled()["shards"]
+        self.node, other = (self.cluster.by_number(shard["leader"]) for shard in shards)
         for days_ago in (6, 5):
             self.add_blocks(days_ago, keys=1)
         self.assertEqual(self.counts(), (400, 400))  # One shard has more than half of each limit.

@@ -104,7 +104,7 @@ class Splits(unittest.TestCase):
                     self.assertEqual(answers(cluster.queriers[0], "large"), before)
                     load.wait_for_progress()
                 self.check(cluster, load, watcher, before)
-            series = [shard["series"] for shard in cluster.status()["shards"]]
+            series = [shard["series"] for shard in cluster.wait_settled()["shards"]]
             self.assertLess(max(series), 2 * sum(series) / len(series), series)
             self.assertIn("there is no shard 4", cluster.cli("split", "4", check=False)[1])
 

@@ -11,7 +11,7 @@ import unittest
 from cluster import Cluster
 from moving import AT, TIMES, compacting, hours_pass
 from steps import Load, Watcher
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S, eventually, wait_until
 
 
 def age(path):
@@ -78,7 +78,9 @@ class StoreChange(unittest.TestCase):
                     os.makedirs(node.data_dir + "/archive/shard-copy.tmp")
                 self.change(cluster, "blocks.store=cluster")
                 self.assertIn("wait", self.change(cluster, "blocks.store=" + last, code=1))
-                self.assertIn("are being copied from " + first, cluster.cli("status", check=False)[1])
+                eventually(
+                    lambda: self.assertIn("are being copied from " + first, cluster.cli("status", check=False)[1])
+                )
                 for node in cluster.ingesters:
                     os.rmdir(node.data_dir + "/archive/shard-copy.tmp")
                 # Going back is possible at any time.

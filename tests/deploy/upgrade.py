@@ -169,7 +169,7 @@ class Upgrade(TwoVersions):
     def test_both_versions_found_a_cluster_and_split_a_shard(self):
         with self.running(newer="i1 d1 q1 r1"):
             self.stage("", True)
-            shard = max(self.cluster.status()["shards"], key=lambda shard: shard["series"])["shard"]
+            shard = max(self.cluster.wait_settled()["shards"], key=lambda shard: shard["series"])["shard"]
             wait_until(
                 lambda: len(self.cluster.status()["shards"]) > 3
                 or self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0

@@ -343,19 +343,40 @@ class Cluster:
             raise RuntimeError("%s: exit %d: %s%s" % (" ".join(words), done.returncode, done.stdout, done.stderr))
         return done.returncode, done.stdout + done.stderr
 
+    def wait_status(self, condition, timeout=TIMEOUT_S):
+        """Waits until condition(status) is true for a status from the control leader, and returns that status. During
+        an election there is no status, or one from a node that may have an old map and no reports."""
+        deadline, last = time.monotonic() + timeout, "no process is running"
+        while time.monotonic() < deadline:
+            for node in [node for node in self.nodes.values() if node.alive()]:
+                try:
+                    last = reply = node.request("GET", "/api/v1/status/cluster", timeout=10)
+                except OSError as err:
+                    last = err
+                    continue
+                if reply.status != 200:
+                    continue
+                last = status = reply.json()["data"]
+                if status["controlLeader"]:
+                    if condition(status):
+                        return status
+                    break
+            time.sleep(0.2)
+        raise RuntimeError("the cluster is not in the expected state after %d s: %r" % (timeout, last))
+
     def status(self):
-        last = None
-        for node in self.nodes.values():
-            if not node.alive():
-                continue
-            try:
-                reply = node.request("GET", "/api/v1/status/cluster", timeout=10)
-                if reply.status == 200:
-                    return reply.json()["data"]
-                last = reply
-            except OSError as err:
-                last = err
-        raise RuntimeError("nobody tells the state of the cluster: %r" % last)
+        """Returns the status from the control leader. What comes from the report of a node may be absent or 0, as
+        `writes`, `leader` and `series`."""
+        return self.wait_status(lambda status: True)
+
+    def alarms(self):
+        """Returns {alarm: count}. Waits for reports of all running ingesters, because a silent one raises no alarms."""
+
+        def have_reported(status):
+            running = {node.rpc for node in self.ingesters if node.alive()}
+            return running <= {known["address"] for known in status["nodes"] if known["alive"]}
+
+        return {alarm["alarm"]: alarm["count"] for alarm in self.wait_status(have_reported)["alarms"]}
 
     def leaders(self):
         """Returns {shard: number of the leading node, or 0}."""
@@ -364,18 +385,7 @@ class Cluster:
     def wait_settled(self, timeout=TIMEOUT_S):
         """Waits until all replicas are running and up to date, every shard has a leader, and no replica is being
         moved."""
-        deadline = time.monotonic() + timeout
-        matter = "nothing was answered"
-        while time.monotonic() < deadline:
-            try:
-                status = self.status()
-                if status["stable"]:
-                    return status
-                matter = status["reason"]
-            except RuntimeError as err:
-                matter = str(err)
-            time.sleep(0.2)
-        raise RuntimeError("not settled after %d s: %s" % (timeout, matter))
+        return self.wait_status(lambda status: status["stable"], timeout)
 
     def compare_digests(self):
         """Raises unless all replicas of every shard are equal, bit for bit. Returns the number of compared shards."""
