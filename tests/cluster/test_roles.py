@@ -179,5 +179,29 @@ class AllRoles(unittest.TestCase):
                 self.assertEqual(node.stop(), 0, node.log())
 
 
+class LostQuorum(unittest.TestCase):
+    def test_a_leader_that_steps_down_leaves_time_for_an_election(self):
+        """A slow machine makes the measured time only longer."""
+        with Cluster(distributors=0, queriers=0, shards=1) as cluster:
+            cluster.wait_settled()
+            time.sleep(4)  # A term that is longer than the 3 s after which a quorum counts as lost.
+            led_at = time.monotonic()
+            leader = cluster.by_number(cluster.status()["controlLeader"])
+            for node in cluster.ingesters:
+                if node is not leader:
+                    node.kill()
+
+            def is_lost():
+                nonlocal led_at
+                asked_at, reply = time.monotonic(), leader.get("/api/v1/status/cluster")
+                number = reply.json()["data"]["controlLeader"] if reply.status == 200 else None
+                if number:
+                    led_at = asked_at
+                return number == 0
+
+            wait_until(is_lost)
+            self.assertGreater(time.monotonic() - led_at, 1)
+
+
 if __name__ == "__main__":
     unittest.main()

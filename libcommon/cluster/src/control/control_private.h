@@ -197,7 +197,7 @@ static inline bool tide__control_leads_locked(const struct tide_control *control
 }
 /* Returns whether group 0 has had no leader for a while, since most of its replicas are down or out
  * of reach. Nodes then keep the reports that still reach them, so that operators can see the state.
- * Call it without locks. */
+ * The time counts from the last call that found a leader. Call it without locks. */
 bool tide__control_lost_quorum(struct tide_control *control);
 /* Returns whether this node has only just begun to lead group 0, and does not know yet which nodes
  * are alive. Call it without locks. */

@@ -101,6 +101,8 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
 {
     struct tide_control *control = reporter->control;
     const bool leads = tide__group0_term(control->group0) != 0;
+    /* The leader asks, too. Otherwise its whole term would count as time without a leader. */
+    const bool lost_quorum = tide__control_lost_quorum(control);
     const uint64_t number =
         report->shards_unchanged_since != 0 ? report->shards_unchanged_since : report->number;
     struct tide_rpc_channel *channel;
@@ -113,7 +115,7 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
         tide_proto_write(report, &request);
     if (leads)
         reporter->known = tide__reports_store(control, report, arena);
-    else if (tide__control_lost_quorum(control))
+    else if (lost_quorum)
         (void)tide__reports_store(control, report, arena);
     else
         tide_arena_free(arena);

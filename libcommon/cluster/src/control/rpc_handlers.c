@@ -216,16 +216,14 @@ static void handle_report(void *context, struct tide_rpc_call *call, struct tide
 
 /* ---- Status ---- */
 
-/* Returns whether a node has not reported yet and may only have lacked the time, since this node
- * has just begun to lead. */
-static bool misses_reports(struct tide_control *control, const struct tide_cluster_map *map,
+static bool misses_reports(const struct tide_cluster_map *map,
                            const struct tide_placement_node *known)
 {
     bool silent = false;
 
     for (uint32_t i = 0; i < map->node_count; i++)
         silent = silent || (map->nodes[i].state != TIDE_NODE_REMOVED && !known[i].alive);
-    return silent && tide__control_is_new_leader(control);
+    return silent;
 }
 
 /* Appends a Status message. Reports are borrowed from known. */
@@ -279,10 +277,11 @@ static enum tide_err status_make(struct tide_control *control, const struct tide
     struct tide_placement_node known[TIDE_CLUSTER_NODES_MAX];
     struct tide__shared_report *kept[TIDE_CLUSTER_NODES_MAX];
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
+    const bool is_established = tide__reports_known(control, map, known, kept, ms_ago);
     enum tide_err err = TIDE_OK;
 
-    (void)tide__reports_known(control, map, known, kept, ms_ago);
-    if (leader != 0 && misses_reports(control, map, known))
+    /* A node that has just begun or ceased to lead also lacks the reports of live nodes. */
+    if (leader != 0 && !is_established && misses_reports(map, known))
         err = TIDE_ERR_UNAVAILABLE;
     else
         status_write(control, map, leader, known, ms_ago, out);
