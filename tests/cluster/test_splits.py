@@ -8,6 +8,7 @@ import time
 import unittest
 
 import faults
+import logs
 from cluster import Cluster, namespaces_allowed
 from seed import SEED
 from steps import START_MS, Load, Watcher
@@ -113,6 +114,17 @@ class Splits(unittest.TestCase):
             flush(cluster.queriers[0])
             self.assertEqual(answers(cluster.queriers[0], "large"), before)
             load.check(*cluster.queriers)
+
+    def test_a_part_of_a_tenant_with_an_empty_head(self):
+        with Cluster(0, 0, 0, all_roles=1, replication=1, more="self_scrape: {interval: 0s}") as cluster:
+            (node,) = cluster.ingesters
+            streams = [({"app": str(n)}, [(time.time_ns(), "line")]) for n in range(100)]
+            self.assertEqual(answered(lambda: logs.push(node, streams)).status, 204)
+            begin_split(cluster, 0)
+            cluster.wait_settled()
+            flush(node)
+            faults.restart_all(cluster, None)
+            begin_split(cluster, 1)
 
     def test_faults_during_splits(self):
         network = namespaces_allowed()

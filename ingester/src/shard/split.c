@@ -41,8 +41,9 @@ static uint64_t weight_of(const struct head *head, enum split_measure measure)
 
     if (measure == SPLIT_BY_SERIES)
         return tide__is_bulk(head->signal) ? 0 : usage.series;
-    /* The bytes written count, too: the heads of logs and traces are empty after each flush. */
-    return 1 + usage.bytes + atomic_load_explicit(&head->written_bytes, memory_order_relaxed);
+    /* The bytes written count, too: the heads of logs and traces are empty after each flush. An
+     * empty head weighs 2, so that it can be halved. */
+    return 2 + usage.bytes + atomic_load_explicit(&head->written_bytes, memory_order_relaxed);
 }
 
 /* These two fill the list with unsorted weights, and return their number. */
