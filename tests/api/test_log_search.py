@@ -125,6 +125,11 @@ class Search(unittest.TestCase):
         self.post("/api/v1/admin/compact?wait=true", "t")
         self.push("t", [({"app": "shop"}, [(T0, "rare")])])
         self.assertEqual(patterns(ALL + ' |= "rare"', sample_mb=1), ({("rare", T0 // S): 1}, False, 1))
+        # A deleted stream takes no part in the sample, in blocks or in the head.
+        self.push("t", [({"app": "shop"}, [(T0 + i, "%05000d" % i) for i in range(700)])])
+        deletion = {"query": '{app="shop"}', "start": T0 // S - 10, "end": T0 // S + 700}
+        self.post("/loki/api/v1/delete?" + urllib.parse.urlencode(deletion), "t")
+        self.assertEqual(patterns(sample_mb=4)[1:], (False, 700))
 
     def test_a_search_for_what_is_absent_decodes_no_line(self):
         for stages in ('|~ "(?i)timeout"', '| json | user="user-3000"', '|= "panic" or "fatal"'):

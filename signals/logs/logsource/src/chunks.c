@@ -303,6 +303,39 @@ static enum tide_err chunk_new(const struct tide__read *read, size_t count, size
     return TIDE_OK;
 }
 
+/* Removes the runs that are deleted entirely, so that no estimate counts them. Frees the chunk if
+ * none is left, and on failure. */
+static enum tide_err deleted_runs_drop(const struct tide_logs_view *view,
+                                       struct tide__stream_reader *streams,
+                                       struct tide__chunk **inout)
+{
+    struct tide__chunk *chunk = *inout;
+    enum tide_err err = TIDE_OK;
+    size_t kept = 0;
+
+    if (!tide__tombstones_apply(view, chunk->block, chunk->push, chunk->span))
+        return TIDE_OK;
+    chunk->span = TIDE__SPAN_EMPTY;
+    for (size_t i = 0; err == TIDE_OK && i < chunk->run_count; i++) {
+        const struct tide__run run = chunk->runs[i];
+        struct tide_labels labels;
+
+        err = tide__stream_reader_get(streams, &run, &labels);
+        if (err != TIDE_OK ||
+            tide__run_deletion(view, chunk, &run, labels, NULL) == TIDE__DELETES_ALL)
+            continue;
+        chunk->runs[kept++] = run;
+        chunk->span = tide__span_join(chunk->span, run.span);
+    }
+    chunk->is_whole = chunk->is_whole && kept == chunk->run_count;
+    chunk->run_count = kept;
+    if (err != TIDE_OK || kept == 0) {
+        tide__chunk_unref(chunk);
+        *inout = NULL;
+    }
+    return err;
+}
+
 /* Puts the selected runs of a list into read->runs. */
 static enum tide_err block_runs_select(struct tide__read *read, struct tide__stream_reader *streams,
                                        const struct tide_logs_runs_page *page, size_t *count)
@@ -349,7 +382,6 @@ enum tide_err tide__chunk_of_block(struct tide__read *read, struct tide__read_bl
     if (err == TIDE_OK && count > 0)
         err = chunk_new(read, count, page->count, block->span, out);
     tide_page_unref((struct tide_cached_page *)page);
-    tide__stream_reader_deinit(&streams);
     if (*out != NULL) {
         atomic_fetch_add_explicit(&block->refs, 1, memory_order_relaxed);
         (*out)->origin = (size_t)(block->entry - read->view->blocks);
@@ -357,7 +389,9 @@ enum tide_err tide__chunk_of_block(struct tide__read *read, struct tide__read_bl
         (*out)->block = block;
         (*out)->info = info;
         (*out)->bytes = info->bytes;
+        err = deleted_runs_drop(read->view, &streams, out);
     }
+    tide__stream_reader_deinit(&streams);
     return tide__read_failed(read, block, err, &why, diag);
 }
 
@@ -395,6 +429,7 @@ enum tide_err tide__chunk_of_push(struct tide__read *read, size_t i, struct tide
                                   struct tide_diag *diag)
 {
     const struct tide_logs_head_push *given = &read->view->pushes[i];
+    struct tide__stream_reader streams;
     struct tide_logs_push push;
     struct tide_diag why;
     size_t count = 0;
@@ -413,6 +448,9 @@ enum tide_err tide__chunk_of_push(struct tide__read *read, size_t i, struct tide
         (*out)->push = given;
         (*out)->encoded = push.chunk;
         (*out)->bytes = (size_t)(push.bytes + push.count * TIDE_LOGS_ENTRY_OVERHEAD_BYTES);
+        tide__stream_reader_init(&streams, read, NULL, read->arena, &why);
+        err = deleted_runs_drop(read->view, &streams, out);
+        tide__stream_reader_deinit(&streams);
     }
     return tide__read_failed(read, NULL, err, &why, diag);
 }

@@ -1,6 +1,7 @@
 /* Decodes the chunks of a part, and removes deleted entries and duplicates. */
 #include "scan_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/base/thread.h"
@@ -260,7 +261,7 @@ static enum tide_err deleted_mark(const struct reading *r, const struct tide_log
     return err;
 }
 
-/* Decodes a run, unless it is deleted entirely. If some entries are deleted or duplicates, *kept
+/* Decodes a run. If some entries are deleted or duplicates, *kept
  * says which are not; otherwise it is NULL. overlap is NULL unless the run collides. */
 static enum tide_err run_read(struct reading *r, const struct tide__run *run,
                               const struct tide__overlap *overlap, struct tide_logs_batch *batch,
@@ -276,8 +277,8 @@ static enum tide_err run_read(struct reading *r, const struct tide__run *run,
     if (err != TIDE_OK)
         return err;
     deletion = tide__run_deletion(r->read->view, r->chunk, run, labels, reader->tombstones);
-    if (deletion != TIDE__DELETES_ALL)
-        err = run_decode(r, run, labels, batch);
+    TIDE_ASSERT(deletion != TIDE__DELETES_ALL); /* Chunks are loaded without such runs. */
+    err = run_decode(r, run, labels, batch);
     if (err != TIDE_OK || batch->count == 0 || (deletion == TIDE__DELETES_NONE && overlap == NULL))
         return err;
     err = tide_mem_grow((void **)&reader->kept, &reader->kept_capacity, batch->count, sizeof(bool));

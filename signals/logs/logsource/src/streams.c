@@ -62,9 +62,6 @@ static enum tide_err result_of(struct listing *l, enum tide_err err)
 /* Emits the runs of a push, or adds those of a block to its totals. */
 static enum tide_err runs_list(struct listing *l, const struct tide__chunk *chunk)
 {
-    const struct tide_logs_view *view = l->read.view;
-    const bool needs_labels =
-        chunk->block == NULL || tide__tombstones_apply(view, chunk->block, NULL, chunk->span);
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < chunk->run_count; i++) {
@@ -72,13 +69,11 @@ static enum tide_err runs_list(struct listing *l, const struct tide__chunk *chun
         struct tide_labels labels = {NULL, 0};
         struct totals *sum;
 
-        if (needs_labels)
-            err = tide__stream_reader_get(&l->streams, run, &labels);
-        if (err != TIDE_OK || (needs_labels && tide__run_deletion(view, chunk, run, labels, NULL) ==
-                                                   TIDE__DELETES_ALL))
-            continue;
         if (chunk->block == NULL) {
-            err = stream_emit(l, labels, &(struct totals){run->whole, 1, run->count, run->bytes});
+            err = tide__stream_reader_get(&l->streams, run, &labels);
+            if (err == TIDE_OK)
+                err =
+                    stream_emit(l, labels, &(struct totals){run->whole, 1, run->count, run->bytes});
             continue;
         }
         sum = &l->totals[run->stream - l->first];

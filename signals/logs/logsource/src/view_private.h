@@ -148,8 +148,8 @@ TIDE_CHECK_RESULT enum tide_err tide__read_failed(const struct tide__read *read,
                                                   enum tide_err err, const struct tide_diag *why,
                                                   struct tide_diag *diag);
 
-/* Get chunk i of a block's selection, and the chunk of push i. *out is NULL if no run is selected.
- */
+/* Get chunk i of a block's selection, and the chunk of push i, without the runs that are
+ * deleted entirely. *out is NULL if no run is left. */
 TIDE_CHECK_RESULT enum tide_err tide__chunk_of_block(struct tide__read *read,
                                                      struct tide__read_block *block, size_t i,
                                                      struct tide__chunk **out,
