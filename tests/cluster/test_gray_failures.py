@@ -1,11 +1,14 @@
 """A node that responds but does not work stops nothing. Progress is checked while the fault lasts."""
 import tempfile
+import time
 import unittest
 
+import copies
 import gray_failures as gray
+import logs
 from alertmanager import Alertmanager
 from cluster import Cluster, namespaces_allowed
-from waiting import wait_until
+from waiting import answered, wait_until
 
 
 class GrayFailures(unittest.TestCase):
@@ -67,6 +70,32 @@ class GrayFailures(unittest.TestCase):
 
     def test_stuck_thread(self):
         self.serves_through("thread_stuck")
+
+    def test_stalled_reads_of_blocks(self):
+        with self.cluster() as cluster:
+            cluster.wait_settled()
+            victim, other, _ = cluster.ingesters
+            streams = [({"app": str(n)}, [(time.time_ns(), "line")]) for n in range(50)]
+            self.assertEqual(answered(lambda: logs.push(other, streams)).status, 204)
+            self.assertEqual(answered(lambda: other.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+            wait_until(lambda: not copies.differences(cluster), lambda: copies.differences(cluster))
+            gray.set_fault(victim, "reads")
+
+            def search(node):
+                reply = answered(lambda: node.get("/loki/api/v1/query_range", query='{app=~".+"}'))
+                self.assertEqual(reply.status, 200, reply)
+                self.assertEqual(len(reply.json()["data"]["result"]), len(streams))
+
+            def search_until_noticed():
+                search(other)
+                return f"node {cluster.number_of(victim)}: disk_stalled" in gray.alarm(other)
+
+            wait_until(search_until_noticed)
+            wait_until(lambda: not {0, cluster.number_of(victim)} & set(cluster.leaders().values()))
+            for _ in range(6):  # The replicas take turns, so it tries its own, too.
+                search(victim)
+            gray.set_fault(victim, 0)
+            cluster.wait_ready()
 
     @unittest.skipUnless(namespaces_allowed(), "needs network namespaces")
     def test_partial_partitions(self):

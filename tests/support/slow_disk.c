@@ -2,10 +2,11 @@
  * program does while it waits for its disk never happens on the disks that tests run on.
  *
  * If $DISK_FAULT is set, the test controls the disk instead (gray_failures.py). It is the path of a
- * symbolic link to "stalled", "failing", "stuck" or the milliseconds of a sync. */
+ * symbolic link to "stalled", "failing", "stuck", "reads" or the milliseconds of a sync. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -98,4 +99,17 @@ int statvfs(const char *restrict path, struct statvfs *restrict out)
     (void)read_fault("stuck", fault);
     *(void **)&next = original("statvfs");
     return next(path, out);
+}
+
+/* With the fault "reads", only those of blocks hang, as if they had a disk of their own. */
+ssize_t pread(int fd, void *out, size_t len, off_t offset)
+{
+    ssize_t (*next)(int, void *, size_t, off_t);
+    char name[32], path[4096] = "", fault[FAULT_BYTES];
+
+    snprintf(name, sizeof(name), "/proc/self/fd/%d", fd);
+    if (readlink(name, path, sizeof(path) - 1) > 0 && strstr(path, ".block") != NULL)
+        (void)read_fault("reads", fault);
+    *(void **)&next = original("pread");
+    return next(fd, out, len, offset);
 }

@@ -77,6 +77,13 @@ struct node {
 
 /* ---- What control, the ingester and the peers call ---- */
 
+static bool reads_stall(void *context)
+{
+    const struct node *self = context;
+
+    return tide_peerstore_is_stalled(self->blocks);
+}
+
 static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Report *out)
 {
     struct node *self = context;
@@ -86,6 +93,7 @@ static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Re
 
     if (err != TIDE_OK)
         return err;
+    tide_raft_node_set_reads_stalled(tide_ingester_raft(ingester), reads_stall(self));
     out->memory_limit_bytes = memory_limit();
     out->settings_mismatched = cluster_settings_mismatches(self->cluster_settings);
     out->no_compactor =
@@ -299,7 +307,9 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
                                           pushdown_source(self->pushdown)},
         .services[TIDE_SIGNAL_LOGS] = {&tide_logs_read_ops, &self->logs},
         .services[TIDE_SIGNAL_TRACES] = {&tide_traces_read_ops, &self->traces},
-        .threads = 4 * self->config->query_threads};
+        .threads = 4 * self->config->query_threads,
+        .is_stalled = reads_stall,
+        .context = self};
     struct tide_rpc_server *server;
     enum tide_err err = tide_rpc_server_new(self->env, &self->server);
 

@@ -98,11 +98,13 @@ static bool is_confirmed(const struct tide_shard *shard, const struct tide_query
            atomic_load(&shard->confirmed_ns) > limits->received_mono_ns;
 }
 
-/* Returns whether a proof may never end, and another replica should serve the read. While no other
- * one has taken over the leadership, waiting is the best chance. */
+/* Returns whether a proof or a read may never end, and another replica should serve it. While no
+ * other one has taken over the leadership, waiting is the best chance. */
 static bool shard_is_stuck(const struct tide_shard *shard)
 {
-    return tide_raft_fault_blocks_loop(tide_raft_node_fault(shard->ingester->node)) &&
+    const enum tide_raft_fault fault = tide_raft_node_fault(shard->ingester->node);
+
+    return (tide_raft_fault_blocks_loop(fault) || fault == TIDE_RAFT_FAULT_DISK_STALLED) &&
            !shard->ingester->is_known_leader(shard);
 }
 

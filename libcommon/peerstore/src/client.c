@@ -267,36 +267,50 @@ struct object {
     char name[];
 };
 
-static enum tide_err object_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
-                                 struct tide_diag *diag)
+static enum tide_err read_elsewhere(struct object *object, uint64_t offset, size_t len,
+                                    struct tide_buf *out, struct tide_diag *diag)
 {
-    struct object *object = context;
-    const uint64_t size = atomic_load_explicit(&object->size, memory_order_relaxed);
     struct range range = {.name = object->name, .offset = offset};
-    const size_t before = out->len;
-    struct tide_diag why = {{0}};
     enum tide_err err = TIDE_OK;
 
-    if (offset > size || len > size - offset)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s ends before byte %llu", object->name,
-                             (unsigned long long)offset + len);
-    if (object->own.read != NULL &&
-        !atomic_load_explicit(&object->own_damaged, memory_order_relaxed)) {
-        last_node = 0;
-        err = object->own.read(object->own.context, offset, len, out, &why);
-        if (err != TIDE_ERR_IO && err != TIDE_ERR_NOT_FOUND)
-            return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s", why.text);
-        out->len = before; /* The disk fails, or the copy has moved: read it elsewhere. */
-    }
     /* Reserved at once, so that the buffer does not double while data arrives. */
     if (tide_buf_reserve(out, len) == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (err = TIDE_OK; err == TIDE_OK && len > 0; len -= range.len) {
+    for (; err == TIDE_OK && len > 0; len -= range.len) {
         range.len = len < TIDE__PEERSTORE_PIECE_BYTES ? len : TIDE__PEERSTORE_PIECE_BYTES;
         err = read_anywhere(object->blocks, &object->origin, &range, out, diag);
         range.offset += range.len;
     }
     return err;
+}
+
+static enum tide_err object_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
+                                 struct tide_diag *diag)
+{
+    struct object *object = context;
+    const uint64_t size = atomic_load_explicit(&object->size, memory_order_relaxed);
+    const size_t before = out->len;
+    struct tide_diag why = {{0}};
+    enum tide_err err;
+
+    if (offset > size || len > size - offset)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s ends before byte %llu", object->name,
+                             (unsigned long long)offset + len);
+    if (object->own.read == NULL ||
+        atomic_load_explicit(&object->own_damaged, memory_order_relaxed))
+        return read_elsewhere(object, offset, len, out, diag);
+    if (tide_peerstore_is_stalled(object->blocks)) {
+        err = read_elsewhere(object, offset, len, out, &why);
+        if (err != TIDE_ERR_UNAVAILABLE && err != TIDE_ERR_NOT_FOUND)
+            return err;
+        out->len = before; /* Only the own copy is left. */
+    }
+    last_node = 0;
+    err = tide__peerstore_read_own(object->blocks, &object->own, offset, len, out, &why);
+    if (err != TIDE_ERR_IO && err != TIDE_ERR_NOT_FOUND)
+        return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s", why.text);
+    out->len = before; /* The disk fails, or the copy has moved. */
+    return read_elsewhere(object, offset, len, out, diag);
 }
 
 /* Reports to a node that its copy may be corrupt. If the report is lost, its scrubber finds the

@@ -17,6 +17,7 @@
 #define GRACE_MS 1000
 /* A node that did not respond is tried after all others for this long. */
 #define SUSPECT_MS 10000
+#define READ_STALLED_MS 3000
 
 enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
                                  struct tide_peerstore **out, struct tide_diag *diag)
@@ -29,6 +30,7 @@ enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
     if (blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&blocks->suspect_lock, NULL);
+    pthread_mutex_init(&blocks->reads_lock, NULL);
     if (options->folder != NULL)
         err = tide_objects_open(&folder, &blocks->folder, diag);
     if (err != TIDE_OK) {
@@ -52,6 +54,7 @@ void tide_peerstore_free(struct tide_peerstore *blocks)
         return;
     tide__peerstore_service_free(blocks->service);
     tide_objects_close(blocks->folder);
+    pthread_mutex_destroy(&blocks->reads_lock);
     pthread_mutex_destroy(&blocks->suspect_lock);
     tide_mem_free(blocks);
 }
@@ -101,6 +104,40 @@ bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node
 {
     return atomic_load_explicit(&blocks->suspect_ms[node % TIDE__PEERSTORE_NODE_SLOTS],
                                 memory_order_relaxed) > tide_clock_mono_ms();
+}
+
+struct own_read {
+    struct tide_list_node node;
+    int64_t start_ms;
+};
+
+enum tide_err tide__peerstore_read_own(struct tide_peerstore *blocks, const struct tide_blob *file,
+                                       uint64_t offset, size_t len, struct tide_buf *out,
+                                       struct tide_diag *diag)
+{
+    struct own_read reading = {.start_ms = tide_clock_mono_ms()};
+    enum tide_err err;
+
+    pthread_mutex_lock(&blocks->reads_lock);
+    tide_list_push_back(&blocks->reads, &reading.node);
+    pthread_mutex_unlock(&blocks->reads_lock);
+    err = file->read(file->context, offset, len, out, diag);
+    pthread_mutex_lock(&blocks->reads_lock);
+    tide_list_remove(&blocks->reads, &reading.node);
+    pthread_mutex_unlock(&blocks->reads_lock);
+    return err;
+}
+
+bool tide_peerstore_is_stalled(struct tide_peerstore *blocks)
+{
+    const struct own_read *oldest;
+    bool is_stalled;
+
+    pthread_mutex_lock(&blocks->reads_lock);
+    oldest = TIDE_CONTAINER_OF(blocks->reads.first, struct own_read, node);
+    is_stalled = oldest != NULL && tide_clock_mono_ms() - oldest->start_ms >= READ_STALLED_MS;
+    pthread_mutex_unlock(&blocks->reads_lock);
+    return is_stalled;
 }
 
 enum tide_err tide_peerstore_open(struct tide_peerstore *blocks, const char *name, int *fd,

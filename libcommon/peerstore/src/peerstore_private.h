@@ -4,6 +4,7 @@
 
 #include "tide/peerstore/peerstore.h"
 
+#include "tide/base/list.h"
 #include "tide/object/backend.h"
 
 #include <pthread.h>
@@ -38,6 +39,8 @@ struct tide_peerstore {
     atomic_bool canceled;        /* Calls of the store end now. */
     struct tide_objects *folder; /* NULL: this process is not an ingester. */
     struct tide__peerstore_service *service;
+    pthread_mutex_t reads_lock;
+    struct tide_list reads; /* Those of the own disk that are in progress, the oldest first. */
     /* Until when a node is suspected not to respond, by its number modulo the length; monotonic.
      * Relaxed: it only affects in which order nodes are tried. */
     _Atomic int64_t suspect_ms[TIDE__PEERSTORE_NODE_SLOTS];
@@ -55,6 +58,11 @@ enum tide_err tide__peerstore_copy(struct tide_objects *store, const char *from,
 void tide__peerstore_record_result(struct tide_peerstore *blocks, uint32_t node, enum tide_err err);
 /* Returns whether a node did not respond in the last ten seconds. */
 bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node);
+
+/* Reads from a file of this node. The time counts for tide_peerstore_is_stalled(). */
+enum tide_err tide__peerstore_read_own(struct tide_peerstore *blocks, const struct tide_blob *file,
+                                       uint64_t offset, size_t len, struct tide_buf *out,
+                                       struct tide_diag *diag);
 
 /* Reports that a block of this node may be damaged. */
 void tide__peerstore_report_suspect(struct tide_peerstore *blocks, const char *name);

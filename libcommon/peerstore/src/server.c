@@ -88,7 +88,8 @@ static enum tide_err read_range(struct tide_peerstore *blocks, const void *reque
                             (unsigned long long)blob.size, (unsigned long long)read->len,
                             (unsigned long long)read->offset);
     if (err == TIDE_OK && read->len > 0)
-        err = blob.read(blob.context, read->offset, (size_t)read->len, &bytes, diag);
+        err =
+            tide__peerstore_read_own(blocks, &blob, read->offset, (size_t)read->len, &bytes, diag);
     if (err == TIDE_OK) {
         range.size = blob.size;
         range.bytes = tide_proto_bytes(tide_buf_view(&bytes));

@@ -203,7 +203,7 @@ static void probed(void *context, enum tide_err err, const char *detail, struct 
     (void)detail;
     (void)response;
     pthread_mutex_lock(&call->session->lock);
-    /* Any response shows that it is alive. Old versions do not know the method. */
+    /* Other errors show that it is alive: old versions do not know the method. */
     if (call->heard_ms < call->probed_ms) {
         call->is_silent = err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_UNAVAILABLE;
         call->is_lagging = tide_clock_mono_ms() - call->probed_ms > PROBE_LATE_MS;

@@ -522,9 +522,11 @@ static void *on_open(void *context, struct tide_rpc_stream *stream,
 /* Responds at once, however long the reads take. */
 static void alive(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
-    (void)context;
+    const struct tide_read_server_options *options = &((struct tide_read_server *)context)->options;
+    const bool is_stalled = options->is_stalled != NULL && options->is_stalled(options->context);
+
     (void)request;
-    tide_rpc_reply(call, TIDE_OK, NULL, NULL);
+    tide_rpc_reply(call, is_stalled ? TIDE_ERR_UNAVAILABLE : TIDE_OK, NULL, NULL);
 }
 
 /* ---- Creating and freeing ---- */
@@ -569,8 +571,9 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
     if (err == TIDE_OK)
         err = tide_rpc_server_streaming(server, &streaming);
     if (err == TIDE_OK)
-        err = tide_rpc_server_unary(
-            server, &(struct tide_rpc_unary){.method = "/tide.Read/Alive", .handle = alive});
+        err = tide_rpc_server_unary(server, &(struct tide_rpc_unary){.method = "/tide.Read/Alive",
+                                                                     .handle = alive,
+                                                                     .context = read});
     if (err != TIDE_OK) {
         tide_read_server_free(read);
         return err;

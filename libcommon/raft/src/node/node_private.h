@@ -245,6 +245,7 @@ struct tide__watchdog {
     atomic_uint_fast64_t commit_ms;
     atomic_uint_fast64_t leader_timed_ms; /* When a leader has last set commit_ms. */
     atomic_int overtaken_groups;
+    atomic_bool reads_stalled;
     atomic_int fault;
 };
 

@@ -37,6 +37,11 @@ const char *tide_raft_fault_name(enum tide_raft_fault fault)
     return faults[fault].name;
 }
 
+void tide_raft_node_set_reads_stalled(struct tide_raft_node *node, bool are_stalled)
+{
+    atomic_store_explicit(&node->watchdog.reads_stalled, are_stalled, memory_order_relaxed);
+}
+
 enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node)
 {
     return (enum tide_raft_fault)atomic_load_explicit(&node->watchdog.fault, memory_order_relaxed);
@@ -149,6 +154,7 @@ int64_t tide__watchdog_check(void *context)
         .commit_ms = atomic_load_explicit(&watchdog->commit_ms, memory_order_relaxed),
         .write_waits = timing.is_writing && same_write,
         .write_failed = timing.last_failed,
+        .read_waits = atomic_load_explicit(&watchdog->reads_stalled, memory_order_relaxed),
         .overtaken = atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0};
 
     check_loops(node, &check);

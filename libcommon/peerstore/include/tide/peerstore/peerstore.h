@@ -51,6 +51,9 @@ TIDE_CHECK_RESULT enum tide_err tide_peerstore_serve(struct tide_peerstore *bloc
 /* Sets the number that this node has in the cluster map. Until then the store treats it as a node
  * that has no replicas. */
 void tide_peerstore_node_set(struct tide_peerstore *blocks, uint32_t node);
+/* Returns whether a read from the disk of this node has been in progress for 3 s. The store then
+ * prefers the copies of other nodes. Does not wait for the disk. Threads: any. */
+bool tide_peerstore_is_stalled(struct tide_peerstore *blocks);
 /* Sets a function that is called when a reader, here or in another process, has found a block of
  * this node damaged. It must not block. NULL: none, and no call is under way any more. */
 void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,

@@ -18,6 +18,10 @@ struct tide_read_server_options {
     struct tide_read_service services[TIDE_SIGNALS];
     uint32_t threads;          /* 0: one for each core. Up to 1024 requests wait for them. */
     uint64_t memory_bytes_max; /* Limit for all clients together. 0: 1 GiB. */
+    /* While it returns true, liveness probes fail, so that queriers turn to other replicas. It must
+     * not wait. May be NULL. */
+    bool (*is_stalled)(void *context);
+    void *context;
 };
 /* Serves "/tide.Read/Stream" and "/tide.Read/Alive". Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_read_serve(struct tide_rpc_server *server,
