@@ -101,7 +101,8 @@ static void send_report(struct tide__reporter *reporter, const struct tide_clust
 {
     struct tide_control *control = reporter->control;
     const bool leads = tide__group0_term(control->group0) != 0;
-    /* The leader asks, too. Otherwise its whole term would count as time without a leader. */
+    /* The leader asks, too: if its Raft thread gets stuck, no step-down marks the end of its term.
+     */
     const bool lost_quorum = tide__control_lost_quorum(control);
     const uint64_t number =
         report->shards_unchanged_since != 0 ? report->shards_unchanged_since : report->number;

@@ -177,6 +177,8 @@ static void leadership(void *context, bool leads, uint64_t term, uint64_t leader
     group->term = leads ? term : 0;
     pthread_mutex_unlock(&group->lock);
     pthread_mutex_lock(&control->lock);
+    if (tide__control_leads_locked(control))
+        control->led_ms = tide_clock_mono_ms();
     control->leading_since_ms = leads ? tide_clock_mono_ms() : 0;
     tide__reports_drop_locked(control);
     pthread_mutex_unlock(&control->lock);
