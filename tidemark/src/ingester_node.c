@@ -77,11 +77,11 @@ struct node {
 
 /* ---- What control, the ingester and the peers call ---- */
 
-static bool reads_stall(void *context)
+static bool reads_are_suspect(void *context)
 {
     const struct node *self = context;
 
-    return tide_peerstore_is_stalled(self->blocks);
+    return tide_peerstore_reads(self->blocks) != TIDE_PEERSTORE_READS_OK;
 }
 
 static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Report *out)
@@ -93,7 +93,9 @@ static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Re
 
     if (err != TIDE_OK)
         return err;
-    tide_raft_node_set_reads_stalled(tide_ingester_raft(ingester), reads_stall(self));
+    tide_raft_node_set_reads_stalled(tide_ingester_raft(ingester),
+                                     tide_peerstore_reads(self->blocks) ==
+                                         TIDE_PEERSTORE_READS_STALLED);
     out->memory_limit_bytes = memory_limit();
     out->settings_mismatched = cluster_settings_mismatches(self->cluster_settings);
     out->no_compactor =
@@ -308,7 +310,7 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
         .services[TIDE_SIGNAL_LOGS] = {&tide_logs_read_ops, &self->logs},
         .services[TIDE_SIGNAL_TRACES] = {&tide_traces_read_ops, &self->traces},
         .threads = 4 * self->config->query_threads,
-        .is_stalled = reads_stall,
+        .is_stalled = reads_are_suspect,
         .context = self};
     struct tide_rpc_server *server;
     enum tide_err err = tide_rpc_server_new(self->env, &self->server);

@@ -267,6 +267,15 @@ struct object {
     char name[];
 };
 
+static bool is_replicated(const struct tide_peerstore *blocks)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(blocks->view);
+    const bool has_copies = map != NULL && map->replication > 1;
+
+    tide_cluster_view_release(blocks->view, map);
+    return has_copies;
+}
+
 static enum tide_err read_elsewhere(struct object *object, uint64_t offset, size_t len,
                                     struct tide_buf *out, struct tide_diag *diag)
 {
@@ -299,7 +308,8 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
     if (object->own.read == NULL ||
         atomic_load_explicit(&object->own_damaged, memory_order_relaxed))
         return read_elsewhere(object, offset, len, out, diag);
-    if (tide_peerstore_is_stalled(object->blocks)) {
+    if (tide_peerstore_reads(object->blocks) == TIDE_PEERSTORE_READS_STALLED &&
+        is_replicated(object->blocks)) {
         err = read_elsewhere(object, offset, len, out, &why);
         if (err != TIDE_ERR_UNAVAILABLE && err != TIDE_ERR_NOT_FOUND)
             return err;

@@ -17,7 +17,8 @@
 #define GRACE_MS 1000
 /* A node that did not respond is tried after all others for this long. */
 #define SUSPECT_MS 10000
-#define READ_STALLED_MS 3000
+#define READ_SUSPECT_MS 3000
+#define READ_STALLED_MS 20000
 
 enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
                                  struct tide_peerstore **out, struct tide_diag *diag)
@@ -106,16 +107,11 @@ bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node
                                 memory_order_relaxed) > tide_clock_mono_ms();
 }
 
-struct own_read {
-    struct tide_list_node node;
-    int64_t start_ms;
-};
-
 enum tide_err tide__peerstore_read_own(struct tide_peerstore *blocks, const struct tide_blob *file,
                                        uint64_t offset, size_t len, struct tide_buf *out,
                                        struct tide_diag *diag)
 {
-    struct own_read reading = {.start_ms = tide_clock_mono_ms()};
+    struct tide__own_read reading = {.start_ms = tide_clock_mono_ms()};
     enum tide_err err;
 
     pthread_mutex_lock(&blocks->reads_lock);
@@ -123,21 +119,27 @@ enum tide_err tide__peerstore_read_own(struct tide_peerstore *blocks, const stru
     pthread_mutex_unlock(&blocks->reads_lock);
     err = file->read(file->context, offset, len, out, diag);
     pthread_mutex_lock(&blocks->reads_lock);
+    blocks->read_end_ms = tide_clock_mono_ms();
     tide_list_remove(&blocks->reads, &reading.node);
     pthread_mutex_unlock(&blocks->reads_lock);
     return err;
 }
 
-bool tide_peerstore_is_stalled(struct tide_peerstore *blocks)
+enum tide_peerstore_reads tide_peerstore_reads(struct tide_peerstore *blocks)
 {
-    const struct own_read *oldest;
-    bool is_stalled;
+    const int64_t now_ms = tide_clock_mono_ms();
+    const struct tide__own_read *oldest;
+    int64_t age_ms, silent_ms;
 
     pthread_mutex_lock(&blocks->reads_lock);
-    oldest = TIDE_CONTAINER_OF(blocks->reads.first, struct own_read, node);
-    is_stalled = oldest != NULL && tide_clock_mono_ms() - oldest->start_ms >= READ_STALLED_MS;
+    oldest = TIDE_CONTAINER_OF(blocks->reads.first, struct tide__own_read, node);
+    age_ms = oldest == NULL ? 0 : now_ms - oldest->start_ms;
+    silent_ms = now_ms - blocks->read_end_ms;
     pthread_mutex_unlock(&blocks->reads_lock);
-    return is_stalled;
+    if (age_ms >= READ_STALLED_MS)
+        return TIDE_PEERSTORE_READS_STALLED;
+    return age_ms >= READ_SUSPECT_MS && silent_ms >= READ_SUSPECT_MS ? TIDE_PEERSTORE_READS_SUSPECT
+                                                                     : TIDE_PEERSTORE_READS_OK;
 }
 
 enum tide_err tide_peerstore_open(struct tide_peerstore *blocks, const char *name, int *fd,

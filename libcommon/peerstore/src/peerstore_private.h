@@ -23,6 +23,12 @@
 
 struct tide__peerstore_service;
 
+/* An element of tide_peerstore.reads. */
+struct tide__own_read {
+    struct tide_list_node node;
+    int64_t start_ms;
+};
+
 struct tide_peerstore {
     struct tide_objects store; /* The store of the whole cluster. */
     struct tide_cluster_view *view;
@@ -39,8 +45,9 @@ struct tide_peerstore {
     atomic_bool canceled;        /* Calls of the store end now. */
     struct tide_objects *folder; /* NULL: this process is not an ingester. */
     struct tide__peerstore_service *service;
-    pthread_mutex_t reads_lock;
-    struct tide_list reads; /* Those of the own disk that are in progress, the oldest first. */
+    pthread_mutex_t reads_lock; /* Guards the next two. */
+    int64_t read_end_ms;        /* When the last one has ended; monotonic. */
+    struct tide_list reads;     /* Those of the own disk that are in progress, the oldest first. */
     /* Until when a node is suspected not to respond, by its number modulo the length; monotonic.
      * Relaxed: it only affects in which order nodes are tried. */
     _Atomic int64_t suspect_ms[TIDE__PEERSTORE_NODE_SLOTS];
@@ -59,7 +66,7 @@ void tide__peerstore_record_result(struct tide_peerstore *blocks, uint32_t node,
 /* Returns whether a node did not respond in the last ten seconds. */
 bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node);
 
-/* Reads from a file of this node. The time counts for tide_peerstore_is_stalled(). */
+/* Reads from a file of this node. The time counts for tide_peerstore_reads(). */
 enum tide_err tide__peerstore_read_own(struct tide_peerstore *blocks, const struct tide_blob *file,
                                        uint64_t offset, size_t len, struct tide_buf *out,
                                        struct tide_diag *diag);

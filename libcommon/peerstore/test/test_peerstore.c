@@ -656,9 +656,26 @@ static void test_peerstore__lists_come_in_pages(void **state)
     assert_in_range(count, 1, 100);
 }
 
+static void test_peerstore__tells_a_busy_disk_from_a_stalled_one(void **state)
+{
+    struct tide_peerstore blocks = {.reads_lock = PTHREAD_MUTEX_INITIALIZER};
+    struct tide__own_read oldest = {.start_ms = tide_clock_mono_ms() - 4000};
+
+    (void)state;
+    blocks.read_end_ms = oldest.start_ms;
+    assert_int_equal(tide_peerstore_reads(&blocks), TIDE_PEERSTORE_READS_OK);
+    tide_list_push_back(&blocks.reads, &oldest.node);
+    assert_int_equal(tide_peerstore_reads(&blocks), TIDE_PEERSTORE_READS_SUSPECT);
+    blocks.read_end_ms += 60000; /* Other reads keep ending, however long this test takes. */
+    assert_int_equal(tide_peerstore_reads(&blocks), TIDE_PEERSTORE_READS_OK);
+    oldest.start_ms -= 16000;
+    assert_int_equal(tide_peerstore_reads(&blocks), TIDE_PEERSTORE_READS_STALLED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_peerstore__tells_a_busy_disk_from_a_stalled_one),
         cmocka_unit_test_setup_teardown(test_peerstore__are_on_all_replicas, start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__most_replicas_are_enough, start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__decommissioned_nodes_do_not_count, start,

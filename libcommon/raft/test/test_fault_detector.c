@@ -30,7 +30,7 @@ static void test_fault_detector__names_each_cause_in_time_and_recovers(void **st
     } cases[] = {{slow, 3, "disk_slow"},
                  {{.write_waits = true, .overtaken = true}, 3, "disk_stalled"},
                  {{.write_waits = true}, 20, "disk_stalled"},
-                 {{.read_waits = true}, 20, "disk_stalled"},
+                 {{.read_stalled = true}, 3, "disk_stalled"},
                  {{.write_failed = true}, 3, "disk_failing"},
                  {{.loop_waits = true}, 5, "thread_stuck"}};
 

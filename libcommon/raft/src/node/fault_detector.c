@@ -38,11 +38,6 @@ static bool is_slow(const struct tide__fault_detector *detector,
            check->write_ms > check->commit_ms * SLOW_FACTOR;
 }
 
-static bool is_stalled(const struct tide__fault_detector *detector)
-{
-    return detector->write_waits >= STALLED_CHECKS || detector->read_waits >= STALLED_CHECKS;
-}
-
 static bool is_stuck(const struct tide__fault_detector *detector)
 {
     return detector->loop_waits >= STUCK_CHECKS || detector->loop_absent >= APPLY_CHECKS_MAX;
@@ -55,9 +50,9 @@ static enum tide_raft_fault symptom_of(const struct tide__fault_detector *detect
         return TIDE_RAFT_FAULT_THREAD_STUCK;
     if (check->write_failed)
         return TIDE_RAFT_FAULT_DISK_FAILING;
-    if (is_stalled(detector))
+    if (check->read_stalled)
         return TIDE_RAFT_FAULT_DISK_STALLED;
-    if (!is_slow(detector, check))
+    if (detector->write_waits < STALLED_CHECKS && !is_slow(detector, check))
         return TIDE_RAFT_FAULT_NONE;
     return detector->write_waits + 1 >= SLOW_CHECKS ? TIDE_RAFT_FAULT_DISK_STALLED
                                                     : TIDE_RAFT_FAULT_DISK_SLOW;
@@ -80,7 +75,8 @@ static void take_bad(struct tide__fault_detector *detector, enum tide_raft_fault
     detector->good = 0;
     if (detector->fault != TIDE_RAFT_FAULT_NONE) {
         detector->score += detector->score < detector->hold;
-    } else if (++detector->score >= SLOW_CHECKS || is_stuck(detector) || is_stalled(detector)) {
+    } else if (++detector->score >= SLOW_CHECKS || is_stuck(detector) ||
+               detector->write_waits >= STALLED_CHECKS) {
         if (detector->hold < HOLD_CHECKS_MAX)
             detector->hold = detector->hold == 0 ? HOLD_CHECKS_MIN : 2 * detector->hold;
         detector->score = detector->hold;
@@ -96,7 +92,6 @@ void tide__fault_detector_step(struct tide__fault_detector *detector,
     enum tide_raft_fault symptom;
 
     detector->write_waits = check->write_waits ? detector->write_waits + 1 : 0;
-    detector->read_waits = check->read_waits ? detector->read_waits + 1 : 0;
     detector->loop_waits = check->loop_waits ? detector->loop_waits + 1 : 0;
     detector->loop_absent =
         check->loop_waits || check->loop_computes ? detector->loop_absent + 1 : 0;

@@ -18,7 +18,7 @@ struct tide__fault_check {
     uint64_t commit_ms; /* Time from the append of a recent entry to its commit. */
     bool write_waits;   /* The same write was in progress at the check before. */
     bool write_failed;  /* The last write had an I/O error. */
-    bool read_waits;    /* The application says that its reads hang. */
+    bool read_stalled;  /* The application says that one of its reads hangs. */
     bool overtaken;     /* Other nodes have committed an entry that this one is still writing. */
     bool loop_waits;    /* A loop thread has begun no turn since the check before. */
     bool loop_computes; /* The same, but that thread is busy applying an entry. */
@@ -29,9 +29,8 @@ struct tide__fault_detector {
     enum tide_raft_fault fault;
     uint32_t score; /* Rises with bad checks, and falls with good ones. 0: healthy. */
     uint32_t hold;  /* The score with which the last fault began. 0: it was long ago. */
-    uint32_t good;  /* In a row, like the next four. */
+    uint32_t good;  /* In a row, like the next three. */
     uint32_t write_waits;
-    uint32_t read_waits;
     uint32_t loop_waits;
     uint32_t loop_absent; /* A loop waits or computes. */
     bool was_stalled;     /* The disk has stalled, and was not compared with the others since. */

@@ -154,7 +154,7 @@ int64_t tide__watchdog_check(void *context)
         .commit_ms = atomic_load_explicit(&watchdog->commit_ms, memory_order_relaxed),
         .write_waits = timing.is_writing && same_write,
         .write_failed = timing.last_failed,
-        .read_waits = atomic_load_explicit(&watchdog->reads_stalled, memory_order_relaxed),
+        .read_stalled = atomic_load_explicit(&watchdog->reads_stalled, memory_order_relaxed),
         .overtaken = atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0};
 
     check_loops(node, &check);

@@ -51,9 +51,15 @@ TIDE_CHECK_RESULT enum tide_err tide_peerstore_serve(struct tide_peerstore *bloc
 /* Sets the number that this node has in the cluster map. Until then the store treats it as a node
  * that has no replicas. */
 void tide_peerstore_node_set(struct tide_peerstore *blocks, uint32_t node);
-/* Returns whether a read from the disk of this node has been in progress for 3 s. The store then
- * prefers the copies of other nodes. Does not wait for the disk. Threads: any. */
-bool tide_peerstore_is_stalled(struct tide_peerstore *blocks);
+
+/* How reads from the disk of this node fare. A disk that is only busy completes some of them. */
+enum tide_peerstore_reads {
+    TIDE_PEERSTORE_READS_OK,
+    TIDE_PEERSTORE_READS_SUSPECT, /* One has taken 3 s, in which no other has ended. */
+    TIDE_PEERSTORE_READS_STALLED  /* One has taken 20 s. The store prefers the copies of others. */
+};
+/* Does not wait for the disk. Threads: any. */
+enum tide_peerstore_reads tide_peerstore_reads(struct tide_peerstore *blocks);
 /* Sets a function that is called when a reader, here or in another process, has found a block of
  * this node damaged. It must not block. NULL: none, and no call is under way any more. */
 void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,

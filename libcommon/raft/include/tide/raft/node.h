@@ -327,7 +327,7 @@ enum tide_raft_fault {
 };
 /* Returns the fault of a node, without waiting. A single process never has one. Threads: any. */
 enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node);
-/* Sets whether the application's reads from the disk hang. After 20 s, that is
+/* Sets whether the application's reads from the disk hang. After 3 s, that is
  * TIDE_RAFT_FAULT_DISK_STALLED. Threads: any. */
 void tide_raft_node_set_reads_stalled(struct tide_raft_node *node, bool are_stalled);
 /* Returns a name such as "disk_slow", or "" for TIDE_RAFT_FAULT_NONE. */
