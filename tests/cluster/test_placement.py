@@ -126,10 +126,15 @@ class FullNodes(unittest.TestCase):
             for _ in range(30):
                 wait_until(lambda: self.push(writer))
             wait_until(lambda: len(cluster.wait_settled()["shards"]) >= 2)
-            for node in old:  # Not even the Raft log has room then.
-                with open(node.data_dir + "/filler", "wb") as filler:
-                    filler.write(bytes(shutil.disk_usage(node.data_dir).free - (14 << 20)))
-            cluster.wait_status(lambda status: all(n.get("writes", "accepted") != "accepted" for n in status["nodes"]))
+
+            def fill_until_refused(status):
+                """Leaves no room even for the Raft log. The nodes may still free space after the split."""
+                for node in old:
+                    with open(node.data_dir + "/filler", "ab") as filler:
+                        filler.write(bytes(max(0, shutil.disk_usage(node.data_dir).free - (14 << 20))))
+                return all(node.get("writes", "accepted") != "accepted" for node in status["nodes"])
+
+            cluster.wait_status(fill_until_refused)
             for name in ("i4", "i5", "i6"):
                 cluster.add(name, "ingester").launch()
             for _ in range(5):
