@@ -4,7 +4,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
@@ -328,8 +327,7 @@ static enum tide_err run_job(struct run *run, struct tide_diag *diag)
         err = has_deletion(input) ? replace(run, input->entries, 1, diag) : TIDE_OK;
         return err == TIDE_OK ? TIDE_END : err;
     }
-    if (err == TIDE_OK && run->job->kind == TIDE_COMPACTION_DOWNSAMPLE &&
-        tide_format() >= TIDE_FORMAT_0_2)
+    if (err == TIDE_OK && run->job->kind == TIDE_COMPACTION_DOWNSAMPLE)
         run->result->skipped_resolutions = skip_large_resolutions(run);
     if (err == TIDE_OK)
         err = verify_blocks(run, diag);

@@ -475,10 +475,10 @@ static struct tide__plan_options options_of(const struct tide_compactor_options 
                                             const struct tide__plan_options *options,
                                             const struct tide_block_entry *block)
 {
-    const uint64_t bytes_max = compactor->tenant_bytes_max == NULL
-                                   ? 0
-                                   : compactor->tenant_bytes_max(compactor->context, block->shard,
-                                                                 block->tenant, block->signal);
+    const uint64_t bytes_max =
+        compactor->tenant_bytes_max == NULL
+            ? 0
+            : compactor->tenant_bytes_max(compactor->context, block->tenant, block->signal);
     struct tide__plan_options own = *options;
 
     if (bytes_max > 0 && bytes_max / TENANT_BLOCKS_MIN < own.bytes_max)

@@ -66,7 +66,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     batch->discovery = (struct tide_logs_discovery){(choice & 16) != 0, (choice & 32) != 0};
     batch->arrival_ns = &arrival_ns;
-    batch->has_event_ids = true;
     batch->streams_max = choice >> 6;
     batch->active_streams = batch->undated_documents = &recent;
     tide__recent_keys_init(&recent, 4);

@@ -8,7 +8,6 @@
 #include "logs/discovery_private.h"
 #include "logs/log_request_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -461,7 +460,7 @@ static const char repeated[] =
     "{'index':{}}\n{'ts':2e9}\n";
 
 /* Stored ids must never change, or a retry across an upgrade would count twice. */
-static void test_logs__equal_events_get_ids_from_format_level_7_on(void **state)
+static void test_logs__equal_events_get_ids(void **state)
 {
     (void)state;
     w.params.index = TIDE_SLICE("i");
@@ -470,9 +469,6 @@ static void test_logs__equal_events_get_ids_from_format_level_7_on(void **state)
     expect(&w.stored,
            "{index='i'} 0 {'ts':2e9}\n{index='i'} 0 {'ts':2E9}\n{index='i'} 0 {'ts':2e9} #=1\n"
            "{index='i'} 0 {'ts':2e9} #=e6c632b61e964e1f\n{index='i'} 0 {'ts':2e9} #=2\n");
-    tide_format_set(TIDE_FORMAT_FIRST);
-    assert_int_equal(send_text(tide__logs_decode_bulk, repeated, 0), 204);
-    expect(&w.stored, "{index='i'} 0 {'ts':2e9}\n{index='i'} 0 {'ts':2E9}\n");
 }
 
 static void test_logs__recent_keys_are_limited_and_expire(void **state)
@@ -605,7 +601,6 @@ static int reset(void **state)
     (void)state;
     forget();
     w = (struct world){.status = 0};
-    tide_format_set(TIDE_FORMAT_LAST);
     return 0;
 }
 
@@ -622,7 +617,7 @@ int main(void)
         TEST(a_severity_number_beats_an_unknown_name),
         TEST(names_in_any_script_keep_their_values),
         TEST(the_time_of_a_document_is_read_or_rejected),
-        TEST(equal_events_get_ids_from_format_level_7_on),
+        TEST(equal_events_get_ids),
         TEST(recent_keys_are_limited_and_expire),
         TEST(pushes_that_have_to_wait_keep_their_order),
         TEST(a_failed_shard_fails_the_request),

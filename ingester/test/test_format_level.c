@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "support_ingester.h"
@@ -79,6 +80,44 @@ static void test_format_level__a_new_store_has_the_newest_level(void **state)
     assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
 }
 
+static void test_format_level__level_6_is_left_at_once_and_level_7_after_the_delay(void **state)
+{
+    struct store *store = *state;
+    struct tide_format_state saved;
+
+    store_open(store);
+    store_close(store);
+    assert_int_equal(tide__text_write(store->dir, "format",
+                                      "level 6\nnext 7\nwaited-ms 5\nprogram 0.2.0\n", NULL),
+                     TIDE_OK);
+    become_next(true);
+    store->options.format_upgrade_delay_ms = 3600000;
+    store_open(store);
+    assert_int_equal(tide__format_read(store->dir, &saved, NULL), TIDE_OK);
+    assert_int_equal(saved.level, 7);
+    assert_int_equal(tide_format(), 7);
+}
+
+static void test_format_level__a_store_stays_closed_until_its_level_is_saved(void **state)
+{
+    struct store *store = *state;
+    struct tide_diag diag = {{0}};
+    char path[128];
+
+    store_open(store);
+    store_close(store);
+    assert_int_equal(tide__text_write(store->dir, "format",
+                                      "level 6\nnext 0\nwaited-ms 0\nprogram 0.1.0\n", NULL),
+                     TIDE_OK);
+    /* A directory under the temporary name keeps the file from being replaced. */
+    (void)snprintf(path, sizeof(path), "%s/format.tmp", store->dir);
+    assert_int_equal(mkdir(path, 0700), 0);
+    assert_int_not_equal(store_open_err(store, &diag), TIDE_OK);
+    assert_non_null(strstr(diag.text, "/format"));
+    assert_int_equal(remove(path), 0);
+    store_open(store);
+}
+
 static void test_format_level__a_store_of_a_development_build_is_refused(void **state)
 {
     struct store *store = *state;
@@ -109,6 +148,12 @@ int main(void)
             teardown),
         cmocka_unit_test_setup_teardown(test_format_level__a_new_store_has_the_newest_level,
                                         store_setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_format_level__level_6_is_left_at_once_and_level_7_after_the_delay, store_setup,
+            teardown),
+        cmocka_unit_test_setup_teardown(
+            test_format_level__a_store_stays_closed_until_its_level_is_saved, store_setup,
+            teardown),
         cmocka_unit_test_setup_teardown(
             test_format_level__a_store_of_a_development_build_is_refused, store_setup, teardown),
     };

@@ -4,9 +4,11 @@ import filecmp
 import glob
 import os
 import shutil
+import tempfile
 import time
 import unittest
 
+import golden
 from cluster import Cluster
 from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S, answered, wait_until
@@ -94,6 +96,16 @@ class Conversion(unittest.TestCase):
             )
             self.assertEqual(answered(lambda: old.request("POST", "/api/v1/admin/backup?flush=true")).status, 200)
             self.assertEqual(samples(old), expected)
+
+    def test_a_cluster_of_level_6_opens_no_shard_before_level_7(self):
+        cluster, folder = golden.cluster_of_level_6(self.enterContext(tempfile.TemporaryDirectory()))
+        with cluster:
+            for node in cluster.ingesters:
+                node.wait_for_log("cannot write the format level of the cluster")
+            log = cluster.ingesters[0].whole_log()
+            self.assertLess(log.index("upgraded the format level"), log.index("opened a replica"))
+            self.assertEqual(cluster.status()["format"]["level"], 7)
+            golden.compare_responses(self, cluster.ingesters[1], folder, "cluster")
 
     def test_it_goes_on_after_a_crash(self):
         node = self.cluster(1).ingesters[0]

@@ -4,7 +4,10 @@ version, or the program of another architecture.
     PYTHONPATH=tests/support python3 tests/support/golden.py tests/golden/VERSION.tar.gz
 
 The files are tidemark.yaml, rules.yml, data/, backup/ and answers.json, which has each request with its response. So a
-reader needs nothing else, and what is written here may change without a change of older files."""
+reader needs nothing else, and what is written here may change without a change of older files.
+
+0.2.0-level-6.tar.gz was written by 0.2.0 in a directory of format level 6. Its log has entries that no later version
+writes, and that all of them must apply as 0.2.0 did."""
 import contextlib
 import json
 import math
@@ -21,9 +24,11 @@ import urllib.parse
 import backups
 import logs
 import traces
+from cluster import Cluster
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_metadata, v1_series
 from waiting import answered, eventually, wait_until
 
+RELEASES = pathlib.Path(__file__).resolve().parents[1] / "golden"
 START, HOUR, S = 1_700_006_400, 3600, 10**9
 END = START + 3 * HOUR
 # So early that no compaction merges its block with others, which would index it again.
@@ -357,19 +362,41 @@ def write(program, folder):
     shutil.rmtree(folder / "copy")
 
 
+def unpack(version, parent):
+    """Unpacks the files of a release, and returns their folder."""
+    with tarfile.open(RELEASES / (version + ".tar.gz")) as archive:
+        archive.extractall(parent)
+    return pathlib.Path(parent, "golden")
+
+
+def compare_responses(test, tide, folder, source):
+    """Asserts that a process gives the responses that are recorded in the folder."""
+    answers = json.loads((folder / "answers.json").read_text(encoding="ascii"))
+    for request, expected in answers["responses"].items():
+        with test.subTest(source=source, request=request):
+            found = ask(tide, request)
+            if re.match("/tempo/.*quantile_over_time", request) and "fine_quantiles" not in answers:
+                found, expected = coarse_quantiles(found), coarse_quantiles(expected)
+            # In pieces, for a readable difference.
+            test.assertEqual(found.split("},"), expected.split("},"))
+
+
+def cluster_of_level_6(parent):
+    """Returns a cluster that has not started yet, and the folder with its responses. Its first node has the directory of
+    0.1.0, and founds the cluster at that format level."""
+    folder = unpack("0.1.0", parent)
+    cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=2, more="retention: 0s\n")
+    shutil.copytree(folder / "data", cluster.ingesters[0].data_dir, dirs_exist_ok=True)
+    return cluster, folder
+
+
 def check(test, program, folder, env=None):
     """Asserts that the program gives the recorded answers from the data directory, after a compaction, and from the
     backup. Changes the folder."""
     answers = json.loads((folder / "answers.json").read_text(encoding="ascii"))
 
     def compare(tide, source):
-        for request, expected in answers["responses"].items():
-            with test.subTest(source=source, request=request):
-                found = ask(tide, request)
-                if re.match("/tempo/.*quantile_over_time", request) and "fine_quantiles" not in answers:
-                    found, expected = coarse_quantiles(found), coarse_quantiles(expected)
-                # In pieces, for a readable difference.
-                test.assertEqual(found.split("},"), expected.split("},"))
+        compare_responses(test, tide, folder, source)
         eventually(lambda: test.assertEqual(alerts(tide), answers["alerts"], source))
 
     with running(program, folder, "data", env) as tide:

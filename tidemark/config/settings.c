@@ -73,7 +73,7 @@ static enum tide_err check_store(const struct config *c, struct tide_diag *diag)
 }
 
 /* The defaults are not in the table of keys, because they would become settings of every cluster,
- * which 0.1.0 does not know. */
+ * also of one without a cold store. */
 static enum tide_err resolve_tiering(struct config *c, struct tide_diag *diag)
 {
     const char *url = c->cold_store.url;

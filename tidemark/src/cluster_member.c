@@ -2,6 +2,7 @@
 
 #include "ingester_node.h"
 #include "standalone_conversion.h"
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/object/migration.h"
@@ -19,6 +20,9 @@
 #define WAIT_MS 500
 /* How long the last writes may take when the process stops. */
 #define END_MS 1000
+/* While the format level is too low, it is checked and the reason is logged at these intervals. */
+#define LEVEL_POLL_MS 100
+#define LEVEL_LOG_MS 5000
 
 struct member {
     const struct config *config;
@@ -203,6 +207,56 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
     return TIDE_OK;
 }
 
+/* Tells the operator what keeps the cluster at a level that this program cannot write. */
+static void log_level_wait(const struct tide_cluster_map *map)
+{
+    for (uint32_t i = 0; i < map->node_count; i++) {
+        const struct tide_cluster_node *node = &map->nodes[i];
+
+        if (node->state == TIDE_NODE_REMOVED || node->level >= TIDE_FORMAT_WRITABLE_MIN)
+            continue;
+        tide_log(TIDE_LOG_ERROR, "tidemark",
+                 "cannot serve beside an ingester that last ran 0.1.0; waiting: start all "
+                 "ingesters with this version, or go back and upgrade the cluster to 0.2.0 first",
+                 "node=%u address=%s", node->id, node->address);
+        return;
+    }
+    tide_log(TIDE_LOG_WARN, "tidemark",
+             "cannot write the format level of the cluster; waiting for the next one: if this "
+             "lasts, stop all processes of 0.1.0, and run: tidemark cluster set "
+             "format_upgrade_delay=0s",
+             "level=%u", map->format.level);
+}
+
+/* Waits until the saved map has a format level that this program can write.
+ *
+ * Until then the process has no role, and an ingester runs only its replica of the control group.
+ * So it stores and sends nothing that an older program cannot read, and can still be replaced by
+ * one. The control leader raises the level once all processes support it: at once if it runs this
+ * program, and otherwise after format_upgrade_delay. */
+static enum tide_err await_writable_level(struct member *member, const _Atomic bool *stop,
+                                          struct tide_diag *diag)
+{
+    int64_t log_at_ms = tide_clock_mono_ms();
+
+    while (!atomic_load(stop)) {
+        const struct tide_cluster_map *map = tide_cluster_view_saved_map(member->view);
+        const bool is_writable = map->format.level >= TIDE_FORMAT_WRITABLE_MIN;
+
+        if (!is_writable && tide_clock_mono_ms() >= log_at_ms) {
+            log_level_wait(map);
+            log_at_ms = tide_clock_mono_ms() + LEVEL_LOG_MS;
+        }
+        tide_cluster_view_release(member->view, map);
+        if (is_writable)
+            return TIDE_OK;
+        if (tide_cluster_view_excluded(member->view, diag))
+            return TIDE_ERR_NEWER;
+        tide_clock_sleep_ms(LEVEL_POLL_MS);
+    }
+    return TIDE_ERR_CANCELED;
+}
+
 static enum tide_err open_remote(struct member *member)
 {
     const struct node *node = member->node;
@@ -260,6 +314,8 @@ enum tide_err member_open(const struct config *config, struct cluster_settings *
         err = open_node(member, stop, diag);
     if (err == TIDE_OK)
         err = await_map(member, stop, diag);
+    if (err == TIDE_OK)
+        err = await_writable_level(member, stop, diag);
     if (err == TIDE_OK)
         err = open_remote(member);
     if (err != TIDE_OK) {

@@ -425,7 +425,7 @@ struct tide_limits *cluster_settings_limits(const struct cluster_settings *clust
     return cluster_settings->limits;
 }
 
-uint64_t cluster_settings_tenant_bytes_max(void *context, uint32_t shard, struct tide_slice tenant,
+uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
                                            enum tide_signal_id signal)
 {
     struct cluster_settings *cluster_settings = context;
@@ -436,17 +436,12 @@ uint64_t cluster_settings_tenant_bytes_max(void *context, uint32_t shard, struct
                                   &cluster_settings->now.retention, tenant)
                     ->of[signal]
                     .bytes_max;
-    if (cluster_settings->routing.shard_count > 0 && tide_format() >= TIDE_FORMAT_0_2) {
+    if (cluster_settings->routing.shard_count > 0) {
         uint32_t shards[TIDE_SHARDS_MAX];
 
         /* All shards may drop a block at once, and one with few keys may have most of the data. */
         bytes_max /= tide_routing_tenant_shards(&cluster_settings->routing,
                                                 tide_tenant_hash(tenant), shards);
-    } else if (shard < cluster_settings->routing.shard_count) {
-        const struct tide_shard_range range = tide_routing_range(&cluster_settings->routing, shard);
-
-        bytes_max = tide_shard_range_part(&range, tide_tenant_hash(tenant),
-                                          bytes_max / cluster_settings->routing.initial_count);
     }
     pthread_mutex_unlock(&cluster_settings->lock);
     return bytes_max;

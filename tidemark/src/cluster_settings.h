@@ -42,7 +42,7 @@ struct tide_objects *cluster_settings_objects(const struct cluster_settings *clu
 struct tide_limits *cluster_settings_limits(const struct cluster_settings *cluster_settings);
 /* Implement the callbacks of tide_compactor_options with the same names. context is the
  * cluster_settings. */
-uint64_t cluster_settings_tenant_bytes_max(void *context, uint32_t shard, struct tide_slice tenant,
+uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
                                            enum tide_signal_id signal);
 bool cluster_settings_downsamples(void *context);
 int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant);

@@ -530,7 +530,9 @@ void node_map_changed(struct node *self)
 
     if (map == NULL)
         return;
-    tide_ingester_map_set(self->ingester, map);
+    /* The ingester opens its replicas when it gets a map. See await_writable_level(). */
+    if (map->format.level >= TIDE_FORMAT_WRITABLE_MIN)
+        tide_ingester_map_set(self->ingester, map);
     tide_cluster_view_release(self->view, map);
 }
 

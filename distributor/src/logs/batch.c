@@ -408,8 +408,8 @@ static void append_entry(struct tide__logs_batch *batch, int64_t time_ns, struct
 
     if (entry == NULL)
         return;
-    *entry = (struct tide__logs_event){.entry = {time_ns, line, metadata},
-                                       .id_hash = batch->has_event_ids ? batch->id_hash : 0};
+    *entry =
+        (struct tide__logs_event){.entry = {time_ns, line, metadata}, .id_hash = batch->id_hash};
     if (stream->first == NULL)
         batch->base.outcome->label_bytes += stream->node.key.len;
     *(stream->last != NULL ? &stream->last->next : &stream->first) = entry;
@@ -505,8 +505,7 @@ static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_st
          event = event->next) {
         struct tide_logs_entry entry = event->entry;
 
-        if (event->position > 0 &&
-            (event->id_hash != 0 || batch->drops_repeats || !batch->has_event_ids)) {
+        if (event->position > 0 && (event->id_hash != 0 || batch->drops_repeats)) {
             batch->base.outcome->repeated++;
             continue;
         }

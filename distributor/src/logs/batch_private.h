@@ -29,7 +29,6 @@ struct tide__logs_batch {
     struct tide_logs_discovery discovery;
     const char *const *promoted; /* Further attributes of OTLP resources that are labels. */
     size_t promoted_count;
-    bool has_event_ids;   /* The format level allows TIDE_LOGS_EVENT_ID. */
     uint32_t streams_max; /* Of the tenant in active_streams. 0: no limit. */
     /* All batches share these. */
     _Atomic int64_t *arrival_ns; /* The last time of arrival that was given out. */

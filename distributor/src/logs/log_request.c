@@ -4,8 +4,6 @@
 #include "distributor_private.h"
 #include "repeats_private.h"
 
-#include "tide/base/format.h"
-
 #define ENTRIES_HELP "Log entries of write requests by outcome."
 #define REQUESTS_HELP "Write requests with logs by outcome."
 #define THROTTLED_HELP                                                                             \
@@ -64,7 +62,6 @@ static enum tide_err stage(struct tide_distributor *distributor, struct tide__bu
     batch->discovery = distributor->options.logs_discovery;
     batch->promoted = distributor->options.logs_promoted;
     batch->promoted_count = distributor->options.logs_promoted_count;
-    batch->has_event_ids = tide_format() >= TIDE_FORMAT_0_2;
     batch->streams_max =
         tide_limits_get(distributor->options.tenant_limits, any_body->tenant).logs_streams_max;
     batch->active_streams = &distributor->active_streams;

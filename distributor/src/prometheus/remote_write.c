@@ -5,7 +5,6 @@
 #include "write_request_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/hash_local.h"
 #include "tide/base/units.h"
 
@@ -502,13 +501,10 @@ static enum tide_err exempt_import(const struct tide_distributor *distributor,
 
     if (limits.series_max == 0 && limits.series_per_metric_max == 0)
         return TIDE_OK;
-    if (!tide_http_has_right(x, TIDE_RIGHT_ADMIN) || tide_format() < TIDE_FORMAT_0_2)
+    if (!tide_http_has_right(x, TIDE_RIGHT_ADMIN))
         return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
                              "the tenant has a series limit, and exempting an import from it needs "
-                             "%s; or use --within-limits",
-                             tide_format() < TIDE_FORMAT_0_2
-                                 ? "format level 7"
-                                 : "the right \"admin\" (see http.admin)");
+                             "the right \"admin\" (see http.admin); or use --within-limits");
     body->is_exempt = body->with_labels = true;
     return TIDE_OK;
 }

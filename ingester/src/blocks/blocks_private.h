@@ -90,7 +90,7 @@ struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 /* ---- forget.c ---- */
 
 /* Removes a lost block from the catalog of a shard that this node leads. Errors with diag:
- * TIDE_ERR_INVALID, the store has the block, or the format level is too low; TIDE_ERR_NOT_FOUND,
+ * TIDE_ERR_INVALID, the store has the block; TIDE_ERR_NOT_FOUND,
  * the shard does not list it; TIDE_ERR_NOT_LEADER; those of the store and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t shard,
                                                    const char *name, struct tide_diag *diag);

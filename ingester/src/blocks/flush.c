@@ -132,9 +132,6 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, i
     publish.evicts = m->evicts;
     publish.is_partial = m->head_bytes_min > 0;
     publish.active_since_ms = m->active_since_ms;
-    /* Only 0.1.0 reads these two. */
-    publish.keeps_idle = true;
-    publish.saves_evicted = m->evicts;
     tide__item_write(publish.active_since_ms != 0 ? TIDE__ITEM_PUBLISH_ACTIVE : TIDE__ITEM_PUBLISH,
                      &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));

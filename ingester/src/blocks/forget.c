@@ -34,13 +34,8 @@ enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t id, co
     Store__Forget forget = STORE__FORGET__INIT;
     struct tide_buf item = {0};
     struct tide_shard *shard;
-    enum tide_err err;
+    enum tide_err err = check_lost(ingester, name, diag);
 
-    if (tide_format() < TIDE_FORMAT_0_2)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "forgetting a block needs format level %u: finish the upgrade first",
-                             (unsigned)TIDE_FORMAT_0_2);
-    err = check_lost(ingester, name, diag);
     if (err != TIDE_OK)
         return err;
     shard = tide__shard_use(ingester, id);

@@ -263,7 +263,7 @@ int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier)
     if (settings.after_ms == 0 ||
         tide_clock_mono_ms() - tiering->scanned_ms >= settings.interval_ms)
         scan(tiering, ingester, settings);
-    if (settings.after_ms == 0 || tide_format() < TIDE_FORMAT_0_2)
+    if (settings.after_ms == 0)
         return TIDE_WORKER_IDLE;
     if (tide_clock_mono_ms() < tiering->retry_ms)
         return settings.interval_ms;

@@ -52,7 +52,6 @@ struct splits {
     /* For the proposer alone: the hashes of the names of the blocks that it has copied for a new
      * shard, so that a retry copies only the others. */
     uint32_t copied_for;
-    bool copied_links;
     uint64_t *copied;
     size_t copied_count, copied_capacity;
     uint64_t planned; /* The planned split that it has seen last; 0: none. */

@@ -66,7 +66,7 @@ static enum tide_err copy_block(struct tide_ingester *ingester, const char *name
     if (err == TIDE_OK)
         err = tide_objects_copy(ingester->options.objects, name, copy.text, diag);
     /* A lost block is then lost in both shards, and holds up neither. */
-    if (err == TIDE_ERR_NOT_FOUND && split->links) {
+    if (err == TIDE_ERR_NOT_FOUND) {
         diag->text[0] = '\0';
         err = TIDE_OK;
     }
@@ -93,11 +93,9 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
     struct names names = {.splits = splits};
     enum tide_err err;
 
-    split->links = tide_format() >= TIDE_FORMAT_0_2;
-    if (splits->copied_for != split->shard || splits->copied_links != split->links)
+    if (splits->copied_for != split->shard)
         splits->copied_count = 0;
     splits->copied_for = split->shard;
-    splits->copied_links = split->links;
     tide_sort(splits->copied, splits->copied_count, sizeof(*splits->copied), tide_compare_u64);
     pthread_rwlock_rdlock(&state->lock);
     split->blocks_hash = tide__split_blocks(
@@ -129,12 +127,13 @@ static bool advance(struct tide_shard *shard, uint32_t child, uint64_t position,
 
     split.shard = child;
     split.position = position;
+    split.links = true;
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = copy_blocks(shard, state, &split, &diag);
     if (err == TIDE_OK && planned != 0) {
         shard->prepared_split = planned;
     } else if (err == TIDE_OK) {
-        tide__item_write(split.links ? TIDE__ITEM_SPLIT_LINKS : TIDE__ITEM_SPLIT, &split, &item);
+        tide__item_write(TIDE__ITEM_SPLIT_LINKS, &split, &item);
         err = tide__shard_propose_wait(shard, &item, NULL);
     }
     pthread_rwlock_unlock(&shard->ingester->publish_lock);

@@ -156,8 +156,7 @@ static void shard_failed(void *context, void *token, enum tide_err err)
 static void shard_recovery_item(void *context, struct tide_buf *item)
 {
     (void)context;
-    if (tide_format() >= TIDE_FORMAT_0_2)
-        tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
+    tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
 }
 
 /* Implements tide_raft_app.uses_reserve. Retention and compaction relieve a full disk. */

@@ -20,8 +20,7 @@ void tide__shard_settings_propose(struct tide_shard *shard)
     struct tide_buf item = {0};
 
     atomic_store_explicit(&shard->settings_failed, false, memory_order_relaxed);
-    tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_0_2 ? TIDE__ITEM_SETTINGS_TOTAL
-                                                          : TIDE__ITEM_SETTINGS);
+    tide_buf_byte(&item, TIDE__ITEM_SETTINGS_TOTAL);
     tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)
         tide__shard_propose(shard, &item, settings_done, shard, NULL);

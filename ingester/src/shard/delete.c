@@ -233,9 +233,6 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a matcher of the deletion has no label name");
     if (!tide_item_ids_are_sorted(tombstone->item_ids))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the ids of the deletion are not sorted");
-    if (tombstone->item_ids.len > 0 && tide_format() < TIDE_FORMAT_0_2)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "shard %u: format level %u is not active yet", id, TIDE_FORMAT_0_2);
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard))
         err = tombstone->item_ids.len > 0 ? delete_ids_from(shard, *tombstone)

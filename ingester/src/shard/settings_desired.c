@@ -77,7 +77,7 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     settings.selectors = tide__selector_retention_table(ingester->selector_set);
     settings.downsamples = options->downsamples;
     settings.has_grace_for_parts = true;
-    settings.size_factor = tide_format() >= TIDE_FORMAT_0_2 ? ingester->initial_count : 0;
+    settings.size_factor = ingester->initial_count;
     settings.series = options->limits;
     tide__shard_settings_write(&settings, ingester->initial_count, out);
     pthread_mutex_unlock(&ingester->settings_lock);

@@ -44,8 +44,8 @@ uint64_t tide__selectors_hash(const struct selector_table *table);
 
 struct shard_settings {
     struct tide_retention retention; /* For all other tenants. Sizes: of an initial shard. */
-    /* A size times this number is the limit for all shards of a tenant together. It is 0 before
-     * TIDE_FORMAT_0_2, when each shard enforces the part for its keys. */
+    /* A size times this number is the limit for all shards of a tenant together. It is 0 in
+     * settings of format level 6, with which each shard enforces the part for its keys. */
     uint32_t size_factor;
     uint32_t tenants_max;
     uint32_t series_max; /* Limit for one tenant in this shard. */
@@ -56,7 +56,7 @@ struct shard_settings {
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
-    /* It has no effect here. 0.1.0 reads it, and it is part of the digest of a replica. */
+    /* It has no effect, but it is part of the digest that replicas of two versions compare. */
     bool has_grace_for_parts;
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };

@@ -9,7 +9,7 @@
 #define PARTS 24
 
 /* Relaxed access is enough, because all readers support a level before it is used. */
-static atomic_uint_least32_t in_force = TIDE_FORMAT_FIRST;
+static atomic_uint_least32_t in_force = TIDE_FORMAT_WRITABLE_MIN;
 
 /* Environment variable for tests/cluster/test_rolling.py. If it has this value, the program writes
  * data that no release can read: messages with an unknown field and, from level TIDE_FORMAT_LAST +
@@ -66,6 +66,11 @@ bool tide_format_step(struct tide_format_state *state, uint32_t lowest, int64_t 
     if (lowest <= state->level) {
         *state = (struct tide_format_state){.level = state->level};
         return before != 0;
+    }
+    /* The store is out of service below this level. Later levels get their own wait. */
+    if (state->level < TIDE_FORMAT_WRITABLE_MIN && lowest >= TIDE_FORMAT_WRITABLE_MIN) {
+        *state = (struct tide_format_state){.level = TIDE_FORMAT_WRITABLE_MIN};
+        return true;
     }
     if (before == 0 || before > lowest)
         *state = (struct tide_format_state){.level = state->level, .next = lowest};

@@ -120,10 +120,12 @@ bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
 
 /* ---- Proxies ---- */
 
-/* 0.1.0 is no proxy. As a target, it would grant a caller the rights of the proxy. */
+/* A node of 0.1.0 may run while this process waits for the format level. As a target, it would
+ * grant a caller the rights of the proxy. */
 static bool supports_proxies(const struct tide_cluster_node *node)
 {
-    return node != NULL && node->state != TIDE_NODE_REMOVED && node->level >= TIDE_FORMAT_0_2;
+    return node != NULL && node->state != TIDE_NODE_REMOVED &&
+           node->level >= TIDE_FORMAT_WRITABLE_MIN;
 }
 
 struct tide_rpc_channel *tide__cluster_view_resolve(void *context, uint32_t node)

@@ -264,8 +264,7 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
     if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)
         /* It is a keepalive. */
         tide__cluster_view_distributor(view, watch->node, !update->no_distributor);
-    /* Nodes of 0.1.0, and those that have not joined yet, accept calls that are meant for others.
-     */
+    /* Nodes that have not joined yet accept calls that are meant for others. */
     if (update != NULL && update->node != 0 && watch->node != 0 && update->node != watch->node)
         tide_rpc_channel_reset(watch->channel);
     tide_arena_free(arena);

@@ -47,6 +47,7 @@ static void report_shard(const struct tide_routing *routing, uint32_t number)
         report->shard = number;
         report->replica = shard->replicas[i].id;
         report->leads = report->settled = i == 0;
+        report->prepared_split = c.map->planned_split;
         report->n_members = shard->replica_count;
         report->series = c.series * tide_keys_count(keys) >> 32;
         report->write_bytes_per_second = c.bytes_per_second * tide_keys_count(keys) >> 32;
@@ -93,6 +94,7 @@ static void begin(uint32_t node_count, uint64_t series, uint64_t bytes_per_secon
     tide_cluster_map_free(c.map);
     assert_int_equal(tide_placement_initial(nodes, node_count, 1, 3, (uint8_t[16]){1}, 1, &c.map),
                      TIDE_OK);
+    c.map->format.level = TIDE_FORMAT_LAST;
     c.series = series;
     c.bytes_per_second = bytes_per_second;
     report();
@@ -112,6 +114,15 @@ static bool step(void)
     tide_cluster_map_free(c.map);
     c.map = next;
     return true;
+}
+
+/* Plans a split, lets the leader of the first shard prepare it, and commits it. */
+static void commit_split(void)
+{
+    assert_true(step());
+    for (uint32_t i = 0; i < c.map->node_count; i++)
+        c.shards[i][0].prepared_split = c.map->planned_split;
+    assert_true(step());
 }
 
 static uint32_t shards_for(uint32_t node_count, uint64_t series, uint64_t bytes_per_second)
@@ -167,7 +178,7 @@ static uint64_t position_for(uint64_t series, uint64_t bytes_per_second)
         c.shards[i][0].series_split_position = 100;
         c.shards[i][0].split_position = 200;
     }
-    assert_true(step());
+    commit_split();
     return c.map->shards[1].split.position;
 }
 
@@ -182,7 +193,7 @@ static void a_split_ends_when_the_new_shard_has_a_leader(void **state)
 {
     (void)state;
     begin(3, 100000, 0);
-    assert_true(step());
+    commit_split();
     assert_true(tide_cluster_map_is_splitting(c.map, 0) && tide_cluster_map_is_splitting(c.map, 1));
     assert_false(step());
     report();
@@ -208,8 +219,10 @@ static void only_a_healthy_shard_is_split(void **state)
     begin(3, 100000, 0);
     c.nodes[TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[1].id) - 1].alive = false;
     assert_refused(TIDE_ERR_UNAVAILABLE, "unavailable");
-    c.shards[1][0].blocks_under_replicated = 1;
+    c.shards[1][0].blocks = CLUSTER__SHARD_REPORT__BLOCKS__COPYING;
     assert_refused(TIDE_ERR_UNAVAILABLE, "blocks are missing");
+    c.map->format.level = TIDE_FORMAT_FIRST;
+    assert_refused(TIDE_ERR_UNAVAILABLE, "format level");
     c.shards[1][0].too_large_to_split = true;
     assert_refused(TIDE_ERR_UNAVAILABLE, "lacks the memory");
     c.map->shards[0].replicas[2].replaced = true;
@@ -240,7 +253,7 @@ static void a_split_delays_all_moves_but_repair(void **state)
 
     (void)state;
     begin(4, 100000, 0);
-    assert_true(step());
+    commit_split();
     node = TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[1].id) - 1;
     c.map->nodes[node].state = TIDE_NODE_DRAINING;
     place();
@@ -259,7 +272,6 @@ static void a_planned_split_is_committed_or_canceled(void **state)
         Cluster__ShardReport *leader;
 
         begin(3, 100000, 0);
-        c.map->format.level = TIDE_FORMAT_0_2;
         leader = &c.shards[TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[0].id) - 1][0];
         leader->split_backoff = true;
         assert_false(step());
@@ -287,7 +299,7 @@ static void a_new_replica_is_no_voter_before_its_log_is_durable(void **state)
 
     (void)state;
     begin(3, 100000, 0);
-    assert_true(step());
+    commit_split();
     node = TIDE_RAFT_NODE_OF(c.map->shards[1].replicas[0].id) - 1;
     cluster__shard_report__init(&c.shards[node][1]);
     c.shards[node][1].shard = 1;

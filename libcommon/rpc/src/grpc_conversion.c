@@ -90,7 +90,7 @@ void tide__rpc_status_init(struct tide__rpc_status *status, enum tide_err err, c
     tide__rpc_detail(cut, detail);
     *status = (struct tide__rpc_status){
         .name = {.key = grpc_slice_from_static_string(ERROR_KEY),
-                 .value = grpc_slice_from_static_string(tide__rpc_err_name(err))},
+                 .value = grpc_slice_from_static_string(tide_err_name(err))},
         .detail = grpc_slice_from_copied_string(cut),
         .op.op = GRPC_OP_SEND_STATUS_FROM_SERVER,
     };
@@ -105,13 +105,6 @@ void tide__rpc_status_init(struct tide__rpc_status *status, enum tide_err err, c
 void tide__rpc_status_deinit(struct tide__rpc_status *status)
 {
     grpc_slice_unref(status->detail);
-}
-
-const char *tide__rpc_err_name(enum tide_err err)
-{
-    /* 0.1.0 knows neither name, and would take them for internal errors. */
-    return tide_err_name(err == TIDE_ERR_CONFLICT || err == TIDE_ERR_OVERLOADED ? TIDE_ERR_BUSY
-                                                                                : err);
 }
 
 enum tide_err tide__rpc_err_of_name(struct tide_slice name)

@@ -118,8 +118,6 @@ enum tide_err tide__rpc_status_read(grpc_status_code code, const grpc_metadata_a
                                     grpc_slice message, struct tide_diag *detail);
 /* Returns the error with this name; TIDE_ERR_INTERNAL if this version does not know it. */
 enum tide_err tide__rpc_err_of_name(struct tide_slice name);
-/* Returns the name under which an error is sent. Static. */
-const char *tide__rpc_err_name(enum tide_err err);
 /* Copies text. If it is longer than TIDE__RPC_DETAIL_BYTES_MAX it is cut, but not within a UTF-8
  * sequence. */
 void tide__rpc_detail(char out[TIDE__RPC_DETAIL_BYTES_MAX + 1], const char *text);

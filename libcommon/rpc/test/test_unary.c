@@ -79,12 +79,6 @@ static void test_unary__carries_large_messages(void **state)
     }
 }
 
-/* 0.1.0 must know the name of each error that it gets. */
-static enum tide_err as_received(enum tide_err err)
-{
-    return err == TIDE_ERR_CONFLICT || err == TIDE_ERR_OVERLOADED ? TIDE_ERR_BUSY : err;
-}
-
 static void test_unary__carries_each_error_and_its_detail(void **state)
 {
     (void)state;
@@ -95,7 +89,7 @@ static void test_unary__carries_each_error_and_its_detail(void **state)
                                                                                                    \
         assert_int_equal(                                                                          \
             rig_call(&rig, "/test.Rig/Fail", TIDE_SLICE(#name_), 10000, &response, &diag),         \
-            as_received(TIDE_ERR_##name_));                                                        \
+            TIDE_ERR_##name_);                                                                     \
         assert_string_equal(diag.text, "detail of " #name_ ": 100 %, \xc3\xa4\n");                 \
         assert_int_equal(response.len, 0);                                                         \
     }

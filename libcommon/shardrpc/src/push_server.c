@@ -7,7 +7,6 @@
 #include "push_wire_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -156,8 +155,6 @@ static void answered(void *context, const struct tide_push_result *result)
 
     if (!peer->places)
         told.index = 0;
-    if (tide_format() < TIDE_FORMAT_0_2)
-        told.duplicate_count = 0;
     pthread_mutex_lock(&peer->lock);
     TIDE_ASSERT(peer->unanswered > 0);
     peer->unanswered--;

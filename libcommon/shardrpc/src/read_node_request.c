@@ -187,7 +187,7 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     if (!call->opened)
         call->done_ms = tide_clock_mono_ms();
     if (call->err == TIDE_OK) {
-        call->err = err == TIDE_ERR_BUSY ? TIDE_ERR_OVERLOADED : err; /* It arrives as BUSY. */
+        call->err = err == TIDE_ERR_BUSY ? TIDE_ERR_OVERLOADED : err; /* 0.2.0 sends BUSY. */
         snprintf(call->detail, sizeof(call->detail), "%s", detail);
     }
     if (call->handler->closed != NULL)
@@ -203,7 +203,7 @@ static void probed(void *context, enum tide_err err, const char *detail, struct 
     (void)detail;
     (void)response;
     pthread_mutex_lock(&call->session->lock);
-    /* Other errors show that it is alive: old versions do not know the method. */
+    /* Any other error is a response, and shows that the node is alive. */
     if (call->heard_ms < call->probed_ms) {
         call->is_silent = err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_UNAVAILABLE;
         call->is_lagging = tide_clock_mono_ms() - call->probed_ms > PROBE_LATE_MS;

@@ -6,11 +6,8 @@
  * expressions, or a search for texts that matches too many lines to list them. */
 #include "deletion_private.h"
 
-#include "tide/base/format.h"
 #include "tide/logengine/engine.h"
 #include "tide/logql/parse.h"
-
-#include <ctype.h>
 
 /* Limits of a query that is stored in a tombstone. */
 #define FILTERS_MAX 8u
@@ -20,88 +17,31 @@
 
 /* ---- Queries in tombstones ---- */
 
-static void append_literal(struct tide_buf *regex, struct tide_slice text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] < 0x80 && !isalnum(text.ptr[i]))
-            tide_buf_printf(regex, "\\x%02x", text.ptr[i]);
-        else
-            tide_buf_byte(regex, text.ptr[i]);
-    }
-}
-
-/* Returns a regular expression that is found where any term is, or NULL if there is no memory. */
-static struct tide_slice alternation(const struct tide_logql_line_filter *filter,
-                                     struct tide_arena *arena)
-{
-    struct tide_buf regex = {0};
-    struct tide_slice copy = {NULL, 0};
-
-    for (size_t i = 0; i < filter->term_count; i++) {
-        tide_buf_str(&regex, i == 0 ? "(?:" : "|(?:");
-        if (filter->op == TIDE_LOGQL_LINE_REGEX)
-            tide_buf_slice(&regex, filter->terms[i].text);
-        else
-            append_literal(&regex, filter->terms[i].text);
-        tide_buf_byte(&regex, ')');
-    }
-    if (!regex.failed)
-        copy = tide_arena_copy(arena, tide_buf_view(&regex));
-    tide_buf_deinit(&regex);
-    return copy;
-}
-
-static bool is_supported(const struct tide_logql_stage *stage)
+/* Returns whether a stage searches for one text, which is all that a tombstone may do. */
+static bool is_text_search(const struct tide_logql_stage *stage)
 {
     const struct tide_logql_line_filter *filter = &stage->line_filter;
 
-    if (stage->kind != TIDE_LOGQL_LINE_FILTER || filter->op == TIDE_LOGQL_LINE_PATTERN)
-        return false;
-    for (size_t i = 0; i < filter->term_count; i++)
-        if (filter->terms[i].is_ip)
-            return false;
-    return true;
+    return stage->kind == TIDE_LOGQL_LINE_FILTER && filter->op == TIDE_LOGQL_LINE_CONTAINS &&
+           filter->term_count == 1 && !filter->terms[0].is_ip;
 }
 
-/* Converts a supported stage, and adds the size of its regular expression to *instructions. */
-static enum tide_err filter_of(const struct tide_logql_line_filter *filter, struct call *call,
-                               struct tide_line_filter *out, size_t *instructions)
-{
-    struct tide_regex *regex;
-    enum tide_err err;
-
-    if (filter->op == TIDE_LOGQL_LINE_CONTAINS && filter->term_count == 1) {
-        *out = (struct tide_line_filter){.op = filter->negated ? TIDE_MATCH_NE : TIDE_MATCH_EQ,
-                                         .text = filter->terms[0].text};
-        return TIDE_OK;
-    }
-    /* Regular expressions on lines are stored only as long as ids cannot be. */
-    if (tide_format() >= TIDE_FORMAT_0_2)
-        return TIDE_END;
-    *out = (struct tide_line_filter){.op = filter->negated ? TIDE_MATCH_NRE : TIDE_MATCH_RE,
-                                     .text = alternation(filter, call->memory.arena)};
-    if (out->text.ptr == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide_regex_new_search(out->text, &regex, &call->diag);
-    if (err != TIDE_OK)
-        return err;
-    *instructions += tide_regex_instructions(regex);
-    tide_regex_free(regex); /* The shards compile it themselves. */
-    return TIDE_OK;
-}
-
-/* Adds a query to a tombstone, which borrows `filters`. Returns TIDE_END if it cannot be stored. */
-static enum tide_err tombstone_of(const struct tide_logql_log *log, struct call *call,
-                                  struct tide_line_filter filters[FILTERS_MAX],
-                                  struct tide_tombstone *out)
+/* Adds a query to a tombstone, which borrows `filters`. Returns false if it cannot be stored. */
+static bool tombstone_of(const struct tide_logql_log *log,
+                         struct tide_line_filter filters[FILTERS_MAX], struct tide_tombstone *out)
 {
     size_t instructions = 0;
-    enum tide_err err = log->stage_count > FILTERS_MAX ? TIDE_END : TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < log->stage_count; i++)
-        err = is_supported(&log->stages[i])
-                  ? filter_of(&log->stages[i].line_filter, call, &filters[i], &instructions)
-                  : TIDE_END;
+    if (log->stage_count > FILTERS_MAX)
+        return false;
+    for (size_t i = 0; i < log->stage_count; i++) {
+        const struct tide_logql_line_filter *filter = &log->stages[i].line_filter;
+
+        if (!is_text_search(&log->stages[i]))
+            return false;
+        filters[i] = (struct tide_line_filter){
+            .op = filter->negated ? TIDE_MATCH_NE : TIDE_MATCH_EQ, .text = filter->terms[0].text};
+    }
     for (size_t i = 0; i < log->matcher_count; i++)
         if (log->matchers[i].kind == TIDE_MATCH_REGEX)
             instructions += tide_regex_instructions(log->matchers[i].regex);
@@ -109,7 +49,7 @@ static enum tide_err tombstone_of(const struct tide_logql_log *log, struct call 
     out->matcher_count = log->matcher_count;
     out->line_filters = filters;
     out->line_filter_count = log->stage_count;
-    return err == TIDE_OK && instructions > INSTRUCTIONS_MAX ? TIDE_END : err;
+    return instructions <= INSTRUCTIONS_MAX;
 }
 
 /* ---- Requests ---- */
@@ -131,14 +71,10 @@ static enum tide_err delete_matching(struct deletion *deletion, const struct tid
 {
     struct tide_line_filter filters[FILTERS_MAX];
     struct tide_tombstone tombstone = deletion->scope;
-    const enum tide_err err = tombstone_of(log, deletion->call, filters, &tombstone);
 
-    if (err != TIDE_OK && err != TIDE_END)
-        return err;
-    if (err == TIDE_END || deletion->is_dry_run)
+    if (deletion->is_dry_run || !tombstone_of(log, filters, &tombstone))
         return tide__deletion_by_ids(deletion, search, TIDE__DELETION_IDS_MAX, NULL);
-    if (tide_format() < TIDE_FORMAT_0_2 ||
-        (log->stage_count == 0 && !tide_tombstone_has_regex(&tombstone)))
+    if (log->stage_count == 0 && !tide_tombstone_has_regex(&tombstone))
         return tide__deletion_apply(deletion, &tombstone);
     return tide__deletion_by_ids(deletion, search, IDS_PREFERRED_MAX, &tombstone);
 }

@@ -2,7 +2,6 @@
 #include "deletion_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/number.h"
 #include "tide/base/units.h"
 
@@ -102,10 +101,6 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
     struct tide_diag diag;
     enum tide_err err;
 
-    if (!deletion->is_dry_run && tide_format() < TIDE_FORMAT_0_2)
-        return tide_diag_err(&call->diag, TIDE_ERR_UNSUPPORTED,
-                             "this deletion needs format level %u, which is not active yet",
-                             TIDE_FORMAT_0_2);
     for (;;) {
         diag.text[0] = '\0';
         tide__list_empty(&deletion->warnings);

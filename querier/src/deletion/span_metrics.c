@@ -5,7 +5,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
-#include "tide/base/format.h"
 #include "tide/base/number.h"
 #include "tide/base/units.h"
 #include "tide/spanmetrics/deletion.h"
@@ -97,8 +96,7 @@ enum tide_err tide__span_metrics_end_series(const struct deletion *deletion,
     struct tide_select counters = *select;
     enum tide_err err;
 
-    if (call->querier->options.sink == NULL || tide_format() < TIDE_FORMAT_0_2 ||
-        select->maxt_ms < now_ms - WRITTEN_MS)
+    if (call->querier->options.sink == NULL || select->maxt_ms < now_ms - WRITTEN_MS)
         return TIDE_OK;
     if (matchers == NULL)
         return TIDE_ERR_NO_MEMORY;

@@ -3,7 +3,6 @@
 #include "ruler_private.h"
 
 #include "tide/base/ascii.h"
-#include "tide/base/format.h"
 #include "tide/base/rfc3339.h"
 
 #include <stdio.h>
@@ -80,8 +79,8 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     if (!tide_label_builder_init(*out, 1, arena, &edit))
         return TIDE_ERR_NO_MEMORY;
     tide_label_builder_set(&edit, TIDE_SLICE(TIDE__RELABEL_TENANT), (struct tide_slice){0});
-    /* Last, so that no rule can forge it. Rulers of 0.1.0 would send the same alert without it. */
-    if (edit.count > 0 && tide_format() >= TIDE_FORMAT_0_2)
+    /* Last, so that no rule can forge it. */
+    if (edit.count > 0)
         tide_label_builder_set(&edit, TIDE_SLICE(TIDE__TENANT_LABEL),
                                tide__tenant_label_value(settings, tenant));
     *out = (struct tide_labels){edit.pairs, edit.count};

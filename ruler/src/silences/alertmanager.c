@@ -4,7 +4,6 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/cluster/broadcast.h"
 #include "tide/codec/json_reader.h"
@@ -483,9 +482,6 @@ enum tide_err tide__silence_execute(struct tide_ruler *ruler, const struct tide_
                         .diag = diag};
     enum tide_err err;
 
-    if (tide_format() < TIDE_FORMAT_0_2)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "silences are available when the upgrade is finalized");
     s.arena = tide_arena_new(0);
     s.reader = tide_json_reader_new();
     err =

@@ -241,7 +241,7 @@ static void take_status(void *context, struct tide_slice response)
     const uint64_t known = larger(all->highest.count, count);
     uint64_t reached = count - failing;
 
-    if (r.failed) /* A ruler of 0.1.0. */
+    if (r.failed) /* A ruler that is still starting sends an empty response. */
         return;
     if (all->ruler_count > 0 && all->highest.count - all->highest.failing < reached)
         reached = all->highest.count - all->highest.failing;

@@ -48,7 +48,7 @@ struct tide_compactor_options {
     /* Returns a shard's part of the size limit for a tenant's blocks of a signal. 0 means no limit.
      * Merges create blocks of at most an eighth of it, so that little is dropped at once. NULL
      * means that no tenant has a limit. Threads: called from any thread. */
-    uint64_t (*tenant_bytes_max)(void *context, uint32_t shard, struct tide_slice tenant,
+    uint64_t (*tenant_bytes_max)(void *context, struct tide_slice tenant,
                                  enum tide_signal_id signal);
     /* Returns the time before which a tenant's exemplars have expired. NULL means that none do.
      * Threads: called from any thread. */

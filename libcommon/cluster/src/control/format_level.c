@@ -89,7 +89,7 @@ enum tide_err tide__format_decide(struct tide_control *control, const struct tid
 void tide__format_decided(struct tide_control *control, const struct tide_cluster_map *before,
                           const struct tide_cluster_map *now)
 {
-    if (now->format.next == before->format.next &&
+    if (now->format.level == before->format.level && now->format.next == before->format.next &&
         now->format.waited_ms == before->format.waited_ms)
         return;
     pthread_mutex_lock(&control->lock);

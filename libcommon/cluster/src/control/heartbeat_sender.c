@@ -228,8 +228,7 @@ static void announce_address(struct tide__reporter *reporter, const struct tide_
     tide_buf_deinit(&response);
 }
 
-/* Returns whether another process that runs at this address has the identity of this one. An older
- * version does not report it. */
+/* Returns whether another process that runs at this address has the identity of this one. */
 static bool has_duplicate(struct tide__reporter *reporter, const char *address)
 {
     const struct tide_control *control = reporter->control;

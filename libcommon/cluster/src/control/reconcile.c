@@ -205,8 +205,8 @@ static void count_lost(struct tide_control *control)
     tide_cluster_view_release(control->view, map);
 }
 
-/* Returns a hash of what a step decides by, without the sizes of disks; 0: a report of an old
- * version does not show whether its shards have changed. */
+/* Returns a hash of what a step decides by, without the sizes of disks; 0: a report without a
+ * number does not show whether its shards have changed. */
 static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
                           const struct tide_placement_node *known)
 {

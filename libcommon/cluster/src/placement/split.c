@@ -59,6 +59,8 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
     const struct tide_cluster_shard *shard = &map->shards[number];
     const Cluster__ShardReport *leader = leader_of(reports, number);
 
+    if (map->format.level < TIDE_FORMAT_WRITABLE_MIN)
+        return "the format level of the cluster is too low";
     if (map->is_splitting || map->planned_split != 0)
         return "another split is under way";
     if (map->previous_store_mark != 0)
@@ -82,10 +84,8 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
             return "one of its nodes is unhealthy";
         if (own->too_large_to_split)
             return "one of its nodes lacks the memory or disk space for two more copies of it";
-        /* Since links, a block that is lost for good holds up no split. */
-        if (map->format.level >= TIDE_FORMAT_0_2
-                ? own->blocks != CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE
-                : own->blocks_under_replicated > 0 || node->blocks_missing > 0)
+        /* A block that is lost for good does not count, so it holds up no split. */
+        if (own->blocks != CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE)
             return "blocks are missing on one of its nodes";
         /* An older report may describe the shard before its last split. */
         if (own == leader && node->map_version != map->version)
@@ -155,12 +155,8 @@ static enum tide_err split_begin(const struct reports *reports, struct tide_spli
     if (err != TIDE_OK)
         return err;
     (*out)->version++;
-    if (map->format.level >= TIDE_FORMAT_0_2) {
-        (*out)->planned_split = (*out)->version;
-        (*out)->planned = split;
-    } else {
-        child_init(*out, split);
-    }
+    (*out)->planned_split = (*out)->version;
+    (*out)->planned = split;
     return TIDE_OK;
 }
 

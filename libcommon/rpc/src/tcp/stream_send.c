@@ -149,7 +149,7 @@ static void end_locked(struct tide__tcp_stream *stream, enum tide_err err, const
         stream->err = err;
         tide__rpc_detail(stream->detail, detail);
     }
-    tide_buf_str(&bytes, err == TIDE_OK ? "" : tide__rpc_err_name(err));
+    tide_buf_str(&bytes, err == TIDE_OK ? "" : tide_err_name(err));
     tide_buf_byte(&bytes, '\0');
     tide_buf_str(&bytes, detail == NULL ? "" : stream->detail);
     if (bytes.failed || add_locked(stream, TIDE__FRAME_END, &bytes) != TIDE_OK)

@@ -6,7 +6,6 @@
 #include "terms_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 /* Parts of the memory limit. The index is written when the segment has been freed. */
@@ -198,7 +197,7 @@ static enum tide_err chunk_index(struct tide_logs_writer *w, size_t page_ends[TI
     struct tide_logs_decoder *decoder;
     enum tide_err err;
 
-    if (tide_format() < TIDE_FORMAT_0_2 || chunk->bytes < INDEXED_CHUNK_BYTES_MIN)
+    if (chunk->bytes < INDEXED_CHUNK_BYTES_MIN)
         return TIDE_OK;
     if (terms_max < chunk->bytes / BYTES_PER_TERM)
         terms_max = chunk->bytes / BYTES_PER_TERM;

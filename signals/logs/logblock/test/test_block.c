@@ -4,7 +4,6 @@
 #include "support_labels.h"
 #include "terms_private.h"
 #include "tide/base/file.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -18,6 +17,8 @@
 /* It is also the corpus of the fuzz target. */
 #define GOLDEN "fuzz/corpus/block/golden.block"
 #define GOLDEN_INDEXED "fuzz/corpus/block/indexed.block"
+/* The same lines at format level 6. It cannot be written again. */
+#define GOLDEN_LEVEL_6 "fuzz/corpus/block/level_6.block"
 
 static char dir[] = "/tmp/tide-logblock-XXXXXX", path[64];
 static const char *lines[2] = {"line", "line"}; /* block_write() takes them in turn. */
@@ -306,16 +307,15 @@ static void indexes_expect(struct file *file, bool has_them)
 
 static void test_block__has_terms_and_fields_from_format_level_7_on(void **unused)
 {
-    struct file file;
+    struct file file = {.reads = 0};
 
     (void)unused;
     lines[0] =
         "{\"level\":\"warn\",\"a\":{\"b\":7},\"msg\":\"\\u0041\\nTimeOut gr\u00fcn \u65e5\u672c\"}";
     lines[1] = "level=info in 1.5s by user-17 "
                "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-    (void)block_write(400, 1, 1, 1u << 20, &file);
+    assert_int_equal(tide_file_read(GOLDEN_LEVEL_6, 1u << 20, &file.bytes, NULL), TIDE_OK);
     indexes_expect(&file, false);
-    tide_format_set(TIDE_FORMAT_0_2);
     (void)block_write(400, 1, 1, 1u << 20, &file);
     if (getenv("TIDE_GOLDEN_MAKE") != NULL)
         assert_int_equal(tide_file_save(GOLDEN_INDEXED, tide_buf_view(&file.bytes), NULL), TIDE_OK);
@@ -367,7 +367,6 @@ static void test_indexes__survive_each_failed_allocation(void **unused)
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     (void)unused;
-    tide_format_set(TIDE_FORMAT_0_2);
     tide_test_mem_fail_in_arenas(true);
     for (int nth = 1; err != TIDE_OK; nth++) {
         struct tide_logs_builder *builder = tide_logs_builder_new();

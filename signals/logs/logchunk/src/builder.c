@@ -6,7 +6,6 @@
 #include "times_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -235,7 +234,7 @@ static void write_sections(struct tide_logs_builder *builder,
         texts[i] =
             (struct tide_slice){texts[i].ptr + texts[i].len, builder->rows[i].metadata_bytes};
     tide__logs_metadata_write(writer, &values, directory);
-    if (writer->compression != TIDE_FRAME_DENSE || tide_format() < TIDE_FORMAT_0_2)
+    if (writer->compression != TIDE_FRAME_DENSE)
         return;
     tide__logs_levels_write(writer, texts, directory);
     for (size_t i = 0; i < count; i++)

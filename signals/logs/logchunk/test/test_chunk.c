@@ -538,9 +538,10 @@ static void test_golden__files_are_read(void **state)
     struct tide_logs_push header;
 
     (void)state;
-    add_typical(20);
-    finish(TIDE_FRAME_DENSE);
-    assert_typical(read_golden("test/golden/chunk.bin"), 20);
+    /* This chunk is of format level 6, and cannot be written again. */
+    tide_buf_reset(&encoded);
+    assert_int_equal(tide_file_read("test/golden/chunk.bin", 1u << 20, &encoded, NULL), TIDE_OK);
+    assert_typical(tide_buf_view(&encoded), 20);
 
     add_typical(5);
     tide_buf_reset(&encoded);

@@ -24,8 +24,7 @@ static enum tide_err take_record(void *context, struct tide_slice record)
     clock_ms = (int64_t)tide_get_uvarint_max(&in, INT64_MAX / TIDE_NS_PER_MS);
     if (query->clock_ms == 0 || clock_ms < query->clock_ms)
         query->clock_ms = clock_ms;
-    if (in.rest.len > 0) /* 0.1.0 does not send it. */
-        query->stats.estimated_lines += tide_get_uvarint(&in);
+    query->stats.estimated_lines += tide_get_uvarint(&in);
     return tide_get_ok(&in); /* A later version may append more. */
 }
 

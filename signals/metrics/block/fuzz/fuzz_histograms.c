@@ -4,7 +4,6 @@
 #include "encoding/histograms_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -75,7 +74,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (size < 3)
         return 0;
-    tide_format_set(TIDE_FORMAT_0_2);
     arena = tide_arena_new(0);
     TIDE_ASSERT(arena != NULL);
     bytes = (struct tide_slice){data + 3, size - 3};

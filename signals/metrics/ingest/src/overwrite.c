@@ -1,6 +1,6 @@
 /* Pushes whose samples replace others. Only samples in the head can be changed. Blocks cannot, but
  * if a push has all results of a rule for a range of time, a tombstone hides the results in blocks.
- * Only rulers of 0.1.0 send such ranges. They are in its Raft logs, and all replicas must apply
+ * Only rulers of 0.1.0 sent such ranges. They are in its Raft logs, and all replicas must apply
  * them alike. */
 #include "ingest_private.h"
 
@@ -91,7 +91,7 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
         if (err != TIDE_OK)
             return err;
     }
-    /* Below format level 7, replicas of 0.1.0 apply the same push. They keep a positive NaN. */
+    /* A push of format level 6 keeps a positive NaN, as it did when 0.1.0 applied it. */
     if (push->raises && !push->generated && isnan(s->values[at]) && !signbit(s->values[at]) &&
         !tide_value_is_stale(s->values[at]))
         return TIDE_OK;

@@ -259,6 +259,20 @@ static void push_done(void *context, const struct tide_push_result *result)
     pthread_mutex_unlock(&waiting->lock);
 }
 
+/* Turns an encoded push of samples into one with a rule range (docs/format/push.md). */
+static void add_rule_range(const struct tide_push_rule_range *range, struct tide_buf *push)
+{
+    push->ptr[0] = TIDE_PUSH_RULE_RANGE;
+    tide_buf_uvarint(push, range->labels.count);
+    for (size_t i = 0; i < range->labels.count; i++) {
+        tide_buf_bytes(push, range->labels.pairs[i].name);
+        tide_buf_bytes(push, range->labels.pairs[i].value);
+    }
+    tide_buf_varint(push, range->min_ms);
+    tide_buf_varint(push, range->max_ms);
+    tide_buf_varint(push, range->step_ms);
+}
+
 void request_send(struct request *request, int64_t now_ms, struct outcome *out)
 {
     const struct tide_push_sink *sink = tide_ingester_sink(request->store->ingester);
@@ -275,6 +289,8 @@ void request_send(struct request *request, int64_t now_ms, struct outcome *out)
         assert_int_equal(tide_push_encode(&request->builders[i], tide_slice_str(request->tenant),
                                           now_ms, &bytes),
                          TIDE_OK);
+        if (request->rule_range != NULL)
+            add_rule_range(request->rule_range, &bytes);
         tide_push_builder_reset(&request->builders[i]);
         waiting.done = false;
         sink->push(sink->context, i, &bytes, push_done, &waiting);

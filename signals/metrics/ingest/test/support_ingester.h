@@ -50,6 +50,8 @@ struct request {
     struct store *store;
     const char *tenant;
     struct tide_push_builder builders[STORE_SHARDS];
+    /* If set, the pushes get this range, as those that rulers of 0.1.0 have left in logs. */
+    const struct tide_push_rule_range *rule_range;
 };
 
 /* The outcome of a write. */

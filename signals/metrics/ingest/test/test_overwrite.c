@@ -226,8 +226,7 @@ static enum tide_err write_span(struct results *r, int first, int last)
 
     memcpy(values, r->values, sizeof(values));
     request_init(&request, &r->a->store, "t");
-    for (int i = 0; i < (int)STORE_SHARDS; i++)
-        request.builders[i].rule_range = &span;
+    request.rule_range = &span;
     for (int n = 0; n < RESULTS; n++)
         for (int m = first; m <= last; m++) {
             values[n][m] = r->values[n][m] == 0 && rand() % 3 == 0 ? 0 : 1 + rand() % 1000;
@@ -343,8 +342,7 @@ static void write_all(struct results *r, int value)
     struct outcome out;
 
     request_init(&request, &r->a->store, "t");
-    for (int i = 0; i < (int)STORE_SHARDS; i++)
-        request.builders[i].rule_range = &span;
+    request.rule_range = &span;
     for (int m = 0; m < MOMENTS; m++)
         request_sample(&request, "x", 1, r->first_ms + m * MINUTE_MS, value);
     request_send(&request, flush_now_ms, &out);

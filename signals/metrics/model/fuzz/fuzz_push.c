@@ -51,7 +51,6 @@ static void encode(const struct tide_push *p, struct tide_arena *arena, struct t
     struct tide_push_builder b = {0};
 
     b.deltas = p->deltas;
-    b.rule_range = p->rule_range;
     for (uint32_t i = 0; i < p->series_count; i++)
         if (p->states != NULL)
             tide_push_add_state(&b, p->series[i].identity, p->series[i].labels, p->states[i]);
@@ -81,12 +80,6 @@ static void check_same(const struct tide_push *a, const struct tide_push *b,
 {
     TIDE_ASSERT(tide_slice_eq(a->tenant, b->tenant));
     TIDE_ASSERT(a->now_ms == b->now_ms);
-    TIDE_ASSERT((a->rule_range == NULL) == (b->rule_range == NULL));
-    TIDE_ASSERT(a->rule_range == NULL ||
-                (a->rule_range->labels.count == b->rule_range->labels.count &&
-                 a->rule_range->min_ms == b->rule_range->min_ms &&
-                 a->rule_range->max_ms == b->rule_range->max_ms &&
-                 a->rule_range->step_ms == b->rule_range->step_ms));
     TIDE_ASSERT(a->series_count == b->series_count);
     for (uint32_t i = 0; i < a->series_count; i++) {
         TIDE_ASSERT(tide_hash128_eq(a->series[i].identity, b->series[i].identity));

@@ -253,8 +253,7 @@ static uint8_t parts_of(const struct tide_push_builder *b)
     parts |= b->histogram_count > 0 ? PART_HISTOGRAMS : 0u;
     parts |= has_starts(b) ? PART_STARTS : 0u;
     parts |= b->ha_replica_count > 0 ? PART_HA_REPLICAS : 0u;
-    if (tide_format() >= TIDE_FORMAT_0_2 &&
-        (b->deltas || (parts & (PART_EXEMPLARS | PART_HA_REPLICAS)) != 0))
+    if (b->deltas || (parts & (PART_EXEMPLARS | PART_HA_REPLICAS)) != 0)
         parts |= PART_RULES_0_2;
     return (uint8_t)parts;
 }
@@ -268,24 +267,10 @@ static void encode_packed(struct tide_buf *out, uint32_t count, const struct tid
     tide_buf_slice(out, tide_buf_view(packed));
 }
 
-static void encode_rule_range(const struct tide_push_rule_range *rule_range, struct tide_buf *out)
-{
-    tide_buf_uvarint(out, rule_range->labels.count);
-    for (size_t i = 0; i < rule_range->labels.count; i++) {
-        tide_buf_bytes(out, rule_range->labels.pairs[i].name);
-        tide_buf_bytes(out, rule_range->labels.pairs[i].value);
-    }
-    tide_buf_varint(out, rule_range->min_ms);
-    tide_buf_varint(out, rule_range->max_ms);
-    tide_buf_varint(out, rule_range->step_ms);
-}
-
 static uint8_t kind_of(const struct tide_push_builder *b)
 {
     if (b->states.len > 0)
         return TIDE_PUSH_SERIES_STATES;
-    if (b->rule_range != NULL)
-        return TIDE_PUSH_RULE_RANGE;
     if (b->deltas)
         return TIDE_PUSH_DELTAS;
     if (b->generated)
@@ -345,9 +330,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
         encode_starts(&b->histogram_starts, b->histogram_count, out);
     }
     encode_packed(out, b->ha_replica_count, &b->ha_replicas);
-    if (b->rule_range != NULL)
-        encode_rule_range(b->rule_range, out);
-    if (kind_of(b) == TIDE_PUSH_DELTAS && (parts & PART_RULES_0_2) != 0) {
+    if (kind_of(b) == TIDE_PUSH_DELTAS) {
         tide_buf_uvarint(out, b->delta_ids[0].len + b->delta_ids[1].len);
         tide_buf_slice(out, tide_buf_view(&b->delta_ids[0]));
         tide_buf_slice(out, tide_buf_view(&b->delta_ids[1]));

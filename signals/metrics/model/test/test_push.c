@@ -49,15 +49,27 @@ static void encode_known(struct tide_buf *out)
     tide_push_builder_deinit(&b);
 }
 
+static void read_golden(const char *path, struct tide_buf *out)
+{
+    assert_int_equal(tide_file_read(path, 1 << 20, out, NULL), TIDE_OK);
+}
+
+/* The golden files are of format level 6, and must stay readable. The same push of level 7 differs
+ * only in the flag for its rules, which is the highest bit of the second byte. */
 static void check_golden(const struct tide_buf *bytes, const char *path)
 {
+    struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf golden = {0};
-    struct tide_diag diag = {""};
+    struct tide_push push;
 
-    assert_int_equal(tide_file_read(path, 1 << 20, &golden, &diag), TIDE_OK);
+    read_golden(path, &golden);
+    assert_int_equal(tide_push_decode(tide_buf_view(&golden), arena, &push), TIDE_OK);
+    assert_false(push.has_rules_0_2);
+    golden.ptr[1] |= 0x80;
     assert_int_equal(bytes->len, golden.len);
     assert_memory_equal(bytes->ptr, golden.ptr, golden.len);
     tide_buf_deinit(&golden);
+    tide_arena_free(arena);
 }
 
 static void test_push__bytes_are_those_of_the_golden_file(void **state)
@@ -463,46 +475,31 @@ static void test_push__names_its_ha_replicas(void **state)
     tide_arena_free(arena);
 }
 
-/* ---- Spans ---- */
+/* ---- Rule ranges ---- */
 
-static void fill_span(struct tide_push_builder *b)
-{
-    static const struct tide_label labels[] = {
-        {{(const uint8_t *)TIDE_LABEL_METRIC, sizeof(TIDE_LABEL_METRIC) - 1},
-         {(const uint8_t *)"r", 1}},
-        {{(const uint8_t *)"absent", 6}, {NULL, 0}}};
-    static const struct tide_push_rule_range rule_range = {
-        .labels = {labels, 2}, .min_ms = -1000, .max_ms = 3000, .step_ms = 2000};
-
-    tide_push_add_sample(b, 1, 1000, tide_value_bits(1));
-    b->rule_range = &rule_range;
-}
+/* Only 0.1.0 wrote such pushes. The file is also in the corpus of the fuzz target. */
+#define GOLDEN_RULE_RANGE "fuzz/corpus/push/span"
 
 static void test_push__has_the_range_of_its_rule_results(void **state)
 {
+    const struct tide_label labels[] = {label_of(TIDE_LABEL_METRIC, "r"), label_of("absent", "")};
     struct tide_arena *arena = tide_arena_new(1 << 20);
-    struct tide_push_builder b = {0};
     struct tide_buf bytes = {0};
     struct tide_push p;
 
     (void)state;
-    fill_span(&b);
-    assert_int_equal(tide_push_encode(&b, TIDE_SLICE("t"), 0, &bytes), TIDE_OK);
+    read_golden(GOLDEN_RULE_RANGE, &bytes);
     assert_int_equal(tide_push_decode(tide_buf_view(&bytes), arena, &p), TIDE_OK);
     assert_true(p.replaces && p.results);
-    assert_int_equal(p.rule_range->labels.count, 2);
-    for (size_t i = 0; i < 2; i++) {
-        assert_true(
-            tide_slice_eq(p.rule_range->labels.pairs[i].name, b.rule_range->labels.pairs[i].name));
-        assert_true(tide_slice_eq(p.rule_range->labels.pairs[i].value,
-                                  b.rule_range->labels.pairs[i].value));
-    }
+    assert_true(tide_labels_eq(p.rule_range->labels, (struct tide_labels){labels, 2}));
     assert_int_equal(p.rule_range->min_ms, -1000);
     assert_int_equal(p.rule_range->max_ms, 3000);
     assert_int_equal(p.rule_range->step_ms, 2000);
+    for (size_t len = 0; len < bytes.len; len++)
+        assert_int_equal(tide_push_decode((struct tide_slice){bytes.ptr, len}, arena, &p),
+                         TIDE_ERR_CORRUPT);
     bytes.ptr[bytes.len - 2] = bytes.ptr[bytes.len - 1] = 0x80; /* No step ends there. */
     assert_int_equal(tide_push_decode(tide_buf_view(&bytes), arena, &p), TIDE_ERR_CORRUPT);
-    tide_push_builder_deinit(&b);
     tide_buf_deinit(&bytes);
     tide_arena_free(arena);
 }
@@ -578,7 +575,6 @@ static void test_push__every_cut_is_corrupt(void **state)
     check_cuts(fill_histograms);
     check_cuts(fill_starts);
     check_cuts(fill_senders);
-    check_cuts(fill_span);
     check_cuts(fill_states);
 }
 

@@ -7,7 +7,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -370,9 +369,7 @@ static bool may_optimize(const struct tide_engine *engine, const struct tide_eng
 {
     const uint64_t key = fallback_key(params);
 
-    /* Ingesters of 0.1.0 would reject the request, which would pause all pushdown. */
     return engine->uses_optimizer && !params->no_optimizer &&
-           (!engine->uses_pushdown || tide_format() >= TIDE_FORMAT_0_2) &&
            atomic_load_explicit(&engine->fallbacks[key % FALLBACK_SLOTS], memory_order_relaxed) !=
                key;
 }

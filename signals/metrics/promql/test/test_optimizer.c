@@ -4,7 +4,6 @@
 #include "support_rounds.h"
 #include "support_sharded.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
@@ -60,7 +59,6 @@ static int world_begin(void **state)
 {
     static struct world w;
 
-    tide_format_set(TIDE_FORMAT_LAST);
     w = (struct world){.single = engine_new(false, 0),
                        .querier = engine_new(true, 0),
                        .splitting_querier = engine_new(true, 512),
@@ -284,17 +282,6 @@ static void test_optimizer__broadcasts_only_small_sides(void **state)
     assert_false(pushes_root_down(*state, params));
 }
 
-static void test_optimizer__waits_for_the_format_level_in_a_cluster(void **state)
-{
-    const struct tide_engine_params params = graph(TIDE_SLICE("sum(b and on (pod) info)"));
-    struct world *w = *state;
-
-    tide_format_set(TIDE_FORMAT_FIRST);
-    assert_false(pushes_root_down(w, params));
-    assert_int_equal(rules_of(w, w->querier, params), 0);
-    assert_int_equal(rules_of(w, w->single, params), FILTER);
-}
-
 static enum tide_err respond_with_delays(void *context, const struct tide_source_request *request,
                                          struct tide_query_limits *limits,
                                          struct tide_response_sink sink, struct tide_diag *diag)
@@ -458,11 +445,10 @@ static void test_optimizer__survives_each_failed_allocation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(applies_and_explains_its_rules),  TEST(hides_no_error),
-        TEST(broadcasts_only_small_sides),     TEST(waits_for_the_format_level_in_a_cluster),
-        TEST(reports_omitted_metrics_as_used), TEST(does_not_change_random_joins),
-        TEST(shares_no_partial_value),         TEST(keeps_a_query_within_its_series_limit),
-        TEST(survives_each_failed_allocation),
+        TEST(applies_and_explains_its_rules),        TEST(hides_no_error),
+        TEST(broadcasts_only_small_sides),           TEST(reports_omitted_metrics_as_used),
+        TEST(does_not_change_random_joins),          TEST(shares_no_partial_value),
+        TEST(keeps_a_query_within_its_series_limit), TEST(survives_each_failed_allocation),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

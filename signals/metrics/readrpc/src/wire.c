@@ -30,7 +30,6 @@ enum tide_err tide__query_write(const struct tide_source_request *request, struc
     query.max_ms = select->maxt_ms;
     query.present = select->present;
     query.limit = select->limit;
-    query.columns = request->kind == TIDE_REQUEST_PUSHDOWN; /* 0.1.0 reads it. */
     tide_proto_write(&query, out);
     tide_arena_free(arena);
     return tide_buf_ok(out);

@@ -3,7 +3,6 @@
 #include "support_random.h"
 #include "support_rounds.h"
 #include "tide/base/file.h"
-#include "tide/base/format.h"
 #include "tide/block/block.h"
 #include "tide/head/head.h"
 #include "tide/promql/engine.h"
@@ -306,7 +305,6 @@ static void round_begin(uint64_t round, bool has_starts)
 {
     seed = round;
     tide_arena_reset(arena);
-    tide_format_set(draw(6) == 0 ? TIDE_FORMAT_FIRST : TIDE_FORMAT_0_2);
     models_init((size_t)4 << draw(8), has_starts);
 }
 
@@ -326,21 +324,24 @@ static void test_histogram_reads__return_what_was_written(void **state)
     }
 }
 
-static void test_histogram_reads__columns_are_smaller_and_need_level_7(void **state)
+/* Blocks of format level 6 have all histograms in rows. The golden one has the models of round 1,
+ * and cannot be written again. */
+static void test_histogram_reads__rows_of_level_6_are_read_and_columns_are_smaller(void **state)
 {
-    uint64_t bytes[2] = {0, 0};
+    struct tide_blob blob;
+    struct store s;
 
     (void)state;
-    for (uint64_t round = 0; round < 20; round++) {
-        struct store s;
-
-        round_begin(round / 2, false);
-        tide_format_set(round % 2 == 0 ? TIDE_FORMAT_FIRST : TIDE_FORMAT_0_2);
-        s = store_open(SAMPLES, SAMPLES);
-        bytes[round % 2] += s.info.values_bytes;
-        store_close(&s);
-    }
-    assert_true(bytes[1] < bytes[0]);
+    round_begin(1, false);
+    s = store_open(SAMPLES, SAMPLES);
+    tide_block_unref(s.block);
+    assert_int_equal(tide_blob_open_file("test/golden/histograms_level_6.block", &blob, NULL),
+                     TIDE_OK);
+    assert_int_equal(tide_block_open(&blob, NULL, &s.block, NULL), TIDE_OK);
+    expect_model(&s, INT64_MIN, INT64_MAX);
+    expect_model(&s, 100000, 300000);
+    assert_true(s.info.values_bytes < tide_block_info(s.block)->values_bytes);
+    store_close(&s);
 }
 
 /* ---- Queries ---- */
@@ -447,7 +448,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_histogram_reads__return_what_was_written),
-        cmocka_unit_test(test_histogram_reads__columns_are_smaller_and_need_level_7),
+        cmocka_unit_test(test_histogram_reads__rows_of_level_6_are_read_and_columns_are_smaller),
         cmocka_unit_test(test_histogram_reads__queries_answer_as_without_shortcuts),
     };
     int failures;

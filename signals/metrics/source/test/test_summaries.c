@@ -1,7 +1,6 @@
 /* Queries that use the summaries of blocks must have the same bits as those that read all samples.
  * Times are small numbers, so that samples, slices and windows often have the same borders. */
 #include "support_rounds.h"
-#include "tide/base/format.h"
 #include "tide/block/block.h"
 #include "tide/promql/engine.h"
 #include "tide/source/merge.h"
@@ -23,6 +22,8 @@
 #define BEGIN_MS (-3000)
 /* This many series of noise come first. They leave room for all summaries. */
 #define BALLAST 6u
+/* The header, the tables of pages and the footer of these blocks take less than this. */
+#define FRAMING_BYTES_MAX 1000u
 
 enum shape { COUNTER, RESTARTING, NATURAL, SIGNED, FRACTIONS, CONSTANT, LARGE, SHAPES };
 
@@ -256,11 +257,9 @@ static void test_summaries__queries_answer_as_with_all_samples(void **state)
         seed = round;
         for (size_t s = 0; s < SERIES; s++)
             model_init(&models[s], (enum shape)(s % SHAPES), false);
-        for (size_t i = 0; i < blocks; i++) {
-            tide_format_set(i > 0 && draw(4) == 0 ? TIDE_FORMAT_FIRST : TIDE_FORMAT_0_2);
+        for (size_t i = 0; i < blocks; i++)
             block_add(&w, SERIES, i * (SAMPLES / blocks), SAMPLES / blocks,
                       (int64_t[]){200, 300, 500, 2500}[draw(4)], BALLAST);
-        }
         if (round % 5 == 4) { /* Other samples in the time of those before. */
             model_init(&models[1], NATURAL, false);
             block_add(&w, 4, (size_t)draw(3000), draw(2) == 0 ? 1 : 1500, 500, BALLAST);
@@ -285,7 +284,6 @@ static void test_summaries__a_late_sample_slows_only_its_own_series(void **state
 
     (void)state;
     seed = 1;
-    tide_format_set(TIDE_FORMAT_0_2);
     for (size_t s = 0; s < SERIES; s++)
         model_init(&models[s], NATURAL, true);
     block_add(&w, SERIES, 0, SAMPLES, 2000, 0);
@@ -307,7 +305,6 @@ static void test_summaries__a_tombstone_slows_only_its_own_series(void **state)
 
     (void)state;
     seed = 1;
-    tide_format_set(TIDE_FORMAT_0_2);
     for (size_t s = 0; s < SERIES; s++)
         model_init(&models[s], NATURAL, true);
     block_add(&w, SERIES, 0, SAMPLES, 2000, 0);
@@ -326,7 +323,6 @@ static void test_summaries__a_tombstone_slows_only_its_own_blocks(void **state)
 
     (void)state;
     seed = 1;
-    tide_format_set(TIDE_FORMAT_0_2);
     for (size_t s = 0; s < SERIES; s++)
         model_init(&models[s], COUNTER, true);
     block_add(&w, SERIES, 0, 1000, 1000, BALLAST);
@@ -336,24 +332,52 @@ static void test_summaries__a_tombstone_slows_only_its_own_blocks(void **state)
 }
 
 /* With such short slices, the summaries of all series would take more. */
-static void test_summaries__take_at_most_three_percent_and_need_level_7(void **state)
+static void test_summaries__take_at_most_three_percent(void **state)
 {
-    uint64_t bytes[2];
+    struct world w = {.count = 0};
+    const struct tide_block_info *info;
+    uint64_t other_bytes;
 
     (void)state;
     seed = 1;
     for (size_t s = 0; s < SERIES; s++)
         model_init(&models[s], NATURAL, true);
-    for (size_t is_new = 0; is_new < 2; is_new++) {
-        struct world w = {.count = 0};
+    block_add(&w, SERIES, 0, SAMPLES, 100, 0);
+    assert_in_range(summarized_series(&w, TIDE_WINDOW_MIN), 1, SERIES - 1);
+    info = tide_block_info(w.blocks[0]);
+    other_bytes = info->sample_bytes + info->index_bytes + FRAMING_BYTES_MAX;
+    assert_in_range(info->bytes, info->sample_bytes, other_bytes * 103 / 100);
+    world_end(&w);
+}
 
-        tide_format_set(is_new ? TIDE_FORMAT_0_2 : TIDE_FORMAT_FIRST);
-        block_add(&w, SERIES, 0, SAMPLES, 100, 0);
-        bytes[is_new] = tide_block_info(w.blocks[0])->bytes;
-        assert_in_range(summarized_series(&w, TIDE_WINDOW_MIN), is_new, is_new * (SERIES - 1));
-        world_end(&w);
-    }
-    assert_in_range(bytes[1], bytes[0], bytes[0] * 103 / 100);
+/* Blocks of format level 6 have no summaries. The golden one has the samples 2000 to 2199 of the
+ * models below, in slices of 200 ms. It cannot be written again. */
+static void test_summaries__are_joined_with_a_block_of_level_6(void **state)
+{
+    struct world w = {.count = 0};
+    struct tide_engine *engine;
+    struct tide_blob blob;
+
+    (void)state;
+    seed = 1;
+    for (size_t s = 0; s < SERIES; s++)
+        model_init(&models[s], COUNTER, true);
+    assert_int_equal(tide_blob_open_file("test/golden/counters_level_6.block", &blob, NULL),
+                     TIDE_OK);
+    assert_int_equal(tide_block_open(&blob, NULL, &w.blocks[w.count++], NULL), TIDE_OK);
+    assert_int_equal(tide_block_verify(w.blocks[0], NULL), TIDE_OK);
+    assert_int_equal(tide_block_info(w.blocks[0])->samples, SERIES * 200);
+    assert_int_equal(summarized_series(&w, TIDE_WINDOW_MIN), 0);
+
+    block_add(&w, SERIES, 0, 2000, 500, BALLAST);
+    block_add(&w, SERIES, 2200, SAMPLES - 2200, 500, BALLAST);
+    assert_true(summarized_series(&w, TIDE_WINDOW_RESETS) > 0);
+    assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = 1}, &engine),
+                     TIDE_OK);
+    for (int i = 0; i < 300; i++)
+        query_compare(engine, &w);
+    tide_engine_free(engine);
+    world_end(&w);
 }
 
 int main(void)
@@ -363,7 +387,8 @@ int main(void)
         cmocka_unit_test(test_summaries__a_late_sample_slows_only_its_own_series),
         cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_series),
         cmocka_unit_test(test_summaries__a_tombstone_slows_only_its_own_blocks),
-        cmocka_unit_test(test_summaries__take_at_most_three_percent_and_need_level_7),
+        cmocka_unit_test(test_summaries__take_at_most_three_percent),
+        cmocka_unit_test(test_summaries__are_joined_with_a_block_of_level_6),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,6 @@
 /* Property: a command or a checkpoint is rejected, or it gives a state from which a generator sends
  * only valid pushes, and whose checkpoint restores to the same bytes. */
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/model/push.h"
 #include "tide/spanmetrics/generator.h"
 
@@ -72,7 +71,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                   ? tide_span_metrics_apply(state, bytes, 0)
                                   : tide_span_metrics_read(state, bytes);
 
-    tide_format_set(TIDE_FORMAT_LAST);
     if (err == TIDE_OK)
         check(state);
     tide_span_metrics_free(state);

@@ -88,7 +88,7 @@ enum command_kind {
     COMMAND_SEAL,        /* Makes the pending counts the next batch, unless one still waits. */
     COMMAND_ADD,         /* Adds a batch to the totals, unless it has been added. */
     COMMAND_ACKNOWLEDGE, /* Drops the batch that has been added. */
-    COMMAND_FORGET       /* Drops label sets. From TIDE_FORMAT_0_2. */
+    COMMAND_FORGET       /* Drops label sets. From format level 7 on. */
 };
 
 struct command {

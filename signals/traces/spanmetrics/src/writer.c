@@ -1,6 +1,5 @@
 #include "writer_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -119,7 +118,7 @@ static enum tide_err send_pushes(struct writing *w)
         if (tide_push_builder_empty(&push->builder))
             continue;
         push->builder.raises = true;
-        push->builder.generated = w->writer->is_extended;
+        push->builder.generated = true;
         err = tide_buf_ok(&push->new_refs);
         if (err == TIDE_OK)
             err = tide_push_encode(&push->builder, w->writer->node.key, w->now_ms, &bytes);
@@ -217,10 +216,10 @@ static int64_t first_time(const struct writing *w, const struct written *written
     return tide__round_up(from_ms, interval_ms);
 }
 
-static bool has_series(const struct writing *w, enum key_type type, size_t series)
+static bool has_series(enum key_type type, size_t series)
 {
     return series % TIDE__FAMILY_SERIES != PART_NATIVE ||
-           (w->writer->is_extended && tide__span_series_metric(type, series) != NULL);
+           tide__span_series_metric(type, series) != NULL;
 }
 
 static void samples_add(struct writing *w, const struct written *written, enum key_type type,
@@ -233,7 +232,7 @@ static void samples_add(struct writing *w, const struct written *written, enum k
     for (size_t i = 0; i < written->own_count; i++) {
         struct tide_push_builder *builder;
 
-        if (!has_series(w, type, i))
+        if (!has_series(type, i))
             continue;
         builder = &w->pushes[written->shards[i]].builder;
         w->sample_count++;
@@ -276,7 +275,7 @@ static void label_set_add(struct writing *w, struct written *written, struct enc
         report_overflow(w);
     written->own_count = tide__connectors_own_series(&writer->connectors, &key);
     for (size_t i = 0; i < written->own_count || i < written->live_count; i++) {
-        if (!has_series(w, key.type, i))
+        if (!has_series(key.type, i))
             continue;
         refs[i] = series_ref(w, written, &key, i);
         if (i >= written->own_count) /* A connector has taken over. */
@@ -335,16 +334,14 @@ static enum tide_err find_connectors(const struct writing *w)
 enum tide_err tide__writer_write(struct writer *writer,
                                  const struct tide_span_generator_options *options, int64_t now_ms)
 {
-    const bool is_extended = tide_format() >= TIDE_FORMAT_0_2;
     struct writing w = {.writer = writer, .options = options, .now_ms = now_ms};
     enum tide_err err = tide_tenant_routing_init(options->sink->routing(options->sink->context),
                                                  writer->node.key, &w.routing);
 
-    if (w.routing.version != writer->routing_version || is_extended != writer->is_extended)
+    if (w.routing.version != writer->routing_version)
         TIDE_MAP_EACH (struct written, written, &writer->written)
             refs_forget(written);
     writer->routing_version = w.routing.version;
-    writer->is_extended = is_extended;
     if (err == TIDE_OK && options->source != NULL && writer->snapshot.len > 0)
         err = find_connectors(&w);
     if (err == TIDE_OK) {

@@ -14,7 +14,6 @@ struct writer {
     struct tide_map written;   /* For each label set: its references, and what is due. */
     uint64_t round;            /* Counts the writes. */
     uint32_t routing_version;  /* That of the references. */
-    bool is_extended;          /* The references are from pushes of TIDE_FORMAT_0_2. */
     struct connectors connectors;
     unsigned probe_failures; /* Before the first write. */
     int64_t next_log_ms;     /* The next overflow from this time on is logged. */

@@ -7,7 +7,6 @@
 
 #include <cmocka.h>
 
-#include "tide/base/format.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/model/push.h"
@@ -125,7 +124,7 @@ static void apply_samples(uint32_t shard, struct tide_slice bytes, struct tide_a
     uint32_t *new_refs;
 
     assert_int_equal(tide_push_decode(bytes, arena, &push), TIDE_OK);
-    assert_true(push.raises && push.generated == (tide_format() >= TIDE_FORMAT_0_2));
+    assert_true(push.raises && push.generated);
     result->new_refs = new_refs = tide_arena_new_array(arena, push.series_count, sizeof(*new_refs));
     result->new_ref_count = push.series_count;
     for (size_t i = 0; i < push.series_count; i++) {
@@ -275,7 +274,6 @@ static void shard_split(uint32_t key, bool moves_whole)
 static int setup(void **state)
 {
     (void)state;
-    tide_format_set(TIDE_FORMAT_0_2);
     world = (struct world){.now_ms = BEGIN_MS + 10 * MINUTE_MS,
                            .settings = {INTERVAL_MS, 100, 10000, 50, true, {NULL, 0}},
                            .sink = {.routing = routing, .push = push}};
@@ -876,12 +874,10 @@ static void test_spanmetrics__continue_across_the_format_level(void **state)
     const int64_t end_ms = world.now_ms;
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_FIRST);
     world.settings.service_label_sets_max = 0;
     send(internal(1, "x", end_ms));
     run_for(MINUTE_MS);
     assert_int_equal(world.series.count, 34);
-    tide_format_set(TIDE_FORMAT_0_2);
     world.settings.service_label_sets_max = 50;
     send(internal(1, "x", end_ms));
     send(internal(2, "x", world.now_ms));

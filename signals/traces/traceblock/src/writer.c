@@ -1,7 +1,6 @@
 #include "writer_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/entry_header.h"
 
@@ -119,11 +118,10 @@ static size_t spans_count(struct chunk_size *size, const struct tide_span *spans
 static size_t traces_that_fit(const struct tide__trace_queue *queue, size_t *bytes)
 {
     struct chunk_size size = {.bytes = 0};
-    const size_t target =
-        tide_format() >= TIDE_FORMAT_0_2 ? TYPED_BYTES_TARGET : TIDE_TRACES_CHUNK_BYTES_TARGET;
     size_t count = 0, span_count = 0;
 
-    for (; count < queue->count && size.bytes < target && span_count < TYPED_SPANS_TARGET;
+    for (;
+         count < queue->count && size.bytes < TYPED_BYTES_TARGET && span_count < TYPED_SPANS_TARGET;
          count++) {
         const struct tide_trace *trace = &queue->traces[count];
 
@@ -263,7 +261,7 @@ static enum tide_err chunk_encode(struct tide__traces_writer *w, const struct ti
 
     for (size_t i = 0; i < count; i++)
         span_count += traces[i].span_count;
-    return tide_format() >= TIDE_FORMAT_0_2 && span_count <= TIDE_TRACES_TYPED_SPANS_MAX
+    return span_count <= TIDE_TRACES_TYPED_SPANS_MAX
                ? tide_traces_encode_typed(w->encoder, traces, count, out)
                : tide_traces_encode(w->encoder, traces, count, TIDE_FRAME_DENSE, out);
 }

@@ -1,7 +1,6 @@
 #include "support_blocks.h"
 #include "support_random.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/days.h"
 #include "tide/traceblock/sampling.h"
@@ -429,7 +428,7 @@ static void test_chunk_load__reads_only_the_pages_that_are_decoded(void **state)
         stored += chunk.frame_bytes[i];
         loaded += pages.columns.loaded[i] != NULL ? chunk.frame_bytes[i] : 0;
     }
-    assert_true(tide_format() < TIDE_FORMAT_0_2 ? loaded == stored : loaded < stored / 3);
+    assert_true(loaded < stored / 3);
     tide_traces_chunk_release(&pages);
     tide_blockfile_unref(reader.block);
     tide_traces_decoder_free(decoder);
@@ -471,15 +470,12 @@ static void test_operations__are_listed_from_several_pages(void **state)
 }
 
 /* Other versions of zstd write other bytes, so only reading is tested. */
-static void test_golden__block_is_read(void **state)
+static void golden_expect(const char *path, bool has_all_types)
 {
-    const char *path =
-        tide_format() < TIDE_FORMAT_0_2 ? "test/golden/block.bin" : "test/golden/typed_block.bin";
     struct tide_buf bytes = {0};
     uint64_t seed = 6;
 
-    (void)state;
-    model.has_all_types = tide_format() >= TIDE_FORMAT_0_2;
+    model.has_all_types = has_all_types;
     span_model_fill(&model, &seed, 30, 4, NOON, SECOND);
     flush_from(0, 30);
     if (getenv("TIDE_GOLDEN_MAKE") != NULL && model.has_all_types) {
@@ -491,6 +487,19 @@ static void test_golden__block_is_read(void **state)
     in.entries[0].name = tide_slice_str(path);
     in.entries[0].tail_hash = 0;
     test_blocks_assert(&in, &model);
+}
+
+static void test_golden__block_is_read(void **state)
+{
+    (void)state;
+    golden_expect("test/golden/typed_block.bin", true);
+}
+
+/* Its chunks are plain. It cannot be written again. */
+static void test_golden__block_of_level_6_is_read(void **state)
+{
+    (void)state;
+    golden_expect("test/golden/block.bin", false);
 }
 
 /* ---- Tiered retention ---- */
@@ -676,18 +685,12 @@ int main(void)
         TEST(test_chunk_load__reads_only_the_pages_that_are_decoded),
         TEST(test_operations__are_listed_from_several_pages),
         TEST(test_golden__block_is_read),
+        TEST(test_golden__block_of_level_6_is_read),
         TEST(test_sampling__keeps_errors_slow_traces_and_those_of_exemplars),
         TEST(test_sampling__drops_nothing_without_all_evidence_or_in_a_merge),
         TEST(test_sampling__keeps_the_same_share_each_time),
         TEST(test_compact__survives_each_failed_allocation),
     };
 
-    const struct CMUnitTest plain_tests[] = {
-        TEST(test_flush__joins_fragments_and_cuts_at_days),
-        TEST(test_flush__divides_a_window_with_large_resources),
-        TEST(test_may_match__skips_only_chunks_without_a_match), TEST(test_golden__block_is_read)};
-    const int failed = cmocka_run_group_tests(plain_tests, NULL, NULL);
-
-    tide_format_set(TIDE_FORMAT_LAST);
-    return failed + cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,7 @@ static struct tide_push_format format_of(bool is_extended)
         TIDE_SIGNAL_TRACES, is_extended ? TIDE_TRACES_PUSH_KIND_EXTENDED : TIDE_TRACES_PUSH_KIND};
 }
 
+/* Only pushes of format level 6 lack the extended settings of span metrics. */
 static bool is_extended(struct tide_slice push)
 {
     return push.len > 0 && push.ptr[0] % TIDE_PUSH_KINDS == TIDE_TRACES_PUSH_KIND_EXTENDED;
@@ -52,18 +53,15 @@ enum tide_err tide_traces_push_encode(struct tide_slice tenant, int64_t clock_ms
     if (err != TIDE_OK)
         return err;
     keys = keys_of(chunk.table, identity_seed);
-    tide_push_start_write(format_of(span_metrics.service_label_sets_max > 0), tenant, clock_ms,
-                          out);
+    tide_push_start_write(format_of(true), tenant, clock_ms, out);
     tide_buf_u32(out, keys.first);
     tide_buf_u32(out, keys.last);
     tide_buf_uvarint(out, span_metrics.interval_ms);
     tide_buf_uvarint(out, span_metrics.label_sets_max);
     tide_buf_uvarint(out, span_metrics.spans_remembered);
-    if (span_metrics.service_label_sets_max > 0) {
-        tide_buf_uvarint(out, span_metrics.service_label_sets_max);
-        tide_buf_byte(out, span_metrics.extrapolates);
-        tide_buf_bytes(out, span_metrics.dimensions);
-    }
+    tide_buf_uvarint(out, span_metrics.service_label_sets_max);
+    tide_buf_byte(out, span_metrics.extrapolates);
+    tide_buf_bytes(out, span_metrics.dimensions);
     tide_buf_bytes(out, chunk.table);
     tide_buf_slice(out, chunk.columns);
     return tide_buf_ok(out);

@@ -306,7 +306,7 @@ static void test_push__survives_each_failed_allocation(void **state)
     assert_push_has_model();
 }
 
-/* Other versions of zstd write other bytes, so only reading is tested. */
+/* The push is of format level 6, and cannot be written again. */
 static void test_golden__push_is_read(void **state)
 {
     const char *path = "test/golden/push.bin";
@@ -315,8 +315,6 @@ static void test_golden__push_is_read(void **state)
     (void)state;
     span_model_fill(&model, &seed, 40, 4, START_NS, 10000000000);
     assert_int_equal(model_encode(), TIDE_OK);
-    if (getenv("TIDE_GOLDEN_MAKE") != NULL)
-        assert_int_equal(tide_file_save(path, tide_buf_view(&push), NULL), TIDE_OK);
     tide_buf_reset(&push);
     assert_int_equal(tide_file_read(path, 1 << 20, &push, NULL), TIDE_OK);
     assert_int_equal(push_check(), TIDE_OK);

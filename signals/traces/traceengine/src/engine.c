@@ -111,8 +111,7 @@ static enum tide_err take_record(void *context, struct tide_slice record)
     stats->bytes += tide_get_uvarint(&in);
     stats->truncated += tide_get_uvarint(&in);
     fetch->result->is_partial |= tide_get_kind(&in, 1) != 0;
-    if (in.rest.len > 0) /* 0.1.0 ends here. */
-        stats->damaged_blocks += tide_get_uvarint(&in);
+    stats->damaged_blocks += tide_get_uvarint(&in);
     return tide_get_ok(&in); /* A later version may append more. */
 }
 

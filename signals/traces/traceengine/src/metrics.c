@@ -2,8 +2,6 @@
  * have typed labels and exemplars, which is why the PromQL engine does not do this. */
 #include "metrics_private.h"
 
-#include "tide/base/format.h"
-
 #include <math.h>
 #include <stdlib.h>
 
@@ -274,8 +272,8 @@ static enum tide_err run(struct tide__traces_result *result,
     if (err == TIDE_OK && result->query.metric_count == 0)
         return tide_diag_err(result->diag, TIDE_ERR_INVALID,
                              "this is no metrics query: end it with a function such as | rate()");
-    request->fine_quantiles = tide_format() >= TIDE_FORMAT_0_2;
-    request->extrapolates = tide_format() >= TIDE_FORMAT_0_2 && result->query.extrapolates;
+    request->fine_quantiles = true;
+    request->extrapolates = result->query.extrapolates;
     exemplars_max =
         result->query.exemplars_max >= 0 ? result->query.exemplars_max : metrics->exemplars_max;
     request->limit =

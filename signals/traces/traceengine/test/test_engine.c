@@ -12,7 +12,6 @@
 
 #include "job_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/traceengine/read_ops.h"
 
@@ -741,10 +740,8 @@ static void test_shortcuts__do_not_change_results(void **state)
     unsigned found = 0;
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_LAST);
     for (uint64_t seed = 1; seed <= 30; seed++)
         found += shortcuts_check(seed, 15);
-    tide_format_set(TIDE_FORMAT_FIRST);
     assert_in_range(found, 200, 430);
 }
 

@@ -12,7 +12,6 @@
 #include "support_spans.h"
 #include "traceingest_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/worker.h"
 #include "tide/signal/push_group.h"
@@ -411,7 +410,6 @@ static void random_step(void)
         else
             push(first);
     } else if (choice < 17) {
-        tide_format_set(choice == 13 ? TIDE_FORMAT_FIRST : TIDE_FORMAT_LAST);
         flush();
     } else if (choice < 19) {
         delete_spans(tide_span_ms(at_ns), tide_span_ms(at_ns + random_ns(HOUR_NS)));
@@ -434,7 +432,6 @@ static void test_traceingest__agrees_with_a_list_of_spans(void **state)
             update_index();
         expect_random_queries();
     }
-    tide_format_set(TIDE_FORMAT_LAST);
     delete_spans(0, INT64_MAX);
     assert_int_equal(expect_operations(TIDE_SLICE("")), 0);
     flush();
@@ -685,6 +682,5 @@ int main(void)
         TEST(is_split_at_a_key),
     };
 
-    tide_format_set(TIDE_FORMAT_LAST);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,24 +1,18 @@
 #include "tide/tracemodel/span_metrics.h"
 
-#include "tide/base/format.h"
-
 #include <ctype.h>
 
 struct tide_span_metrics_settings
 tide_span_metrics_settings_of(const struct tide_tenant_limits *limits, struct tide_slice dimensions,
                               uint32_t shard_count)
 {
-    struct tide_span_metrics_settings settings = {
+    return (struct tide_span_metrics_settings){
         .interval_ms = (uint32_t)limits->span_metrics_interval_ms,
         .label_sets_max = limits->span_metrics_label_sets_max,
-        .spans_remembered = limits->span_metrics_spans_remembered / shard_count};
-
-    if (tide_format() >= TIDE_FORMAT_0_2) {
-        settings.service_label_sets_max = limits->span_metrics_service_label_sets_max;
-        settings.extrapolates = limits->span_metrics_extrapolates;
-        settings.dimensions = dimensions;
-    }
-    return settings;
+        .spans_remembered = limits->span_metrics_spans_remembered / shard_count,
+        .service_label_sets_max = limits->span_metrics_service_label_sets_max,
+        .extrapolates = limits->span_metrics_extrapolates,
+        .dimensions = dimensions};
 }
 
 static bool is_taken(const struct tide_span_dimensions *earlier, const char *label)

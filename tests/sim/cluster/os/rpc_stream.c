@@ -214,7 +214,7 @@ void sim_tide_rpc_stream_finish(struct tide_rpc_stream *stream, enum tide_err er
     if (stream->is_finishing || stream->is_ending)
         return;
     stream->is_finishing = true;
-    stream->err = err == TIDE_ERR_CONFLICT || err == TIDE_ERR_OVERLOADED ? TIDE_ERR_BUSY : err;
+    stream->err = err;
     if (err != TIDE_OK && detail != NULL)
         tide_diag_set(&stream->detail, "%s", detail);
     send_next(stream);

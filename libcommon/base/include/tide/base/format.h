@@ -3,7 +3,7 @@
  * level. docs/upgrading.md, "Rolling restart and upgrade", says when the level rises. New fields
  * in Protocol Buffers need no new level, because older programs ignore them.
  *
- * Level 6 has the formats of 0.1.0. Lower levels belonged to development builds.
+ * Level 6 has the formats of 0.1.0. It is only read. Lower levels belonged to development builds.
  * Level 7 has those of 0.2.0, which docs/upgrading.md lists. */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -16,13 +16,15 @@
 /* The lowest and the highest level that are described above. */
 #define TIDE_FORMAT_FIRST 6u
 #define TIDE_FORMAT_LAST 7u
-#define TIDE_FORMAT_0_2 7u
+/* The lowest level that this program can write. A store with a lower one is raised to it before
+ * anything is written, so no writer has to ask for this level. */
+#define TIDE_FORMAT_WRITABLE_MIN 7u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */
 uint32_t tide_format_supported(void);
-/* Return and set the current level. It is TIDE_FORMAT_FIRST until this process learns of another
- * one. */
+/* Return and set the current level. It is TIDE_FORMAT_WRITABLE_MIN until this process learns of
+ * another one. */
 uint32_t tide_format(void);
 void tide_format_set(uint32_t level);
 /* Returns the version of this program. */
@@ -41,8 +43,9 @@ struct tide_format_state {
 };
 /* Updates the state. lowest is the level that all programs of the store have supported for the last
  * passed_ms. The next level begins once they have supported it for after_ms; if one of them is
- * replaced by an older program, the wait starts again. Returns true if the state has changed and
- * must be saved. After false, the next call must count passed_ms again. Pure. */
+ * replaced by an older program, the wait starts again. TIDE_FORMAT_WRITABLE_MIN begins without a
+ * wait. Returns true if the state has changed and must be saved. After false, the next call must
+ * count passed_ms again. Pure. */
 bool tide_format_step(struct tide_format_state *state, uint32_t lowest, int64_t passed_ms,
                       int64_t after_ms);
 

@@ -3,7 +3,6 @@
 #include "counters_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 /* Shorter runs are smaller as rows. */
@@ -158,15 +157,12 @@ enum tide_err tide__histograms_encode(const int64_t *times_ms,
                                       uint16_t *count, struct tide_buf *out)
 {
     uint32_t places[TIDE_HISTOGRAM_BUCKETS_MAX];
+    const size_t run = run_length(histograms, *count, places);
 
-    if (tide_format() >= TIDE_FORMAT_0_2) {
-        const size_t run = run_length(histograms, *count, places);
-
-        if (run >= RUN_SAMPLES_MIN) {
-            *count = (uint16_t)run;
-            return columns_write(times_ms, histograms, run, places, out);
-        }
-        *count = (uint16_t)rows_length(histograms, *count, places);
+    if (run >= RUN_SAMPLES_MIN) {
+        *count = (uint16_t)run;
+        return columns_write(times_ms, histograms, run, places, out);
     }
+    *count = (uint16_t)rows_length(histograms, *count, places);
     return rows_write(times_ms, histograms, count, out);
 }

@@ -6,7 +6,6 @@
 #include "summary/summary_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
 
@@ -195,7 +194,7 @@ static enum tide_err group_write(struct tide__samples_writer *w, struct tide_dia
 {
     enum tide_err err = TIDE_OK;
 
-    if (tide_format() >= TIDE_FORMAT_0_2 && tide_level_resolution_ms(w->info->level) == 0)
+    if (tide_level_resolution_ms(w->info->level) == 0)
         err = tide__summaries_stage(&w->summaries, w->first_series, w->chunks, w->chunk_count,
                                     &w->content);
     if (err == TIDE_OK)

@@ -4,10 +4,8 @@
 
 /* A new layout or a changed meaning of states gets a new version. */
 #define VERSION 3u
-/* The request of an optimized query, whose targets have more fields. 0.1.0 rejects it. */
+/* The request of an optimized query, whose targets have more fields. */
 #define VERSION_OPTIMIZED 4u
-/* 0.1.0 also sends the same layout as versions 1 and 2. */
-#define VERSION_MIN 1u
 /* Flags of a request. */
 #define INSTANT 1u
 #define NO_CACHE 2u
@@ -120,7 +118,7 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
     enum tide_err err = TIDE_OK;
 
     *out = (struct tide__pushdown_request){0};
-    if (version < VERSION_MIN || version > VERSION_OPTIMIZED)
+    if (version < VERSION || version > VERSION_OPTIMIZED)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
     out->is_optimized = version == VERSION_OPTIMIZED;
     params->expr = tide_get_bytes(&r);

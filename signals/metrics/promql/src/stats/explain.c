@@ -63,8 +63,7 @@ static void describe(const struct tide__eval *eval, const struct tide_expr *expr
             ~(1u << TIDE_OPTIMIZER_BROADCAST_JOIN | 1u << TIDE_OPTIMIZER_LABEL_FUNCTION_PUSHDOWN);
     if (planned != NULL && !is_pushed_down)
         node->reason = planned->reason;
-    /* Ingesters of 0.1.0 also send counts for an aggregation: its groups. */
-    if (counts != NULL && expr->kind != TIDE_EXPR_AGGREGATE && expr->kind != TIDE_EXPR_PAREN) {
+    if (counts != NULL && expr->kind != TIDE_EXPR_PAREN) {
         node->reads = true;
         node->series = counts->points[0];
         node->samples = counts->loaded[0];

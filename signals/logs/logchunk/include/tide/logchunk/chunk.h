@@ -49,7 +49,7 @@ size_t tide_logs_builder_bytes(const struct tide_logs_builder *builder);
 
 /* Appends a chunk of the entries to out, and resets the builder, also after an error. Entries of a
  * stream with equal times keep the order in which they were added. Of duplicates only the first is
- * kept. The same entries give the same bytes with the same version of zstd and format level.
+ * kept. The same entries give the same bytes with the same version of zstd.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_builder_encode(struct tide_logs_builder *builder,
                                                          enum tide_frame_compression compression,

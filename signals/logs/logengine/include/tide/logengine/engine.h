@@ -158,7 +158,7 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_matches(struct tide_logs_engine *engin
 
 /* Sets `patterns` to the `limit` most frequent ones among the lines that a log query returns. Each
  * line that is not empty counts for one pattern. It uses step_ns, for at most
- * TIDE_LOGS_VOLUME_STEPS_MAX steps. Errors: also TIDE_ERR_UNSUPPORTED from an ingester of 0.1.0. */
+ * TIDE_LOGS_VOLUME_STEPS_MAX steps. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_patterns(struct tide_logs_engine *engine,
                                                    const struct tide_logs_params *params,
                                                    struct tide_query_limits *limits,

@@ -18,8 +18,7 @@ TIDE_CHECK_RESULT enum tide_err tide_metadata_backup(const struct tide_metadata_
                                                      struct tide_diag *diag);
 /* Writes the content of such a push, or of one with the state of series, to a tenant, and waits
  * until it is stored. The tenant's existing metadata, newer exemplars and newer sums stay. Errors
- * with diag: TIDE_ERR_INVALID if it is not such a push; TIDE_ERR_UNSUPPORTED if the format level is
- * too low for states; those of the source and of the sink. */
+ * with diag: TIDE_ERR_INVALID if it is not such a push; those of the source and of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide_metadata_restore(const struct tide_metadata_store *store,
                                                       struct tide_slice tenant,
                                                       struct tide_slice bytes,

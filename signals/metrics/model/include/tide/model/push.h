@@ -20,13 +20,13 @@
 #define TIDE_PUSH_REPLACES 7
 /* The kind of pushes that name their HA replicas. */
 #define TIDE_PUSH_HA_REPLICAS 8
-/* The kind of pushes with a rule range. */
+/* The kind of pushes with a rule range. Only 0.1.0 wrote them. */
 #define TIDE_PUSH_RULE_RANGE 9
 /* The kind of pushes whose samples only raise earlier ones. */
 #define TIDE_PUSH_RAISES 10
 /* The kind of pushes that have only series, each with its state from a backup. */
 #define TIDE_PUSH_SERIES_STATES 11
-/* The kind of pushes with series that Tidemark generates. From TIDE_FORMAT_0_2. */
+/* The kind of pushes with series that Tidemark generates. */
 #define TIDE_PUSH_GENERATED 12
 /* The newest kind. */
 #define TIDE_PUSH_KIND_LAST TIDE_PUSH_GENERATED
@@ -69,9 +69,6 @@ struct tide_push_builder {
     /* Works like `raises`, also for histograms. The sender has a quota of its own, so the series
      * with labels in this push are exempt from the tenant's limits. Stays set after a reset. */
     bool generated;
-    /* Borrowed; NULL: none. The samples replace all results of this range, also results in blocks.
-     * If a sample is rejected, the results in blocks stay. Implies `replaces`. */
-    const struct tide_push_rule_range *rule_range;
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;
     uint32_t series_count;
@@ -178,13 +175,15 @@ struct tide_push_ha_replica {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool deltas; /* See struct tide_push_builder for these five, and for rule_range. */
+    bool deltas; /* See struct tide_push_builder for these five. */
     bool results;
     bool replaces;
     bool raises;
     bool generated;
     /* Deltas, exemplars and HA replicas are applied by the rules of format level 7. */
     bool has_rules_0_2;
+    /* NULL: none. The samples replace all results of this range, also results in blocks. If a
+     * sample is rejected, the results in blocks stay. Implies `replaces`. */
     const struct tide_push_rule_range *rule_range;
     /* Little-endian uint32_t for each sample, then for each histogram; or empty. */
     struct tide_slice delta_ids;

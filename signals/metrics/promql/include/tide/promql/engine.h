@@ -15,8 +15,8 @@ struct tide_engine_options {
     int64_t subquery_step_ms; /* Resolution of `[1h:]`. 0 means 1 minute. */
     /* True if subexpressions may be pushed down to the source (pushdown.h). */
     bool uses_pushdown;
-    /* Queries are optimized (docs/promql.md). With pushdown, that needs the format level of 0.2.0.
-     * Pushed-down subexpressions use the setting of the engine that sends them. */
+    /* Queries are optimized (docs/promql.md). Pushed-down subexpressions use the setting of the
+     * engine that sends them. */
     bool uses_optimizer;
     /* rate, increase, irate and resets use the start timestamps of samples. Pushed-down
      * subexpressions use the setting of the engine that sends them. */

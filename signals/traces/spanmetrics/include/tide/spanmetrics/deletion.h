@@ -22,7 +22,7 @@ struct tide_slice tide_span_label_value(const struct tide_attribute_value *value
                                         uint8_t room[TIDE_SPAN_LABEL_BYTES_MAX]);
 
 /* Makes all shards drop label sets with their counts, and waits for the writes that were under way.
- * It takes about a second, and needs TIDE_FORMAT_0_2.
+ * It takes about a second.
  *
  * fingerprints  Ascending. Each is tide_labels_fingerprint(), with the identity seed, of a series
  * of TIDE_SPAN_METRICS_COUNTERS, or of a single label that label sets may have.

@@ -55,7 +55,7 @@ TIDE_CHECK_RESULT enum tide_err tide_span_metrics_add(struct tide_span_metrics *
 
 /* ---- Commands ---- */
 
-/* Commands are the pushes of traces of these kinds. The second begins with TIDE_FORMAT_0_2. */
+/* Commands are the pushes of traces of these kinds. The second begins with format level 7. */
 #define TIDE_SPAN_COMMAND_KIND 2u
 #define TIDE_SPAN_COMMAND_KIND_EXTENDED 4u
 

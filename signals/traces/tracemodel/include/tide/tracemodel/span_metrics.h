@@ -16,7 +16,7 @@ struct tide_span_metrics_settings {
     struct tide_slice dimensions; /* Borrowed: keys, each written by tide_buf_bytes(). */
 };
 
-/* Returns the settings for the current format level. shard_count is above 0. */
+/* Returns the settings of a tenant. shard_count is above 0. */
 struct tide_span_metrics_settings
 tide_span_metrics_settings_of(const struct tide_tenant_limits *limits, struct tide_slice dimensions,
                               uint32_t shard_count);
