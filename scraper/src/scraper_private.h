@@ -3,6 +3,7 @@
 #define TIDE_SCRAPER_SCRAPER_PRIVATE_H
 
 #include "append_private.h"
+#include "messages_private.h"
 #include "write_queue_private.h"
 
 #include "tide/base/clock.h"
@@ -13,10 +14,6 @@
 
 /* A change of ownership is announced so long before it takes effect. Peers ask once a second. */
 #define TIDE__NOTICE_MS 3000
-/* The role that gets broadcasts, and the first byte of its responses. Processes of 0.1.0 respond
- * with JSON. */
-#define TIDE__SCRAPER_ROLE "scraper"
-#define TIDE__RESPONSE_VERSION 1
 
 /* A scraper's offer to take targets of a job. It goes before others while its discovery works. */
 struct tide__claim {
@@ -154,9 +151,10 @@ void tide__target_reset_locked(struct tide_scraper *s, struct tide__target *t);
 
 /* ---- sharding.c ---- */
 
-#define TIDE__ABOUT_CLAIMS "scrape_claims"
 int64_t tide__heartbeat(void *scraper); /* A tide_worker_fn. */
-void tide__claims_write_locked(const struct tide_scraper *s, struct tide_buf *out);
+/* Appends the response to a request for claims. It is empty if this scraper takes no targets. */
+void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_version version,
+                               struct tide_buf *out);
 /* Returns whether the slot of a job's target with this hash belongs to this scraper. */
 bool tide__owns_locked(const struct tide_scraper *s, const struct tide__job *job, uint64_t hash,
                        int64_t slot_ms);

@@ -16,7 +16,6 @@
 /* A peer is gone after it has not responded to so many heartbeats. */
 #define MISSES_MAX 3
 #define ISOLATED_MS 3500
-#define CLAIM_BYTES 24
 
 TIDE_GAUGE(peer_count, "tide_scraper_peers", "",
            "Other scrapers with which this one shares the targets.");
@@ -69,46 +68,78 @@ bool tide__is_isolated_locked(const struct tide_scraper *s)
 
 /* ---- Heartbeats ---- */
 
-void tide__claims_write_locked(const struct tide_scraper *s, struct tide_buf *out)
+/* Describes the claims of all pools. Returns false if there is no memory. */
+static bool claims_fill_locked(const struct tide_scraper *s, struct tide_arena *arena,
+                               Scraper__Claims *out)
 {
+    out->process = tide_cluster_view_process_id(s->options.view);
+    out->leave_ms = s->leave_ms;
+    out->claims = tide_arena_new_array(arena, s->pools.count, sizeof(Scraper__Claim *));
+    if (out->claims == NULL)
+        return false;
+    TIDE_MAP_EACH (const struct tide__pool, pool, &s->pools) {
+        Scraper__Claim *claim = tide_arena_alloc(arena, sizeof(*claim));
+
+        if (claim == NULL)
+            return false;
+        scraper__claim__init(claim);
+        claim->fingerprint = pool->claim.fingerprint;
+        claim->healthy_from_ms = pool->claim.healthy_from_ms;
+        claim->healthy_until_ms = pool->claim.healthy_until_ms;
+        out->claims[out->n_claims++] = claim;
+    }
+    return true;
+}
+
+void tide__claims_write_locked(const struct tide_scraper *s, enum tide__message_version version,
+                               struct tide_buf *out)
+{
+    Scraper__Claims claims = SCRAPER__CLAIMS__INIT;
+    struct tide_arena *arena;
+
     if (s->pools.count == 0 || !s->has_joined)
         return;
-    tide_buf_byte(out, TIDE__RESPONSE_VERSION);
-    tide_buf_u64(out, tide_cluster_view_process_id(s->options.view));
-    tide_buf_u64(out, (uint64_t)s->leave_ms);
-    tide_buf_uvarint(out, s->pools.count);
-    TIDE_MAP_EACH (const struct tide__pool, pool, &s->pools) {
-        tide_buf_u64(out, pool->claim.fingerprint);
-        tide_buf_u64(out, (uint64_t)pool->claim.healthy_from_ms);
-        tide_buf_u64(out, (uint64_t)pool->claim.healthy_until_ms);
+    arena = tide_arena_new(0);
+    if (arena != NULL && claims_fill_locked(s, arena, &claims))
+        tide__claims_response_write(&claims, version, out);
+    else
+        out->failed = true;
+    tide_arena_free(arena);
+}
+
+/* Replaces what is known of a peer. Without memory, the peer is forgotten until it responds again.
+ */
+static void set_peer_locked(struct tide_scraper *s, const Scraper__Claims *claims)
+{
+    const uint64_t id = claims->process;
+    struct peer *peer = tide_map_get(&s->peers, TIDE_MAP_KEY(id));
+
+    if (peer != NULL)
+        tide_map_remove(&s->peers, &peer->node);
+    tide_mem_free(peer);
+    peer = tide_map_add(&s->peers, TIDE_MAP_KEY(id),
+                        sizeof(*peer) + claims->n_claims * sizeof(peer->claims[0]));
+    if (peer == NULL)
+        return;
+    peer->id = id;
+    peer->leave_ms = claims->leave_ms;
+    peer->claim_count = claims->n_claims;
+    for (size_t i = 0; i < claims->n_claims; i++) {
+        peer->claims[i].fingerprint = claims->claims[i]->fingerprint;
+        peer->claims[i].healthy_from_ms = claims->claims[i]->healthy_from_ms;
+        peer->claims[i].healthy_until_ms = claims->claims[i]->healthy_until_ms;
     }
 }
 
 static void read_peer_locked(struct tide_scraper *s, struct tide_slice response)
 {
-    struct tide_reader r = tide_reader(response);
-    const uint8_t version = tide_get_byte(&r);
-    const uint64_t id = tide_get_u64(&r), leave_ms = tide_get_u64(&r);
-    const size_t count = tide_get_count(&r, CLAIM_BYTES);
-    struct peer *peer = tide_map_get(&s->peers, TIDE_MAP_KEY(id));
+    struct tide_arena *arena = tide_arena_new(0);
+    const Scraper__Claims *claims =
+        arena == NULL ? NULL : tide__claims_response_read(response, arena);
 
-    if (r.failed || version != TIDE__RESPONSE_VERSION)
-        return;
-    if (peer != NULL)
-        tide_map_remove(&s->peers, &peer->node);
-    tide_mem_free(peer);
-    peer =
-        tide_map_add(&s->peers, TIDE_MAP_KEY(id), sizeof(*peer) + count * sizeof(peer->claims[0]));
-    if (peer == NULL)
-        return;
-    peer->id = id;
-    peer->leave_ms = (int64_t)leave_ms;
-    peer->claim_count = count;
-    for (size_t i = 0; i < count; i++) {
-        peer->claims[i].fingerprint = tide_get_u64(&r);
-        peer->claims[i].healthy_from_ms = (int64_t)tide_get_u64(&r);
-        peer->claims[i].healthy_until_ms = (int64_t)tide_get_u64(&r);
-    }
+    if (claims != NULL)
+        set_peer_locked(s, claims);
+    tide_arena_free(arena);
 }
 
 static void update_peers_locked(struct tide_scraper *s,
@@ -151,8 +182,8 @@ static void on_responses(void *context, enum tide_err err, const struct tide_dia
 
 int64_t tide__heartbeat(void *scraper)
 {
-    const struct tide_cluster_request request = {.role = TIDE__SCRAPER_ROLE,
-                                                 .about = TIDE__ABOUT_CLAIMS};
+    const struct tide_cluster_request request = {
+        .role = TIDE__SCRAPER_ROLE, .about = TIDE__ABOUT_CLAIMS, .item = tide__claims_request()};
     struct heartbeat heartbeat = {.s = scraper};
     int64_t wait_ms = tide_clock_mono_ms() + PERIOD_MS;
 

@@ -12,7 +12,8 @@
 
 struct writer {
     struct tide_scraper *s;
-    const struct tide__status_query *query;
+    const Scraper__StatusRequest *request;
+    struct tide_slice pool, metric, labels; /* Those of the request. */
     struct tide_arena *arena;
     struct tide_promql selector;     /* Of match_target. */
     struct tide_label_builder input; /* For the relabeling steps. */
@@ -22,10 +23,10 @@ struct writer {
     bool is_truncated;
 };
 
-static bool wants(struct writer *w, enum tide__section section)
+static bool wants(struct writer *w, Scraper__Section section)
 {
     w->is_truncated |= w->out->len > TIDE__STATUS_BYTES_MAX / 2;
-    return !w->is_truncated && (w->query->sections >> section & 1) != 0;
+    return !w->is_truncated && (w->request->sections >> section & 1) != 0;
 }
 
 static bool matches(struct tide_slice wanted, struct tide_slice text)
@@ -33,11 +34,9 @@ static bool matches(struct tide_slice wanted, struct tide_slice text)
     return wanted.len == 0 || tide_slice_eq(wanted, text);
 }
 
-static void end_item(struct writer *w, enum tide__section section)
+static void end_item(struct writer *w, Scraper__Section section)
 {
-    tide_buf_byte(w->out, (uint8_t)section);
-    tide_buf_bytes(w->out, tide_buf_view(&w->key));
-    tide_buf_bytes(w->out, tide_buf_view(&w->value));
+    tide__status_add_item(section, tide_buf_view(&w->key), tide_buf_view(&w->value), w->out);
     w->out->failed |= w->key.failed || w->value.failed;
     w->key.len = w->value.len = 0;
     w->json = tide_json(&w->value);
@@ -47,7 +46,7 @@ static void end_item(struct writer *w, enum tide__section section)
 static void end_warning(struct writer *w)
 {
     tide_json_string(&w->json, tide_buf_view(&w->key));
-    end_item(w, TIDE__SECTION_WARNINGS);
+    end_item(w, SCRAPER__SECTION__WARNINGS);
 }
 
 static void write_labels(struct tide_json *json, const char *key, struct tide_labels labels)
@@ -110,7 +109,7 @@ static void write_active(struct writer *w, const struct tide__target *t, struct 
     if (w->s->options.view != NULL)
         tide_json_field_str(json, "scraper", tide_cluster_view_process_address(w->s->options.view));
     tide_json_object_end(json);
-    end_item(w, TIDE__SECTION_ACTIVE);
+    end_item(w, SCRAPER__SECTION__ACTIVE);
 }
 
 /* The item has all entries of the target, separated by commas, because `limit` counts targets. */
@@ -121,7 +120,7 @@ static void write_metadata(struct writer *w, const struct tide__target *t,
     struct tide_write_scanner *scanner = NULL;
     struct tide_write_item item;
 
-    if (t->metadata == NULL || (w->query->limit > 0 && w->metadata_count == w->query->limit) ||
+    if (t->metadata == NULL || (w->request->limit > 0 && w->metadata_count == w->request->limit) ||
         (selector != NULL && !tide_matchers_match(selector->u.selector.matchers,
                                                   selector->u.selector.matcher_count, labels)))
         return;
@@ -133,13 +132,13 @@ static void write_metadata(struct writer *w, const struct tide__target *t,
            tide_write_next(scanner, &item, NULL) == TIDE_OK) {
         struct tide_json json = tide_json(&w->value);
 
-        if (!matches(w->query->metric, item.metadata.metric))
+        if (!matches(w->metric, item.metadata.metric))
             continue;
         if (w->value.len > 0)
             tide_buf_byte(&w->value, ',');
         tide_json_object_begin(&json);
         write_labels(&json, "target", labels);
-        if (w->query->metric.len == 0)
+        if (w->metric.len == 0)
             tide_json_field_string(&json, "metric", item.metadata.metric);
         tide_json_field_str(&json, "type", tide_metric_kind_text(item.metadata.kind));
         tide_json_field_string(&json, "help", item.metadata.help);
@@ -151,7 +150,7 @@ static void write_metadata(struct writer *w, const struct tide__target *t,
         return;
     w->metadata_count++;
     tide_buf_slice(&w->key, t->node.key);
-    end_item(w, TIDE__SECTION_METADATA);
+    end_item(w, SCRAPER__SECTION__METADATA);
 }
 
 static void write_target_locked(struct writer *w, const struct tide__target *t)
@@ -159,13 +158,13 @@ static void write_target_locked(struct writer *w, const struct tide__target *t)
     const void *mark = tide_arena_mark(w->arena);
     struct tide_labels labels = {0};
 
-    if (t->sync == 0 || !matches(w->query->pool, t->job->name) ||
+    if (t->sync == 0 || !matches(w->pool, t->job->name) ||
         (t->last_ms == 0 && !tide__owns_locked(w->s, t->job, t->hash, t->slot_ms)))
         return;
     w->out->failed |= tide__target_labels(t, w->arena, &labels) != TIDE_OK;
-    if (wants(w, TIDE__SECTION_ACTIVE))
+    if (wants(w, SCRAPER__SECTION__ACTIVE))
         write_active(w, t, labels);
-    if (wants(w, TIDE__SECTION_METADATA))
+    if (wants(w, SCRAPER__SECTION__METADATA))
         write_metadata(w, t, labels);
     tide_arena_rewind(w->arena, mark);
 }
@@ -176,7 +175,7 @@ static void write_dropped(struct writer *w, const struct tide__pool *pool)
 {
     struct tide_reader r = tide_reader(tide_buf_view(&pool->dropped));
 
-    for (unsigned i = 0; r.rest.len > 0 && !w->out->failed && wants(w, TIDE__SECTION_DROPPED);
+    for (unsigned i = 0; r.rest.len > 0 && !w->out->failed && wants(w, SCRAPER__SECTION__DROPPED);
          i++) {
         struct tide_slice error;
 
@@ -186,7 +185,7 @@ static void write_dropped(struct writer *w, const struct tide__pool *pool)
         if (error.len > 0)
             tide_json_field_string(&w->json, "error", error);
         tide_json_object_end(&w->json);
-        end_item(w, TIDE__SECTION_DROPPED);
+        end_item(w, SCRAPER__SECTION__DROPPED);
     }
 }
 
@@ -194,17 +193,17 @@ static void write_pool_locked(struct writer *w, const struct tide__pool *pool)
 {
     const struct tide__job *job = pool->job;
 
-    if (wants(w, TIDE__SECTION_POOLS)) {
+    if (wants(w, SCRAPER__SECTION__POOLS)) {
         tide_buf_slice(&w->key, job->name);
         tide_json_string(&w->json, job->name);
-        end_item(w, TIDE__SECTION_POOLS);
+        end_item(w, SCRAPER__SECTION__POOLS);
     }
-    if (wants(w, TIDE__SECTION_DROPPED_COUNTS)) {
+    if (wants(w, SCRAPER__SECTION__DROPPED_COUNTS)) {
         tide_buf_slice(&w->key, job->name);
         tide_json_u64(&w->json, pool->dropped_count);
-        end_item(w, TIDE__SECTION_DROPPED_COUNTS);
+        end_item(w, SCRAPER__SECTION__DROPPED_COUNTS);
     }
-    if (!matches(w->query->pool, job->name))
+    if (!matches(w->pool, job->name))
         return;
     if (pool->status.error.text[0] != '\0') {
         tide_buf_printf(&w->key, "the discovery of job \"%.*s\" fails: %s",
@@ -243,7 +242,8 @@ static void write_steps(struct writer *w, const struct tide__job *job)
     struct tide_labels labels = tide_label_builder_view(&w->input);
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < job->relabel_rule_count && wants(w, TIDE__SECTION_RELABEL_STEPS); i++) {
+    for (size_t i = 0; i < job->relabel_rule_count && wants(w, SCRAPER__SECTION__RELABEL_STEPS);
+         i++) {
         struct tide_relabel *rule = NULL;
 
         if (err == TIDE_OK)
@@ -259,7 +259,7 @@ static void write_steps(struct writer *w, const struct tide__job *job)
         write_labels(&w->json, "output", err == TIDE_OK ? labels : (struct tide_labels){0});
         tide_json_field_bool(&w->json, "keep", err == TIDE_OK);
         tide_json_object_end(&w->json);
-        end_item(w, TIDE__SECTION_RELABEL_STEPS);
+        end_item(w, SCRAPER__SECTION__RELABEL_STEPS);
     }
     w->out->failed |= err == TIDE_ERR_NO_MEMORY;
 }
@@ -268,8 +268,8 @@ static enum tide_err read_input(struct writer *w, struct tide_json_reader *reade
                                 struct tide_diag *diag)
 {
     const struct tide_json_value *object = NULL;
-    bool ok = w->query->pool.len > 0 && tide_slice_is_utf8(w->query->labels) &&
-              tide_json_read(reader, w->query->labels, &object, NULL) == TIDE_OK &&
+    bool ok = w->pool.len > 0 && tide_slice_is_utf8(w->labels) &&
+              tide_json_read(reader, w->labels, &object, NULL) == TIDE_OK &&
               object->type == TIDE_JSON_OBJECT && object->span <= 2 * TIDE_RELABEL_LABELS_MAX;
 
     w->input.arena = w->arena;
@@ -294,12 +294,12 @@ static void write_all(struct writer *w)
     const struct tide__job *named = NULL;
 
     pthread_mutex_lock(&s->lock);
-    if (wants(w, TIDE__SECTION_ACTIVE) || wants(w, TIDE__SECTION_METADATA))
+    if (wants(w, SCRAPER__SECTION__ACTIVE) || wants(w, SCRAPER__SECTION__METADATA))
         TIDE_MAP_EACH (const struct tide__target, t, &s->targets)
             write_target_locked(w, t);
     TIDE_MAP_EACH (const struct tide__pool, pool, &s->pools) {
         write_pool_locked(w, pool);
-        if (tide_slice_eq(pool->job->name, w->query->pool))
+        if (tide_slice_eq(pool->job->name, w->pool))
             named = tide__job_ref(pool->job);
     }
     pthread_mutex_unlock(&s->lock);
@@ -314,10 +314,16 @@ static void write_all(struct writer *w)
 }
 
 enum tide_err tide__status_write(struct tide_scraper *s, struct tide_slice tenants,
-                                 const struct tide__status_query *query, struct tide_buf *out,
+                                 const Scraper__StatusRequest *request, struct tide_buf *out,
                                  struct tide_diag *diag)
 {
-    struct writer w = {.s = s, .query = query, .arena = tide_arena_new(0), .out = out};
+    struct writer w = {.s = s,
+                       .request = request,
+                       .pool = tide_proto_slice(request->pool),
+                       .metric = tide_proto_slice(request->metric),
+                       .labels = tide_proto_slice(request->labels),
+                       .arena = tide_arena_new(0),
+                       .out = out};
     struct tide_json_reader *reader = tide_json_reader_new();
     enum tide_err err = w.arena == NULL || reader == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     bool has_selector = false, is_visible = false;
@@ -325,10 +331,11 @@ enum tide_err tide__status_write(struct tide_scraper *s, struct tide_slice tenan
     w.json = tide_json(&w.value);
     for (struct tide_slice tenant; tide_tenant_next(&tenants, &tenant);)
         is_visible |= tide_slice_eq(tenant, s->options.tenant);
-    if (err == TIDE_OK && wants(&w, TIDE__SECTION_RELABEL_STEPS))
+    if (err == TIDE_OK && wants(&w, SCRAPER__SECTION__RELABEL_STEPS))
         err = read_input(&w, reader, diag);
-    if (err == TIDE_OK && query->match_target.len > 0) {
-        err = tide_promql_parse_selector(query->match_target, w.arena, &w.selector, diag);
+    if (err == TIDE_OK && request->match_target.len > 0) {
+        err = tide_promql_parse_selector(tide_proto_slice(request->match_target), w.arena,
+                                         &w.selector, diag);
         has_selector = err == TIDE_OK;
     }
     if (err == TIDE_OK && is_visible)
