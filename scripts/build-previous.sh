@@ -5,8 +5,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-version=0.1.0
-commit=8d756863ec6fcd76f6585be83dd779f7c8266d78
+version=0.2.0
+commit=34acaedf565857b5e5a17752c2ff9d813422ca9e
 folder=$PWD/build/tidemark-$version
 
 build_tidemark() {

@@ -179,7 +179,8 @@ class Upgrade(OnMachine):
                 self.assertEqual(self.previous not in version.values(), newer, version)
                 admin(client, "compact?wait=true")  # So that each version reads blocks of the other.
                 load.wait_for_progress()
-            eventually(lambda: self.sh("journalctl --unit tidemark | grep 'raised the format level'"))
+            level = programs.format_level()  # It may be that of the previous release.
+            eventually(lambda: self.sh("grep --line-regexp 'level %d' /var/lib/tidemark/format" % level))
 
 
 class Container:

@@ -1,14 +1,17 @@
 """The previous release and this program in one cluster: a rolling upgrade and a downgrade, while samples, log lines and
-spans are written and rules are evaluated. scripts/build-previous.sh builds that release, unless TIDEMARK_PREVIOUS names
+spans are written, rules are evaluated and targets are scraped. scripts/build-previous.sh builds that release, unless TIDEMARK_PREVIOUS names
 its program."""
+import collections
 import contextlib
 import json
 import os
 import subprocess
 import sys
+import tempfile
 import time
 import unittest
 
+import golden
 from clocks import DAY
 from cluster import Cluster
 from log_lifecycle import admin
@@ -17,6 +20,7 @@ from rolling import TwoVersions
 from seed import SEED
 from span_steps import SpanWriter
 from steps import START_MS, Load, Watcher, time_ms, value
+from targets import Targets, targets_of, write_json
 from tidemark import PROGRAM, v1_series
 from under_load import Retrying
 from waiting import answered, eventually, wait_until
@@ -43,9 +47,14 @@ STAGES = [
 ]
 
 
-class Upgrade(TwoVersions):
+class WithPrevious(TwoVersions):
     previous = os.environ.get("TIDEMARK_PREVIOUS")
 
+    def switch(self, node, newer):
+        node.program = PROGRAM if newer else self.previous
+
+
+class Upgrade(WithPrevious):
     def setUp(self):
         self.cluster = Cluster(shards=3, more="span_metrics: {interval: 1s}\n")
         self.cluster.add("r1", "ruler")
@@ -53,9 +62,6 @@ class Upgrade(TwoVersions):
         self.queriers = [Retrying(node) for node in self.cluster.queriers]
         self.writers = []  # Of all stages so far.
         self.retention_days = (time.time() - START_MS / 1000) // DAY + 100
-
-    def switch(self, node, newer):
-        node.program = PROGRAM if newer else self.previous
 
     @contextlib.contextmanager
     def running(self, newer):
@@ -179,10 +185,78 @@ class Upgrade(TwoVersions):
                 writer.check(*self.queriers)
 
 
+class Scrapers(WithPrevious):
+    def test_both_versions_share_and_list_the_targets(self):
+        names = ["t%d" % n for n in range(30)]
+        server = self.enterContext(Targets(dict.fromkeys(names, "x 1\n")))
+        cluster = self.cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1)
+        write_json(cluster.dir + "/prometheus.yml", {"scrape_configs": [server.job("j", *names, scrape_interval="1s")]})
+        for newer in False, True:
+            self.switch(cluster.add("q%d" % newer, "querier"), newer)
+            scraper = cluster.add("s%d" % newer, "scraper")
+            scraper.args += ["--prometheus.config", cluster.dir + "/prometheus.yml"]
+            self.switch(scraper, newer)
+
+        def check_shared(querier):
+            """A scraper lists the targets that it owns. If it missed the claims of the other, it would own all."""
+            owners = collections.Counter(one["scraper"] for one in targets_of(querier) if one["health"] == "up")
+            self.assertEqual((len(owners), owners.total()), (2, len(names)))
+
+        with cluster:
+            for scraper in cluster.of_role("scraper"):
+                wait_until(lambda: scraper.metrics()["tide_scraper_peers"] == 1)
+            for querier in cluster.queriers:
+                eventually(lambda: check_shared(querier))
+
+
+class Level6(WithPrevious):
+    """A cluster of 0.2.0 in its first day after 0.1.0. This program cannot write its format level."""
+
+    def setUp(self):
+        self.cluster, self.folder = golden.cluster_of_level_6(self.enterContext(tempfile.TemporaryDirectory()))
+        for node in self.cluster.nodes.values():
+            self.switch(node, False)
+
+    def check(self, level):
+        self.assertEqual(self.cluster.wait_settled()["format"]["level"], level)
+        self.cluster.compare_digests()
+        golden.compare_responses(self, self.cluster.ingesters[-1], self.folder, "cluster")
+
+    def test_a_rolling_restart_waits_for_the_operator(self):
+        with self.cluster as cluster:
+            leader = cluster.by_number(cluster.wait_settled()["controlLeader"])
+            first, second = [node for node in cluster.ingesters if node is not leader]
+            self.assertEqual(first.stop(), 0)
+            self.switch(first, True)
+            first.launch().wait_for_log("tidemark cluster set format_upgrade_delay=0s")
+            self.restart([first], False, kill=True)  # It has written nothing that keeps it from going back.
+            self.check(level=6)
+
+            self.assertEqual(first.stop(), 0)
+            self.switch(first, True)
+            first.launch()
+            cluster.cli("set", "format_upgrade_delay=0s")
+            first.wait_for("/-/ready")
+            for node in second, leader:
+                self.restart([node], True)
+            cluster.compare_digests()
+            golden.compare_responses(self, first, self.folder, "cluster")
+
+    def test_a_stopped_cluster_moves_to_level_7(self):
+        with self.cluster as cluster:
+            self.assertEqual(cluster.wait_settled()["format"]["level"], 6)
+            for node in cluster.ingesters:
+                node.kill()
+            for node in cluster.ingesters:
+                self.switch(node, True)
+            cluster.start()
+            self.check(level=7)
+
+
 if __name__ == "__main__":
-    if not Upgrade.previous:
+    if not WithPrevious.previous:
         built = subprocess.run(["scripts/build-previous.sh"], stdout=subprocess.PIPE, text=True)
         if built.returncode != 0:
             sys.exit(built.returncode)
-        Upgrade.previous = built.stdout.strip()
+        WithPrevious.previous = built.stdout.strip()
     unittest.main()

@@ -170,7 +170,7 @@ class PreviousRelease(Installed):
     @classmethod
     def values(cls):
         cls.sources, cls.previous = programs.previous_packages()
-        return {key: value for key, value in QUICK.items() if key != "scraper"}
+        return QUICK
 
     def assert_runs(self, load, newer):
         self.release.settle()
@@ -188,9 +188,9 @@ class PreviousRelease(Installed):
             self.assert_runs(load, newer=False)
             release.upgrade({})
             self.assert_runs(load, newer=True)
-            before = json.loads(release.cluster("status", "--json"))["format"]["level"]
             release.cluster("set", "format_upgrade_delay=0s")
-            wait_until(lambda: json.loads(release.cluster("status", "--json"))["format"]["level"] > before)
+            level = programs.format_level()  # It may be that of the previous release.
+            wait_until(lambda: json.loads(release.cluster("status", "--json"))["format"]["level"] == level)
         release.cluster("digest")
 
 

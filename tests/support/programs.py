@@ -124,6 +124,12 @@ def node_programs(name):
     return installed(name, (SOURCES / name).iterdir(), install) / "node_modules/.bin"
 
 
+def format_level():
+    """Returns the highest format level of the sources."""
+    header = (ROOT / "libcommon/base/include/tide/base/format.h").read_text(encoding="utf-8")
+    return int(re.search(r"#define TIDE_FORMAT_LAST (\d+)", header)[1])
+
+
 def previous_packages():
     """Returns the folder with the packages and the chart of the previous release, and its version."""
     done = subprocess.run([ROOT / "scripts/build-previous.sh", "--packages"], stdout=subprocess.PIPE, text=True)
