@@ -17,6 +17,7 @@ import unittest
 
 from certificates import authority, certificate
 from cluster import own_loopback
+from long_mode import long_only
 from rpc import END_STREAM, Connection, Stream
 from test_senders import new_vmagent, old_vmagent
 from tidemark import PROGRAM, Tidemark, free_port, snappy, v1_series
@@ -587,6 +588,7 @@ class Https(Folder):
             "--config.file=%(dir)s/prometheus.yml --storage.tsdb.path=%(dir)s/data --web.listen-address=127.0.0.1:%(own)d",
         )
 
+    @long_only  # It downloads two versions of vmagent.
     def test_a_real_vmagent_logs_in(self):
         self.path("password", "secret\n")
         self.path("token", "b-or-d\n")

@@ -7,6 +7,7 @@ import unittest
 
 import logs
 import programs
+from long_mode import amount
 from tidemark import Tidemark, v1_series
 
 
@@ -20,7 +21,7 @@ class Schemathesis(unittest.TestCase):
                 "url": "http://127.0.0.1:%d" % tide.port,
                 "checks": "not_a_server_error,response_schema_conformance",
                 "phases": "examples,fuzzing",
-                "max-examples": os.environ.get("SCHEMATHESIS_EXAMPLES", "10"),
+                "max-examples": str(amount("SCHEMATHESIS_EXAMPLES", short=10, long=100)),
                 "seed": os.environ.get("TEST_SEED", "1"),
                 "suppress-health-check": "all",
                 "request-timeout": "120",

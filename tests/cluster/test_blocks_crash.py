@@ -1,7 +1,7 @@
 """Kills the process while samples move from heads to blocks, and while blocks are merged and samples deleted. Queries
 run all the time and must always return every acknowledged sample once.
 
-BLOCKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
+BLOCKS_SECONDS and TEST_SEED set the duration and the seed."""
 import glob
 import os
 import random
@@ -9,12 +9,13 @@ import subprocess
 import time
 import unittest
 
+from long_mode import amount
 from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
 from seed import SEED
 from steps import Load, Watcher
 from tidemark import PROGRAM, Tidemark, no_room_for_chunks, v1_series
 
-SECONDS = float(os.environ.get("BLOCKS_SECONDS", "25"))
+SECONDS = amount("BLOCKS_SECONDS", short=15, long=300)
 
 # The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.
 BLOCKS_MAX = 6

@@ -2,8 +2,7 @@
 samples move from heads to blocks and on to a cold store. Queries must always return every acknowledged sample once. At
 the end all replicas must be equal, bit for bit.
 
-BLOCKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
-import os
+BLOCKS_SECONDS and TEST_SEED set the duration and the seed."""
 import random
 import tempfile
 import time
@@ -11,12 +10,13 @@ import unittest
 
 from cluster import Cluster
 from faults import wait_ready
+from long_mode import amount
 from moving import AT, TIERING, TIMES, Refusing, compacting, deleting, hours_pass, tidy, tiered
 from seed import SEED
 from steps import Load, Watcher
 from waiting import TIMEOUT_S
 
-SECONDS = float(os.environ.get("BLOCKS_SECONDS", "30"))
+SECONDS = amount("BLOCKS_SECONDS", short=30, long=300)
 
 SHARDS = 4
 # The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.

@@ -9,11 +9,12 @@ import unittest
 
 from cluster import Cluster
 from gray_failures import alarm
+from long_mode import amount
 from seed import SEED
 from tidemark import Tidemark
 from waiting import TIMEOUT_S, wait_until
 
-ROUNDS = int(os.environ.get("BEGIN_ROUNDS", "6"))
+ROUNDS = amount("BEGIN_ROUNDS", short=3, long=20)
 
 
 def identity(node):

@@ -2,6 +2,7 @@
 import unittest
 
 import faults
+from long_mode import LONG
 from under_load import UnderLoad
 
 
@@ -12,7 +13,7 @@ class SlowDisks(UnderLoad):
 
     def test_ingesters_miss_maps(self):
         def happen():
-            for _ in range(12):
+            for _ in range(12 if LONG else 5):
                 faults.miss_a_map(self.cluster, self.rng, seconds=self.rng.uniform(0, 1))
 
         self.under_load(happen)

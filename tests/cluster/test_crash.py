@@ -1,7 +1,7 @@
 """Kills the process at random times under load, as kill -9 and as power failures do, and then checks every acknowledged
 sample.
 
-CRASH_ROUNDS and TEST_SEED set the number of kills and the seed. The defaults are the short mode of CI."""
+CRASH_ROUNDS and TEST_SEED set the number of kills and the seed."""
 import glob
 import os
 import random
@@ -9,11 +9,12 @@ import threading
 import time
 import unittest
 
+from long_mode import amount
 from seed import SEED
 from tidemark import Tidemark, snappy, v1_series
 from waiting import wait_until
 
-ROUNDS = int(os.environ.get("CRASH_ROUNDS", "12"))
+ROUNDS = amount("CRASH_ROUNDS", short=12, long=50)
 WRITERS = 4
 SYNCED = os.path.abspath(os.environ.get("SYNCED", "build/release/tests/libsynced.so"))
 SERIES = 60  # Series of each writer. A request has one sample of each.

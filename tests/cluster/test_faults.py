@@ -2,6 +2,7 @@
 import unittest
 
 import faults
+from long_mode import long_only
 from under_load import UnderLoad
 
 # A generous limit for the measured time. Writes should continue much earlier.
@@ -9,6 +10,7 @@ REFUSAL_SECONDS_MAX = 30
 
 
 class Faults(UnderLoad):
+    @long_only  # Each of the other tests also begins without a fault.
     def test_1_nothing_happens(self):
         self.under_load(lambda: self.load.wait_for_progress(60))
 

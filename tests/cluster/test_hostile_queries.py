@@ -17,9 +17,10 @@ import time
 import unittest
 import urllib.parse
 
+from long_mode import amount
 from tidemark import Tidemark, field_bytes, field_double, field_varint, snappy, v1_labels, v1_series, varint
 
-SECONDS = float(os.environ.get("HOSTILE_SECONDS", "6"))
+SECONDS = amount("HOSTILE_SECONDS", short=6, long=60)
 CLIENTS = int(os.environ.get("HOSTILE_CLIENTS", "200"))
 RATE = int(os.environ.get("HOSTILE_RATE", "20000"))
 MEMORY_BYTES = 1 << 30

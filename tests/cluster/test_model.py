@@ -15,12 +15,13 @@ import pathlib
 import time
 import unittest
 
+from long_mode import amount
 from model import sequences
 from model.operations import OPERATIONS
 from model.state import Mismatch
 from seed import SEED
 
-SECONDS = float(os.environ.get("MODEL_SECONDS", "0"))
+SECONDS = amount("MODEL_SECONDS", short=0, long=600)
 NAMES = os.environ.get("MODEL_OPERATIONS", ",".join(OPERATIONS)).split(",")
 SHORTEN_SECONDS = float(os.environ.get("MODEL_SHORTEN_SECONDS", "120"))
 

@@ -3,9 +3,8 @@ blocks are merged and samples are deleted, while disks are lost, damaged and ful
 hang, and the network fails. Queries must always return every acknowledged sample once. At the end the disks must be
 equal, and one alone must have every sample that is not in the cold store.
 
-OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI. Network faults and
-a full disk need root permissions."""
-import os
+OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. Network faults and a full disk need root
+permissions."""
 import random
 import shutil
 import tempfile
@@ -16,12 +15,13 @@ import copies
 import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
+from long_mode import amount
 from moving import AT, TIERING, TIMES, compacting, deleting, hours_pass, tiered, until_answered
 from seed import SEED
 from steps import Load, Watcher
 from waiting import TIMEOUT_S, wait_until
 
-SECONDS = float(os.environ.get("OWN_DISKS_SECONDS", "15"))
+SECONDS = amount("OWN_DISKS_SECONDS", short=15, long=300)
 SHARDS = 4
 DISK_MIB = 256
 # The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.

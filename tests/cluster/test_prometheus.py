@@ -1,7 +1,6 @@
 """A real Prometheus writes while Tidemark is killed again and again. Afterwards both must have the same samples, bit
 for bit."""
 import json
-import os
 import shutil
 import subprocess
 import tempfile
@@ -10,10 +9,11 @@ import unittest
 import urllib.parse
 import urllib.request
 
+from long_mode import amount
 from tidemark import Tidemark, free_port
 from waiting import eventually, wait_until
 
-SECONDS = int(os.environ.get("PROMETHEUS_SECONDS", "20"))
+SECONDS = amount("PROMETHEUS_SECONDS", short=10, long=60)
 
 CONFIG = """
 global: {scrape_interval: 500ms, scrape_timeout: 400ms}

@@ -1,15 +1,15 @@
 """Faults of all kinds follow each other at random while samples are written (tests/support/under_load.py).
 
-CLUSTER_SECONDS and TEST_SEED set the duration and the seed. The defaults are the short mode of CI."""
-import os
+CLUSTER_SECONDS and TEST_SEED set the duration and the seed."""
 import random
 import time
 import unittest
 
+from long_mode import amount
 from seed import SEED
 from under_load import UnderLoad
 
-SECONDS = int(os.environ.get("CLUSTER_SECONDS", "45"))
+SECONDS = amount("CLUSTER_SECONDS", short=20, long=300)
 
 
 class RandomFaults(UnderLoad):

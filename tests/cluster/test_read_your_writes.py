@@ -1,19 +1,19 @@
 """A query that starts after a write was acknowledged must return its sample. Pairs of a write and a read use random
 processes while leaders change all the time.
 
-PAIRS sets their number. The default is the short mode of CI."""
-import os
+PAIRS sets their number."""
 import random
 import threading
 import time
 import unittest
 
 from cluster import Cluster
+from long_mode import amount
 from seed import SEED
 from tidemark import v1_series
 from waiting import TIMEOUT_S
 
-PAIRS = int(os.environ.get("PAIRS", "3000"))
+PAIRS = amount("PAIRS", short=1000, long=20000)
 THREADS = 4
 AT_MS = 1_700_000_000_000
 
@@ -73,7 +73,7 @@ class Pairs(threading.Thread):
 class ReadYourWrites(unittest.TestCase):
     def test_every_read_sees_the_write_before_it(self):
         rng = random.Random(SEED)
-        changes = 0
+        changes, turns = 0, 0
         with Cluster(shards=8) as cluster:
             cluster.wait_settled()
             started = time.monotonic()
@@ -81,8 +81,10 @@ class ReadYourWrites(unittest.TestCase):
             for thread in pairs:
                 thread.start()
             while any(thread.is_alive() for thread in pairs):
-                # Mostly commands that move leaders, and sometimes a kill.
-                if rng.random() < 0.05:
+                # Mostly commands that move leaders, and sometimes a kill. The first kill comes early, because the short
+                # mode has few turns.
+                turns += 1
+                if turns % 20 == 3:
                     node = rng.choice(cluster.ingesters)
                     node.kill()
                     time.sleep(rng.uniform(0.1, 2))

@@ -13,6 +13,7 @@ import time
 import unittest
 
 from cluster import Cluster
+from long_mode import amount
 from rolling import TwoVersions
 from seed import SEED
 from steps import START_MS, Load, Watcher
@@ -20,7 +21,7 @@ from waiting import TIMEOUT_S, wait_until
 
 NEXT = {"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}
 NEXT_LEVEL = 8  # TIDE_FORMAT_LAST + 1
-SECONDS = int(os.environ.get("ROLLING_SECONDS", "0"))
+SECONDS = amount("ROLLING_SECONDS", short=0, long=120)
 TENANT = "rolling"
 # A generous limit for the measured time, because the speed of machines varies.
 REFUSAL_SECONDS_MAX = 30
@@ -162,7 +163,9 @@ class Rolling(TwoVersions):
     def test_upgrade_and_downgrade(self):
         try:
             with Load(self.cluster, writers=3, series=300, samples_per_second=9000, tenant=TENANT, seed=SEED) as load:
-                watcher = Watcher(lambda: self.cluster.queriers, load.writers, START_MS / 1000 + 86400, seed=SEED)
+                watcher = Watcher(
+                    lambda: self.cluster.queriers, load.writers, START_MS / 1000 + 86400, seed=SEED, pause_s=0.05
+                )
                 watcher.start()
                 load.wait_for_progress()
                 self.there_and_back()

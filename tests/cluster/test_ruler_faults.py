@@ -2,8 +2,7 @@
 group must have been evaluated at each of its moments, and each Alertmanager must know exactly those alerts that follow
 from the samples, each with one start and its end.
 
-RULER_SECONDS, RULER_GROUPS and TEST_SEED set the duration, the number of groups and the seed. The defaults are the
-short mode of CI."""
+RULER_SECONDS, RULER_GROUPS and TEST_SEED set the duration, the number of groups and the seed."""
 import calendar
 import os
 import random
@@ -15,11 +14,12 @@ import unittest
 import faults
 from alertmanager import Alertmanager
 from cluster import Cluster, namespaces_allowed
+from long_mode import amount
 from seed import SEED
 from tidemark import v1_series
 from waiting import TIMEOUT_S
 
-SECONDS = int(os.environ.get("RULER_SECONDS", "20"))
+SECONDS = amount("RULER_SECONDS", short=20, long=300)
 GROUPS = int(os.environ.get("RULER_GROUPS", "60"))
 INTERVAL = 1 if GROUPS < 200 else 30
 # Samples are sent so long before their time that they have arrived when rules read them, whatever fails.

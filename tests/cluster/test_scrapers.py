@@ -1,16 +1,16 @@
 """Three scrapers share their targets through a rolling restart, an outage of the store and a kill.
 
-SCRAPE_INTERVAL_S=15 is the long mode."""
+SCRAPE_INTERVAL_S sets the interval."""
 import collections
-import os
 import time
 import unittest
 
 from cluster import Cluster
+from long_mode import amount
 from targets import Targets, scrape_times, targets_of, write_json
 from waiting import eventually, wait_until
 
-INTERVAL_S = int(os.environ.get("SCRAPE_INTERVAL_S", 6))
+INTERVAL_S = amount("SCRAPE_INTERVAL_S", short=6, long=15)
 NAMES = ["t%d" % n for n in range(60)]
 
 

@@ -2,7 +2,6 @@
 acknowledged sample must be stored once, and queries must give the same bytes before and after.
 
 SPLIT_ROUNDS sets the number of splits with a fault, and SPLIT_INGESTERS the size to which the cluster grows."""
-import os
 import random
 import time
 import unittest
@@ -10,13 +9,14 @@ import unittest
 import faults
 import logs
 from cluster import Cluster, namespaces_allowed
+from long_mode import amount
 from seed import SEED
 from steps import START_MS, Load, Watcher
 from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S, answered, eventually, wait_until
 
-ROUNDS = int(os.environ.get("SPLIT_ROUNDS", "4"))
-INGESTERS = int(os.environ.get("SPLIT_INGESTERS", "6"))
+ROUNDS = amount("SPLIT_ROUNDS", short=4, long=20)
+INGESTERS = amount("SPLIT_INGESTERS", short=6, long=12)
 AT = str(START_MS // 1000 + 86400)
 SMALL_TENANTS = ["small-%d" % n for n in range(12)]
 QUERIES = [

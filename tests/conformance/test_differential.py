@@ -1,6 +1,6 @@
 """Sends the same queries to Tidemark and to a real Prometheus 3. DIFFERENTIAL_COUNT sets the number of random queries
-and TEST_SEED their seed. `differential.py --seed` repeats a difference."""
-import os
+and TEST_SEED their seed. `differential.py --seed` repeats a difference. Blocks and remote read get the catalogue of
+queries only in the long mode."""
 import pathlib
 import re
 import unittest
@@ -9,6 +9,7 @@ import catalogue
 import differential
 import grammar
 import oracle
+from long_mode import LONG, amount
 from seed import SEED
 
 FUNCTIONS = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/promql/include/tide/promql/functions.h"
@@ -29,7 +30,7 @@ class Catalogue(unittest.TestCase):
 
 class Differential(unittest.TestCase):
     def test_prometheus_answers_the_same(self):
-        count = int(os.environ.get("DIFFERENTIAL_COUNT", "600"))
+        count = amount("DIFFERENTIAL_COUNT", short=600, long=5000)
         try:
             run = differential.differential(SEED, count)
         except oracle.Unavailable as err:
@@ -41,7 +42,7 @@ class Differential(unittest.TestCase):
 
     def test_prometheus_answers_the_same_as_blocks(self):
         try:
-            run = differential.differential(SEED, 200, blocks=True)
+            run = differential.differential(SEED, 200, fixed_list=LONG, blocks=True)
         except oracle.Unavailable as err:
             self.skipTest("no Prometheus to compare with: %s" % err)
         self.assertEqual(run.counts["different"], 0, dict(run.classes))
@@ -50,7 +51,7 @@ class Differential(unittest.TestCase):
     def test_prometheus_reads_ours(self):
         """Uses streamed remote read. Prometheus must read the chunks correctly, including native histograms."""
         try:
-            run = differential.differential(SEED, 200, remote_read=True)
+            run = differential.differential(SEED, 200, fixed_list=LONG, remote_read=True)
         except oracle.Unavailable as err:
             self.skipTest("no Prometheus to read with: %s" % err)
         self.assertEqual(run.counts["different"], 0, dict(run.classes))

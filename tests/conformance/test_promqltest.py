@@ -16,6 +16,7 @@ import tempfile
 import threading
 import unittest
 
+from long_mode import LONG
 from tidemark import Tidemark
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -123,14 +124,17 @@ def run_scripts(scripts, every=0):
 
 @unittest.skipUnless((SCRIPTS / "run_promtests.py").exists(), "the acceptance scripts are not at ../shared/promqltest")
 class Promqltest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.scripts = sorted(SCRIPTS.glob("*.test"))
+        cls.in_memory = run_scripts(cls.scripts)
+
     def test_samples_in_blocks_answer_the_same(self):
-        """Moves all samples to blocks after each write, and then after every second one, so that results combine blocks
-        and memory."""
-        scripts = sorted(SCRIPTS.glob("*.test"))
-        heads = run_scripts(scripts)
-        for every in (1, 2):
-            blocks = run_scripts(scripts, every)
-            for name, report in heads.items():
+        """Moves all samples to blocks after every second write, so that results combine blocks and memory. The long
+        mode also moves them after each write."""
+        for every in (1, 2) if LONG else (2,):
+            blocks = run_scripts(self.scripts, every)
+            for name, report in self.in_memory.items():
                 there = {(row["line"], row["expr"]): row for row in blocks[name]["rows"]}
                 for row in report["rows"]:
                     other = there[(row["line"], row["expr"])]
@@ -140,9 +144,8 @@ class Promqltest(unittest.TestCase):
                         )
 
     def test_no_script_falls_below_its_floor(self):
-        scripts = sorted(SCRIPTS.glob("*.test"))
-        self.assertTrue(scripts, "no scripts in ../shared/promqltest")
-        files = run_scripts(scripts)
+        self.assertTrue(self.scripts, "no scripts in ../shared/promqltest")
+        files = self.in_memory
         floor = json.loads(FLOOR.read_text())
         passed, below = {}, []
         for name, report in sorted(files.items()):

@@ -4,13 +4,13 @@ import collections
 import gzip
 import http.client
 import json
-import os
 import random
 import time
 import unittest
 
 import oracle
 import receiver
+from long_mode import amount
 from seed import SEED
 from tidemark import V1, Tidemark, field_bytes, field_double, field_varint, snappy, v1_series, v2_request
 
@@ -141,7 +141,7 @@ class Receiver(unittest.TestCase):
                 self.assertEqual(len(self.tide.query(name, now_ms / 1000)), int(expected == 204))
 
     def test_generated_requests(self):
-        seed, count = SEED, int(os.environ.get("RECEIVER_COUNT", "800"))
+        seed, count = SEED, amount("RECEIVER_COUNT", short=800, long=10000)
         rng = random.Random(seed)
         now_ms = int(time.time()) * 1000
         start_ms = (now_ms - 25 * MINUTE_MS) // receiver.STEP_MS * receiver.STEP_MS

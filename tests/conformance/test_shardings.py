@@ -2,13 +2,13 @@
 evaluates them in parts. SHARDINGS_COUNT sets their number and TEST_SEED their seed."""
 import contextlib
 import http.client
-import os
 import unittest
 import urllib.parse
 
 from cluster import Cluster
 from dataset import Dataset
 from differential import generated
+from long_mode import amount
 from native import NativeData
 from seed import SEED
 from tidemark import Tidemark
@@ -31,7 +31,7 @@ class Asker:
 
 class Shardings(unittest.TestCase):
     def test_shards_show_in_no_byte(self):
-        seed, count = SEED, int(os.environ.get("SHARDINGS_COUNT", "600"))
+        seed, count = SEED, amount("SHARDINGS_COUNT", short=200, long=2000)
         data = Dataset(seed)
         bodies = [*data.bodies(), *NativeData(data).bodies()]
         with contextlib.ExitStack() as nodes:

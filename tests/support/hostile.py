@@ -1,4 +1,5 @@
 """Misbehaving clients: readers that stall, and a tenant with expensive requests."""
+import functools
 import gzip
 import http.client
 import socket
@@ -10,7 +11,6 @@ import tidemark as tm
 
 FORM = "application/x-www-form-urlencoded"
 READERS = 8
-ZEROS = gzip.compress(bytes(60 << 20))
 # A response of 5 MB without any data: 20 constants over 11,000 steps.
 LONG_ANSWER = " or ".join('label_replace(vector(%d), "n", "%d", "", "")' % (n, n) for n in range(20))
 
@@ -59,13 +59,19 @@ def write_new_series(cluster, rng):
     )
 
 
+@functools.cache
+def zeros():
+    """Returns 60 MB of zeros in gzip. That takes most of a second, so it is not done at each import of this module."""
+    return gzip.compress(bytes(60 << 20))
+
+
 def write_zeros(cluster, rng):
     """Sends 60 KB that expand to 60 MB and are not a valid request."""
     call(
         rng.choice(cluster.distributors),
         "POST",
         "/api/v1/write",
-        ZEROS,
+        zeros(),
         {"Content-Type": tm.V1, "Content-Encoding": "gzip"},
     )
 

@@ -1,15 +1,26 @@
-/* The number of rounds of a random test. */
+/* The number of rounds of a random test. long_mode.py does the same for system tests. */
 #ifndef TIDE_SUPPORT_ROUNDS_H
 #define TIDE_SUPPORT_ROUNDS_H
 
-/* Sanitizers and emulators make a round 5 to 50 times slower, so they run only the first rounds.
- * The release build runs all. Use it also for thresholds that grow with the number of rounds. */
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Returns whether TEST_LONG=1 selects the long mode. The thread sanitizer and emulators make a
+ * round up to 50 times slower, so they have only the short mode. */
+static inline bool test_is_long(void)
+{
 #if defined(__SANITIZE_THREAD__) || defined(TEST_EMULATOR)
-#define TEST_ROUNDS(count) (((count) + 4) / 5)
-#elif defined(__SANITIZE_ADDRESS__)
-#define TEST_ROUNDS(count) (((count) + 1) / 2)
+    return false;
 #else
-#define TEST_ROUNDS(count) (count)
+    const char *setting = getenv("TEST_LONG");
+
+    return setting != NULL && strcmp(setting, "1") == 0;
 #endif
+}
+
+/* The long mode runs all rounds, and the short mode the first fifth. Use it also for thresholds
+ * that grow with the number of rounds. */
+#define TEST_ROUNDS(count) (test_is_long() ? (count) : ((count) + 4) / 5)
 
 #endif

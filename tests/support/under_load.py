@@ -4,7 +4,6 @@ was acknowledged must be stored once, and all replicas must be equal, bit for bi
 CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are
 skipped with a message."""
 import contextlib
-import os
 import random
 import time
 import unittest
@@ -14,12 +13,13 @@ import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
 from log_steps import LogWriter
+from long_mode import amount
 from seed import SEED
 from span_steps import SpanWriter
 from steps import START_MS, Load, Watcher, time_ms
 from waiting import answered
 
-RATE = int(os.environ.get("CLUSTER_RATE", "10000"))
+RATE = amount("CLUSTER_RATE", short=5000, long=10000)
 DISK_MIB = 512
 
 
@@ -87,7 +87,7 @@ class UnderLoad(unittest.TestCase):
         cls.cluster = Cluster(
             network=cls.network,
             disk_mib=DISK_MIB if cls.disk else None,
-            **{"shards": 8, "checkpoint_threshold": "1MiB", **cls.options},
+            **{"shards": 8, "checkpoint_threshold": "512KiB", **cls.options},
         )
         cls.rng = random.Random(SEED)
         cls.tenants = 0
