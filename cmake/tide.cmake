@@ -17,6 +17,7 @@ option(TIDE_LIBFUZZER "Link the fuzz targets with libFuzzer (clang) instead of t
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 enable_testing()
+include(${CMAKE_SOURCE_DIR}/tests/tiers.cmake)
 
 add_compile_definitions(_POSIX_C_SOURCE=200809L)
 # Some 250 programs are linked for the tests: lld takes a fraction of the time that ld does. (mold 1.10, which Debian 12 has, makes
@@ -150,9 +151,6 @@ endfunction()
 
 # All programs of unit tests and nothing else.
 add_custom_target(unit_tests)
-# These take minutes with sanitizers. They begin first, so that none of them runs alone at the end.
-set(tide_long_tests source/test_window_edges source/test_downsample source/test_merge promql/test_pushdown promql/test_eval_property
-    promql/test_split_by_interval ingester/test_flush_policy ingester/test_cluster head/test_head_threads)
 
 # One test file, one program; tests see the private headers of their library. They link the libraries that the program links,
 # except that tide_base_faults replaces tide_base.
@@ -160,7 +158,6 @@ function(tide_test source name)
     get_filename_component(stem ${source} NAME_WE)
     set(target ${name}_${stem})
     add_executable(${target} ${source})
-    add_dependencies(unit_tests ${target})
     target_include_directories(${target} PRIVATE src test)
     target_link_libraries(${target} PRIVATE tide_base_faults tide_${name} tide_test_options cmocka m)
     if(TARGET tide_${name}_support)
@@ -168,8 +165,13 @@ function(tide_test source name)
     endif()
     add_test(NAME ${name}/${stem} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
     set_tests_properties(${name}/${stem} PROPERTIES TIMEOUT 900 LABELS unit)
-    if(${name}/${stem} IN_LIST tide_long_tests)
+    if(${name}/${stem} IN_LIST tide_first_tests)
         set_tests_properties(${name}/${stem} PROPERTIES COST 1000)
+    endif()
+    if(TIDE_SANITIZE STREQUAL thread AND ${name}/${stem} IN_LIST tide_no_tsan_tests)
+        set_tests_properties(${name}/${stem} PROPERTIES LABELS no_tsan)
+    else()
+        add_dependencies(unit_tests ${target})
     endif()
 endfunction()
 
@@ -185,7 +187,8 @@ function(tide_fuzz source name)
     if(TIDE_LIBFUZZER)
         add_executable(${target} ${source})
         target_link_options(${target} PRIVATE -fsanitize=fuzzer)
-        add_test(NAME ${name}/${stem} COMMAND ${target} -runs=300000 -seed=1 -max_total_time=3 ${CMAKE_CURRENT_BINARY_DIR}/corpus_${unit} ${corpus})
+        add_test(NAME ${name}/${stem}
+            COMMAND ${CMAKE_SOURCE_DIR}/tests/support/fuzz.sh $<TARGET_FILE:${target}> ${CMAKE_CURRENT_BINARY_DIR}/corpus_${unit} ${corpus})
         file(MAKE_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/corpus_${unit})
     else()
         add_executable(${target} ${source} ${CMAKE_SOURCE_DIR}/tests/support/fuzz_replay.c)

@@ -10,7 +10,8 @@ commit=34acaedf565857b5e5a17752c2ff9d813422ca9e
 folder=$PWD/build/tidemark-$version
 
 build_tidemark() {
-    cmake --preset release -DTIDE_WEB=OFF >/dev/null
+    # With -O1, it builds sooner. The test that runs it has a light load.
+    cmake --preset release -DTIDE_WEB=OFF -DCMAKE_C_FLAGS_RELEASE="-O1 -fPIE" -DCMAKE_CXX_FLAGS_RELEASE="-O1 -fPIE" >/dev/null
     cmake --build --preset release --target tidemark -- --quiet
     mv build/release/bin/tidemark "$folder"
 }

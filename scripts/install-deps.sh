@@ -8,12 +8,13 @@
 #   quickstart   Prometheus, its node exporter and Alertmanager
 #   package      what scripts/package.sh needs
 #   format       formatters and linters
-#   unit         what unit tests need
+#   unit         what the tests of the quick tier need
 #   system       what system tests need, such as a browser and an S3 server
+#   tooling      what the tests of the packages and of the benchmarks need
 #   bootstrap    what makes and boots a bare Debian, and builds images
 #   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
-#   clients      virtual environments of Python
+#   clients      virtual environments of Python, and rsyslog
 #   coverage     llvm-cov
 #   arm64        the cross compiler and qemu-user
 #
@@ -37,12 +38,13 @@ for group in "$@"; do
     quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
     package) more="dpkg-dev file" ;;
     format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
-    unit) more="libcmocka-dev lld openssl" ;;
-    system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind zsh fish" ;;
+    unit) more="curl libcmocka-dev lld openssl" ;;
+    system) more="iproute2 openssl python3-swift chromium zsh fish" ;;
+    tooling) more="mmdebstrap systemd valgrind" ;;
     bootstrap) more="buildah iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-dev" ;;
-    clients) more="python3-venv" ;;
+    clients) more="python3-venv rsyslog rsyslog-elasticsearch" ;;
     coverage) more="llvm" ;;
     arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
     *)

@@ -2,7 +2,7 @@
 """Makes and checks a release. It neither commits nor publishes.
 
     scripts/release.py prepare VERSION    sets the version, dates the changelog, and writes the golden files
-    scripts/release.py check              runs all tests on the current commit, and builds its packages
+    scripts/release.py check              runs the nightly tests on the current commit, and builds its packages
 
 `check` takes hours, and needs root permissions. If it is repeated on a commit, it leaves out the steps that passed."""
 import argparse
@@ -23,13 +23,6 @@ PLACES = {
     "docs/openapi.json": r'^  "version": "',
 }
 UNRELEASED = "tests/golden/unreleased.tar.gz"
-NAMED_STEPS = "systemd containers kubernetes arm64 seaweedfs clouds migration fleet sources"
-STEPS = [
-    ".ci/run",
-    *("scripts/test.sh " + step for step in NAMED_STEPS.split()),
-    "scripts/package.sh",
-    "scripts/package.sh --arm64",
-]
 
 
 def read(path):
@@ -46,7 +39,8 @@ def versions_in(path):
 
 def run(command):
     print("release: " + command, flush=True)
-    if subprocess.call(command.split(), env={**os.environ, "PYTHONPATH": "tests/support", "TEST_NO_SKIP": "1"}) != 0:
+    env = {**os.environ, "PYTHONPATH": "tests/support", "TEST_LONG": "1", "TEST_NO_SKIP": "1"}
+    if subprocess.call(command.split(), env=env) != 0:
         sys.exit(f"release: {command} has failed")
 
 
@@ -86,6 +80,12 @@ def faults(version):
         yield "the work tree has changes that are not committed"
 
 
+def check_commands():
+    """Returns a command for each step of the nightly tier, so that a check can resume, and those for the packages."""
+    steps = subprocess.check_output(["scripts/test.sh", "--list", "nightly"], text=True).split()
+    return [*("scripts/test.sh " + step for step in steps), "scripts/package.sh", "scripts/package.sh --arm64"]
+
+
 def check():
     version = versions_in("CMakeLists.txt")[0]
     if found := list(faults(version)):
@@ -94,7 +94,7 @@ def check():
     passed = pathlib.Path(f"build/passed-{commit}")
     passed.parent.mkdir(exist_ok=True)
     passed.touch()
-    for command in STEPS:
+    for command in check_commands():
         if command not in read(passed).splitlines():
             run(command)
             passed.write_text(read(passed) + command + "\n", encoding="utf-8")

@@ -1,53 +1,70 @@
 #!/bin/sh
 # Builds and tests Tidemark. Works on a fresh Debian 12 or 13, because it installs the packages that its steps need.
 #
-#   scripts/test.sh [--changed[=COMMIT]] [STEP...]
+#   scripts/test.sh quick          three minutes after a build: all unit tests, and the fastest system tests
+#   scripts/test.sh                the steps format, unit and system
+#   scripts/test.sh ci             those, and the steps that CI adds. This is .ci/run
+#   scripts/test.sh nightly        all steps, with the long mode of each test. It takes hours
+#   scripts/test.sh STEP...        only these steps
+#   scripts/test.sh --list TIER    prints the steps of `ci` or `nightly`
 #
 # The steps that run by default:
 #   format   formatters and linters for C, Python, shell, TypeScript and documents
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
-#   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults, scripts/*.sh --once
+#   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults
 # The steps that CI adds:
+#   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
 #   asan     the tests of `unit`, of the API and of the model of the whole program, with the address and undefined-behaviour sanitizers
 #   tsan     unit tests and a cluster with the thread sanitizer
-#   fuzz     each fuzzer for a few seconds
-#   sim      a minute of seeds of the cluster simulation
+#   sim      more seeds of the simulations
 #   upgrade  the previous release, built from the git history, in one cluster with this program
-#   clients  the real Collector, SDKs, Elastic's client, the newest Prometheus and Schemathesis, from Go modules and PyPI
+#   clients  the real Collector, SDKs, other senders, the newest Prometheus and Schemathesis, from Go modules, npm and PyPI
 #   tidy     clang-tidy on all sources of the program
-# The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
+# The steps that the nightly tier adds. They say so if this machine cannot run them, and are skipped:
+#   fuzz        each fuzzer for a few seconds, or for a minute in the long mode
 #   coverage    the line coverage of each library by the tests of `unit` and `system`
-#   fleet       the web pages with incidents from a real Collector, 1,000 services, oauth2-proxy and the monitoring mixins
-#   sources     the two commands of README.md on a bare Debian 12 and 13, and the Dockerfile
+#   day         an operator's day with the program of the packages
 #   systemd     the Debian package under a real systemd, and its upgrade from the previous release
 #   containers  the image in Docker and Podman, and the files of Docker Compose
 #   kubernetes  the Helm chart on a real Kubernetes
+#   soak        an hour of load and faults on that Kubernetes
+#   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #   seaweedfs   the tests of S3 with SeaweedFS
 #   clouds      the tests of buckets with Azurite, fake-gcs-server and moto
 #   migration   imports from a real Prometheus and a real VictoriaMetrics, with kill -9
-#   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
+#   fleet       the web pages with incidents from a real Collector, 1,000 services, oauth2-proxy and the monitoring mixins
+#   sources     the two commands of README.md on a bare Debian 12 and 13, and the Dockerfile
 #
-# --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
-# TEST_SEED sets the seed of the random system tests. With TEST_NO_SKIP=1, a skipped step fails. docs/testing.md lists the long modes.
+# TEST_LONG=1 selects the long mode, and TEST_SEED the seed of the random system tests. With TEST_NO_SKIP=1, a skipped step fails.
+# tests/tiers.cmake says which tests a step runs.
 set -eu
 cd "$(dirname "$0")/.."
 
-since=""
-case ${1:-} in
+default_steps="format unit system"
+ci_steps="$default_steps tooling asan tsan sim upgrade clients tidy"
+nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes soak arm64 seaweedfs clouds migration fleet sources"
+
+case $* in
 -h | --help)
     sed -n '2,/^set /s/^# \{0,1\}//p' "$0"
     exit 0
     ;;
---changed)
-    since=HEAD
-    shift
+"--list ci")
+    echo "$ci_steps" | tr ' ' '\n'
+    exit 0
     ;;
---changed=*)
-    since=$(git rev-parse --verify "${1#*=}^{commit}")
-    shift
+"--list nightly")
+    echo "$nightly_steps" | tr ' ' '\n'
+    exit 0
     ;;
+"") steps=$default_steps ;;
+ci) steps=$ci_steps ;;
+nightly)
+    steps=$nightly_steps
+    export TEST_LONG=1
+    ;;
+*) steps=$* ;;
 esac
-steps=${*:-format unit system}
 cores=$(nproc)
 started=$(date +%s)
 mkdir -p build
@@ -55,7 +72,9 @@ results=$(mktemp -d "$PWD/build/results.XXXXXX")
 tidy_pid=""
 programs_pid=""
 skipped=""
+configured=""
 run_count=0
+system_labels="system|tooling|clients" # Each system test has one of them.
 idle="chrt --idle 0"
 $idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the first one.
 
@@ -76,29 +95,31 @@ trap 'exit 130' INT TERM
 
 say() { printf '\n== %s (%s s)\n' "$1" "$(($(date +%s) - started))"; }
 
-changed_files() {
-    git diff --name-only --no-renames "$since"
-    git ls-files --others --exclude-standard
-}
+is_long() { [ "${TEST_LONG:-}" = 1 ]; }
 
 sources() { git ls-files --cached --others --exclude-standard '*.c' '*.h' '*.cc'; }
 
-# build PRESET [TARGET]
+# build PRESET [TARGET...]
 build() {
-    cmake --preset "$1" >/dev/null
-    cmake --build --preset "$1" --target "${2:-all}" -j "$((cores + 1))" -- --quiet
+    preset=$1
+    shift
+    # Configuring takes seconds, so it happens once in a run. It finds the faster linker if this run has just installed it.
+    case "$configured " in
+    *" $preset "*) ;;
+    *)
+        cmake --preset "$preset" >/dev/null
+        configured="$configured $preset"
+        ;;
+    esac
+    [ $# -gt 0 ] || set -- all
+    cmake --build --preset "$preset" --target "$@" -j "$((cores + 1))" -- --quiet
 }
 
 # run_tests PRESET TESTS_AT_ONCE CTEST_OPTION...: without sanitizers, most tests wait more than they compute, so several share a core.
 run_tests() {
     preset=$1 parallel=$2 run_count=$((run_count + 1))
     shift 2
-    if [ -n "$since" ]; then
-        set -- "$@" -R "$(changed_files | scripts/affected_tests.py "build/$preset")" --no-tests=ignore
-    else
-        set -- "$@" --no-tests=error
-    fi
-    ctest --preset "$preset" -j "$parallel" --output-junit "$results/$run_count.$preset.xml" "$@"
+    ctest --preset "$preset" -j "$parallel" --no-tests=error --output-junit "$results/$run_count.$preset.xml" "$@"
 }
 
 # run_or_skip PROGRAM ARGUMENT...: runs a Python program that exits with 77 if this machine lacks what it needs.
@@ -114,6 +135,12 @@ step_install() {
     scripts/install-deps.sh $packages
 }
 
+step_quick() {
+    say "All unit tests, and the fastest system tests"
+    build release
+    run_tests release $((5 * cores)) -LE slow
+}
+
 step_format() {
     say "Formatters and linters"
     scripts/format.sh --check
@@ -122,47 +149,60 @@ step_format() {
 step_unit() {
     say "Unit tests, model tests, fuzz corpora and the simulator"
     build release
-    run_tests release $((3 * cores)) -LE 'system|clients'
+    run_tests release $((4 * cores)) -LE "$system_labels"
 }
 
 step_system() {
     say "System tests: API, real Prometheus, crashes, full disk, conformance, clusters"
     build release
-    run_tests release $((3 * cores)) -L system
+    # In the long mode, many tests keep up their load for minutes.
+    if is_long; then at_once=$((2 * cores)); else at_once=$((4 * cores)); fi
+    run_tests release "$at_once" -L system
+}
+
+step_tooling() {
+    say "The web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks"
+    build release
+    run_tests release $((3 * cores)) -L tooling
 }
 
 step_asan() {
     say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
     build asan
-    run_tests asan $((cores + 1)) -LE 'system|clients'
+    run_tests asan $((2 * cores)) -LE "$system_labels"
     say "The API and the model of the whole program with the same sanitizers"
-    run_tests asan $((2 * cores)) -L asan
+    if is_long; then labels='asan|asan_long'; else labels='^asan$'; fi
+    run_tests asan $((2 * cores)) -L "$labels"
 }
 
 step_tsan() {
     say "Unit tests with the thread sanitizer"
-    build tsan unit_tests
-    # These take long here, and start no thread.
-    slow='head|head_checkpoint|index_model|placement|placement_disk|block_merge|exact_sum|accumulator|parse_hostile|eval_memory|jwt|policy'
-    slow="$slow|number|template|rule_file|outputs|decompress|placement_capacity|shortcuts"
-    slow="$slow|head_model" # Its only other thread is that of the head chunk file, which test_chunk_file covers.
-    run_tests tsan $((cores + 1)) -L unit -E "/test_($slow)\$|^(block/test_(block|write_errors)|model/test_push|formats/test_tsdb_read|source/test_downsample|ingester/test_catalog|cluster/test_map)\$"
+    build tsan unit_tests system_tests
+    run_tests tsan $((2 * cores)) -L unit
     say "Clusters with the thread sanitizer"
-    build tsan system_tests
-    run_tests tsan "$cores" -L tsan
+    run_tests tsan "$cores" -L '^tsan$'
 }
 
 step_fuzz() {
-    say "Each fuzzer for a few seconds"
+    say "Each fuzzer"
     build fuzz fuzzers
     run_tests fuzz "$cores" -L fuzz
 }
 
 step_sim() {
     say "Simulated clusters"
-    build release sim_cluster
-    build/release/bin/sim_cluster --first "${TEST_SEED:-1}" --seeds 200
-    build/release/bin/sim_cluster --first "${TEST_SEED:-1}" --scenario repair-without-memory
+    build release sim_cluster sim_raft
+    first=${TEST_SEED:-1}
+    if is_long; then seeds=2000; else seeds=100; fi
+    build/release/bin/sim_cluster --first "$first" --seeds "$seeds"
+    build/release/bin/sim_cluster --first "$first" --scenario repair-without-memory
+    if is_long; then
+        build/release/bin/sim_cluster --first "$first" --scenario ninety-days
+        say "Simulated Raft groups"
+        build/release/bin/sim_raft --first "$first" --seeds "$seeds"
+        build/release/bin/sim_raft --first "$first" --seeds 500 --stalls 1
+        build/release/bin/sim_raft --first "$first" --seeds 500 --quiesce 1
+    fi
 }
 
 step_upgrade() {
@@ -199,8 +239,11 @@ step_coverage() {
     build coverage
     rm -rf build/coverage/profiles
     code=0
-    # These build or install the release, or limit the address space.
-    run_tests coverage $((3 * cores)) -E '^(scripts|packages|helm|clients)/|^api/test_memory$' || code=$?
+    # It measures the default steps, so it has no long mode. The counters do not fit into the address space of test_memory.
+    (
+        unset TEST_LONG
+        run_tests coverage $((3 * cores)) -LE 'tooling|clients' -E '^scripts/|^api/test_memory$'
+    ) || code=$?
     scripts/coverage_report.py build/coverage
     return "$code"
 }
@@ -231,6 +274,18 @@ step_kubernetes() {
     run_or_skip tests/kubernetes/chart.py
 }
 
+step_soak() {
+    say "An hour of load and faults on a real Kubernetes"
+    export SOAK_SECONDS="${SOAK_SECONDS:-3600}"
+    run_or_skip tests/kubernetes/chart.py
+    unset SOAK_SECONDS
+}
+
+step_day() {
+    say "An operator's day with the program of the packages"
+    scripts/operators-day.sh
+}
+
 step_seaweedfs() {
     say "S3 with SeaweedFS"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
@@ -255,8 +310,7 @@ step_arm64() {
     say "arm64 under qemu-user"
     scripts/get-arm64-sysroot.sh
     [ -n "${TIDEMARK:-}" ] || build release tidemark
-    build arm64 tidemark
-    build arm64 unit_tests
+    build arm64 tidemark unit_tests
     run_tests arm64 "$cores" -L unit
     ctest --preset arm64 -R '^conformance/test_promqltest$' --no-tests=error
     PYTHONPATH=tests/support:tests/conformance python3 tests/deploy/arm64.py
@@ -266,14 +320,9 @@ step_arm64() {
 tidy_start() {
     build release proto_generated
     sources | grep -E '/(src|cli|config)/.*\.c$' >"$results/tidy.files"
-    # The static analyzer follows the paths of a function until it has seen so many states. Its default of 225000 takes seven times as
-    # long, so that is used only for changed files.
-    nodes=${TIDY_NODES:-25000}
-    if [ -n "$since" ]; then
-        changed_files | grep -Fx -f "$results/tidy.files" >"$results/tidy.changed" || true
-        mv "$results/tidy.changed" "$results/tidy.files"
-        nodes=${TIDY_NODES:-225000}
-    fi
+    # The static analyzer follows the paths of a function until it has seen so many states. Its default of 225000 takes over ten times
+    # as long as the short mode.
+    if is_long; then nodes=225000; else nodes=5000; fi
     cp build/release/compile_commands.json "$results" # Other steps write the file again.
     # Each process checks one file. With several files, clang-tidy 14 reports false errors about va_list.
     $idle xargs -r -P "$cores" -n 1 clang-tidy --quiet -p "$results" --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang \
@@ -295,12 +344,14 @@ packages=""
 for step in $steps; do
     case $step in
     format) packages="$packages format" ;;
+    quick) packages="$packages unit quickstart" ;;
     unit | tsan | sim) packages="$packages unit" ;;
-    asan) packages="$packages unit system quickstart" ;;
     coverage) packages="$packages unit system quickstart clang coverage" ;;
-    system) packages="$packages unit system quickstart package" ;;
+    system | asan) packages="$packages unit system quickstart" ;;
+    tooling) packages="$packages unit system quickstart package tooling" ;;
+    day) packages="$packages quickstart package" ;;
     sources | systemd | containers) packages="$packages package bootstrap" ;;
-    kubernetes) packages="$packages kubernetes quickstart clients" ;;
+    kubernetes | soak) packages="$packages kubernetes quickstart clients" ;;
     fleet) packages="$packages unit system quickstart clients" ;;
     seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;

@@ -34,42 +34,64 @@ if(CMAKE_CROSSCOMPILING_EMULATOR)
     string(APPEND program -emulated)
 endif()
 
+# Tests spend much of their time in Python. The system's is built with optimizations that others, such as pyenv's, usually lack.
+find_program(TIDE_PYTHON python3 HINTS /usr/bin REQUIRED)
+
+set(environment
+    TIDEMARK=${program}
+    OBJECT_TOOL=$<TARGET_FILE:object_tool>
+    SLOW_DISK=$<TARGET_FILE:slow_disk>
+    SYNCED=$<TARGET_FILE:synced>
+    MOVED_CLOCK_LIBRARY=$<TARGET_FILE:moved_clock>
+    PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support
+    PYTHONDONTWRITEBYTECODE=) # Otherwise each test may compile the shared modules again.
+
+# Sets `labels` to the steps of scripts/test.sh that run a system test, by the lists of tiers.cmake. The label `slow` keeps it out of `quick`.
+function(find_labels name)
+    if(name IN_LIST tide_tooling_tests)
+        set(labels tooling)
+    elseif(name IN_LIST tide_clients_tests OR name MATCHES "^clients/")
+        set(labels clients)
+    else()
+        set(labels system)
+    endif()
+    if(NOT name IN_LIST tide_quick_tests)
+        list(APPEND labels slow)
+    endif()
+    if(name IN_LIST tide_asan_long_tests)
+        list(APPEND labels asan_long)
+    elseif(name IN_LIST tide_asan_tests OR (name MATCHES "^api/" AND NOT name IN_LIST tide_no_asan_tests))
+        list(APPEND labels asan)
+    endif()
+    if(name IN_LIST tide_tsan_tests)
+        list(APPEND labels tsan)
+    endif()
+    return(PROPAGATE labels)
+endfunction()
+
 # Several run at the same time. Each has its own processes, ports and directories.
 function(system_test name)
     add_test(NAME ${name} COMMAND ${launcher} ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-    set_tests_properties(${name} PROPERTIES TIMEOUT 1800 LABELS system
-        ENVIRONMENT "TIDEMARK=${program};OBJECT_TOOL=$<TARGET_FILE:object_tool>;SLOW_DISK=$<TARGET_FILE:slow_disk>;SYNCED=$<TARGET_FILE:synced>;MOVED_CLOCK_LIBRARY=$<TARGET_FILE:moved_clock>;PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
+    find_labels(${name})
+    set_tests_properties(${name} PROPERTIES TIMEOUT 1800 LABELS "${labels}" ENVIRONMENT "${environment}")
+    if(name IN_LIST tide_first_tests)
+        set_tests_properties(${name} PROPERTIES COST 1000)
+    endif()
 endfunction()
 
 file(GLOB python_tests CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */test_*.py)
 foreach(test IN LISTS python_tests)
     string(REGEX REPLACE "\\.py$" "" name ${test})
-    system_test(${name} python3 ${CMAKE_CURRENT_SOURCE_DIR}/${test})
+    system_test(${name} ${TIDE_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${test})
 endforeach()
 system_test(scripts/quickstart ${CMAKE_SOURCE_DIR}/scripts/quickstart.sh --once)
 system_test(scripts/cluster ${CMAKE_SOURCE_DIR}/scripts/cluster.sh --once)
 system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 
-# These need programs that Debian does not have, so they are a step of their own.
+# These repeat two conformance tests with the newest Prometheus, which is built from its Go module.
 system_test(clients/differential sh -c "PROMETHEUS3=$(python3 tests/support/programs.py prometheus) && export PROMETHEUS3 && \
-    exec python3 tests/conformance/test_differential.py")
-system_test(clients/promql_scripts env PROMQLTEST_UPSTREAM=1 python3 tests/conformance/test_promqltest.py Upstream)
-get_property(client_tests DIRECTORY PROPERTY TESTS)
-list(FILTER client_tests INCLUDE REGEX "^clients/")
-set_tests_properties(${client_tests} PROPERTIES LABELS clients)
+    exec ${TIDE_PYTHON} tests/conformance/test_differential.py")
+system_test(clients/promql_scripts env PROMQLTEST_UPSTREAM=1 ${TIDE_PYTHON} tests/conformance/test_promqltest.py Upstream)
 
 # It needs the default TCP port. Without network namespaces, an ingester of another test could take that.
 set_tests_properties(cluster/test_services PROPERTIES RUN_SERIAL ON)
-
-# The longest tests begin first, so that none of them runs alone at the end.
-set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/test_random_faults cluster/test_catching_up
-    cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
-    conformance/test_differential packages/test_packages api/test_web api/test_auth api/test_demo cluster/test_tenant_reads
-    scripts/quickstart scripts/cluster scripts/test_benchmarks PROPERTIES COST 1000)
-
-# The system tests that CI also runs with sanitizers. ASan cannot start with the limited address space of test_memory.
-list(TRANSFORM python_tests REPLACE "\\.py$" "" OUTPUT_VARIABLE api_tests)
-list(FILTER api_tests INCLUDE REGEX "^api/")
-list(REMOVE_ITEM api_tests api/test_memory)
-set_property(TEST ${api_tests} cluster/test_model APPEND PROPERTY LABELS asan)
-set_property(TEST cluster/test_split_blocks cluster/test_ruler APPEND PROPERTY LABELS tsan)

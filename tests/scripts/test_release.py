@@ -8,9 +8,10 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COPIED = "scripts/release.py CMakeLists.txt helm/tidemark/Chart.yaml docs/getting-started.md docs/openapi.json".split()
-RECORDER = '#!/bin/sh\necho "$0 $*" >>build/calls\n[ ! -e "build/fail-$1" ]\n'
+RECORDER = '#!/bin/sh -e\necho "$0 $*" >>build/calls\n[ ! -e "build/fail-$1" ]\n'
 WRITTEN = {
-    **dict.fromkeys([".ci/run", "scripts/build.sh", "scripts/test.sh", "scripts/package.sh"], RECORDER),
+    **dict.fromkeys(["scripts/build.sh", "scripts/package.sh"], RECORDER),
+    "scripts/test.sh": RECORDER + '[ "$1" != --list ] || echo unit kubernetes\n',
     ".gitignore": "build\n",
     "build/calls": "",
     "CHANGELOG.md": "# Changelog\n\n## Unreleased\n\n## 9.9.0, 2030-01-01\n",
@@ -54,7 +55,7 @@ class Release(unittest.TestCase):
         shutil.copy(ROOT / "helm/tidemark/Chart.yaml", self.root / "helm/tidemark")
         self.commit()
         self.release("check", error="Chart.yaml names")
-        self.assertEqual(self.calls("ci/run"), 0)
+        self.assertEqual(self.calls("test.sh unit"), 0)
 
     def test_a_check_resumes_only_on_the_same_commit(self):
         self.release("prepare", "9.10.0")
@@ -64,10 +65,10 @@ class Release(unittest.TestCase):
         self.assertEqual(self.calls("package.sh"), 0)
         (self.root / "build/fail-kubernetes").unlink()
         self.release("check")
-        self.assertEqual([self.calls(name) for name in ("ci/run", "kubernetes", "package.sh")], [1, 2, 2])
+        self.assertEqual([self.calls(name) for name in ("test.sh unit", "kubernetes", "package.sh")], [1, 2, 2])
         self.commit()
         self.release("check")
-        self.assertEqual(self.calls("ci/run"), 2)
+        self.assertEqual(self.calls("test.sh unit"), 2)
 
 
 if __name__ == "__main__":

@@ -7,21 +7,14 @@ target_link_libraries(tide_sim PUBLIC tide_raft)
 
 add_executable(sim_raft sim_main.c)
 target_link_libraries(sim_raft PRIVATE tide_sim)
-# With sanitizers the simulator is five times as slow, so it runs a fifth of the seeds.
-if(TIDE_SANITIZE)
-    set(seeds 60)
-    set(special_seeds 20)
-else()
-    set(seeds 300)
-    set(special_seeds 100)
-endif()
-add_test(NAME sim/seeds COMMAND sim_raft --seeds ${seeds})
-set_tests_properties(sim/seeds PROPERTIES TIMEOUT 900 LABELS sim COST 1000) # The longest begins first.
+# The step `sim` of scripts/test.sh runs more seeds.
+add_test(NAME sim/seeds COMMAND sim_raft --seeds 60)
+set_tests_properties(sim/seeds PROPERTIES TIMEOUT 900 LABELS sim)
 
-add_test(NAME sim/stalls COMMAND sim_raft --seeds ${special_seeds} --stalls 1)
-set_tests_properties(sim/stalls PROPERTIES TIMEOUT 900 LABELS sim COST 1000)
+add_test(NAME sim/stalls COMMAND sim_raft --seeds 20 --stalls 1)
+set_tests_properties(sim/stalls PROPERTIES TIMEOUT 900 LABELS sim)
 
-add_test(NAME sim/quiescence COMMAND sim_raft --seeds ${special_seeds} --quiesce 1)
+add_test(NAME sim/quiescence COMMAND sim_raft --seeds 20 --quiesce 1)
 set_tests_properties(sim/quiescence PROPERTIES TIMEOUT 600 LABELS sim)
 
 # Without a patch the simulator must find the bug that the patch fixes: a run that finds nothing fails. Each

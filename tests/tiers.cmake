@@ -1,0 +1,135 @@
+# Which tests each step of scripts/test.sh runs. docs/testing.md says which steps each tier has.
+#
+# A test that is not named here needs no entry: a unit test runs in the steps `quick`, `unit`, `asan` and `tsan`, and a system test in
+# `system`. The lists become labels of CTest.
+
+# `quick` runs these system tests, too. Each takes a few seconds of processor time, and needs no browser or S3 server.
+# tests/scripts/test_tiers.py checks that `quick` has a test for every library.
+set(tide_quick_tests
+    api/test_block_cli
+    api/test_damaged_blocks
+    api/test_dashboards
+    api/test_docs
+    api/test_golden
+    api/test_grpc
+    api/test_limits
+    api/test_log_push
+    api/test_log_rules
+    api/test_logs_query
+    api/test_openapi
+    api/test_otlp
+    api/test_query
+    api/test_query_limits
+    api/test_relabel
+    api/test_rules
+    api/test_scrape
+    api/test_slos
+    api/test_text_formats
+    api/test_tiered_retention
+    api/test_top_queries
+    api/test_trace_push
+    api/test_traces_query
+    api/test_unit_tests
+    api/test_write
+    cluster/test_backup # An ingester dies under load.
+    cluster/test_log_queries
+    cluster/test_log_storage # Ingesters crash, and one is replaced.
+    cluster/test_trace_queries
+    scripts/test_layout
+    scripts/test_symbols
+    scripts/test_tiers)
+
+# `tooling` runs these instead of `system`. They test what comes with the program, which most changes do not affect.
+set(tide_tooling_tests
+    api/test_web # api/test_demo has the pages in a browser, too.
+    cluster/test_examples
+    cluster/test_operators_day
+    helm/chart
+    packages/test_packages
+    scripts/cluster
+    scripts/quickstart
+    scripts/test_benchmarks)
+
+# `clients` runs these instead of `system`, and all tests in tests/clients. They download or build the programs of others.
+set(tide_clients_tests
+    api/test_bulk_senders
+    api/test_senders)
+
+# `asan` runs the tests in tests/api, and these.
+set(tide_asan_tests cluster/test_model)
+# It runs these only in the long mode, because they spend their time in other programs or in generating load.
+set(tide_asan_long_tests
+    api/test_bench
+    api/test_bulk_senders
+    api/test_capacity
+    api/test_command_line
+    api/test_demo
+    api/test_downsample
+    api/test_senders
+    api/test_web
+    api/test_years)
+# It never runs this one, because the sanitizer cannot start in a limited address space.
+set(tide_no_asan_tests api/test_memory)
+
+# `tsan` runs these system tests.
+set(tide_tsan_tests cluster/test_ruler cluster/test_split_blocks)
+# It leaves out these unit tests, which would take long and start no thread.
+set(tide_no_tsan_tests
+    auth/test_jwt
+    base/test_number
+    block/test_block
+    block/test_write_errors
+    cluster/test_map
+    cluster/test_placement
+    cluster/test_placement_capacity
+    cluster/test_placement_disk
+    codec/test_decompress
+    compactor/test_policy
+    formats/test_tsdb_read
+    head/test_head
+    head/test_head_checkpoint
+    head/test_head_model # Its only other thread is that of the head chunk file, which test_chunk_file covers.
+    index/test_index_model
+    ingester/test_catalog
+    logengine/test_shortcuts
+    model/test_push
+    promql/test_accumulator
+    promql/test_eval_memory
+    promql/test_exact_sum
+    promql/test_parse_hostile
+    ruler/test_outputs
+    ruler/test_rule_file
+    source/test_block_merge
+    source/test_downsample
+    template/test_template)
+
+# These take longest. They begin first, so that none of them runs alone at the end of a step.
+set(tide_first_tests
+    api/test_auth
+    api/test_bench
+    api/test_demo
+    api/test_scrape
+    api/test_web
+    cluster/test_blocks_crash
+    cluster/test_catching_up
+    cluster/test_control
+    cluster/test_examples
+    cluster/test_faults
+    cluster/test_gray_failures
+    cluster/test_model
+    cluster/test_network_faults
+    cluster/test_random_faults
+    cluster/test_rolling
+    cluster/test_ruler_faults
+    cluster/test_shared_blocks
+    cluster/test_split_limits
+    cluster/test_splits
+    cluster/test_tenant_reads
+    conformance/test_differential
+    conformance/test_promqltest
+    helm/chart
+    ingester/test_cluster
+    ingester/test_quotas
+    packages/test_packages
+    raft/test_cluster
+    scripts/test_benchmarks)
