@@ -10,8 +10,9 @@ foreach(library IN LISTS libraries)
     get_filename_component(folder ${library} DIRECTORY)
     add_subdirectory(${folder})
 endforeach()
-foreach(folder IN ITEMS proto compactor ingester querier distributor scraper ruler dashboards tidemark/admin bench/loadgen web
-                        tidemark packaging tests bench/micro)
+foreach(folder IN ITEMS proto compactor ingester querier distributor scraper ruler dashboards web
+                        tidemark/command tidemark/admin tidemark/import tidemark/export bench/loadgen bench/loadtest bench/capacity
+                        tidemark/demo tidemark packaging tests bench/micro)
     add_subdirectory(${folder})
 endforeach()
 tide_check_all_headers()

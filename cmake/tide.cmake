@@ -114,6 +114,20 @@ function(tide_library name)
     endif()
 endfunction()
 
+# tide_embed(TARGET PREFIX files)
+# Adds the text of each file to TARGET as a C string. With the prefix tide_demo_, alerts.yml becomes tide_demo_alerts_yml.
+function(tide_embed target prefix)
+    foreach(file IN LISTS ARGN)
+        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
+        file(READ ${file} bytes HEX)
+        string(REGEX REPLACE "(..)" "'\\\\x\\1'," bytes ${bytes})
+        string(MAKE_C_IDENTIFIER ${prefix}${file} name)
+        string(APPEND content "const char ${name}[] = {${bytes} 0};\n")
+    endforeach()
+    file(CONFIGURE OUTPUT embedded_files.c CONTENT "${content}" @ONLY)
+    target_sources(${target} PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded_files.c)
+endfunction()
+
 # Compiles the public headers of all libraries in one file, which fails if two of them define the same name.
 function(tide_check_all_headers)
     get_property(lines GLOBAL PROPERTY tide_public_headers)

@@ -161,7 +161,7 @@ def compare_last_step(bench, path):
     with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
         print(json.dumps(profile), file=file, flush=True)
         costs = plan_of("--series=1M", "--profile", file.name)["costs"]["alone" if nodes == 1 else "cluster"]
-    # As in tidemark/cli/capacity/costs.c: each query reads a tenth of all series.
+    # As in bench/capacity/src/plan/costs.c: each query reads a tenth of all series.
     queries = last["queries"] * (costs["query_cpu"] + last["series"] / 10 * costs["select_cpu"])
     writes = last["samples"] * (costs["write_cpu"] + copies * costs["copy_cpu"])
     held = last["series"] * costs["series_bytes"] + last["samples_total"] * costs["sample_bytes"]

@@ -1,11 +1,12 @@
 #include "cli.h"
 
-#include "api.h"
-#include "options.h"
 #include "tide/base/clock.h"
 #include "tide/base/text.h"
+#include "tide/command/api.h"
+#include "tide/command/options.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -24,11 +25,11 @@ static const char usage[] =
     "Exits with 3 if some evaluations failed or some results were rejected.\n";
 
 struct backfill {
-    struct http_client_options client;
+    struct tide_client_options client;
     const char *file, *group, *rule; /* Empty: all. */
     int64_t from_ms, to_ms;
 
-    struct api api;
+    struct tide_api api;
     size_t group_count, groups_done;
     int64_t printed_ms; /* When the progress was last printed. */
     uint64_t written, refused, failed;
@@ -74,7 +75,7 @@ static enum tide_err request(struct backfill *b, const char *file, const char *g
     tide_buf_byte(&path, '\0');
     err = tide_buf_ok(&path);
     if (err == TIDE_OK)
-        err = (start_ms >= 0 ? api_post : api_get)(&b->api, (const char *)path.ptr, diag);
+        err = (start_ms >= 0 ? tide_api_post : tide_api_get)(&b->api, (const char *)path.ptr, diag);
     tide_buf_deinit(&path);
     *root = err == TIDE_OK ? json_loadb((const char *)b->api.answer.ptr, b->api.answer.len, 0, NULL)
                            : NULL;
@@ -139,23 +140,24 @@ static enum tide_err fill_groups(struct backfill *b, struct tide_diag *diag)
 static enum tide_err read_arguments(int argc, char **argv, struct backfill *b,
                                     struct tide_diag *diag)
 {
-    const struct option_row rows[] = {
-        {"--url URL", OPTION_TEXT, &b->client.url,
+    const struct tide_option_row rows[] = {
+        {"--url URL", TIDE_OPTION_TEXT, &b->client.url,
          "A Tidemark; in a cluster, a querier or a ruler."},
-        {"--from TIME", OPTION_TIMESTAMP, &b->from_ms,
+        {"--from TIME", TIDE_OPTION_TIMESTAMP, &b->from_ms,
          "The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds."},
-        {"--to TIME", OPTION_TIMESTAMP, &b->to_ms, "The end, exclusive (default: now)."},
-        {"--tenant NAME", OPTION_TEXT, &b->client.tenant, "The tenant whose rules are evaluated."},
-        {"--file PATH", OPTION_TEXT, &b->file,
+        {"--to TIME", TIDE_OPTION_TIMESTAMP, &b->to_ms, "The end, exclusive (default: now)."},
+        {"--tenant NAME", TIDE_OPTION_TEXT, &b->client.tenant,
+         "The tenant whose rules are evaluated."},
+        {"--file PATH", TIDE_OPTION_TEXT, &b->file,
          "Only rules of this file or namespace, as /api/v1/rules shows it."},
-        {"--group NAME", OPTION_TEXT, &b->group, "Only rules of groups with this name."},
-        {"--rule NAME", OPTION_TEXT, &b->rule, "Only rules that record this metric."},
-        HTTP_CLIENT_LOGIN_OPTION(&b->client.login),
-        {"--timeout DURATION", OPTION_TIME, &b->client.retry_for_ms,
+        {"--group NAME", TIDE_OPTION_TEXT, &b->group, "Only rules of groups with this name."},
+        {"--rule NAME", TIDE_OPTION_TEXT, &b->rule, "Only rules that record this metric."},
+        TIDE_CLIENT_LOGIN_OPTION(&b->client.login),
+        {"--timeout DURATION", TIDE_OPTION_TIME, &b->client.retry_for_ms,
          "How long a failing request is retried (default: 5m)."},
     };
     const int64_t now_ms = tide_clock_wall_ms();
-    const enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
+    const enum tide_err err = tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -185,11 +187,11 @@ int backfill_rules_cli(int argc, char **argv)
     enum tide_err err;
 
     if (read_arguments(argc, argv, &b, &diag) != TIDE_OK)
-        return options_failure(argv[0], diag.text);
-    err = api_open(&b.client, "", &b.api, &diag);
+        return tide_options_failure(argv[0], diag.text);
+    err = tide_api_open(&b.client, "", &b.api, &diag);
     if (err == TIDE_OK)
         err = fill_groups(&b, &diag);
-    api_close(&b.api);
+    tide_api_close(&b.api);
     printf("wrote %" PRIu64 " results\n", b.written);
     if (b.refused > 0)
         printf("the store rejected %" PRIu64

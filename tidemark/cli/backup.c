@@ -1,10 +1,10 @@
 #include "cli.h"
 
 #include "backup_client.h"
-#include "options.h"
 #include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
+#include "tide/command/options.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
@@ -107,7 +107,7 @@ static enum tide_err copy_state(struct backup *backup, struct tide_diag *diag)
 
 struct flags {
     struct tide_repository_options repository;
-    struct http_client_options client;
+    struct tide_client_options client;
     const char *tenant;
     uint32_t keep; /* 0: all. */
 };
@@ -200,21 +200,21 @@ static int run(const struct flags *flags)
 static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                                     struct tide_diag *diag)
 {
-    const struct option_row rows[] = {
-        {"--to PLACE", OPTION_TEXT, &flags->repository.url,
+    const struct tide_option_row rows[] = {
+        {"--to PLACE", TIDE_OPTION_TEXT, &flags->repository.url,
          "Where backups are kept. It must not be the object store of a server."},
-        {"--url URL", OPTION_TEXT, &flags->client.url,
+        {"--url URL", TIDE_OPTION_TEXT, &flags->client.url,
          "A single process or a querier (default: http://localhost:9009)."},
-        {"--tenant NAME", OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
-        {"--keep N", OPTION_COUNT, &flags->keep,
+        {"--tenant NAME", TIDE_OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
+        {"--keep N", TIDE_OPTION_COUNT, &flags->keep,
          "Afterwards, delete all but the newest N backups of the same data."},
-        {"--path-style", OPTION_FLAG, &flags->repository.path_style,
+        {"--path-style", TIDE_OPTION_FLAG, &flags->repository.path_style,
          "For S3 servers that want the bucket in the path."},
-        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
-        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+        TIDE_CLIENT_LOGIN_OPTION(&flags->client.login),
+        {"--timeout DURATION", TIDE_OPTION_TIME, &flags->client.retry_for_ms,
          "How long a failing request is retried (default: 5m)."},
     };
-    const enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
+    const enum tide_err err = tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -231,11 +231,11 @@ int backup_cli(int argc, char **argv)
     struct flags flags = {.repository = {.writes = true},
                           .client = {.command = "backup",
                                      .url = "http://localhost:9009",
-                                     .body = HTTP_BODY_FILE,
+                                     .body = TIDE_CLIENT_BODY_FILE,
                                      .retry_for_ms = 300000}};
     struct tide_diag diag = {{0}};
 
     if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)
-        return options_failure("backup", diag.text);
+        return tide_options_failure("backup", diag.text);
     return run(&flags);
 }

@@ -17,24 +17,24 @@
 
 struct backup_client {
     struct tide_backup_store store;
-    struct http_client_options options;
+    struct tide_client_options options;
     pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
-    struct http_client *idle[IDLE_MAX];
+    struct tide_client *idle[IDLE_MAX];
     size_t idle_count;
 };
 
 /* ---- Requests ---- */
 
-static enum tide_err connection_take(struct backup_client *client, struct http_client **out,
+static enum tide_err connection_take(struct backup_client *client, struct tide_client **out,
                                      struct tide_diag *diag)
 {
     pthread_mutex_lock(&client->lock);
     *out = client->idle_count > 0 ? client->idle[--client->idle_count] : NULL;
     pthread_mutex_unlock(&client->lock);
-    return *out != NULL ? TIDE_OK : http_client_new(&client->options, out, diag);
+    return *out != NULL ? TIDE_OK : tide_client_new(&client->options, out, diag);
 }
 
-static void connection_return(struct backup_client *client, struct http_client *http)
+static void connection_return(struct backup_client *client, struct tide_client *http)
 {
     bool kept;
 
@@ -44,7 +44,7 @@ static void connection_return(struct backup_client *client, struct http_client *
         client->idle[client->idle_count++] = http;
     pthread_mutex_unlock(&client->lock);
     if (!kept)
-        http_client_free(http);
+        tide_client_free(http);
 }
 
 /* Sends a POST request, or a GET request if body is NULL. */
@@ -52,10 +52,10 @@ static enum tide_err request(struct backup_client *client, const char *path,
                              struct tide_slice value, const struct tide_slice *body,
                              struct tide_buf *out, size_t bytes_max, struct tide_diag *diag)
 {
-    struct http_buffer response = {out, out == NULL ? 0 : out->len, bytes_max};
-    const struct http_sink sink = http_buffer_sink(&response);
-    struct http_client *http = NULL;
-    struct http_answer result;
+    struct tide_client_buffer response = {out, out == NULL ? 0 : out->len, bytes_max};
+    const struct tide_client_sink sink = tide_client_buffer_sink(&response);
+    struct tide_client *http = NULL;
+    struct tide_client_answer result;
     struct tide_buf url = {0};
     enum tide_err err;
 
@@ -66,9 +66,9 @@ static enum tide_err request(struct backup_client *client, const char *path,
     if (err == TIDE_OK)
         err = connection_take(client, &http, diag);
     if (err == TIDE_OK && body == NULL)
-        err = http_client_get(http, (const char *)url.ptr, &sink, &result, diag);
+        err = tide_client_get(http, (const char *)url.ptr, &sink, &result, diag);
     else if (err == TIDE_OK)
-        err = http_client_post(http, (const char *)url.ptr, *body, out == NULL ? NULL : &sink,
+        err = tide_client_post(http, (const char *)url.ptr, *body, out == NULL ? NULL : &sink,
                                &result, diag);
     connection_return(client, http);
     tide_buf_deinit(&url);
@@ -123,7 +123,7 @@ static enum tide_err store_add(void *client, const struct tide_backup_upload *up
     return backup_client_post(client, path, TIDE_SLICE(""), block, NULL, diag);
 }
 
-enum tide_err backup_client_new(const struct http_client_options *options,
+enum tide_err backup_client_new(const struct tide_client_options *options,
                                 struct backup_client **out, struct tide_diag *diag)
 {
     struct backup_client *client = tide_mem_new(sizeof(*client));
@@ -133,7 +133,7 @@ enum tide_err backup_client_new(const struct http_client_options *options,
         return TIDE_ERR_NO_MEMORY;
     client->store = (struct tide_backup_store){client, store_list, store_read, store_add};
     client->options = *options;
-    err = http_client_new(options, &client->idle[0], diag);
+    err = tide_client_new(options, &client->idle[0], diag);
     if (err != TIDE_OK) {
         tide_mem_free(client);
         return err;
@@ -149,7 +149,7 @@ void backup_client_free(struct backup_client *client)
     if (client == NULL)
         return;
     for (size_t i = 0; i < client->idle_count; i++)
-        http_client_free(client->idle[i]);
+        tide_client_free(client->idle[i]);
     pthread_mutex_destroy(&client->lock);
     tide_mem_free(client);
 }

@@ -2,16 +2,16 @@
 #ifndef TIDEMARK_BACKUP_CLIENT_H
 #define TIDEMARK_BACKUP_CLIENT_H
 
-#include "http_client.h"
 #include "tide/backup/store.h"
+#include "tide/command/client.h"
 
 struct Backup__Backup;
 
 /* Threads: any. */
 struct backup_client;
 
-/* The strings of options are borrowed. Errors with diag: those of http_client_new(). */
-TIDE_CHECK_RESULT enum tide_err backup_client_new(const struct http_client_options *options,
+/* The strings of options are borrowed. Errors with diag: those of tide_client_new(). */
+TIDE_CHECK_RESULT enum tide_err backup_client_new(const struct tide_client_options *options,
                                                   struct backup_client **out,
                                                   struct tide_diag *diag);
 void backup_client_free(struct backup_client *client); /* NULL is allowed. */
@@ -20,7 +20,7 @@ const struct tide_backup_store *backup_client_store(const struct backup_client *
 
 /* Sends a POST request to `path` followed by the percent-encoded `value`, and appends the response
  * to out, which may be NULL. Errors with diag: TIDE_ERR_NOT_FOUND for status 404, TIDE_ERR_CORRUPT
- * for 422, TIDE_ERR_INVALID for other failures; those of http_client_post(). */
+ * for 422, TIDE_ERR_INVALID for other failures; those of tide_client_post(). */
 TIDE_CHECK_RESULT enum tide_err backup_client_post(struct backup_client *client, const char *path,
                                                    struct tide_slice value, struct tide_slice body,
                                                    struct tide_buf *out, struct tide_diag *diag);

@@ -1,6 +1,6 @@
 #include "cli.h"
 
-#include "options.h"
+#include "tide/command/options.h"
 
 #include "tide/base/log.h"
 #include "tide/base/number.h"
@@ -385,31 +385,32 @@ static int verify_file(const struct inspect *how, const char *path)
 int block_cli(int argc, char **argv)
 {
     struct inspect how = {.cache = NULL};
-    const struct option_row rows[] = {
-        OPTION_SECTION("Commands"),
-        {"inspect", OPTION_COMMAND, NULL,
+    const struct tide_option_row rows[] = {
+        TIDE_OPTION_SECTION("Commands"),
+        {"inspect", TIDE_OPTION_COMMAND, NULL,
          "Print the tenant, time range, sample counts and section sizes."},
-        {"verify", OPTION_COMMAND, NULL,
+        {"verify", TIDE_OPTION_COMMAND, NULL,
          "Check every checksum and decode every sample. Exits with 1 if a file is corrupt, and "
          "says where."},
-        OPTION_SECTION("Options of inspect"),
-        {"--series", OPTION_FLAG, &how.series,
+        TIDE_OPTION_SECTION("Options of inspect"),
+        {"--series", TIDE_OPTION_FLAG, &how.series,
          "Also list each series with its time range and number of samples, or each stream."},
-        {"--json", OPTION_FLAG, &how.json, "Print one JSON object per file, each on one line."},
+        {"--json", TIDE_OPTION_FLAG, &how.json,
+         "Print one JSON object per file, each on one line."},
     };
     struct tide_diag diag = {{0}};
     int count = 0, status = EXIT_GOOD;
     bool verify;
 
-    if (options_read(OPTIONS(usage, rows), argc, argv, &count, &diag) != TIDE_OK)
-        return options_failure("block", diag.text);
-    if (count == 0 || options_command(OPTIONS(usage, rows), argv[1]) == NULL)
-        return options_failure("block", "expected a command: inspect or verify");
+    if (tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &count, &diag) != TIDE_OK)
+        return tide_options_failure("block", diag.text);
+    if (count == 0 || tide_options_command(TIDE_OPTIONS(usage, rows), argv[1]) == NULL)
+        return tide_options_failure("block", "expected a command: inspect or verify");
     verify = strcmp(argv[1], "verify") == 0;
     if (verify && (how.series || how.json))
-        return options_failure("block", "verify takes no options");
+        return tide_options_failure("block", "verify takes no options");
     if (count == 1)
-        return options_failure("block", "expected at least one file");
+        return tide_options_failure("block", "expected at least one file");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     if (tide_block_cache_new(CACHE_BYTES, &how.cache) != TIDE_OK)
         return file_failure(argv[2], TIDE_ERR_NO_MEMORY, &diag);

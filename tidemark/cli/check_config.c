@@ -167,28 +167,29 @@ int check_config_cli(int argc, char **argv)
 {
     struct config_flags flags = {0};
     struct check check = {0};
-    const struct option_row rows[] = {
-        {"--relabel SERIES", OPTION_TEXT, &check.series,
+    const struct tide_option_row rows[] = {
+        {"--relabel SERIES", TIDE_OPTION_TEXT, &check.series,
          "Print what write_relabel_configs does to a series, such as 'up{job=\"api\"}'."},
-        {"--tenant NAME", OPTION_TEXT, &check.tenant, "The tenant for --relabel."},
-        {"--store URL", OPTION_TEXT, &check.store,
+        {"--tenant NAME", TIDE_OPTION_TEXT, &check.tenant, "The tenant for --relabel."},
+        {"--store URL", TIDE_OPTION_TEXT, &check.store,
          "Also lint the rules against the data of a running Tidemark or Prometheus."},
-        {"--logql", OPTION_FLAG, &check.is_logql, "The rule files have LogQL instead of PromQL."},
+        {"--logql", TIDE_OPTION_FLAG, &check.is_logql,
+         "The rule files have LogQL instead of PromQL."},
     };
     struct tide_diag diag = {{0}};
     int file_count = 0;
     bool has_config, has_rules = false;
 
-    if (config_flags_read(&flags, OPTIONS(check_usage, rows), argc, argv, &file_count, &diag) !=
-        TIDE_OK)
-        return options_failure(argv[0], diag.text);
+    if (config_flags_read(&flags, TIDE_OPTIONS(check_usage, rows), argc, argv, &file_count,
+                          &diag) != TIDE_OK)
+        return tide_options_failure(argv[0], diag.text);
     has_config = flags.config_path != NULL || *config_flag(&flags, "scraper.config_file") != NULL;
     for (int i = 1; i <= file_count && !has_rules; i++)
         has_rules = ruler_key_of(argv[i], &check) != NULL;
     if (has_rules && !has_config && check.series == NULL)
         return check_rule_files(argv + 1, file_count, &check);
     if (file_count + (flags.config_path != NULL) > 1 || (file_count == 0 && !has_config))
-        return options_failure(argv[0], "expected one configuration file, or rule files");
+        return tide_options_failure(argv[0], "expected one configuration file, or rule files");
     if (file_count == 1)
         flags.config_path = argv[1];
     return finish(check_file(&flags, &check, &diag), &check, &diag);
@@ -197,14 +198,15 @@ int check_config_cli(int argc, char **argv)
 int config_reference_cli(int argc, char **argv)
 {
     bool schema = false;
-    const struct option_row rows[] = {{"--json-schema", OPTION_FLAG, &schema,
-                                       "Print a JSON Schema of the configuration file instead."}};
+    const struct tide_option_row rows[] = {
+        {"--json-schema", TIDE_OPTION_FLAG, &schema,
+         "Print a JSON Schema of the configuration file instead."}};
     struct tide_diag diag = {{0}};
     struct tide_buf text = {0};
     bool written;
 
-    if (options_read(OPTIONS(reference_usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
-        return options_failure(argv[0], diag.text);
+    if (tide_options_read(TIDE_OPTIONS(reference_usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
+        return tide_options_failure(argv[0], diag.text);
     if (schema)
         config_write_schema(&text);
     else

@@ -1,4 +1,4 @@
-/* The commands other than `run`. argv[0] is the command. Each returns the exit
+/* The commands in this folder. argv[0] is the command. Each returns the exit
  * code of the process: 0 done; 1 failed; 2 wrong usage; 3 as below. */
 #ifndef TIDEMARK_CLI_H
 #define TIDEMARK_CLI_H
@@ -15,17 +15,10 @@ int config_reference_cli(int argc, char **argv);
 /* tidemark cluster: inspects and administers a cluster. Returns 3 if the cluster is unhealthy
  * (status, digest), or if --wait times out. */
 int cluster_cli(int argc, char **argv);
-/* tidemark bench: load-tests a store. Returns 3 if acknowledged samples are
- * missing, or if the store has not recovered from overload. */
-int bench_cli(int argc, char **argv);
 /* tidemark block: inspects and verifies block files. */
 int block_cli(int argc, char **argv);
 /* tidemark lost-blocks: lists and forgets lost blocks. Returns 3 if it lists some. */
 int lost_blocks_cli(int argc, char **argv);
-/* tidemark profile: describes the workload of a running store. */
-int profile_cli(int argc, char **argv);
-/* tidemark capacity: estimates the machines for a workload. */
-int capacity_cli(int argc, char **argv);
 /* tidemark export: exports samples as Prometheus blocks. */
 int export_cli(int argc, char **argv);
 /* tidemark import: imports Prometheus blocks. Returns 3 if some samples were

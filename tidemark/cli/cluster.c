@@ -1,14 +1,14 @@
 #include "cli.h"
 
-#include "cluster_recover.h"
 #include "cluster_set.h"
 #include "config.h"
-#include "options.h"
+#include "tide/admin/cluster_recover.h"
 #include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
+#include "tide/command/options.h"
 #include "tide/shardrpc/client.h"
 
 #include "cluster.pb-c.h"
@@ -107,7 +107,7 @@ static int run_status(struct cli *cli)
     const int64_t deadline_ms = tide_clock_mono_ms() + cli->timeout_ms;
 
     if (cli->arg_count > 0)
-        return options_failure("cluster", "status takes no argument");
+        return tide_options_failure("cluster", "status takes no argument");
     while (true) {
         struct tide_cluster_status status = {0};
         struct tide_diag diag = {{0}};
@@ -221,7 +221,7 @@ static int run_node_command(struct cli *cli, enum tide_cluster_command_type what
     struct tide_cluster_command order = {.what = what, .force = cli->force};
 
     if (cli->arg_count != 1 || !node_arg(cli, 0, &order.node))
-        return options_failure("cluster", "expected one node, as a number or an address");
+        return tide_options_failure("cluster", "expected one node, as a number or an address");
     return run_commands(cli, &order, 1);
 }
 
@@ -232,7 +232,7 @@ static int drain_others(struct cli *cli)
     size_t count = 0;
 
     if (cli->arg_count != 1)
-        return options_failure("cluster", "expected: drain PATTERN --except HOST:PORT[,…]");
+        return tide_options_failure("cluster", "expected: drain PATTERN --except HOST:PORT[,…]");
     map = tide_cluster_view_map(cli->view);
     for (uint32_t n = 0; n < map->node_count; n++) {
         const struct tide_cluster_node *node = &map->nodes[n];
@@ -272,11 +272,12 @@ static int run_recover(struct cli *cli)
     enum tide_err err;
 
     if (cli->arg_count < 1 || cli->arg_count > TIDE_CLUSTER_NODES_MAX)
-        return options_failure("cluster", "expected the lost nodes, as numbers or addresses");
+        return tide_options_failure("cluster", "expected the lost nodes, as numbers or addresses");
     for (int i = 0; i < cli->arg_count; i++)
         if (!node_arg(cli, i, &lost[i]))
-            return options_failure("cluster", "expected the lost nodes, as numbers or addresses");
-    err = cluster_recover(cli->view, lost, (uint32_t)cli->arg_count, cli->force, &diag);
+            return tide_options_failure("cluster",
+                                        "expected the lost nodes, as numbers or addresses");
+    err = tide_admin_recover_cluster(cli->view, lost, (uint32_t)cli->arg_count, cli->force, &diag);
     return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
 }
 
@@ -286,7 +287,7 @@ static int run_move(struct cli *cli)
 
     if (cli->arg_count != 3 || !number_arg(cli, 0, &order.shard) ||
         !node_arg(cli, 1, &order.node) || !node_arg(cli, 2, &order.to_node))
-        return options_failure("cluster", "expected: move SHARD FROM TO");
+        return tide_options_failure("cluster", "expected: move SHARD FROM TO");
     return run_commands(cli, &order, 1);
 }
 
@@ -295,7 +296,7 @@ static int run_lead(struct cli *cli)
     struct tide_cluster_command order = {.what = TIDE_CLUSTER_LEAD};
 
     if (cli->arg_count != 2 || !number_arg(cli, 0, &order.shard) || !node_arg(cli, 1, &order.node))
-        return options_failure("cluster", "expected: transfer-leader SHARD NODE");
+        return tide_options_failure("cluster", "expected: transfer-leader SHARD NODE");
     return run_commands(cli, &order, 1);
 }
 
@@ -307,7 +308,7 @@ static int run_split(struct cli *cli)
     enum tide_err err;
 
     if (cli->arg_count != 1 || !number_arg(cli, 0, &order.shard))
-        return options_failure("cluster", "expected: split SHARD");
+        return tide_options_failure("cluster", "expected: split SHARD");
     /* The view may have an older map than the control leader. */
     err = tide_cluster_status(cli->view, ASK_MS, &status, &diag);
     if (err != TIDE_OK)
@@ -322,7 +323,7 @@ static int run_cancel_split(struct cli *cli)
     struct tide_cluster_command order = {.what = TIDE_CLUSTER_CANCEL_SPLIT};
 
     if (cli->arg_count != 1 || !number_arg(cli, 0, &order.shard))
-        return options_failure("cluster", "expected: cancel-split SHARD");
+        return tide_options_failure("cluster", "expected: cancel-split SHARD");
     return run_commands(cli, &order, 1);
 }
 
@@ -392,7 +393,7 @@ static int run_digest(struct cli *cli)
         uint32_t shard;
 
         if (!number_arg(cli, i, &shard))
-            return options_failure("cluster", "expected: digest [SHARD…]");
+            return tide_options_failure("cluster", "expected: digest [SHARD…]");
         status = compare_shard(cli, shard, &all_same);
     }
     if (status == EXIT_DONE && !all_same)
@@ -406,62 +407,64 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
                                     struct config_flags *flags, struct config_tls *tls,
                                     struct tide_diag *diag)
 {
-    const struct option_row rows[] = {
-        OPTION_SECTION("Commands"),
-        {"status", OPTION_COMMAND, &(struct command){run_status},
+    const struct tide_option_row rows[] = {
+        TIDE_OPTION_SECTION("Commands"),
+        {"status", TIDE_OPTION_COMMAND, &(struct command){run_status},
          "Show nodes, shards and alarms. Exits with 3 if the cluster is not stable."},
-        {"set [KEY=VALUE...]", OPTION_COMMAND, &(struct command){run_set},
+        {"set [KEY=VALUE...]", TIDE_OPTION_COMMAND, &(struct command){run_set},
          "Change cluster settings, such as retention=90d, or list them."},
-        {"drain NODE", OPTION_COMMAND, &(struct command){run_drain},
+        {"drain NODE", TIDE_OPTION_COMMAND, &(struct command){run_drain},
          "Move all replicas off a node, so that it can be stopped."},
-        {"activate NODE", OPTION_COMMAND, &(struct command){run_activate},
+        {"activate NODE", TIDE_OPTION_COMMAND, &(struct command){run_activate},
          "Let a draining or drained node receive replicas again."},
-        {"decommission NODE", OPTION_COMMAND, &(struct command){run_decommission},
+        {"decommission NODE", TIDE_OPTION_COMMAND, &(struct command){run_decommission},
          "Permanently remove a drained node, or a dead one with --force."},
-        {"recover NODE...", OPTION_COMMAND, &(struct command){run_recover},
+        {"recover NODE...", TIDE_OPTION_COMMAND, &(struct command){run_recover},
          "Recover shards that lost their quorum with these nodes. Without --force, this is a dry "
          "run."},
-        {"move SHARD FROM TO", OPTION_COMMAND, &(struct command){run_move},
+        {"move SHARD FROM TO", TIDE_OPTION_COMMAND, &(struct command){run_move},
          "Move a replica of a shard from one node to another."},
-        {"transfer-leader SHARD NODE", OPTION_COMMAND, &(struct command){run_lead},
+        {"transfer-leader SHARD NODE", TIDE_OPTION_COMMAND, &(struct command){run_lead},
          "Make a node the preferred leader of a shard."},
-        {"split SHARD", OPTION_COMMAND, &(struct command){run_split},
+        {"split SHARD", TIDE_OPTION_COMMAND, &(struct command){run_split},
          "Split a shard in two, while it serves."},
-        {"cancel-split SHARD", OPTION_COMMAND, &(struct command){run_cancel_split},
+        {"cancel-split SHARD", TIDE_OPTION_COMMAND, &(struct command){run_cancel_split},
          "Cancel a split that is still being prepared."},
-        {"digest [SHARD...]", OPTION_COMMAND, &(struct command){run_digest},
+        {"digest [SHARD...]", TIDE_OPTION_COMMAND, &(struct command){run_digest},
          "Compare hashes of all replicas. Exits with 3 if they differ."},
-        OPTION_SECTION("Options"),
-        {"--address HOST:PORT[,...]", OPTION_TEXT, config_flag(flags, "cluster.seeds"),
+        TIDE_OPTION_SECTION("Options"),
+        {"--address HOST:PORT[,...]", TIDE_OPTION_TEXT, config_flag(flags, "cluster.seeds"),
          "RPC addresses of one or more ingesters."},
-        {"--config.file FILE", OPTION_TEXT, &flags->config_path,
+        {"--config.file FILE", TIDE_OPTION_TEXT, &flags->config_path,
          "Read cluster.seeds and cluster.tls from this file."},
-        {"--config.expand-env", OPTION_FLAG, &flags->expand_env, "Replace ${VAR} in that file."},
-        {"--tls-ca FILE", OPTION_TEXT, &tls->ca,
+        {"--config.expand-env", TIDE_OPTION_FLAG, &flags->expand_env,
+         "Replace ${VAR} in that file."},
+        {"--tls-ca FILE", TIDE_OPTION_TEXT, &tls->ca,
          "With --address: the authority of the cluster's certificates."},
-        {"--tls-cert FILE", OPTION_TEXT, &tls->cert, "The certificate of this command."},
-        {"--tls-key FILE", OPTION_TEXT, &tls->key, "Its key."},
-        {"--tls-server-name NAME", OPTION_TEXT, &tls->server_name,
+        {"--tls-cert FILE", TIDE_OPTION_TEXT, &tls->cert, "The certificate of this command."},
+        {"--tls-key FILE", TIDE_OPTION_TEXT, &tls->key, "Its key."},
+        {"--tls-server-name NAME", TIDE_OPTION_TEXT, &tls->server_name,
          "The name in the certificates of the ingesters."},
-        {"--except HOST:PORT[,...]", OPTION_TEXT, &cli->except,
+        {"--except HOST:PORT[,...]", TIDE_OPTION_TEXT, &cli->except,
          "With drain: NODE is a pattern such as 'ingester-*'. Drain all other nodes whose address "
          "matches it, if there are any."},
-        {"--wait", OPTION_FLAG, &cli->wait,
+        {"--wait", TIDE_OPTION_FLAG, &cli->wait,
          "Wait until the operation is complete, or with status, until the cluster is stable."},
-        {"--timeout DURATION", OPTION_TIME, &cli->timeout_ms,
+        {"--timeout DURATION", TIDE_OPTION_TIME, &cli->timeout_ms,
          "Timeout of --wait and digest (default: 10m). A value below 10s also limits connecting to "
          "the cluster."},
-        {"--json", OPTION_FLAG, &cli->json, "Print JSON."},
-        {"--force", OPTION_FLAG, &cli->force,
+        {"--json", TIDE_OPTION_FLAG, &cli->json, "Print JSON."},
+        {"--force", TIDE_OPTION_FLAG, &cli->force,
          "Force decommission or recover. With set, switch to a new object store without migrating "
          "blocks."},
     };
-    const enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, &cli->arg_count, diag);
-    const struct option_row *command;
+    const enum tide_err err =
+        tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &cli->arg_count, diag);
+    const struct tide_option_row *command;
 
     if (err != TIDE_OK)
         return err;
-    command = cli->arg_count == 0 ? NULL : options_command(OPTIONS(usage, rows), argv[1]);
+    command = cli->arg_count == 0 ? NULL : tide_options_command(TIDE_OPTIONS(usage, rows), argv[1]);
     if (command == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "expected a command, such as status");
     if (*config_flag(flags, "cluster.seeds") == NULL && flags->config_path == NULL)
@@ -485,7 +488,7 @@ static int configure(int argc, char **argv, struct cli *cli)
     enum tide_err err;
 
     if (read_arguments(argc, argv, cli, &flags, &tls, &diag) != TIDE_OK)
-        return options_failure("cluster", diag.text);
+        return tide_options_failure("cluster", diag.text);
     *config_flag(&flags, "target") = "querier"; /* The file may be an ingester's. */
     err = config_load(&flags, &cli->config, &diag);
     if (err != TIDE_OK)

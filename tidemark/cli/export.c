@@ -1,30 +1,8 @@
+/* The command line of tidemark export. */
 #include "cli.h"
 
-#include "api.h"
-#include "http_client.h"
-#include "options.h"
 #include "tide/base/clock.h"
-#include "tide/base/rfc3339.h"
-#include "tide/base/text.h"
-#include "tide/formats/remote_read.h"
-#include "tide/formats/tsdb_block.h"
-#include "tide/formats/write_encode.h"
-#include "tide/promql/parse.h"
-#include "tide/proto/proto.h"
-
-#include "prometheus.pb-c.h"
-
-#include <inttypes.h>
-#include <stdio.h>
-
-/* The time range of one block, as Prometheus makes them. */
-#define SLICE_MS INT64_C(7200000)
-/* The longest time range that is skipped at once, in slices. */
-#define SLICES_MAX 65536
-/* The longest response with one label name. It may have a warning for each shard. */
-#define LABELS_BYTES_MAX ((size_t)16 << 20)
-
-enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
+#include "tide/export/export.h"
 
 static const char usage[] =
     "Usage: tidemark export --url http://HOST:PORT --from TIME [options] DIR\n"
@@ -32,346 +10,60 @@ static const char usage[] =
     "Exports samples as Prometheus TSDB blocks into DIR, which Prometheus can use as its data\n"
     "directory. `tidemark import` reads them back.\n";
 
-struct export
+static enum tide_err read_arguments(int argc, char **argv, struct tide_export_options *options,
+                                    struct tide_export **export, struct tide_diag *diag)
 {
-    struct http_client *client;
-    const char *dir;
-    struct tide_promql selectors[TIDE_READ_QUERIES_MAX];
-    struct tide_read_query queries[TIDE_READ_QUERIES_MAX]; /* Their matchers, and a slice. */
-    size_t query_count;
-    struct tide_arena *matchers;
-    struct tide_buf parameters; /* The selectors for a URL, each after "&match[]=". */
-
-    int64_t start_ms, end_ms; /* The time range of the request, without its end. */
-    struct tide_buf stream;   /* Received bytes that are not a whole frame yet. */
-    struct tide_arena *frame;
-    struct tide_tsdb_writer *writer; /* NULL: no samples of the slice have come yet. */
-    uint64_t samples, blocks;
-};
-
-/* ---- One slice ---- */
-
-static enum tide_err begin_slice(void *context, struct tide_diag *diag)
-{
-    struct export *export = context;
-
-    (void)diag;
-    tide_tsdb_writer_abort(export->writer);
-    export->writer = NULL;
-    export->stream.len = 0;
-    return TIDE_OK;
-}
-
-static enum tide_err add_series(struct export *export, const struct tide_read_series *series,
-                                size_t query_index, struct tide_diag *diag)
-{
-    enum tide_err err = TIDE_OK;
-
-    if (query_index >= export->query_count)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response does not match the request");
-    /* A series that an earlier selector matches as well has come with that one. */
-    for (size_t i = 0; i < query_index; i++)
-        if (tide_matchers_match(export->queries[i].matchers, export->queries[i].matcher_count,
-                                series->labels))
-            return TIDE_OK;
-    if (export->writer == NULL)
-        err = tide_tsdb_writer_begin(export->dir, export->start_ms, export->end_ms, &export->writer,
-                                     diag);
-    if (err == TIDE_OK)
-        err = tide_tsdb_writer_series(export->writer, series->labels, diag);
-    for (size_t i = 0; err == TIDE_OK && i < series->chunk_count; i++)
-        err = tide_tsdb_writer_chunk(export->writer, series->chunks[i]->encoding,
-                                     tide_proto_slice(series->chunks[i]->data), diag);
-    return err;
-}
-
-static enum tide_err take_bytes(void *context, struct tide_slice bytes, struct tide_diag *diag)
-{
-    struct export *export = context;
-    size_t done = 0, taken = 0;
-    struct tide_read_frame_content part;
-    enum tide_err err;
-
-    tide_buf_slice(&export->stream, bytes);
-    err = tide_buf_ok(&export->stream);
-    while (err == TIDE_OK) {
-        tide_arena_reset(export->frame);
-        err = tide_read_frame_parse(
-            (struct tide_slice){export->stream.ptr + done, export->stream.len - done},
-            export->frame, &part, &taken, diag);
-        for (size_t i = 0; err == TIDE_OK && i < part.series_count; i++)
-            err = add_series(export, &part.series[i], part.query_index, diag);
-        if (err == TIDE_OK)
-            done += taken;
-    }
-    if (done > 0) {
-        memmove(export->stream.ptr, export->stream.ptr + done, export->stream.len - done);
-        export->stream.len -= done;
-    }
-    return err == TIDE_END ? TIDE_OK : err;
-}
-
-static void print_time(int64_t ms)
-{
-    char text[TIDE_RFC3339_TEXT_MAX];
-
-    printf("%s", tide_rfc3339_write(ms, 1000, 0, text));
-}
-
-static enum tide_err end_slice(struct export *export, struct tide_diag *diag)
-{
-    struct tide_tsdb_writer *writer = export->writer;
-    struct tide_tsdb_meta meta;
-    enum tide_err err;
-
-    if (export->stream.len > 0)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response ends in the middle of a frame");
-    if (writer == NULL)
-        return TIDE_OK;
-    export->writer = NULL;
-    err = tide_tsdb_writer_commit(writer, &meta, diag);
-    if (err != TIDE_OK)
-        return err == TIDE_END ? TIDE_OK : err;
-    print_time(export->start_ms);
-    printf(" %s: %" PRIu64 " series, %" PRIu64 " samples\n", meta.ulid, meta.series, meta.samples);
-    fflush(stdout);
-    export->samples += meta.samples;
-    export->blocks++;
-    return TIDE_OK;
-}
-
-/* Requests the samples of the time range and writes them as a block. */
-static enum tide_err export_slice(struct export *export, struct tide_diag *diag)
-{
-    const struct tide_remote_read_request request = {export->queries, export->query_count, true};
-    const struct http_sink sink = {begin_slice, take_bytes, export};
-    struct http_answer answer = {.status = 0};
-    struct tide_buf body = {0}, compressed = {0};
-    enum tide_err err;
-
-    for (size_t i = 0; i < export->query_count; i++) {
-        export->queries[i].start_ms = export->start_ms;
-        export->queries[i].end_ms = export->end_ms - 1;
-    }
-    tide_remote_read_request_encode(&request, &body);
-    err = tide_buf_ok(&body);
-    if (err == TIDE_OK)
-        err = tide_write_compress(tide_buf_view(&body), &compressed);
-    if (err == TIDE_OK)
-        err = http_client_post(export->client, "/api/v1/read", tide_buf_view(&compressed), &sink,
-                               &answer, diag);
-    if (err == TIDE_OK && answer.status != 200)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server returned status %ld: %s",
-                            answer.status, answer.text);
-    if (err == TIDE_OK)
-        err = end_slice(export, diag);
-    tide_buf_deinit(&body);
-    tide_buf_deinit(&compressed);
-    return err;
-}
-
-/* ---- All ---- */
-
-static enum tide_err take_labels(void *context, struct tide_slice bytes, struct tide_diag *diag)
-{
-    struct export *export = context;
-
-    (void)diag;
-    tide_buf_slice(&export->stream, bytes);
-    return export->stream.len > LABELS_BYTES_MAX ? TIDE_ERR_TOO_LARGE
-                                                 : tide_buf_ok(&export->stream);
-}
-
-/* Finds out whether the time range is certain to have no samples. It asks for label names, because
- * a read would make the server sort all series of the range, which may be years long. A refusal or
- * a warning leaves the question open. */
-static enum tide_err check_empty(struct export *export, bool *is_empty, struct tide_diag *diag)
-{
-    const struct http_sink sink = {begin_slice, take_labels, export};
-    struct http_answer answer = {.status = 0};
-    struct tide_buf path = {0};
-    enum tide_err err;
-
-    tide_buf_printf(&path, "/api/v1/labels?limit=1&start=%.3f&end=%.3f",
-                    (double)export->start_ms / 1000, (double)(export->end_ms - 1) / 1000);
-    tide_buf_slice(&path, tide_buf_view(&export->parameters));
-    tide_buf_byte(&path, 0);
-    err = export->parameters.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&path);
-    if (err == TIDE_OK)
-        err = http_client_get(export->client, (const char *)path.ptr, &sink, &answer, diag);
-    *is_empty =
-        answer.status == 200 && tide_slice_eq(tide_buf_view(&export->stream),
-                                              TIDE_SLICE("{\"status\":\"success\",\"data\":[]}"));
-    tide_buf_deinit(&path);
-    return err;
-}
-
-/* Refuses a folder that has blocks of this time range already. Otherwise the samples would be there
- * twice until Prometheus merges the blocks. */
-static enum tide_err check_folder(const char *dir, int64_t from_ms, int64_t to_ms,
-                                  struct tide_diag *diag)
-{
-    struct tide_tsdb_folders folders = {NULL, 0};
-    struct tide_diag missing = {""};
-    enum tide_err err = tide_tsdb_find(dir, &folders, &missing);
-
-    if (err == TIDE_ERR_NOT_FOUND)
-        return TIDE_OK; /* The folder will be created. */
-    if (err != TIDE_OK)
-        tide_diag_set(diag, "%s", missing.text);
-    for (size_t i = 0; err == TIDE_OK && i < folders.count; i++)
-        if (folders.items[i].meta.start_ms < to_ms && folders.items[i].meta.end_ms > from_ms)
-            err = tide_diag_err(diag, TIDE_ERR_EXISTS,
-                                "%s has samples from %" PRId64 " to %" PRId64
-                                " s already: choose another directory or time range",
-                                folders.items[i].path, folders.items[i].meta.start_ms / 1000,
-                                folders.items[i].meta.end_ms / 1000);
-    tide_tsdb_folders_deinit(&folders);
-    return err;
-}
-
-/* Exports the time range in slices. They begin and end where Prometheus' blocks do, except the
- * first and the last, which are cut to the requested range. A request costs the server about as
- * much if a slice has no samples. So ranges without samples are skipped in steps that double, and
- * that are halved when there are samples again. */
-static enum tide_err export_all(struct export *export, int64_t from_ms, int64_t to_ms,
-                                struct tide_diag *diag)
-{
-    enum tide_err err = check_folder(export->dir, from_ms, to_ms, diag);
-    int64_t slices = 1;
-
-    export->start_ms = from_ms;
-    while (err == TIDE_OK && export->start_ms < to_ms) {
-        const int64_t in_slice = (export->start_ms % SLICE_MS + SLICE_MS) % SLICE_MS;
-        const uint64_t blocks = export->blocks;
-        bool is_empty = true;
-
-        export->end_ms = export->start_ms - in_slice + slices * SLICE_MS;
-        if (export->end_ms > to_ms)
-            export->end_ms = to_ms;
-        err = slices == 1 ? export_slice(export, diag) : check_empty(export, &is_empty, diag);
-        if (err != TIDE_OK)
-            break; /* An export can be continued at start_ms. */
-        if (!is_empty) {
-            slices /= 2;
-            continue;
-        }
-        if (export->blocks > blocks)
-            slices = 1;
-        else if (slices < SLICES_MAX)
-            slices *= 2;
-        export->start_ms = export->end_ms;
-    }
-    return err;
-}
-
-/* ---- Command line ---- */
-
-static int failure(enum tide_err err, const struct tide_diag *diag)
-{
-    fprintf(stderr, "tidemark export: %s\n",
-            diag->text[0] != '\0' ? diag->text : tide_err_text(err));
-    return EXIT_FAILED;
-}
-
-static enum tide_err add_selector(struct export *export, const char *text, struct tide_diag *diag)
-{
-    struct tide_promql *selector = &export->selectors[export->query_count];
-    const enum tide_err err =
-        tide_promql_parse_selector(tide_slice_str(text), export->matchers, selector, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    tide_buf_str(&export->parameters, "&match%5B%5D=");
-    tide_buf_percent_encoded(&export->parameters, tide_slice_str(text));
-    export->queries[export->query_count++] =
-        (struct tide_read_query){.matchers = selector->root->u.selector.matchers,
-                                 .matcher_count = selector->root->u.selector.matcher_count};
-    return TIDE_OK;
-}
-
-struct flags {
-    struct http_client_options client;
-    int64_t from_ms, to_ms;
-};
-
-static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
-                                    struct export *export, struct tide_diag *diag)
-{
-    struct option_texts matches = {.count = 0};
-    const struct option_row rows[] = {
-        {"--url URL", OPTION_TEXT, &flags->client.url, "The Tidemark to read from."},
-        {"--from TIME", OPTION_TIMESTAMP, &flags->from_ms,
+    struct tide_option_texts matches = {.count = 0};
+    const struct tide_option_row rows[] = {
+        {"--url URL", TIDE_OPTION_TEXT, &options->client.url, "The Tidemark to read from."},
+        {"--from TIME", TIDE_OPTION_TIMESTAMP, &options->from_ms,
          "The start, inclusive: 2026-01-31T00:00:00Z, or Unix seconds."},
-        {"--to TIME", OPTION_TIMESTAMP, &flags->to_ms, "The end, exclusive (default: now)."},
-        {"--tenant NAME", OPTION_TEXT, &flags->client.tenant, "The tenant to export."},
-        {"--match SELECTOR", OPTION_TEXTS, &matches,
+        {"--to TIME", TIDE_OPTION_TIMESTAMP, &options->to_ms, "The end, exclusive (default: now)."},
+        {"--tenant NAME", TIDE_OPTION_TEXT, &options->client.tenant, "The tenant to export."},
+        {"--match SELECTOR", TIDE_OPTION_TEXTS, &matches,
          "Only these series, such as 'up{job=\"api\"}'. May be repeated."},
-        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
-        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+        TIDE_CLIENT_LOGIN_OPTION(&options->client.login),
+        {"--timeout DURATION", TIDE_OPTION_TIME, &options->client.retry_for_ms,
          "How long a failing request is retried (default: 5m)."},
     };
     struct tide_diag cause = {{0}};
     int rest_count = 0;
-    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, &rest_count, diag);
+    enum tide_err err = tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &rest_count, diag);
 
-    for (size_t i = 0; err == TIDE_OK && i < matches.count; i++) {
-        err = add_selector(export, matches.items[i], &cause);
-        if (err != TIDE_OK)
-            err = tide_diag_err(diag, err, "--match: %s", cause.text);
-    }
     if (err != TIDE_OK)
         return err;
-    if (flags->client.url == NULL)
+    err = tide_export_new(&matches, export, &cause);
+    if (err == TIDE_ERR_NO_MEMORY)
+        return err;
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "--match: %s", cause.text);
+    if (options->client.url == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--url http://HOST:PORT is required");
-    if (flags->from_ms == INT64_MIN)
+    if (options->from_ms == INT64_MIN)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--from TIME is required");
     if (rest_count != 1)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "expected one output directory");
-    export->dir = argv[1];
+    options->dir = argv[1];
     return TIDE_OK;
-}
-
-static int run(const struct flags *flags, struct export *export)
-{
-    struct tide_diag diag = {""};
-    enum tide_err err = http_client_new(&flags->client, &export->client, &diag);
-
-    if (err == TIDE_OK && export->query_count == 0)
-        err = add_selector(export, "{__name__!=\"\"}", &diag);
-    if (err == TIDE_OK)
-        err = export_all(export, flags->from_ms, flags->to_ms, &diag);
-    tide_tsdb_writer_abort(export->writer);
-    http_client_free(export->client);
-    printf("wrote %" PRIu64 " samples in %" PRIu64 " blocks\n", export->samples, export->blocks);
-    if (err != TIDE_OK && export->blocks > 0) {
-        printf("failed; resume with --from ");
-        print_time(export->start_ms);
-        printf("\n");
-    }
-    return err == TIDE_OK ? EXIT_DONE : failure(err, &diag);
 }
 
 int export_cli(int argc, char **argv)
 {
-    struct flags flags = {.client = {.command = "export", .retry_for_ms = 300000},
-                          .from_ms = INT64_MIN,
-                          .to_ms = tide_clock_wall_ms()};
-    struct export export = {.matchers = tide_arena_new(0), .frame = tide_arena_new(0)};
+    struct tide_export_options options = {.client = {.command = "export", .retry_for_ms = 300000},
+                                          .from_ms = INT64_MIN,
+                                          .to_ms = tide_clock_wall_ms()};
+    struct tide_export *export = NULL;
     struct tide_diag diag = {{0}};
-    int status;
+    enum tide_err err = read_arguments(argc, argv, &options, &export, &diag);
+    const bool is_wrong_usage = err != TIDE_OK && err != TIDE_ERR_NO_MEMORY;
 
-    if (export.matchers == NULL || export.frame == NULL)
-        status = failure(TIDE_ERR_NO_MEMORY, &diag);
-    else if (read_arguments(argc, argv, &flags, &export, &diag) != TIDE_OK)
-        status = options_failure("export", diag.text);
-    else
-        status = run(&flags, &export);
-    for (size_t i = 0; i < export.query_count; i++)
-        tide_promql_release(&export.selectors[i]);
-    tide_buf_deinit(&export.stream);
-    tide_buf_deinit(&export.parameters);
-    tide_arena_free(export.matchers);
-    tide_arena_free(export.frame);
-    return status;
+    if (err == TIDE_OK)
+        err = tide_export_run(export, &options, &diag);
+    tide_export_free(export);
+    if (is_wrong_usage)
+        return tide_options_failure("export", diag.text);
+    if (err != TIDE_OK)
+        fprintf(stderr, "tidemark export: %s\n",
+                diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    return err == TIDE_OK ? 0 : 1;
 }

@@ -1,7 +1,7 @@
 #include "cli.h"
 
-#include "http_client.h"
 #include "tide/base/text.h"
+#include "tide/command/client.h"
 #include "tide/tenant/tenant.h"
 
 #include <jansson.h>
@@ -12,7 +12,7 @@
 #define ANSWER_BYTES_MAX ((size_t)16 << 20)
 
 struct store {
-    struct http_client *client;
+    struct tide_client *client;
     struct tide_buf request, answer;
 };
 
@@ -53,7 +53,7 @@ static enum tide_err read_answer(const struct store *store, struct tide_arena *a
 }
 
 /* Explains a response with a status of 4xx. */
-static enum tide_err read_error(const struct http_answer *answer, struct tide_diag *diag)
+static enum tide_err read_error(const struct tide_client_answer *answer, struct tide_diag *diag)
 {
     tide_diag_set(diag, "%s", answer->text);
     /* The expression is at fault, and not the address or the tenant. */
@@ -69,9 +69,9 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
                            struct tide_lint_result *out, struct tide_diag *diag)
 {
     struct store *store = context;
-    struct http_buffer body = {&store->answer, 0, ANSWER_BYTES_MAX};
-    const struct http_sink sink = http_buffer_sink(&body);
-    struct http_answer answer;
+    struct tide_client_buffer body = {&store->answer, 0, ANSWER_BYTES_MAX};
+    const struct tide_client_sink sink = tide_client_buffer_sink(&body);
+    struct tide_client_answer answer;
     enum tide_err err;
 
     tide_buf_reset(&store->request);
@@ -79,7 +79,7 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
     tide_buf_percent_encoded(&store->request, expr);
     err = tide_buf_ok(&store->request);
     if (err == TIDE_OK)
-        err = http_client_post(store->client, "/api/v1/query", tide_buf_view(&store->request),
+        err = tide_client_post(store->client, "/api/v1/query", tide_buf_view(&store->request),
                                &sink, &answer, diag);
     if (err != TIDE_OK)
         return err;
@@ -91,10 +91,10 @@ enum tide_err lint_rules(const struct tide_ruler_settings *settings, const char 
 {
     const struct tide_slice tenant = tide_ruler_settings_tenant(settings);
     char tenant_text[TIDE_TENANT_BYTES_MAX + 1];
-    const struct http_client_options options = {.command = "check-config",
+    const struct tide_client_options options = {.command = "check-config",
                                                 .url = url,
                                                 .tenant = tenant_text,
-                                                .body = HTTP_BODY_FORM,
+                                                .body = TIDE_CLIENT_BODY_FORM,
                                                 .retry_for_ms = QUERY_TRIED_MS};
     struct store store = {.client = NULL};
     const struct tide_lint_source calls = {&store, query};
@@ -102,7 +102,7 @@ enum tide_err lint_rules(const struct tide_ruler_settings *settings, const char 
     enum tide_err err;
 
     (void)snprintf(tenant_text, sizeof(tenant_text), "%.*s", TIDE_SLICE_ARGS(tenant));
-    err = http_client_new(&options, &store.client, diag);
+    err = tide_client_new(&options, &store.client, diag);
     if (err == TIDE_OK)
         err = tide_ruler_lint(settings, &calls, &report, faults, diag);
     if (err == TIDE_OK && report.len > 0)
@@ -110,6 +110,6 @@ enum tide_err lint_rules(const struct tide_ruler_settings *settings, const char 
     tide_buf_deinit(&report);
     tide_buf_deinit(&store.request);
     tide_buf_deinit(&store.answer);
-    http_client_free(store.client);
+    tide_client_free(store.client);
     return err;
 }

@@ -1,10 +1,11 @@
 #include "cli.h"
 
-#include "api.h"
-#include "options.h"
+#include "tide/command/api.h"
+#include "tide/command/options.h"
 
 #include "tide/base/text.h"
 
+#include <jansson.h>
 #include <stdio.h>
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_SOME_LOST = 3 };
@@ -16,9 +17,9 @@ static const char usage[] =
     "Lists up to 1,000 blocks that a shard needs and the object store lacks. Exits with 3 if\n"
     "there are any.\n";
 
-static enum tide_err list(struct api *api, size_t *count, struct tide_diag *diag)
+static enum tide_err list(struct tide_api *api, size_t *count, struct tide_diag *diag)
 {
-    enum tide_err err = api_get(api, "/api/v1/admin/blocks/lost", diag);
+    enum tide_err err = tide_api_get(api, "/api/v1/admin/blocks/lost", diag);
     json_t *root = err == TIDE_OK ? json_loads((const char *)api->answer.ptr, 0, NULL) : NULL;
     const json_t *blocks = json_object_get(root, "data");
 
@@ -35,7 +36,7 @@ static enum tide_err list(struct api *api, size_t *count, struct tide_diag *diag
     return err;
 }
 
-static enum tide_err forget(struct api *api, const char *name, struct tide_diag *diag)
+static enum tide_err forget(struct tide_api *api, const char *name, struct tide_diag *diag)
 {
     struct tide_buf path = {0};
     enum tide_err err;
@@ -45,7 +46,7 @@ static enum tide_err forget(struct api *api, const char *name, struct tide_diag 
     tide_buf_byte(&path, '\0');
     err = tide_buf_ok(&path);
     if (err == TIDE_OK)
-        err = api_post(api, (const char *)path.ptr, diag);
+        err = tide_api_post(api, (const char *)path.ptr, diag);
     if (err == TIDE_OK)
         printf("forgot %s\n", name);
     tide_buf_deinit(&path);
@@ -54,34 +55,34 @@ static enum tide_err forget(struct api *api, const char *name, struct tide_diag 
 
 int lost_blocks_cli(int argc, char **argv)
 {
-    struct http_client_options client = {
-        .command = "lost-blocks", .url = "http://localhost:9009", .body = HTTP_BODY_FORM};
+    struct tide_client_options client = {
+        .command = "lost-blocks", .url = "http://localhost:9009", .body = TIDE_CLIENT_BODY_FORM};
     bool forgets = false;
-    const struct option_row rows[] = {
-        {"--forget", OPTION_FLAG, &forgets,
+    const struct tide_option_row rows[] = {
+        {"--forget", TIDE_OPTION_FLAG, &forgets,
          "Give up these blocks for good, so that queries succeed without their data. A block that "
          "still exists is refused."},
-        {"--url URL", OPTION_TEXT, &client.url,
+        {"--url URL", TIDE_OPTION_TEXT, &client.url,
          "A single process or a querier (default: http://localhost:9009)."},
-        HTTP_CLIENT_LOGIN_OPTION(&client.login),
+        TIDE_CLIENT_LOGIN_OPTION(&client.login),
     };
     struct tide_diag diag = {{0}};
-    struct api api = {0};
+    struct tide_api api = {0};
     size_t lost = 0;
     int count = 0;
     enum tide_err err;
 
-    if (options_read(OPTIONS(usage, rows), argc, argv, &count, &diag) != TIDE_OK)
-        return options_failure("lost-blocks", diag.text);
+    if (tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &count, &diag) != TIDE_OK)
+        return tide_options_failure("lost-blocks", diag.text);
     if (forgets != (count > 0))
-        return options_failure("lost-blocks",
-                               "expected no argument, or --forget with the names of blocks");
-    err = api_open(&client, "", &api, &diag);
+        return tide_options_failure("lost-blocks",
+                                    "expected no argument, or --forget with the names of blocks");
+    err = tide_api_open(&client, "", &api, &diag);
     if (err == TIDE_OK && !forgets)
         err = list(&api, &lost, &diag);
     for (int i = 1; err == TIDE_OK && i <= count; i++)
         err = forget(&api, argv[i], &diag);
-    api_close(&api);
+    tide_api_close(&api);
     if (err == TIDE_OK)
         return lost > 0 ? EXIT_SOME_LOST : EXIT_DONE;
     fprintf(stderr, "tidemark lost-blocks: %s\n",

@@ -1,12 +1,12 @@
 #include "cli.h"
 
 #include "backup_client.h"
-#include "options.h"
 #include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
 #include "tide/base/text.h"
 #include "tide/codec/compression.h"
+#include "tide/command/options.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/model/push.h"
 #include "tide/proto/proto.h"
@@ -33,7 +33,7 @@ static const char usage[] =
 
 struct flags {
     struct tide_repository_options repository;
-    struct http_client_options client;
+    struct tide_client_options client;
     const char *tenant, *as;
     int64_t at_ms;
     bool lists, checks;
@@ -247,20 +247,20 @@ static void add_escaped(struct tide_buf *path, ProtobufCBinaryData text)
 /* A client whose requests name a tenant of the backup. */
 struct tenant_client {
     char tenant[TIDE_TENANT_BYTES_MAX + 1];
-    struct http_client *http;
+    struct tide_client *http;
 };
 
 static enum tide_err tenant_client_open(const struct flags *flags, struct tide_slice tenant,
                                         struct tenant_client *out, struct tide_diag *diag)
 {
-    struct http_client_options options = flags->client;
+    struct tide_client_options options = flags->client;
     const enum tide_err err = tide_tenant_check("a tenant in the backup", tenant, diag);
 
     if (err != TIDE_OK) /* It becomes a header of a request. */
         return err;
     snprintf(out->tenant, sizeof(out->tenant), "%.*s", TIDE_SLICE_ARGS(tenant));
     options.tenant = out->tenant;
-    return http_client_new(&options, &out->http, diag);
+    return tide_client_new(&options, &out->http, diag);
 }
 
 /* Creates a group of rules, unless there is one with its name. */
@@ -269,7 +269,7 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
 {
     struct tenant_client client = {.http = NULL};
     struct tide_buf path = {0};
-    struct http_answer answer = {.status = 0};
+    struct tide_client_answer answer = {.status = 0};
     size_t namespace_end;
     enum tide_err err = tenant_client_open(flags, tide_proto_slice(group->tenant), &client, diag);
 
@@ -282,18 +282,18 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
     tide_buf_byte(&path, '\0');
     err = tide_buf_ok(&path);
     if (err == TIDE_OK)
-        err = http_client_get(client.http, (const char *)path.ptr, NULL, &answer, diag);
+        err = tide_client_get(client.http, (const char *)path.ptr, NULL, &answer, diag);
     *created = err == TIDE_OK && answer.status == 404;
     if (*created) {
         path.ptr[namespace_end] = '\0';
-        err = http_client_post(client.http, (const char *)path.ptr, tide_proto_slice(group->text),
+        err = tide_client_post(client.http, (const char *)path.ptr, tide_proto_slice(group->text),
                                NULL, &answer, diag);
     }
     if (err == TIDE_OK && answer.status > 299)
         err = tide_diag_err(
             diag, TIDE_ERR_INVALID, "rule group \"%.*s\": the server responded with status %ld: %s",
             TIDE_SLICE_ARGS(tide_proto_slice(group->name)), answer.status, answer.text);
-    http_client_free(client.http);
+    tide_client_free(client.http);
     tide_buf_deinit(&path);
     return err;
 }
@@ -329,7 +329,7 @@ static enum tide_err restore_dashboard(const struct flags *flags,
     const struct tide_slice tenant =
         flags->as != NULL ? tide_slice_str(flags->as) : tide_proto_slice(dashboard->tenant);
     struct tenant_client client = {.http = NULL};
-    struct http_answer answer = {.status = 0};
+    struct tide_client_answer answer = {.status = 0};
     struct tide_buf json = {0};
     enum tide_err err =
         tide_write_decompress(TIDE_ENCODING_SNAPPY, tide_proto_slice(dashboard->json),
@@ -338,14 +338,14 @@ static enum tide_err restore_dashboard(const struct flags *flags,
     if (err == TIDE_OK)
         err = tenant_client_open(flags, tenant, &client, diag);
     if (err == TIDE_OK)
-        err = http_client_post(client.http, "/api/v1/dashboards?version=0", tide_buf_view(&json),
+        err = tide_client_post(client.http, "/api/v1/dashboards?version=0", tide_buf_view(&json),
                                NULL, &answer, diag);
     *created = err == TIDE_OK && answer.status == 200;
     if (err == TIDE_OK && answer.status != 200 && answer.status != 409)
         err = tide_diag_err(
             diag, TIDE_ERR_INVALID, "dashboard \"%.*s\": the server responded with status %ld: %s",
             TIDE_SLICE_ARGS(tide_proto_slice(dashboard->title)), answer.status, answer.text);
-    http_client_free(client.http);
+    tide_client_free(client.http);
     tide_buf_deinit(&json);
     return err;
 }
@@ -441,26 +441,26 @@ static int run(const struct flags *flags)
 static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                                     struct tide_diag *diag)
 {
-    const struct option_row rows[] = {
-        {"--from PLACE", OPTION_TEXT, &flags->repository.url,
+    const struct tide_option_row rows[] = {
+        {"--from PLACE", TIDE_OPTION_TEXT, &flags->repository.url,
          "Where `tidemark backup --to` has put backups."},
-        {"--url URL", OPTION_TEXT, &flags->client.url,
+        {"--url URL", TIDE_OPTION_TEXT, &flags->client.url,
          "A single process or a querier (default: http://localhost:9009)."},
-        {"--at TIME", OPTION_TIMESTAMP, &flags->at_ms,
+        {"--at TIME", TIDE_OPTION_TIMESTAMP, &flags->at_ms,
          "The last backup at this time: 2026-01-31T00:00:00Z, or Unix seconds (default: the newest "
          "one)."},
-        {"--tenant NAME", OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
-        {"--as NAME", OPTION_TEXT, &flags->as,
+        {"--tenant NAME", TIDE_OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
+        {"--as NAME", TIDE_OPTION_TEXT, &flags->as,
          "Give the data to another tenant, without rules. Needs --tenant."},
-        {"--list", OPTION_FLAG, &flags->lists, "List the backups, and restore nothing."},
-        {"--check", OPTION_FLAG, &flags->checks, "Check the backup, and restore nothing."},
-        {"--path-style", OPTION_FLAG, &flags->repository.path_style,
+        {"--list", TIDE_OPTION_FLAG, &flags->lists, "List the backups, and restore nothing."},
+        {"--check", TIDE_OPTION_FLAG, &flags->checks, "Check the backup, and restore nothing."},
+        {"--path-style", TIDE_OPTION_FLAG, &flags->repository.path_style,
          "For S3 servers that want the bucket in the path."},
-        HTTP_CLIENT_LOGIN_OPTION(&flags->client.login),
-        {"--timeout DURATION", OPTION_TIME, &flags->client.retry_for_ms,
+        TIDE_CLIENT_LOGIN_OPTION(&flags->client.login),
+        {"--timeout DURATION", TIDE_OPTION_TIME, &flags->client.retry_for_ms,
          "How long a failing request is retried (default: 5m)."},
     };
-    enum tide_err err = options_read(OPTIONS(usage, rows), argc, argv, NULL, diag);
+    enum tide_err err = tide_options_read(TIDE_OPTIONS(usage, rows), argc, argv, NULL, diag);
 
     if (err == TIDE_OK && flags->tenant != NULL)
         err = tide_tenant_check("--tenant", tide_slice_str(flags->tenant), diag);
@@ -480,12 +480,12 @@ int restore_cli(int argc, char **argv)
 {
     struct flags flags = {.client = {.command = "restore",
                                      .url = "http://localhost:9009",
-                                     .body = HTTP_BODY_FILE,
+                                     .body = TIDE_CLIENT_BODY_FILE,
                                      .retry_for_ms = 300000},
                           .at_ms = INT64_MAX};
     struct tide_diag diag = {{0}};
 
     if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)
-        return options_failure("restore", diag.text);
+        return tide_options_failure("restore", diag.text);
     return run(&flags);
 }

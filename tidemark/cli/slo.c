@@ -1,5 +1,5 @@
 #include "cli.h"
-#include "options.h"
+#include "tide/command/options.h"
 
 #include "tide/ruler/ruler.h"
 
@@ -18,10 +18,11 @@ int slo_cli(int argc, char **argv)
     int count = 0;
     enum tide_err err;
 
-    if (options_read(&(struct options){.usage = usage}, argc, argv, &count, &diag) != TIDE_OK)
-        return options_failure(argv[0], diag.text);
+    if (tide_options_read(&(struct tide_options){.usage = usage}, argc, argv, &count, &diag) !=
+        TIDE_OK)
+        return tide_options_failure(argv[0], diag.text);
     if (count != 1)
-        return options_failure(argv[0], "expected exactly one file");
+        return tide_options_failure(argv[0], "expected exactly one file");
     err = tide_ruler_slo_rules(argv[1], &rules, &diag);
     if (err == TIDE_OK)
         fwrite(rules.ptr, 1, rules.len, stdout);

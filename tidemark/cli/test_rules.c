@@ -1,7 +1,7 @@
 #define _XOPEN_SOURCE 700 /* nftw() */
 
 #include "cli.h"
-#include "options.h"
+#include "tide/command/options.h"
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"
@@ -138,10 +138,11 @@ int test_rules_cli(int argc, char **argv)
     int count = 0;
     enum tide_err err;
 
-    if (options_read(&(struct options){.usage = usage}, argc, argv, &count, &diag) != TIDE_OK)
-        return options_failure(argv[0], diag.text);
+    if (tide_options_read(&(struct tide_options){.usage = usage}, argc, argv, &count, &diag) !=
+        TIDE_OK)
+        return tide_options_failure(argv[0], diag.text);
     if (count == 0)
-        return options_failure(argv[0], "expected at least one file");
+        return tide_options_failure(argv[0], "expected at least one file");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);

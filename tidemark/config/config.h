@@ -3,7 +3,7 @@
 #ifndef TIDEMARK_CONFIG_H
 #define TIDEMARK_CONFIG_H
 
-#include "options.h"
+#include "tide/command/options.h"
 
 #include "tide/distributor/distributor.h"
 #include "tide/ingester/ingester.h"
@@ -21,8 +21,8 @@
 struct config_flags {
     const char *config_path; /* NULL: no file. */
     bool expand_env;
-    const char *values[CONFIG_KEYS_MAX]; /* By row of the table. NULL: the flag was not given. */
-    struct option_texts assignments;     /* The KEY=VALUE arguments of --set. */
+    const char *values[CONFIG_KEYS_MAX];  /* By row of the table. NULL: the flag was not given. */
+    struct tide_option_texts assignments; /* The KEY=VALUE arguments of --set. */
 };
 
 enum config_role {
@@ -201,11 +201,12 @@ config_settings_normalize(struct tide_slice settings, struct tide_buf *out, stru
 
 /* ---- Flags ---- */
 
-/* Parses the configuration flags and a command's own options, like options_read(). For a flag of
- * Prometheus or VictoriaMetrics, or a key used as a flag, the error says what to use instead. */
+/* Parses the configuration flags and a command's own options, like tide_options_read(). For a flag
+ * of Prometheus or VictoriaMetrics, or a key used as a flag, the error says what to use instead. */
 TIDE_CHECK_RESULT enum tide_err config_flags_read(struct config_flags *flags,
-                                                  const struct options *own, int argc, char **argv,
-                                                  int *rest_count, struct tide_diag *diag);
+                                                  const struct tide_options *own, int argc,
+                                                  char **argv, int *rest_count,
+                                                  struct tide_diag *diag);
 /* Returns where flags holds the value of a key, which must exist. */
 const char **config_flag(struct config_flags *flags, const char *key);
 

@@ -112,21 +112,21 @@ static void describe(const struct config_key *key, struct flag_texts *out)
         (void)snprintf(out->help, sizeof(out->help), "%s", key->help);
 }
 
-enum tide_err config_flags_read(struct config_flags *flags, const struct options *own, int argc,
-                                char **argv, int *rest_count, struct tide_diag *diag)
+enum tide_err config_flags_read(struct config_flags *flags, const struct tide_options *own,
+                                int argc, char **argv, int *rest_count, struct tide_diag *diag)
 {
-    const struct option_row general[] = {
-        {"--config.file FILE", OPTION_TEXT, &flags->config_path,
+    const struct tide_option_row general[] = {
+        {"--config.file FILE", TIDE_OPTION_TEXT, &flags->config_path,
          "The configuration file, in YAML. `tidemark config-reference` lists all keys. The other "
          "flags override it."},
-        {"--config.expand-env", OPTION_FLAG, &flags->expand_env,
+        {"--config.expand-env", TIDE_OPTION_FLAG, &flags->expand_env,
          "Replace ${VAR} and ${VAR:default} in the file's values with environment variables."},
-        {"--set KEY=VALUE", OPTION_TEXTS, &flags->assignments,
+        {"--set KEY=VALUE", TIDE_OPTION_TEXTS, &flags->assignments,
          "Set any key, such as --set query.timeout=30s. It overrides the other flags, and may be "
          "repeated."}};
-    struct option_row rows[OWN_OPTIONS_MAX + sizeof(general) / sizeof(general[0]) + FLAGS_MAX];
+    struct tide_option_row rows[OWN_OPTIONS_MAX + sizeof(general) / sizeof(general[0]) + FLAGS_MAX];
     struct flag_texts texts[FLAGS_MAX];
-    struct options all = {own->usage, rows, 0};
+    struct tide_options all = {own->usage, rows, 0};
     const char *unknown;
 
     TIDE_ASSERT(own->count <= OWN_OPTIONS_MAX);
@@ -139,11 +139,11 @@ enum tide_err config_flags_read(struct config_flags *flags, const struct options
             continue;
         TIDE_ASSERT(n < FLAGS_MAX);
         describe(&config_root_table.keys[i], &texts[n]);
-        rows[all.count++] =
-            (struct option_row){texts[n].name, OPTION_TEXT, &flags->values[i], texts[n].help};
+        rows[all.count++] = (struct tide_option_row){texts[n].name, TIDE_OPTION_TEXT,
+                                                     &flags->values[i], texts[n].help};
         n++;
     }
-    if (options_parse(&all, argc, argv, rest_count, &unknown, diag) == TIDE_OK)
+    if (tide_options_parse(&all, argc, argv, rest_count, &unknown, diag) == TIDE_OK)
         return TIDE_OK;
     if (unknown != NULL)
         explain_unknown(unknown, diag);

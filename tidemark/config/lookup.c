@@ -66,7 +66,7 @@ struct tide_slice config_key_suggest(const struct config_table *table, struct ti
         if (tide_slice_starts(whole, section)) {
             const struct tide_slice child = {whole.ptr + section.len,
                                              strcspn(other + section.len, ".")};
-            const size_t typos = options_typos(leaf, child);
+            const size_t typos = tide_options_typos(leaf, child);
 
             candidate.len = section.len + child.len;
             if (candidate.len == whole.len && is_known_as(key, leaf))

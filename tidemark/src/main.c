@@ -3,8 +3,10 @@
 #include "cli.h"
 #include "config.h"
 #include "memory_management.h"
-#include "options.h"
 #include "run.h"
+#include "tide/capacity/commands.h"
+#include "tide/command/options.h"
+#include "tide/loadtest/command.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -24,9 +26,9 @@ static int run_cli(int argc, char **argv)
     struct config config;
     enum tide_err err;
 
-    if (config_flags_read(&flags, &(struct options){.usage = run_usage}, argc, argv, NULL, &diag) !=
-        TIDE_OK)
-        return options_failure(argv[0], diag.text);
+    if (config_flags_read(&flags, &(struct tide_options){.usage = run_usage}, argc, argv, NULL,
+                          &diag) != TIDE_OK)
+        return tide_options_failure(argv[0], diag.text);
     err = config_load(&flags, &config, &diag);
     if (err == TIDE_OK) {
         err = run(&flags, &config, NULL, &diag);
@@ -37,14 +39,19 @@ static int run_cli(int argc, char **argv)
     return err == TIDE_OK ? 0 : 1;
 }
 
+static int bench_cli(int argc, char **argv)
+{
+    return tide_loadtest_command(argc, argv, build_revision);
+}
+
 static int version_cli(int argc, char **argv)
 {
-    const struct options options = {
+    const struct tide_options options = {
         .usage = "Usage: tidemark version\n\nPrints the version, its commit and its date.\n"};
     struct tide_diag diag = {{0}};
 
-    if (options_read(&options, argc, argv, NULL, &diag) != TIDE_OK)
-        return options_failure("version", diag.text);
+    if (tide_options_read(&options, argc, argv, NULL, &diag) != TIDE_OK)
+        return tide_options_failure("version", diag.text);
     printf("tidemark %s (commit %.12s%s, %s)\n", TIDE_VERSION, build_revision,
            strstr(build_revision, "-dirty") == NULL ? "" : " with changes", build_date);
     return 0;
@@ -60,51 +67,52 @@ static const char usage[] =
 struct command {
     int (*run)(int argc, char **argv);
 };
-static const struct option_row rows[] = {
-    OPTION_SECTION("Commands"),
-    {"run", OPTION_COMMAND, &(struct command){run_cli},
+static const struct tide_option_row rows[] = {
+    TIDE_OPTION_SECTION("Commands"),
+    {"run", TIDE_OPTION_COMMAND, &(struct command){run_cli},
      "Run all roles in one process, or some roles of a cluster."},
-    {"demo", OPTION_COMMAND, &(struct command){demo_cli},
+    {"demo", TIDE_OPTION_COMMAND, &(struct command){demo_cli},
      "Run Tidemark with a simulated shop in which a service fails."},
-    {"check-config", OPTION_COMMAND, &(struct command){check_config_cli},
+    {"check-config", TIDE_OPTION_COMMAND, &(struct command){check_config_cli},
      "Validate configuration files and rule files."},
-    {"config-reference", OPTION_COMMAND, &(struct command){config_reference_cli},
+    {"config-reference", TIDE_OPTION_COMMAND, &(struct command){config_reference_cli},
      "Print all configuration keys."},
-    {"cluster", OPTION_COMMAND, &(struct command){cluster_cli},
+    {"cluster", TIDE_OPTION_COMMAND, &(struct command){cluster_cli},
      "Inspect and administer a cluster."},
-    {"query", OPTION_COMMAND, &(struct command){query_cli}, "Print the result of a PromQL query."},
-    {"logs", OPTION_COMMAND, &(struct command){logs_cli},
+    {"query", TIDE_OPTION_COMMAND, &(struct command){query_cli},
+     "Print the result of a PromQL query."},
+    {"logs", TIDE_OPTION_COMMAND, &(struct command){logs_cli},
      "Print and follow the lines that a LogQL query finds."},
-    {"traces", OPTION_COMMAND, &(struct command){traces_cli},
+    {"traces", TIDE_OPTION_COMMAND, &(struct command){traces_cli},
      "Search traces with TraceQL, or print one."},
-    {"smoke-test", OPTION_COMMAND, &(struct command){smoke_test_cli},
+    {"smoke-test", TIDE_OPTION_COMMAND, &(struct command){smoke_test_cli},
      "Write a sample to a running Tidemark and read it back."},
-    {"backup", OPTION_COMMAND, &(struct command){backup_cli},
+    {"backup", TIDE_OPTION_COMMAND, &(struct command){backup_cli},
      "Back up a running Tidemark to a directory or to S3."},
-    {"restore", OPTION_COMMAND, &(struct command){restore_cli},
+    {"restore", TIDE_OPTION_COMMAND, &(struct command){restore_cli},
      "Restore a backup into a running Tidemark."},
-    {"lost-blocks", OPTION_COMMAND, &(struct command){lost_blocks_cli},
+    {"lost-blocks", TIDE_OPTION_COMMAND, &(struct command){lost_blocks_cli},
      "List the blocks that are lost, or give them up."},
-    {"import", OPTION_COMMAND, &(struct command){import_cli},
+    {"import", TIDE_OPTION_COMMAND, &(struct command){import_cli},
      "Import the history of another store."},
-    {"export", OPTION_COMMAND, &(struct command){export_cli},
+    {"export", TIDE_OPTION_COMMAND, &(struct command){export_cli},
      "Export samples as Prometheus TSDB blocks."},
-    {"block", OPTION_COMMAND, &(struct command){block_cli}, "Inspect or verify block files."},
-    {"test-rules", OPTION_COMMAND, &(struct command){test_rules_cli},
+    {"block", TIDE_OPTION_COMMAND, &(struct command){block_cli}, "Inspect or verify block files."},
+    {"test-rules", TIDE_OPTION_COMMAND, &(struct command){test_rules_cli},
      "Run unit tests of rules, in promtool's format."},
-    {"backfill-rules", OPTION_COMMAND, &(struct command){backfill_rules_cli},
+    {"backfill-rules", TIDE_OPTION_COMMAND, &(struct command){backfill_rules_cli},
      "Backfill the results of recording rules."},
-    {"slo", OPTION_COMMAND, &(struct command){slo_cli},
+    {"slo", TIDE_OPTION_COMMAND, &(struct command){slo_cli},
      "Print the rules that are generated from service level objectives."},
-    {"profile", OPTION_COMMAND, &(struct command){profile_cli},
+    {"profile", TIDE_OPTION_COMMAND, &(struct command){tide_profile_command},
      "Describe the workload of a running store."},
-    {"capacity", OPTION_COMMAND, &(struct command){capacity_cli},
+    {"capacity", TIDE_OPTION_COMMAND, &(struct command){tide_capacity_command},
      "Estimate the machines that a workload needs."},
-    {"bench", OPTION_COMMAND, &(struct command){bench_cli},
+    {"bench", TIDE_OPTION_COMMAND, &(struct command){bench_cli},
      "Load-test Prometheus, VictoriaMetrics, Mimir or Tidemark."},
-    {"version", OPTION_COMMAND, &(struct command){version_cli}, "Print the version."},
+    {"version", TIDE_OPTION_COMMAND, &(struct command){version_cli}, "Print the version."},
 };
-static const struct options *const commands = OPTIONS(usage, rows);
+static const struct tide_options *const commands = TIDE_OPTIONS(usage, rows);
 
 /* Prints an error, and returns the exit code. */
 static int unknown_command(const char *name)
@@ -113,9 +121,9 @@ static int unknown_command(const char *name)
     size_t fewest = SIZE_MAX;
 
     for (size_t i = 0; i < commands->count; i++) {
-        const size_t typos = options_typos(tide_slice_str(name), tide_slice_str(rows[i].name));
+        const size_t typos = tide_options_typos(tide_slice_str(name), tide_slice_str(rows[i].name));
 
-        if (rows[i].kind == OPTION_COMMAND && typos < fewest) {
+        if (rows[i].kind == TIDE_OPTION_COMMAND && typos < fewest) {
             fewest = typos;
             nearest = rows[i].name;
         }
@@ -132,8 +140,8 @@ static int unknown_command(const char *name)
 /* argv[0] is the name of the command. */
 static int run_command(int argc, char **argv)
 {
-    const struct option_row *row =
-        options_command(commands, strcmp(argv[0], "--version") == 0 ? "version" : argv[0]);
+    const struct tide_option_row *row =
+        tide_options_command(commands, strcmp(argv[0], "--version") == 0 ? "version" : argv[0]);
 
     return row == NULL ? unknown_command(argv[0])
                        : ((const struct command *)row->to)->run(argc, argv);
@@ -143,9 +151,9 @@ static int run_command(int argc, char **argv)
  * in packaging/. */
 static int complete(int argc, char **argv)
 {
-    options_complete(argv[argc - 1]);
+    tide_options_complete(argv[argc - 1]);
     if (argc == 2 || (argc == 3 && strcmp(argv[1], "help") == 0))
-        return options_read(commands, 1, argv, NULL, NULL) != TIDE_OK;
+        return tide_options_read(commands, 1, argv, NULL, NULL) != TIDE_OK;
     return run_command(argc - 2, argv + 1);
 }
 
@@ -174,7 +182,7 @@ int main(int argc, char **argv)
     char help_option[] = "--help";
 
     if (argc == 1 || (wants_help && argc == 2)) {
-        options_print_help(commands, wants_help ? stdout : stderr);
+        tide_options_print_help(commands, wants_help ? stdout : stderr);
         return wants_help ? 0 : 2;
     }
     if (wants_help && argc == 3)

@@ -11,33 +11,35 @@
 #define OWN_OPTIONS_MAX 8u
 #define HOUR_MS INT64_C(3600000)
 
-enum tide_err query_options_read(const struct options *own, int argc, char **argv, int *rest_count,
-                                 struct query_options *out, struct tide_diag *diag)
+enum tide_err query_options_read(const struct tide_options *own, int argc, char **argv,
+                                 int *rest_count, struct query_options *out, struct tide_diag *diag)
 {
-    const struct option_row shared[] = {
-        {"--since DURATION", OPTION_TIME, &out->since_ms,
+    const struct tide_option_row shared[] = {
+        {"--since DURATION", TIDE_OPTION_TIME, &out->since_ms,
          "How far the time range goes back from its end."},
-        {"--from TIME", OPTION_TIMESTAMP, &out->from_ms,
+        {"--from TIME", TIDE_OPTION_TIMESTAMP, &out->from_ms,
          "Instead of --since: the start, as 2026-01-31T00:00:00Z or in Unix seconds."},
-        {"--to TIME", OPTION_TIMESTAMP, &out->to_ms, "The end (default: now)."},
-        {"--url URL", OPTION_TEXT, &out->client.url,
+        {"--to TIME", TIDE_OPTION_TIMESTAMP, &out->to_ms, "The end (default: now)."},
+        {"--url URL", TIDE_OPTION_TEXT, &out->client.url,
          "A single process or a querier (default: http://localhost:9009)."},
-        {"--tenant NAME", OPTION_TEXT, &out->client.tenant, "Sent as X-Scope-OrgID."},
-        HTTP_CLIENT_LOGIN_OPTION(&out->client.login),
+        {"--tenant NAME", TIDE_OPTION_TEXT, &out->client.tenant, "Sent as X-Scope-OrgID."},
+        TIDE_CLIENT_LOGIN_OPTION(&out->client.login),
     };
-    struct option_row rows[OWN_OPTIONS_MAX + sizeof(shared) / sizeof(shared[0])];
-    const struct options all = {own->usage, rows, own->count + sizeof(shared) / sizeof(shared[0])};
+    struct tide_option_row rows[OWN_OPTIONS_MAX + sizeof(shared) / sizeof(shared[0])];
+    const struct tide_options all = {own->usage, rows,
+                                     own->count + sizeof(shared) / sizeof(shared[0])};
     enum tide_err err;
 
     TIDE_ASSERT(own->count <= OWN_OPTIONS_MAX);
     memcpy(rows, own->rows, own->count * sizeof(*rows));
     memcpy(rows + own->count, shared, sizeof(shared));
-    *out = (struct query_options){
-        .client = {.command = argv[0], .url = "http://localhost:9009", .body = HTTP_BODY_FORM},
-        .since_ms = QUERY_UNSET,
-        .from_ms = QUERY_UNSET,
-        .to_ms = QUERY_UNSET};
-    err = options_read(&all, argc, argv, rest_count, diag);
+    *out = (struct query_options){.client = {.command = argv[0],
+                                             .url = "http://localhost:9009",
+                                             .body = TIDE_CLIENT_BODY_FORM},
+                                  .since_ms = QUERY_UNSET,
+                                  .from_ms = QUERY_UNSET,
+                                  .to_ms = QUERY_UNSET};
+    err = tide_options_read(&all, argc, argv, rest_count, diag);
     if (err == TIDE_OK && out->since_ms != QUERY_UNSET && out->from_ms != QUERY_UNSET)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --since or --from");
     return err;
@@ -57,19 +59,19 @@ enum tide_err query_request(const struct query_options *options, const char *pat
                             const struct tide_buf *form, json_t **out, struct tide_diag *diag)
 {
     struct tide_buf body = {0};
-    struct http_buffer buffer = {&body, 0, QUERY_RESPONSE_BYTES_MAX};
-    const struct http_sink sink = http_buffer_sink(&buffer);
-    struct http_client *client = NULL;
-    struct http_answer answer;
+    struct tide_client_buffer buffer = {&body, 0, QUERY_RESPONSE_BYTES_MAX};
+    const struct tide_client_sink sink = tide_client_buffer_sink(&buffer);
+    struct tide_client *client = NULL;
+    struct tide_client_answer answer;
     enum tide_err err = form == NULL ? TIDE_OK : tide_buf_ok(form);
 
     if (err == TIDE_OK)
-        err = http_client_new(&options->client, &client, diag);
+        err = tide_client_new(&options->client, &client, diag);
     if (err == TIDE_OK)
         err = form == NULL
-                  ? http_client_get(client, path, &sink, &answer, diag)
-                  : http_client_post(client, path, tide_buf_view(form), &sink, &answer, diag);
-    http_client_free(client);
+                  ? tide_client_get(client, path, &sink, &answer, diag)
+                  : tide_client_post(client, path, tide_buf_view(form), &sink, &answer, diag);
+    tide_client_free(client);
     if (err == TIDE_OK && answer.status >= 300)
         err = tide_diag_err(diag, TIDE_ERR_EXECUTION, "status %ld: %s", answer.status, answer.text);
     if (err == TIDE_OK) {

@@ -2,8 +2,8 @@
 #ifndef TIDEMARK_QUERY_CLIENT_H
 #define TIDEMARK_QUERY_CLIENT_H
 
-#include "http_client.h"
-#include "options.h"
+#include "tide/command/client.h"
+#include "tide/command/options.h"
 
 #include <jansson.h>
 
@@ -13,20 +13,21 @@
 
 /* Times are in milliseconds, or QUERY_UNSET. */
 struct query_options {
-    struct http_client_options client;
+    struct tide_client_options client;
     int64_t since_ms, from_ms, to_ms;
 };
 
-/* Reads the shared options and at most eight of the command's own, like options_read(). Errors,
- * with diag: TIDE_ERR_INVALID. */
-TIDE_CHECK_RESULT enum tide_err query_options_read(const struct options *own, int argc, char **argv,
-                                                   int *rest_count, struct query_options *out,
+/* Reads the shared options and at most eight of the command's own, like tide_options_read().
+ * Errors, with diag: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err query_options_read(const struct tide_options *own, int argc,
+                                                   char **argv, int *rest_count,
+                                                   struct query_options *out,
                                                    struct tide_diag *diag);
 /* Gets the time range, by default the last hour. */
 void query_range(const struct query_options *options, int64_t *start_ms, int64_t *end_ms);
 
 /* Posts a form, or sends a GET request if form is NULL. If the response is JSON, the caller gets it
- * and releases it. Errors, with diag: those of http_client_post(); TIDE_ERR_EXECUTION for a status
+ * and releases it. Errors, with diag: those of tide_client_post(); TIDE_ERR_EXECUTION for a status
  * other than 2xx; TIDE_ERR_INVALID. */
 TIDE_CHECK_RESULT enum tide_err query_request(const struct query_options *options, const char *path,
                                               const struct tide_buf *form, json_t **out,

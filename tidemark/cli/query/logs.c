@@ -206,19 +206,19 @@ static enum tide_err read_arguments(int argc, char **argv, struct query_options 
     uint32_t limit = 0;
     bool forward = false;
     int rest_count = 0;
-    const struct option_row rows[] = {
-        {"-f, --follow", OPTION_FLAG, &p->follows, "Go on printing lines as they arrive."},
-        {"--limit N", OPTION_COUNT, &limit, "Maximum number of lines (default: 100)."},
-        {"--forward", OPTION_FLAG, &forward,
+    const struct tide_option_row rows[] = {
+        {"-f, --follow", TIDE_OPTION_FLAG, &p->follows, "Go on printing lines as they arrive."},
+        {"--limit N", TIDE_OPTION_COUNT, &limit, "Maximum number of lines (default: 100)."},
+        {"--forward", TIDE_OPTION_FLAG, &forward,
          "Print the oldest lines of the range instead of the newest."},
-        {"--step DURATION", OPTION_DURATION, &step_ms,
+        {"--step DURATION", TIDE_OPTION_DURATION, &step_ms,
          "Resolution of a metric query (default: 1/250 of the range)."},
-        {"--output default|raw|jsonl", OPTION_TEXT, &output,
+        {"--output default|raw|jsonl", TIDE_OPTION_TEXT, &output,
          "default: time, labels and line. raw: only the line. jsonl: an object for each line, also "
          "with metadata and parsed labels."},
     };
     const enum tide_err err =
-        query_options_read(OPTIONS(usage, rows), argc, argv, &rest_count, options, diag);
+        query_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &rest_count, options, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -246,17 +246,17 @@ static enum tide_err read_arguments(int argc, char **argv, struct query_options 
     return tide_buf_ok(path);
 }
 
-static enum tide_err print_logs(const struct http_client_options *options, const char *path,
+static enum tide_err print_logs(const struct tide_client_options *options, const char *path,
                                 struct printer *p, struct tide_diag *diag)
 {
-    const struct http_sink sink = {begin_body, take_body, p};
-    struct http_client *client = NULL;
-    struct http_answer answer;
-    enum tide_err err = http_client_new(options, &client, diag);
+    const struct tide_client_sink sink = {begin_body, take_body, p};
+    struct tide_client *client = NULL;
+    struct tide_client_answer answer;
+    enum tide_err err = tide_client_new(options, &client, diag);
 
     if (err == TIDE_OK)
-        err = http_client_get(client, path, &sink, &answer, diag);
-    http_client_free(client);
+        err = tide_client_get(client, path, &sink, &answer, diag);
+    tide_client_free(client);
     if (err != TIDE_OK)
         return err;
     if (answer.status >= 300)
@@ -275,7 +275,7 @@ int logs_cli(int argc, char **argv)
     int code;
 
     if (read_arguments(argc, argv, &options, &printer, &path, &diag) != TIDE_OK) {
-        code = options_failure("logs", diag.text);
+        code = tide_options_failure("logs", diag.text);
     } else {
         options.client.header = "X-Loki-Response-Encoding-Flags: categorize-labels";
         code = query_finish(

@@ -142,10 +142,10 @@ int query_cli(int argc, char **argv)
 {
     int64_t step_ms = 0;
     bool as_json = false, is_range;
-    const struct option_row rows[] = {
-        {"--step DURATION", OPTION_DURATION, &step_ms,
+    const struct tide_option_row rows[] = {
+        {"--step DURATION", TIDE_OPTION_DURATION, &step_ms,
          "Resolution of a range query (default: 1/250 of the range)."},
-        {"--json", OPTION_FLAG, &as_json, "Print the response of the HTTP API."},
+        {"--json", TIDE_OPTION_FLAG, &as_json, "Print the response of the HTTP API."},
     };
     struct query_options options;
     struct tide_diag diag = {{0}};
@@ -154,13 +154,14 @@ int query_cli(int argc, char **argv)
     int count = 0;
     enum tide_err err;
 
-    if (query_options_read(OPTIONS(usage, rows), argc, argv, &count, &options, &diag) != TIDE_OK)
-        return options_failure("query", diag.text);
+    if (query_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &count, &options, &diag) !=
+        TIDE_OK)
+        return tide_options_failure("query", diag.text);
     if (count != 1)
-        return options_failure("query", "expected one query in quotes, such as 'sum(up)'");
+        return tide_options_failure("query", "expected one query in quotes, such as 'sum(up)'");
     is_range = options.since_ms != QUERY_UNSET || options.from_ms != QUERY_UNSET;
     if (step_ms != 0 && !is_range)
-        return options_failure("query", "--step needs --since or --from");
+        return tide_options_failure("query", "--step needs --since or --from");
     tide_buf_str(&form, "query=");
     tide_buf_percent_encoded(&form, tide_slice_str(argv[1]));
     if (is_range)

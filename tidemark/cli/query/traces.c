@@ -218,9 +218,9 @@ int traces_cli(int argc, char **argv)
 {
     uint32_t limit = 20;
     bool as_json = false, by_id;
-    const struct option_row rows[] = {
-        {"--limit N", OPTION_COUNT, &limit, "Maximum number of traces (default: 20)."},
-        {"--json", OPTION_FLAG, &as_json,
+    const struct tide_option_row rows[] = {
+        {"--limit N", TIDE_OPTION_COUNT, &limit, "Maximum number of traces (default: 20)."},
+        {"--json", TIDE_OPTION_FLAG, &as_json,
          "Print the response: of Tempo's API for a search, and of Jaeger's for a trace, with all "
          "attributes and events."},
     };
@@ -232,10 +232,11 @@ int traces_cli(int argc, char **argv)
     int count = 0;
     enum tide_err err;
 
-    if (query_options_read(OPTIONS(usage, rows), argc, argv, &count, &options, &diag) != TIDE_OK)
-        return options_failure("traces", diag.text);
+    if (query_options_read(TIDE_OPTIONS(usage, rows), argc, argv, &count, &options, &diag) !=
+        TIDE_OK)
+        return tide_options_failure("traces", diag.text);
     if (count > 1)
-        return options_failure(
+        return tide_options_failure(
             "traces", "expected a trace id, or one query in quotes, such as '{status=error}'");
     by_id = count == 1 && is_trace_id(argv[1]);
     if (by_id)

@@ -1,0 +1,295 @@
+/* tidemark bench: finds out how much load a store bears. */
+#include "tide/loadtest/command.h"
+
+#include "arguments_private.h"
+#include "bench_private.h"
+#include "report/report_private.h"
+#include "tide/base/file.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/command/api.h"
+#include "tide/loadgen/recording.h"
+#include "tide/loadtest/query_files.h"
+
+#include <math.h>
+#include <signal.h>
+#include <time.h>
+#include <unistd.h>
+
+/* The default of --fill for a store that rejects old samples: the range of the graphs. */
+#define SHORT_FILL_MS 1800000
+#define FILL_SCRAPES 720
+/* A recorded program is scraped that often, once a second. */
+#define LIKE_SCRAPES 20
+#define RECORDING_BYTES_MAX ((size_t)1 << 30)
+
+/* Static, because a signal handler has no context. */
+static atomic_bool interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    atomic_store(&interrupted, true);
+}
+
+/* ---- Recordings ---- */
+
+static enum tide_err scrape(const char *url, struct tide_recording *recording,
+                            struct tide_diag *diag)
+{
+    const struct tide_client_options options = {
+        .command = "bench", .url = url, .is_anonymous = true, .timeout_ms = 30000};
+    struct tide_api api = {0};
+    enum tide_err err = tide_api_open(&options, "", &api, diag);
+
+    fprintf(stderr, "Recording %s for %d s\n", tide_log_url(url), LIKE_SCRAPES);
+    for (int i = 0; err == TIDE_OK && i < LIKE_SCRAPES && !atomic_load(&interrupted); i++) {
+        if (i > 0)
+            nanosleep(&(struct timespec){.tv_sec = 1}, NULL);
+        err = tide_api_get(&api, "", diag);
+        if (err == TIDE_OK)
+            err = tide_recording_add(recording, tide_buf_view(&api.answer), diag);
+    }
+    tide_api_close(&api);
+    return err;
+}
+
+/* Reads a page of metrics, or a file with one or more of them. */
+static enum tide_err record(const char *like, struct tide_recording **out, struct tide_diag *diag)
+{
+    struct tide_recording *recording = tide_recording_new();
+    struct tide_buf text = {0};
+    enum tide_err err;
+
+    if (recording == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (strstr(like, "://") != NULL) {
+        err = scrape(like, recording, diag);
+    } else {
+        err = tide_file_read(like, RECORDING_BYTES_MAX, &text, diag);
+        if (err == TIDE_OK)
+            err = tide_recording_add(recording, tide_buf_view(&text), diag);
+        tide_buf_deinit(&text);
+    }
+    if (err == TIDE_OK)
+        *out = recording;
+    else
+        tide_recording_free(recording);
+    return err;
+}
+
+/* ---- Results ---- */
+
+static enum tide_err save_text(const char *path, struct tide_slice text, struct tide_diag *diag)
+{
+    FILE *file = strcmp(path, "-") == 0 ? stdout : fopen(path, "w");
+    bool written = file != NULL && fwrite(text.ptr, 1, text.len, file) == text.len;
+
+    if (file != NULL && (file == stdout ? fflush(file) : fclose(file)) != 0)
+        written = false;
+    return written ? TIDE_OK : tide_diag_err(diag, TIDE_ERR_IO, "cannot write %s", path);
+}
+
+static enum tide_err save(const struct bench_arguments *a, const json_t *profile,
+                          struct tide_diag *diag)
+{
+    struct tide_buf page = {0};
+    enum tide_err err = TIDE_OK;
+
+    if (a->save != NULL) {
+        char *text = json_dumps(profile, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
+
+        err = text == NULL ? TIDE_ERR_NO_MEMORY : save_text(a->save, tide_slice_str(text), diag);
+        free(text);
+    }
+    if (err == TIDE_OK && a->report != NULL) {
+        json_t *list = json_pack("[O]", profile);
+
+        err = list == NULL ? TIDE_ERR_NO_MEMORY : tide__report_write(list, 0, &page, diag);
+        if (err == TIDE_OK)
+            err = save_text(a->report, tide_buf_view(&page), diag);
+        json_decref(list);
+        tide_buf_deinit(&page);
+    }
+    return err;
+}
+
+/* Returns whether the store has lost samples, has answered wrongly, or has not recovered. */
+static bool has_failed(const json_t *profile)
+{
+    const json_t *overload = json_object_get(profile, "overload");
+    const json_t *steps = json_object_get(profile, "steps");
+    const json_t *incidents = json_object_get(profile, "incidents");
+
+    for (size_t i = 0; i < json_array_size(steps); i++)
+        if (json_number_value(json_object_get(json_array_get(steps, i), "wrong_answers")) > 0)
+            return true;
+    for (size_t i = 0; i < json_array_size(incidents); i++)
+        if (json_object_get(json_array_get(incidents, i), "recovered_s") == NULL)
+            return true;
+    return json_integer_value(json_object_get(json_object_get(profile, "check"), "missing")) > 0 ||
+           (json_is_object(overload) && json_is_null(json_object_get(overload, "recovered_s")));
+}
+
+static void print_untried(const json_t *profile, FILE *out)
+{
+    struct tide_buf text = {0};
+
+    tide__report_untried(profile, &text);
+    if (tide_buf_ok(&text) == TIDE_OK)
+        fprintf(out, "\nNot tried: %.*s\n", TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
+}
+
+/* ---- The run ---- */
+
+/* An empty store takes samples of any age, as long as they come in order. */
+static uint32_t fill_scrapes(const struct bench_arguments *a)
+{
+    const struct run_options *o = &a->run;
+    const int64_t most_ms =
+        o->reset != NULL || o->store.kind->takes_old_samples ? BENCH_HEAD_MS : SHORT_FILL_MS;
+    const int64_t default_ms =
+        tide_min_i64(most_ms, (int64_t)(FILL_SCRAPES * tide_fleet_mean_interval_ms(&o->fleet)));
+
+    return (uint32_t)((a->fill_ms >= 0 ? a->fill_ms : default_ms) / o->fleet.interval_ms);
+}
+
+static enum tide_err read_query_files(struct bench_arguments *a,
+                                      const struct tide_profile_files *files,
+                                      struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < files->count; i++) {
+        const char *path = tide_arena_printf(a->arena, "%.*s", TIDE_SLICE_ARGS(files->list[i]));
+
+        err = path == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : tide_loadtest_query_files_read(path, &a->run.fleet, &a->run.queries, diag);
+    }
+    return err;
+}
+
+static enum tide_err read_queries(struct bench_arguments *a, FILE *out, struct tide_diag *diag)
+{
+    struct run_options *o = &a->run;
+    const struct tide_loadtest_query_set *set = &o->queries;
+    const bool has_files =
+        a->query_files.count + a->profile.rule_files.count + a->profile.dashboards.count > 0;
+    enum tide_err err = read_query_files(a, &a->profile.rule_files, diag);
+
+    if (err == TIDE_OK)
+        err = read_query_files(a, &a->profile.dashboards, diag);
+    for (size_t i = 0; err == TIDE_OK && i < a->query_files.count; i++)
+        err = tide_loadtest_query_files_read(a->query_files.items[i], &o->fleet, &o->queries, diag);
+    if (isnan(o->queries_per_second))
+        o->queries_per_second =
+            fmin(QUERIES_PER_S_MAX, has_files ? fmax(set->per_second, a->profile.queries_per_s)
+                                    : a->profile.queries_per_s > 0 ? a->profile.queries_per_s
+                                                                   : 2);
+    if (!has_files)
+        err = tide_loadtest_query_set_add_defaults(&o->queries, &o->fleet);
+    else if (err == TIDE_OK)
+        fprintf(out,
+                "%zu queries, %.3g a second. Left out: %zu without series in this workload, %zu "
+                "that are no PromQL.\n\n",
+                set->count, o->queries_per_second, set->unbound_count, set->invalid_count);
+    if (err == TIDE_OK && set->count == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "no query reads a metric of this workload");
+    return err;
+}
+
+static enum tide_err measure(struct bench_arguments *a, bool *failed, struct tide_diag *diag)
+{
+    struct run_options *o = &a->run;
+    FILE *out = a->save != NULL && strcmp(a->save, "-") == 0 ? stderr : stdout;
+    json_t *profile = NULL;
+    enum tide_err err;
+
+    o->fill_scrapes = fill_scrapes(a);
+    if (o->label == NULL)
+        o->label = o->store.kind->name;
+    fprintf(out, "%s %s\n\n", o->store.kind->name, o->store.version);
+    err = o->history_ms > 0 ? TIDE_OK : read_queries(a, out, diag);
+    if (err == TIDE_OK)
+        err = tide__run_all(o, &interrupted, out, &profile, diag);
+    if (profile != NULL) {
+        enum tide_err saved = save(a, profile, diag);
+
+        if (err == TIDE_OK)
+            print_untried(profile, out);
+        *failed = has_failed(profile);
+        err = err == TIDE_OK ? saved : err;
+    }
+    json_decref(profile);
+    tide_loadtest_query_set_deinit(&o->queries);
+    return err;
+}
+
+static enum tide_err find_store(struct run_options *o, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    if (o->fleet.tenant_count > 1 && o->store.client.tenant == NULL)
+        o->store.client.tenant = "bench";
+    err = tide_loadtest_store_find(&o->store, diag);
+    if (err == TIDE_OK && o->fleet.tenant_count > 1 && !o->store.kind->has_tenants) {
+        fputs("This store has no tenants, so it gets the series of all of them together.\n",
+              stderr);
+        o->fleet.tenant_count = 1;
+    }
+    return err;
+}
+
+static enum tide_err bench(struct bench_arguments *a, bool *failed, struct tide_diag *diag)
+{
+    struct run_options *o = &a->run;
+    struct tide_recording *recording = NULL;
+    enum tide_err err = TIDE_OK;
+
+    if (a->like != NULL)
+        err = record(a->like, &recording, diag);
+    if (recording != NULL)
+        tide_fleet_record(&o->fleet, recording);
+    if (err == TIDE_OK)
+        err = find_store(o, diag);
+    if (err == TIDE_OK) {
+        const struct sender_options writes = tide__run_sender_options(o, &o->fleet);
+
+        err = a->is_generator ? tide__generator_serve(&writes, diag) : measure(a, failed, diag);
+    }
+    tide_recording_free(recording);
+    return err;
+}
+
+int tide_loadtest_command(int argc, char **argv, const char *commit)
+{
+    static struct bench_arguments a;
+    struct tide_diag diag = {{0}};
+    bool failed = false;
+    enum tide_err err;
+
+    if (argc > 1 && strcmp(argv[1], "load") == 0)
+        return tide__bench_load(argc - 1, argv + 1);
+    if (argc > 1 && strcmp(argv[1], "logs") == 0)
+        return tide__bench_logs(argc - 1, argv + 1);
+    if (argc > 1 && strcmp(argv[1], "traces") == 0)
+        return tide__bench_traces(argc - 1, argv + 1);
+    if (argc > 1 && strcmp(argv[1], "report") == 0)
+        return tide__bench_report(argc - 1, argv + 1);
+    err = tide__bench_arguments_read(argc, argv, &a, &diag);
+    if (err != TIDE_OK)
+        return tide_options_failure("bench", diag.text);
+    a.run.commit = commit;
+    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* Each step is shown at once, also in a pipe. */
+    (void)signal(SIGINT, on_signal);
+    (void)signal(SIGTERM, on_signal);
+    err = bench(&a, &failed, &diag);
+    if (err != TIDE_OK) {
+        fprintf(stderr, "tidemark bench: %s\n",
+                diag.text[0] == '\0' ? tide_err_text(err) : diag.text);
+        return 1;
+    }
+    return failed ? 3 : 0;
+}

@@ -1,0 +1,301 @@
+/* Writes a long history with churn, and measures queries over all of it. */
+#include "run_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/command/api.h"
+
+#include <math.h>
+#include <unistd.h>
+
+#define HOUR_MS 3600000.0
+/* Samples of one series in a request, and of all series in the bodies that the sender keeps. */
+#define SCRAPES_AT_ONCE_MAX 120
+#define BODY_SAMPLES_MAX 16e6
+#define QUERY_TIMEOUT_MS 600000
+#define COMPACT_TIMEOUT_MS (6 * INT64_C(3600000))
+#define GRAPH_STEPS 720
+/* The window of rate() has at least this many scrapes, like Grafana's $__rate_interval. */
+#define WINDOW_SCRAPES 4
+#define TICK_MS 200
+#define REPETITIONS 2
+/* The history ends this long ago, so that a store keeps none of it in memory for being recent. */
+#define ENDED_MS (4 * INT64_C(3600000))
+
+struct long_query {
+    const char *name;
+    /* The text before the selector, and the text after its range. */
+    const char *before, *after;
+    const char *suffix; /* Of the metric's name. */
+    bool one_service, is_graph;
+};
+
+static const struct long_query long_queries[] = {
+    {"one service", "sum(rate(", "))", "_total", true, true},
+    {"one metric of all services", "sum by (service) (rate(", "))", "_total", false, true},
+    {"p99 by service", "histogram_quantile(0.99, sum by (service, le) (rate(", ")))", "_bucket",
+     false, true},
+    {"max_over_time", "max by (service) (max_over_time(", "))", "_bytes", false, false},
+};
+
+/* ---- Writing ---- */
+
+/* Instances are only replaced between two requests, so a request is not longer than their life. */
+static uint32_t scrapes_at_once(const struct run_options *o)
+{
+    double most = fmin(SCRAPES_AT_ONCE_MAX, BODY_SAMPLES_MAX / o->fleet.series_count);
+
+    if (o->fleet.churn_per_hour > 0)
+        most = fmin(most, round(HOUR_MS / o->fleet.churn_per_hour) / (double)o->fleet.interval_ms);
+    return (uint32_t)fmax(1, most);
+}
+
+static struct sender_options history_options(const struct run_options *o)
+{
+    struct sender_options options = tide__run_sender_options(o, &o->fleet);
+
+    options.scrape_count = (uint32_t)(o->history_ms / o->fleet.interval_ms);
+    options.scrapes_at_once = scrapes_at_once(o);
+    options.on_time = false;
+    return options;
+}
+
+/* Returns the number of series that the sender creates. */
+static double count_series(const struct sender_options *o)
+{
+    const uint32_t rounds_after_first = (o->scrape_count - 1) / o->scrapes_at_once;
+    double series = 0;
+
+    for (uint32_t t = 0; t < tide_fleet_target_count(&o->fleet); t++) {
+        const uint32_t replaced =
+            tide_fleet_generation(&o->fleet, t, rounds_after_first * o->scrapes_at_once) -
+            tide_fleet_generation(&o->fleet, t, 0);
+
+        series += (1 + fmin(replaced, rounds_after_first)) * tide_fleet_series_of(&o->fleet, t);
+    }
+    return series;
+}
+
+/* Sends all samples, and stops at the first request that is refused. *whole says whether all were
+ * acknowledged. */
+static enum tide_err write_samples(struct run *run, const struct sender_options *options,
+                                   json_t *history, bool *whole, struct tide_diag *diag)
+{
+    const uint64_t samples = (uint64_t)options->scrape_count * options->fleet.series_count;
+    struct sender *sender = NULL;
+    struct sender_stats sent;
+    bool finished;
+    enum tide_err err = tide__sender_new(options, &sender, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    tide__sender_go(sender, run->start_ms, 0);
+    do {
+        finished = tide__sender_wait(sender, TICK_MS);
+        tide__sender_get_stats(sender, &sent);
+        if (isatty(STDERR_FILENO))
+            fprintf(stderr, "\r\033[Kwriting: %.0f %%",
+                    100 * (double)sent.samples / (double)samples);
+    } while (!finished && sent.failures == 0 && !atomic_load(run->interrupted));
+    if (isatty(STDERR_FILENO))
+        fputs("\r\033[K", stderr);
+    err = tide__sender_stop(sender, !finished);
+    tide__sender_get_stats(sender, &sent);
+    tide__set_figure(history, "write_s", tide__sender_seconds(sender));
+    tide__set_figure(history, "samples", (double)sent.samples);
+    tide__sender_free(sender);
+    run->samples = sent.samples;
+    run->counted = sent.counted;
+    *whole = sent.samples == samples;
+    if (sent.failures > 0) {
+        fprintf(run->out, "The store did not take the history: %s\n", sent.failure);
+        json_object_set_new(history, "failure", json_string(sent.failure));
+    }
+    return err;
+}
+
+/* Lets a Tidemark flush and compact everything, and notes the size of its blocks. Other stores have
+ * no call that reports when they have finished. */
+static void compact(struct run *run, json_t *history)
+{
+    struct tide_client_options client = run->options->store.reader;
+    struct tide_diag cause = {{0}};
+    struct tide_api api = {0};
+
+    if (strcmp(run->options->store.kind->name, "tidemark") != 0)
+        return;
+    client.timeout_ms = COMPACT_TIMEOUT_MS;
+    client.canceled = run->interrupted;
+    if (tide_api_open(&client, "", &api, &cause) == TIDE_OK &&
+        tide_api_post(&api, "/api/v1/admin/compact?wait=true", &cause) == TIDE_OK &&
+        tide_api_get(&api, "/api/v1/status/blocks", &cause) == TIDE_OK) {
+        json_t *root = json_loadb((const char *)api.answer.ptr, api.answer.len, 0, NULL);
+        const json_t *data = json_object_get(root, "data");
+        const double samples = json_number_value(json_object_get(data, "samples"));
+        const double bytes = json_number_value(json_object_get(data, "bytes"));
+
+        /* Blocks with other samples as well, or with downsampled data, do not show the size of the
+         * history. */
+        if (samples == (double)run->samples) {
+            json_object_set_new(history, "blocks_bytes", json_real(bytes));
+            fprintf(run->out, "After compaction its blocks have %.1f MB, %.2f bytes a sample.\n",
+                    bytes / 1e6, bytes / samples);
+        } else {
+            fprintf(run->out, "The size of the history is unknown, because the blocks of the "
+                              "tenant have other samples, too.\n");
+        }
+        json_decref(root);
+    } else {
+        fprintf(run->out, "It was not compacted: %s\n", cause.text);
+    }
+    tide_api_close(&api);
+}
+
+/* ---- Queries ---- */
+
+/* Returns the last metric of an instance whose name has the suffix; empty if there is none. */
+static struct tide_slice find_metric(const struct tide_fleet_target *target, const char *suffix)
+{
+    for (uint32_t k = tide_fleet_series_of(target->fleet, target->index); k-- > 0;) {
+        const struct tide_slice name = tide_fleet_metric(target, k);
+
+        if (tide_slice_ends(name, tide_slice_str(suffix)))
+            return name;
+    }
+    return TIDE_SLICE("");
+}
+
+/* Returns false if the fleet has no metric for the query. */
+static bool make_query(const struct run *run, const struct long_query *query, struct tide_buf *text,
+                       struct tide_api_range *range)
+{
+    const double history_s = (double)run->options->history_ms / 1000;
+    const double interval_s = (double)run->fleet.interval_ms / 1000;
+    const double step_s = ceil(fmax(history_s / GRAPH_STEPS, interval_s));
+    struct tide_fleet_target target;
+    struct tide_slice metric;
+
+    tide_fleet_target_init(&run->fleet, 0, 0, &target);
+    metric = find_metric(&target, query->suffix);
+    *range = (struct tide_api_range){.start_s = (double)run->start_ms / 1000,
+                                     .end_s = (double)run->start_ms / 1000 + history_s,
+                                     .step_s = query->is_graph ? step_s : 0};
+    tide_buf_reset(text);
+    tide_buf_printf(text, "%s%.*s{cluster=\"bench-%llu\"", query->before, TIDE_SLICE_ARGS(metric),
+                    (unsigned long long)run->fleet.seed);
+    if (query->one_service)
+        tide_buf_printf(text, ",service=\"%s\"", target.text[7]);
+    tide_buf_printf(text, "}[%.0fs]%s",
+                    ceil(query->is_graph ? fmax(step_s, WINDOW_SCRAPES * interval_s) : history_s),
+                    query->after);
+    tide_buf_byte(text, '\0');
+    return metric.len > 0 && !(query->one_service && run->fleet.replay != NULL);
+}
+
+/* Sends a query without the cache of results. An empty result is an error, because it would be fast
+ * for the wrong reason. */
+static enum tide_err time_query(struct tide_api *api, const char *text,
+                                const struct tide_api_range *range, double *seconds,
+                                struct tide_diag *diag)
+{
+    const int64_t start_ns = tide_clock_mono_ns();
+    const enum tide_err err = tide_api_query(api, text, range, true, diag);
+
+    *seconds = (double)(tide_clock_mono_ns() - start_ns) / 1e9;
+    if (err == TIDE_OK && tide_api_is_empty(api))
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the result is empty");
+    return err;
+}
+
+/* Prints and appends the result of a query, unless it was interrupted. */
+static void measure_query(struct run *run, struct tide_api *api, const char *name, const char *text,
+                          const struct tide_api_range *range, json_t *results)
+{
+    struct tide_diag cause = {{0}};
+    double first_s, repeated_s = INFINITY, seconds;
+    enum tide_err err = time_query(api, text, range, &first_s, &cause);
+    json_t *result;
+
+    for (int i = 0; err == TIDE_OK && i < REPETITIONS; i++) {
+        err = time_query(api, text, range, &seconds, &cause);
+        repeated_s = fmin(repeated_s, seconds);
+    }
+    if (err == TIDE_ERR_CANCELED)
+        return;
+    result = json_pack("{s:s,s:s}", "name", name, "query", text);
+    if (err == TIDE_OK) {
+        fprintf(run->out, "%-28s %7.0f ms %7.0f ms\n", name, first_s * 1000, repeated_s * 1000);
+        json_object_set_new(result, "first_s", json_real(first_s));
+        json_object_set_new(result, "repeated_s", json_real(repeated_s));
+    } else {
+        fprintf(run->out, "%-28s %s\n", name, cause.text);
+        json_object_set_new(result, "failure", json_string(cause.text));
+    }
+    json_array_append_new(results, result);
+}
+
+static enum tide_err measure_queries(struct run *run, json_t *history, struct tide_diag *diag)
+{
+    const struct tide_loadtest_store *store = &run->options->store;
+    struct tide_client_options client = store->reader;
+    struct tide_buf text = {0};
+    struct tide_api api = {0};
+    double memory;
+    enum tide_err err;
+
+    client.timeout_ms = QUERY_TIMEOUT_MS;
+    client.canceled = run->interrupted;
+    err = tide_api_open(&client, store->query_prefix, &api, diag);
+    if (err == TIDE_OK)
+        tide_loadtest_store_use_tenant(api.client, &client, tide_fleet_tenant(&run->fleet, 0));
+    fprintf(run->out, "\n%-28s %10s %10s\n", "query over all of it", "first", "repeated");
+    tide__processes_mark(run->processes);
+    for (size_t i = 0; err == TIDE_OK && i < sizeof(long_queries) / sizeof(long_queries[0]); i++) {
+        struct tide_api_range range;
+        const bool has_metric = make_query(run, &long_queries[i], &text, &range);
+
+        err = tide_buf_ok(&text);
+        if (err == TIDE_OK && has_metric)
+            measure_query(run, &api, long_queries[i].name, (const char *)text.ptr, &range,
+                          json_object_get(history, "queries"));
+    }
+    memory = tide__processes_sum(run->processes).rss_bytes_max;
+    if (!isnan(memory))
+        json_object_set_new(history, "queries_rss_bytes_max", json_real(memory));
+    tide_buf_deinit(&text);
+    tide_api_close(&api);
+    return err;
+}
+
+/* ---- The run ---- */
+
+enum tide_err tide__history_run(struct run *run, struct tide_diag *diag)
+{
+    const struct run_options *o = run->options;
+    const struct sender_options options = history_options(o);
+    const double series = count_series(&options);
+    json_t *history =
+        json_pack("{s:f,s:I,s:f,s:f,s:f,s:[]}", "range_s", (double)o->history_ms / 1000, "series",
+                  (json_int_t)run->fleet.series_count, "series_total", series, "interval_s",
+                  (double)run->fleet.interval_ms / 1000, "churn_per_hour",
+                  run->fleet.churn_per_hour, "queries");
+    char active[32], total[32], samples[32];
+    bool whole = false;
+    enum tide_err err;
+
+    if (json_object_set_new(run->profile, "history", history) != 0)
+        return TIDE_ERR_NO_MEMORY;
+    fprintf(run->out, "Writing a history of %s samples: %s series, %s of them at one time.\n",
+            tide__number_text((double)options.scrape_count * run->fleet.series_count, samples),
+            tide__number_text(series, total), tide__number_text(run->fleet.series_count, active));
+    run->start_ms -= o->history_ms + ENDED_MS;
+    tide__processes_mark(run->processes);
+    err = write_samples(run, &options, history, &whole, diag);
+    if (err != TIDE_OK || !whole)
+        return err;
+    compact(run, history);
+    json_object_set_new(history, "processes", tide__processes_json(run->processes));
+    /* This also waits for stores that show new samples only after some seconds. */
+    if (!atomic_load(run->interrupted))
+        tide__run_print_check(run);
+    return measure_queries(run, history, diag);
+}

@@ -1,0 +1,118 @@
+#include "tide/admin/cluster_recover.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Limits for a replica to lead, and for the new leader of group 0 to learn which nodes are alive.
+ */
+#define LEAD_MS 30000
+#define LEAD_AGAIN_MS 5000
+#define ORDER_MS 60000
+
+static void print_shard(uint32_t shard)
+{
+    if (shard == TIDE_CLUSTER_CONTROL)
+        printf("the cluster map");
+    else
+        printf("shard %" PRIu32, shard);
+}
+
+static void print_plan(const struct tide_recovery *plan, bool acts)
+{
+    for (uint32_t i = 0; i < plan->count; i++) {
+        print_shard(plan->steps[i].shard);
+        if (plan->steps[i].splits_again)
+            printf(" has no surviving replica: node %" PRIu32
+                   " has its data from before the split, and splits it off again\n",
+                   plan->steps[i].node);
+        else
+            printf(" has lost its quorum: node %" PRIu32 " has the most recent surviving replica\n",
+                   plan->steps[i].node);
+    }
+    if (plan->gone > 0)
+        printf("%" PRIu32 " shards have no surviving replica and cannot be recovered: restore a "
+               "backup into a new cluster\n",
+               plan->gone);
+    if (plan->splitting != 0)
+        printf("shard %" PRIu32 " is being split off, and can be recovered only after its parent\n",
+               plan->splitting);
+    if (!acts)
+        printf(
+            "\nNothing was changed. With --force, each of these replicas becomes the only member "
+            "of its Raft group.\n"
+            "- Samples that only the lost nodes had are lost, usually the most recent ones.\n"
+            "- The lost nodes are decommissioned. Never start them again with their old disks.\n");
+}
+
+static enum tide_err decommission(struct tide_cluster_view *view, uint32_t node,
+                                  struct tide_diag *diag)
+{
+    const struct tide_cluster_command order = {
+        .what = TIDE_CLUSTER_DECOMMISSION, .node = node, .force = true};
+
+    return tide_cluster_command(view, &order, ORDER_MS, diag);
+}
+
+/* The lost nodes are decommissioned before any shard continues without them. If they came back
+ * unrefused, they could elect a second leader. Only a leader of group 0 can decommission, so that
+ * group comes first. */
+static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide_recovery *plan,
+                               const uint32_t *lost, uint32_t lost_count, struct tide_diag *diag)
+{
+    const bool with_control = plan->count > 0 && plan->steps[0].shard == TIDE_CLUSTER_CONTROL;
+    enum tide_err err =
+        with_control ? tide_recovery_run(view, &plan->steps[0], LEAD_MS, diag) : TIDE_OK;
+    uint32_t left = 0;
+
+    for (uint32_t i = 0; err == TIDE_OK && i < lost_count; i++)
+        err = decommission(view, lost[i], diag);
+    for (uint32_t i = 0; err == TIDE_OK && i < plan->count; i++)
+        if (plan->steps[i].splits_again)
+            err = tide_recovery_split_again(view, &plan->steps[i], ORDER_MS, diag);
+    if (err != TIDE_OK)
+        return err;
+    for (uint32_t i = with_control; i < plan->count; i++) {
+        struct tide_diag why = {""};
+
+        /* The others have had time to forget their leaders while the first one failed. */
+        err = tide_recovery_run(view, &plan->steps[i], left == 0 ? LEAD_MS : LEAD_AGAIN_MS, &why);
+        if (err == TIDE_OK)
+            continue;
+        left++;
+        print_shard(plan->steps[i].shard);
+        printf(" was not recovered: %s\n", why.text[0] != '\0' ? why.text : tide_err_text(err));
+    }
+    left += plan->splitting != 0;
+    if (left > 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "%" PRIu32 " shards are not recovered yet. The lost nodes are "
+                             "decommissioned: run the command again with their numbers",
+                             left);
+    if (plan->gone > 0)
+        return tide_diag_err(
+            diag, TIDE_ERR_UNAVAILABLE,
+            "%" PRIu32
+            " shards are lost, and requests that need them fail. The others are recovered",
+            plan->gone);
+    printf("\nThe cluster is recovered. Add ingesters now: until then, most shards have only one "
+           "replica.\n");
+    return TIDE_OK;
+}
+
+enum tide_err tide_admin_recover_cluster(struct tide_cluster_view *view, const uint32_t *lost,
+                                         uint32_t lost_count, bool acts, struct tide_diag *diag)
+{
+    struct tide_recovery plan;
+    enum tide_err err = tide_recovery_plan(view, lost, lost_count, &plan, diag);
+
+    if (err == TIDE_OK && plan.count + plan.gone + plan.splitting == 0)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "every shard has a quorum without these nodes, so nothing needs to be "
+                            "recovered: decommission them with --force");
+    if (err == TIDE_OK)
+        print_plan(&plan, acts);
+    if (err == TIDE_OK && acts)
+        err = carry_out(view, &plan, lost, lost_count, diag);
+    tide_recovery_deinit(&plan);
+    return err;
+}

@@ -1,0 +1,1 @@
+tide_library(command DEPS base http PACKAGES jansson)

@@ -1,0 +1,1 @@
+tide_library(export DEPS base proto formats promql command)

@@ -1,0 +1,358 @@
+/* Divides a source into tasks. Blocks with the same tenant and external labels form a group. Each
+ * time of a group belongs to one time range, which has all its blocks except downsampled copies. */
+#include "import_private.h"
+
+#include "tide/base/compare.h"
+#include "tide/base/integer.h"
+#include "tide/base/mem.h"
+#include "tide/object/object.h"
+#include "tide/tenant/tenant.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <unistd.h>
+
+/* Each part of a block reads the symbol table again, which takes longer from a bucket. */
+#define PART_SAMPLES 1e6
+#define BUCKET_PART_SAMPLES 1e8
+#define PARTS_MAX 16
+/* Ten years in steps of five minutes. */
+#define TASKS_MAX 1100000u
+
+struct import_location {
+    struct tide_objects *bucket;
+    struct tide_tsdb_folders folders;
+};
+
+static enum tide_err add_task(struct import_plan *plan, struct import_task task,
+                              struct tide_diag *diag)
+{
+    const int64_t numbers[] = {task.range.start_ms, task.range.end_ms, task.part, task.part_count};
+
+    if (plan->task_count == TASKS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
+                             "too many time ranges: use a later --from or a longer --step");
+    if (tide_mem_grow((void **)&plan->tasks, &plan->task_capacity, plan->task_count + 1,
+                      sizeof(task)) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    task.id = tide_hash64(TIDE_MAP_KEY(numbers), tide_hash64(tide_slice_str(task.tenant), 0));
+    for (size_t i = 0; i < task.block_count; i++) {
+        const struct tide_tsdb_folder *folder = task.blocks[i]->folder;
+
+        task.id += tide_labels_fingerprint(folder->labels, 0);
+        task.id = tide_hash64(tide_slice_str(folder->meta.ulid), task.id);
+    }
+    plan->tasks[plan->task_count++] = task;
+    return TIDE_OK;
+}
+
+static const char *default_tenant(const struct tide_import_options *options)
+{
+    return options->target.tenant != NULL ? options->target.tenant : "";
+}
+
+static enum tide_err plan_remote(const struct tide_import_options *options,
+                                 struct import_plan *plan, struct tide_diag *diag)
+{
+    struct import_task task = {.tenant = default_tenant(options),
+                               .range.end_ms = options->range.start_ms};
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && task.range.end_ms < options->range.end_ms) {
+        const int64_t start_ms = task.range.end_ms;
+        const int64_t next_ms = (tide_floor_div(start_ms, options->step_ms) + 1) * options->step_ms;
+
+        task.range =
+            (struct tide_import_range){start_ms, tide_min_i64(next_ms, options->range.end_ms)};
+        task.share = (double)(task.range.end_ms - start_ms);
+        err = add_task(plan, task, diag);
+    }
+    return err;
+}
+
+/* ---- Finding blocks ---- */
+
+/* Returns the fraction of a block's time that is in the range. */
+static double overlap(const struct tide_tsdb_meta *meta, struct tide_import_range range)
+{
+    const int64_t start_ms = tide_max_i64(meta->start_ms, range.start_ms);
+    const int64_t end_ms = tide_min_i64(meta->end_ms, range.end_ms);
+
+    return start_ms >= end_ms ? 0
+                              : (double)(end_ms - start_ms) /
+                                    (double)((uint64_t)meta->end_ms - (uint64_t)meta->start_ms);
+}
+
+static bool is_replica_label(const struct tide_import_options *options, struct tide_slice name)
+{
+    for (size_t i = 0; i < options->replica_labels.count; i++)
+        if (tide_slice_eq(name, tide_slice_str(options->replica_labels.items[i])))
+            return true;
+    return false;
+}
+
+/* Sorts the external labels of a block into tenant, replica and the rest. */
+static enum tide_err classify_labels(const struct tide_import_options *options,
+                                     struct tide_arena *arena, struct import_block *block)
+{
+    const struct tide_labels all = block->folder->labels;
+    struct tide_label *pairs = tide_arena_new_array(arena, all.count + 1, sizeof(*pairs));
+
+    block->labels.pairs = pairs;
+    block->tenant = block->folder->tenant != NULL ? block->folder->tenant : default_tenant(options);
+    for (size_t i = 0; pairs != NULL && i < all.count; i++) {
+        const struct tide_label label = all.pairs[i];
+        const struct tide_slice given = tide_labels_get(options->labels, label.name);
+
+        if (options->tenant_label != NULL &&
+            tide_slice_eq(label.name, tide_slice_str(options->tenant_label)))
+            block->tenant = tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(label.value));
+        else if (is_replica_label(options, label.name))
+            block->replica += tide_label_fingerprint(label.name, label.value, 0);
+        else
+            pairs[block->labels.count++] =
+                (struct tide_label){label.name, given.len > 0 ? given : label.value};
+    }
+    return pairs == NULL || block->tenant == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+static enum tide_err add_block(const struct tide_import_options *options, struct import_plan *plan,
+                               struct import_block block)
+{
+    const struct tide_tsdb_folder *folder = block.folder;
+    struct tide_diag why = folder->damage;
+
+    if (folder->is_deleted) {
+        printf("%s: skipped: it is marked for deletion\n", folder->path);
+        return TIDE_OK;
+    }
+    if (classify_labels(options, plan->arena, &block) != TIDE_OK ||
+        tide_mem_grow((void **)&plan->blocks, &plan->block_capacity, plan->block_count + 1,
+                      sizeof(block)) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    if (folder->meta.start_ms >= folder->meta.end_ms)
+        tide_diag_set(&why, "%s/meta.json: maxTime is not after minTime", folder->path);
+    if (why.text[0] != '\0' ||
+        (block.tenant[0] != '\0' &&
+         tide_tenant_check(folder->path, tide_slice_str(block.tenant), &why) != TIDE_OK)) {
+        plan->unreadable_blocks++;
+        fprintf(stderr, "tidemark import: %s; continuing with the next block\n", why.text);
+    } else if (overlap(&folder->meta, options->range) > 0) {
+        plan->blocks[plan->block_count++] = block;
+    }
+    return TIDE_OK;
+}
+
+static enum tide_err add_location(const struct tide_import_options *options,
+                                  struct import_plan *plan, const char *path,
+                                  struct tide_diag *diag)
+{
+    const struct tide_objects_options store = {.url = path, .path_style = options->path_style};
+    const char *wal = tide_arena_printf(plan->arena, "%s/wal", path);
+    struct import_location *at = &plan->locations[plan->location_count++];
+    enum tide_err err =
+        strstr(path, "://") != NULL ? tide_objects_open(&store, &at->bucket, diag) : TIDE_OK;
+    const struct tide_tsdb_location location = {at->bucket, at->bucket != NULL ? "" : path,
+                                                options->all_tenants};
+
+    if (err == TIDE_OK)
+        err = tide_tsdb_find_at(&location, &at->folders, diag);
+    if (err == TIDE_OK && at->folders.count == 0)
+        err =
+            tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "%s: no Prometheus block found%s", path,
+                          options->all_tenants ? " in the folder of a tenant"
+                                               : "; a folder for each tenant needs --all-tenants");
+    for (size_t i = 0; err == TIDE_OK && i < at->folders.count; i++)
+        err =
+            add_block(options, plan,
+                      (struct import_block){.folder = &at->folders.items[i], .bucket = at->bucket});
+    if (wal != NULL && access(wal, F_OK) == 0)
+        fprintf(stderr,
+                "tidemark import: %s: the WAL is not imported: it has up to three hours of the "
+                "newest samples. A snapshot includes them: POST /api/v1/admin/tsdb/snapshot\n",
+                wal);
+    return err;
+}
+
+/* ---- Tasks of blocks ---- */
+
+struct group {
+    struct import_block *blocks; /* Sorted by start. */
+    size_t count;
+};
+
+/* Ends a range where the finest blocks at its start end, or where a finer one begins. */
+static void cut_range(struct group group, struct tide_import_range *range)
+{
+    int64_t resolution_ms = INT64_MAX, end_ms = range->end_ms;
+
+    for (size_t i = 0; i < group.count && group.blocks[i].folder->meta.start_ms < end_ms; i++) {
+        const struct tide_tsdb_folder *f = group.blocks[i].folder;
+
+        if (f->meta.start_ms > range->start_ms) {
+            if (f->resolution_ms < resolution_ms)
+                end_ms = f->meta.start_ms;
+        } else if (f->meta.end_ms > range->start_ms &&
+                   (f->resolution_ms < resolution_ms ||
+                    (f->resolution_ms == resolution_ms && f->meta.end_ms > end_ms))) {
+            resolution_ms = f->resolution_ms;
+            end_ms = f->meta.end_ms;
+        }
+    }
+    range->end_ms = tide_min_i64(range->end_ms, end_ms);
+}
+
+/* Returns whether a block looks like the downsampled copy of another. A finer block that only
+ * overlaps it, such as a backfill of some rules, may have quite different series. */
+static bool is_downsampled_copy(struct group group, const struct import_block *block)
+{
+    const struct tide_tsdb_folder *copy = block->folder;
+
+    for (size_t i = 0; i < group.count && copy->resolution_ms > 0; i++) {
+        const struct tide_tsdb_folder *f = group.blocks[i].folder;
+
+        if (f->resolution_ms < copy->resolution_ms && group.blocks[i].replica == block->replica &&
+            f->meta.start_ms == copy->meta.start_ms && f->meta.end_ms == copy->meta.end_ms &&
+            f->meta.series >= copy->meta.series)
+            return true;
+    }
+    return false;
+}
+
+static enum tide_err plan_range(struct import_plan *plan, struct group group,
+                                struct tide_import_range range, struct tide_diag *diag)
+{
+    struct import_task task = {.tenant = group.blocks[0].tenant, .range = range, .part_count = 1};
+    size_t begun = 0;
+    enum tide_err err = TIDE_OK;
+
+    while (begun < group.count && group.blocks[begun].folder->meta.start_ms < range.end_ms)
+        begun++;
+    task.blocks = tide_arena_new_array(plan->arena, begun + 1, sizeof(struct import_block *));
+    if (task.blocks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (struct import_block *block = group.blocks; block < group.blocks + begun; block++) {
+        const double fraction = overlap(&block->folder->meta, range);
+
+        if (fraction == 0 || is_downsampled_copy((struct group){group.blocks, begun}, block))
+            continue;
+        block->is_used = true;
+        task.blocks[task.block_count++] = block;
+        task.share += 1 + fraction * (double)block->folder->meta.samples;
+    }
+    if (task.block_count == 1)
+        task.part_count = (uint32_t)fmin(
+            PARTS_MAX,
+            1 + task.share / (task.blocks[0]->bucket != NULL ? BUCKET_PART_SAMPLES : PART_SAMPLES));
+    task.share /= task.part_count;
+    for (; err == TIDE_OK && task.block_count > 0 && task.part < task.part_count; task.part++)
+        err = add_task(plan, task, diag);
+    return err;
+}
+
+static enum tide_err plan_group(struct import_plan *plan, struct group group,
+                                struct tide_import_range rest, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && group.count > 0 && rest.start_ms < rest.end_ms) {
+        struct tide_import_range range = rest;
+
+        cut_range(group, &range);
+        err = plan_range(plan, group, range, diag);
+        rest.start_ms = range.end_ms;
+        while (group.count > 0 && group.blocks[0].folder->meta.end_ms <= rest.start_ms)
+            group = (struct group){group.blocks + 1, group.count - 1};
+    }
+    return err;
+}
+
+static int compare_groups(const struct import_block *a, const struct import_block *b)
+{
+    const int order = strcmp(a->tenant, b->tenant);
+
+    return order != 0 ? order : tide_labels_cmp(a->labels, b->labels);
+}
+
+static int compare_blocks(const void *a, const void *b)
+{
+    const struct tide_tsdb_folder *x = ((const struct import_block *)a)->folder;
+    const struct tide_tsdb_folder *y = ((const struct import_block *)b)->folder;
+    int order = compare_groups(a, b);
+
+    if (order == 0)
+        order = tide_compare_i64(&x->meta.start_ms, &y->meta.start_ms);
+    return order != 0 ? order : strcmp(x->path, y->path);
+}
+
+static void print_downsampled(const struct import_block *block)
+{
+    if (block->is_used)
+        printf("%s: downsampled to %" PRId64 " s; used where no finer block has the series\n",
+               block->folder->path, block->folder->resolution_ms / 1000);
+    else
+        printf("%s: skipped: it is downsampled, and finer blocks cover its time\n",
+               block->folder->path);
+}
+
+static enum tide_err plan_blocks(const struct tide_import_options *options,
+                                 struct import_plan *plan, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    plan->arena = tide_arena_new(0);
+    plan->locations = tide_mem_array((size_t)options->path_count, sizeof(*plan->locations));
+    if (plan->arena == NULL || plan->locations == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (int i = 0; err == TIDE_OK && i < options->path_count; i++)
+        err = add_location(options, plan, options->paths[i], diag);
+    tide_sort(plan->blocks, plan->block_count, sizeof(*plan->blocks), compare_blocks);
+    for (size_t first = 0, end = 0; err == TIDE_OK && first < plan->block_count; first = end) {
+        while (end < plan->block_count &&
+               compare_groups(&plan->blocks[first], &plan->blocks[end]) == 0)
+            end++;
+        err = plan_group(plan, (struct group){plan->blocks + first, end - first}, options->range,
+                         diag);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < plan->block_count; i++)
+        if (plan->blocks[i].folder->resolution_ms > 0)
+            print_downsampled(&plan->blocks[i]);
+    return err;
+}
+
+static int compare_tasks(const void *a, const void *b)
+{
+    const struct import_task *x = a, *y = b;
+    int order = strcmp(x->tenant, y->tenant);
+
+    if (order == 0)
+        order = tide_compare_i64(&x->range.start_ms, &y->range.start_ms);
+    return order != 0 ? order : tide_compare_u32(&x->part, &y->part);
+}
+
+enum tide_err tide__import_plan_make(const struct tide_import_options *options,
+                                     struct import_plan *plan, struct tide_diag *diag)
+{
+    const enum tide_err err = options->path_count > 0 ? plan_blocks(options, plan, diag)
+                                                      : plan_remote(options, plan, diag);
+    double all = 0;
+
+    tide_sort(plan->tasks, plan->task_count, sizeof(*plan->tasks), compare_tasks);
+    for (size_t i = 0; i < plan->task_count; i++)
+        all += plan->tasks[i].share;
+    for (size_t i = 0; i < plan->task_count; i++)
+        plan->tasks[i].share /= all;
+    return err;
+}
+
+void tide__import_plan_deinit(struct import_plan *plan)
+{
+    for (size_t i = 0; i < plan->location_count; i++) {
+        tide_tsdb_folders_deinit(&plan->locations[i].folders);
+        tide_objects_close(plan->locations[i].bucket);
+    }
+    tide_mem_free(plan->locations);
+    tide_mem_free(plan->blocks);
+    tide_mem_free(plan->tasks);
+    tide_arena_free(plan->arena);
+}
