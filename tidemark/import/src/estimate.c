@@ -89,12 +89,13 @@ static enum tide_err measure_task(void *context, size_t index, struct tide_diag 
     struct meter m = {
         .sink = {on_series, on_samples},
         .reading = {.import = import, .task = task, .range = task->range, .share = task->share}};
-    const enum tide_err err =
-        has_enough(import) ? TIDE_OK : tide__import_read(&m.reading, &m.sink, diag);
+    enum tide_err err = has_enough(import) ? TIDE_OK : tide__import_read(&m.reading, &m.sink, diag);
 
     end_chunk(&m);
+    if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
+        err = tide_buf_ok(&m.encoded);
     tide_buf_deinit(&m.encoded);
-    if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
+    if (err != TIDE_OK)
         return err;
     import->samples += m.samples;
     estimate->bytes += m.bytes;
@@ -107,6 +108,8 @@ int tide__import_estimate(struct import *import)
     struct estimate estimate = {.import = import, .stride = count * 618 / 1000 + 1};
     double done, samples, time_ms;
 
+    /* Multiples of the golden ratio, 0.618, are spread evenly wherever the sampling stops. A stride
+     * that is coprime to the count visits each task once. */
     while (tide_gcd(estimate.stride, count) != 1)
         estimate.stride++;
     tide__import_run(import, count, measure_task, &estimate);

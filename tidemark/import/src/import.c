@@ -12,6 +12,11 @@ int tide_import(const struct tide_import_options *options)
     int status = TIDE_IMPORT_EXIT_FAILED;
     enum tide_err err;
 
+    TIDE_ASSERT(options->threads > 0);
+    TIDE_ASSERT(options->range.start_ms >= -TIDE_IMPORT_TIME_MS_MAX);
+    TIDE_ASSERT(options->range.start_ms < options->range.end_ms);
+    TIDE_ASSERT(options->range.end_ms <= TIDE_IMPORT_TIME_MS_MAX);
+    TIDE_ASSERT((options->path_count > 0) != (options->remote.client.url != NULL));
     /* The first failure ends the requests of all threads. */
     cancelable.target.canceled = &import.has_failed;
     cancelable.remote.client.canceled = &import.has_failed;

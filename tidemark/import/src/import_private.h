@@ -4,6 +4,7 @@
 #ifndef TIDE_IMPORT_IMPORT_PRIVATE_H
 #define TIDE_IMPORT_IMPORT_PRIVATE_H
 
+#include "tide/base/assert.h"
 #include "tide/base/map.h"
 #include "tide/formats/tsdb_block.h"
 #include "tide/import/import.h"

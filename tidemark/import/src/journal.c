@@ -1,6 +1,14 @@
-/* The state file has a first line, and then a line for each advance of a task: its key, its
- * position and a checksum. It is never synced, because a lost or torn line only makes samples go
- * out again. */
+/* The journal says how far each task is stored, so that a later run need not send it again.
+ *
+ * The position of a task is the number of series, in the order of the merge, that the server has
+ * acknowledged completely, or IMPORT_TASK_DONE. The file has a first line that identifies it, and
+ * then a line for each advance: the id of the task, its position and a checksum, in hexadecimal.
+ * The last valid line of a task counts.
+ *
+ * A position that is too low only makes samples go out again, and the server stores them once. A
+ * position that is too high would lose samples. Therefore the file is never synced, but a line
+ * counts only with the right checksum. Each line begins with its newline, so a torn line does not
+ * spoil the next one. */
 #include "import_private.h"
 
 #include "tide/base/file.h"
@@ -71,6 +79,7 @@ enum tide_err tide__import_journal_open(const struct tide_import_options *option
     const char *path;
     enum tide_err err;
 
+    TIDE_ASSERT(journal->positions.count == 0);
     journal->fingerprint = options->fingerprint;
     if (options->state_path != NULL)
         tide_buf_str(&journal->path, options->state_path);
@@ -106,6 +115,7 @@ void tide__import_journal_put(struct import_journal *journal, uint64_t task, uin
     const char *path = (const char *)journal->path.ptr;
     FILE *file = fopen(path, "a");
 
+    TIDE_ASSERT(position > 0);
     /* This is one write(), so the lines of several threads do not mix. */
     if (file != NULL)
         fprintf(file, "%s\n%" PRIx64 " %" PRIx64 " %" PRIx64, ftell(file) == 0 ? FIRST_LINE : "",

@@ -14,6 +14,7 @@ struct pipeline {
 bool tide__import_selects(const struct tide_import_selectors *selectors, size_t count,
                           struct tide_labels labels)
 {
+    TIDE_ASSERT(count <= selectors->texts.count);
     for (const struct tide_promql *s = selectors->parsed; s < selectors->parsed + count; s++)
         if (tide_matchers_match(s->root->u.selector.matchers, s->root->u.selector.matcher_count,
                                 labels))
@@ -35,12 +36,16 @@ struct tide_series_samples tide__import_clip(const struct tide_series_samples *r
                                              struct tide_import_range range)
 {
     const size_t first = first_from(run, range.start_ms);
+    const size_t end = first_from(run, range.end_ms);
+
+    /* A binary search for a later time never ends earlier, even in times that are not sorted. */
+    TIDE_ASSERT(first <= end);
 
     return (struct tide_series_samples){
         .times_ms = run->times_ms + first,
         .values = run->values + first,
         .histograms = run->histograms == NULL ? NULL : run->histograms + first,
-        .count = first_from(run, range.end_ms) - first};
+        .count = end - first};
 }
 
 /* Adds the labels that a series lacks. An external label says where the series is from, so it also
@@ -124,6 +129,7 @@ static enum tide_err on_samples(struct import_sink *sink, const struct tide_seri
 {
     struct import_sink *next = ((struct pipeline *)sink)->next;
 
+    TIDE_ASSERT(run->count > 0);
     return next->samples(next, run, diag);
 }
 
@@ -158,6 +164,8 @@ enum tide_err tide__import_read(struct import_reading *reading, struct import_si
                          .arena = tide_arena_new(0)};
     enum tide_err err;
 
+    TIDE_ASSERT(reading->range.start_ms >= reading->task->range.start_ms);
+    TIDE_ASSERT(reading->range.end_ms <= reading->task->range.end_ms);
     if (p.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (reading->task->block_count > 0) {

@@ -1,5 +1,27 @@
-/* Divides a source into tasks. Blocks with the same tenant and external labels form a group. Each
- * time of a group belongs to one time range, which has all its blocks except downsampled copies. */
+/* Divides a source into tasks, so that each sample belongs to exactly one task. Threads read the
+ * tasks independently, and the journal records their progress.
+ *
+ * A server is simply divided at the multiples of the step.
+ *
+ * Blocks are harder, because several may have samples of the same series and time: the copies from
+ * Mimir's ingesters, the replicas of an HA pair, or a raw block and a downsampled one. Only a
+ * thread that reads them together can choose among these samples. So the plan has three steps:
+ *
+ * 1. Blocks with the same tenant and external labels, apart from replica labels, form a group.
+ * 2. The time of a group is cut into ranges, from the earliest time on. A range ends with the
+ *    longest of the finest blocks at its start, or earlier if a finer block begins. Raw blocks are
+ *    thus mostly read in one piece, and a long downsampled block is cut where they lie.
+ * 3. Each range becomes a task with all blocks that overlap it, except for downsampled copies of
+ *    finer blocks. A range with a single large block becomes several tasks, the parts, each of
+ *    which takes some of its series.
+ *
+ *     raw          |---A---|
+ *     raw              |---B---|           |---D---|
+ *     downsampled  |-------------C-------------|
+ *     tasks        |  ABC  |BC |     C     |  CD   |
+ *
+ * The id of a task is a hash of its tenant, range, part and blocks. If the source has changed since
+ * an earlier run, the tasks that differ get new ids, and the journal does not apply to them. */
 #include "import_private.h"
 
 #include "tide/base/compare.h"
@@ -29,6 +51,10 @@ static enum tide_err add_task(struct import_plan *plan, struct import_task task,
 {
     const int64_t numbers[] = {task.range.start_ms, task.range.end_ms, task.part, task.part_count};
 
+    TIDE_ASSERT(task.range.start_ms < task.range.end_ms);
+    TIDE_ASSERT(task.share > 0);
+    /* The parts of different blocks would not have the same series. */
+    TIDE_ASSERT(task.part_count <= 1 || task.block_count == 1);
     if (plan->task_count == TASKS_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                              "too many time ranges: use a later --from or a longer --step");
@@ -58,6 +84,7 @@ static enum tide_err plan_remote(const struct tide_import_options *options,
                                .range.end_ms = options->range.start_ms};
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(options->step_ms > 0);
     while (err == TIDE_OK && task.range.end_ms < options->range.end_ms) {
         const int64_t start_ms = task.range.end_ms;
         const int64_t next_ms = (tide_floor_div(start_ms, options->step_ms) + 1) * options->step_ms;
@@ -155,6 +182,8 @@ static enum tide_err add_location(const struct tide_import_options *options,
     const struct tide_tsdb_location location = {at->bucket, at->bucket != NULL ? "" : path,
                                                 options->all_tenants};
 
+    if (err == TIDE_OK && wal == NULL)
+        err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
         err = tide_tsdb_find_at(&location, &at->folders, diag);
     if (err == TIDE_OK && at->folders.count == 0)
@@ -181,7 +210,9 @@ struct group {
     size_t count;
 };
 
-/* Ends a range where the finest blocks at its start end, or where a finer one begins. */
+/* Ends a range where the finest blocks at its start end, or where a finer one begins. The blocks
+ * are sorted by start, so those that cover the start come first, and decide the resolution. If
+ * there is none, the range is a gap that ends with the next block. */
 static void cut_range(struct group group, struct tide_import_range *range)
 {
     int64_t resolution_ms = INT64_MAX, end_ms = range->end_ms;
@@ -200,6 +231,7 @@ static void cut_range(struct group group, struct tide_import_range *range)
         }
     }
     range->end_ms = tide_min_i64(range->end_ms, end_ms);
+    TIDE_ASSERT(range->start_ms < range->end_ms); /* Otherwise planning would never end. */
 }
 
 /* Returns whether a block looks like the downsampled copy of another. A finer block that only
@@ -236,10 +268,14 @@ static enum tide_err plan_range(struct import_plan *plan, struct group group,
 
         if (fraction == 0 || is_downsampled_copy((struct group){group.blocks, begun}, block))
             continue;
+        /* The whole task gets the tenant and the labels of its first block. */
+        TIDE_ASSERT(strcmp(block->tenant, task.tenant) == 0);
+        TIDE_ASSERT(tide_labels_eq(block->labels, group.blocks[0].labels));
         block->is_used = true;
         task.blocks[task.block_count++] = block;
         task.share += 1 + fraction * (double)block->folder->meta.samples;
     }
+    /* A share is about a number of samples until the plan is complete. */
     if (task.block_count == 1)
         task.part_count = (uint32_t)fmin(
             PARTS_MAX,

@@ -35,6 +35,7 @@ struct sender {
 
 static void move_series_to_body(struct sender *s)
 {
+    TIDE_ASSERT(s->label_bytes <= s->series.len);
     if (s->series.len > s->label_bytes)
         tide_protobuf_bytes(&s->body, 1, tide_buf_view(&s->series));
     s->series.len = s->label_bytes;
@@ -44,6 +45,7 @@ static void move_series_to_body(struct sender *s)
  */
 static void record(struct sender *s, uint64_t position)
 {
+    TIDE_ASSERT(s->unsent == 0); /* The server has responded to all that was read. */
     if (s->refused == 0 && !s->reading.is_damaged && position > 0)
         tide__import_journal_put(&s->transfer->journal, s->reading.task->id, position);
     s->journal_due_ms = tide_clock_mono_ms() + JOURNAL_INTERVAL_MS;
@@ -54,6 +56,7 @@ static enum tide_err send_body(struct sender *s, struct tide_diag *diag)
     struct tide_client_answer answer;
     enum tide_err err;
 
+    TIDE_ASSERT(s->unsent > 0);
     move_series_to_body(s);
     if (s->series.failed || s->body.failed)
         return TIDE_ERR_NO_MEMORY;
@@ -79,6 +82,7 @@ static enum tide_err send_body(struct sender *s, struct tide_diag *diag)
             fprintf(stderr, "tidemark import: refused: %s\n", answer.text);
     }
     s->sent += s->unsent;
+    TIDE_ASSERT(s->refused <= s->sent);
     s->reading.import->samples += s->unsent;
     s->body.len = s->unsent = 0;
     if (tide_clock_mono_ms() >= s->journal_due_ms)

@@ -1,5 +1,33 @@
-/* Merges the blocks of a task. All have their series sorted by labels, so one chunk of each is in
- * memory. Copies of a sample are passed on once, and HA replicas are deduplicated. */
+/* Merges the blocks of a task into one stream, in which each series has at most one sample for each
+ * time.
+ *
+ * This is a k-way merge on two levels. Each block has a cursor. Blocks sort their series by labels,
+ * so the next series is the lowest one among the cursors. The cursors that have this series are the
+ * current ones, and their samples are merged by time. Only one chunk of each block is in memory.
+ *
+ * Each sample is either passed on or dropped, in is_taken(). There are three reasons to drop one:
+ *
+ * - It is a copy. Of the samples of one replica with the same time, the one that the server would
+ *   keep comes first (tide_sample_wins()), and the others are dropped.
+ * - It is downsampled, and a finer block has the series and covers its time.
+ * - It belongs to another replica than the one that the series follows. The replicas of an HA pair
+ *   scrape at different times, and may see slightly different values. Both together would double
+ *   the samples, and could make a counter go back. So a series stays with one replica until that
+ *   misses a scrape, which shows in a sample of the other one that is nearly an interval newer
+ *   than the last sample that was passed on:
+ *
+ *       replica a   0       16      32              64      80
+ *       replica b       8       24      40      56      72      88
+ *       result      0       16      32          56      72      88
+ *
+ *   A failed scrape leaves a stale marker. That is dropped if another replica continues the series.
+ *
+ * The result depends only on the blocks of the task. Therefore a later run can skip the series that
+ * an earlier one has stored, and --verify can repeat the choice.
+ *
+ * Whatever cannot be read counts as damage: it is printed and skipped, and the journal no longer
+ * advances. That includes a reader without memory, because a corrupt chunk can ask for any amount,
+ * and must not stop the whole import. */
 #include "import_private.h"
 
 #include "tide/base/integer.h"
@@ -131,6 +159,7 @@ static void open_cursor(struct merge *m, struct cursor *c, struct import_block *
     struct tide_diag why = {""};
     const enum tide_err err = tide_tsdb_open_with(block->folder->path, &options, &c->reader, &why);
 
+    TIDE_ASSERT(block->is_used);
     c->block = block;
     if (err == TIDE_OK)
         m->series_total += tide_tsdb_series_left(c->reader);
@@ -141,6 +170,7 @@ static void open_cursor(struct merge *m, struct cursor *c, struct import_block *
 
 static int64_t time_of(const struct cursor *c)
 {
+    TIDE_ASSERT(c->at < c->run.count);
     return c->run.times_ms[c->at];
 }
 
@@ -156,6 +186,8 @@ static bool is_stale(const struct cursor *c)
     return tide_value_is_stale(h != NULL ? h->sum : c->run.values[c->at]);
 }
 
+/* Estimates the scrape interval from the nearer neighbour of a sample, which a gap does not widen.
+ */
 static int64_t interval_of(const struct cursor *c)
 {
     const int64_t *t = c->run.times_ms + c->at;
@@ -167,6 +199,8 @@ static int64_t interval_of(const struct cursor *c)
 
 /* ---- One series ---- */
 
+/* Orders samples by time. At the same time, the replica that the series follows comes first, and
+ * within a replica the sample that is kept. */
 static bool comes_first(const struct merge *m, const struct cursor *a, const struct cursor *b)
 {
     if (time_of(a) != time_of(b))
@@ -233,6 +267,8 @@ static enum tide_err merge_samples(struct merge *m, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(m->current_count > 1);
+    /* This is so long ago that any replica may begin, but differences still do not overflow. */
     m->last_ms = -2 * TIDE_IMPORT_TIME_MS_MAX;
     m->last_replica = m->current[0]->block->replica;
     m->last_is_stale = false;
@@ -251,6 +287,8 @@ static enum tide_err merge_samples(struct merge *m, struct tide_diag *diag)
                                                     .histograms = h != NULL ? &h : NULL,
                                                     .count = 1};
 
+            TIDE_ASSERT(time_of(c) >= m->reading->task->range.start_ms);
+            TIDE_ASSERT(time_of(c) < m->reading->task->range.end_ms);
             m->last_ms = time_of(c);
             m->last_replica = c->block->replica;
             m->last_is_stale = is_stale(c);
@@ -285,11 +323,12 @@ static bool find_current(struct merge *m)
 {
     m->current_count = 0;
     for (struct cursor *c = m->cursors; c < m->cursors + m->count; c++) {
-        const int order = !c->has_series ? 1
-                          : m->current_count == 0
-                              ? 0
-                              : tide_labels_cmp(c->labels, m->current[0]->labels);
+        int order = 0;
 
+        if (!c->has_series)
+            continue;
+        if (m->current_count > 0)
+            order = tide_labels_cmp(c->labels, m->current[0]->labels);
         if (order < 0)
             m->current_count = 0;
         if (order <= 0)
@@ -320,6 +359,8 @@ enum tide_err tide__import_read_blocks(struct import_reading *reading, struct im
                       .failed_resolution_ms = INT64_MAX};
     enum tide_err err = m.cursors == NULL || m.current == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    TIDE_ASSERT(count > 0);
+    TIDE_ASSERT(reading->position == 0);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         open_cursor(&m, &m.cursors[i], reading->task->blocks[i]);
     while (err == TIDE_OK && find_current(&m)) {

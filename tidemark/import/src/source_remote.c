@@ -148,6 +148,8 @@ static enum tide_err on_bytes(void *context, struct tide_slice bytes, struct tid
         tide_arena_reuse(d->record);
         err = d->remote->is_victoria ? take_victoria(d, rest, &taken, diag)
                                      : take_frame(d, rest, &taken, diag);
+        TIDE_ASSERT(taken <= rest.len);
+        TIDE_ASSERT(taken > 0 || err != TIDE_OK); /* Otherwise this loop would never end. */
         done += taken;
     }
     if (done > 0) {
@@ -284,6 +286,8 @@ static enum tide_err request(struct download *d, struct tide_diag *diag)
     return TIDE_OK;
 }
 
+/* Reads a range for the current selector. A response that is not streamed must fit into memory, so
+ * the range of a request is halved until it does. */
 static enum tide_err read_selector(struct download *d, struct tide_import_range rest,
                                    struct tide_diag *diag)
 {
@@ -294,6 +298,7 @@ static enum tide_err read_selector(struct download *d, struct tide_import_range 
 
         d->range = (struct tide_import_range){rest.start_ms,
                                               tide_min_i64(rest.start_ms + step_ms, rest.end_ms)};
+        TIDE_ASSERT(d->range.start_ms < d->range.end_ms);
         err = request(d, diag);
         if (err == TIDE_OK)
             rest.start_ms = d->range.end_ms;

@@ -1,9 +1,18 @@
 /* --verify: compares the sets of samples of both sides, one window of time after the other.
  *
- * The sides come in different orders, and need not fit into memory. So a first pass adds a hash of
- * each sample of the source to a cell of a fixed table, and subtracts those of Tidemark. A cell
- * that is not 0 afterwards has a difference, or a sample that the source has twice. Further passes
- * collect the samples of as many such cells as fit, and compare them one by one. */
+ * The sides come in different orders, and need not fit into memory, so they cannot be sorted and
+ * compared. Sums of hashes do not depend on the order, and need no memory for each sample:
+ *
+ * 1. Each sample belongs to one cell of a fixed table, by its series and its hour. The first pass
+ *    adds a hash of each sample of the source to its cell, and subtracts those of Tidemark. If all
+ *    cells are 0 afterwards, the sides agree, and that is the usual end. Different samples would
+ *    cancel each other with a probability of 2^-64.
+ * 2. A cell that is not 0 has a difference, or only a sample that the source has returned twice.
+ *    To find out, another pass reads both sides again, and collects the samples of as many such
+ *    cells as fit into memory. The first pass has counted how much each cell needs.
+ * 3. The collected samples are sorted by series and time. Each time of a series must come from both
+ *    sides, and with a single value. The first pass that finds a difference ends the window.
+ *    Otherwise step 2 continues with the next cells. */
 #include "import_private.h"
 
 #include "tide/base/compare.h"
@@ -131,6 +140,8 @@ static enum tide_err collect(struct comparison *c, const struct tide_series_samp
 {
     const struct tide_map_node *series = tide_map_get(&c->names, tide_buf_view(&c->name));
 
+    TIDE_ASSERT(c->entry_count <= c->entry_capacity);
+    /* The first pass has counted fewer samples, so one side has changed since. */
     if (c->entry_count == c->entry_capacity)
         return tide_diag_err(
             diag, IMPORT_INTERRUPTED,
@@ -249,6 +260,8 @@ static bool report_differences(struct comparison *c)
         while (end < c->entry_count && c->entries[end].series == e->series &&
                c->entries[end].time_ms == e->time_ms)
             sides |= c->entries[end++].side;
+        TIDE_ASSERT(end > first);
+        /* The hashes of one time are sorted, so they are all equal if the first and last are. */
         if (e->series == reported ||
             (sides == (SOURCE | TARGET) && c->entries[end - 1].hash == e->hash))
             continue;
@@ -272,6 +285,7 @@ static bool choose_cells(struct comparison *c)
         TIDE_IMPORT_BUFFER_BYTES / 2 / c->verification->import->options->threads;
     uint64_t bytes = 0;
 
+    TIDE_ASSERT(c->names.count == 0); /* The last pass has freed what it collected. */
     for (c->first_cell = c->end_cell; c->end_cell < CELLS && bytes < bytes_max; c->end_cell++)
         bytes += c->cells[c->end_cell].sum != 0 ? c->cells[c->end_cell].bytes : 0;
     c->entry_count = 0;
@@ -322,9 +336,13 @@ static void plan_windows(struct verification *v, size_t first, size_t end)
 
         for (; w.end_task < end && tasks[w.end_task].range.start_ms <= begun_ms; w.end_task++)
             w.range.end_ms = tide_max_i64(w.range.end_ms, tasks[w.end_task].range.end_ms);
+        TIDE_ASSERT(w.range.start_ms < w.range.end_ms);
         at_ms = w.range.end_ms;
         while (w.end_task < end && tasks[w.end_task].range.start_ms < at_ms)
             w.end_task++;
+        /* Each window completes at least its first task, which bounds the number of windows. */
+        TIDE_ASSERT(tasks[first].range.end_ms <= at_ms);
+        TIDE_ASSERT(v->window_count < v->import->plan.task_count);
         v->windows[v->window_count++] = w;
         while (first < end && tasks[first].range.end_ms <= at_ms)
             first++;
