@@ -1,42 +1,6 @@
 /* Searches the highest number of series with which all objectives are kept. */
 #include "report/report_private.h"
-#include "step_private.h"
-
-#include <math.h>
-
-/* The search ends when a step that broke is at most this many times one that held. */
-#define PRECISION 1.1
-
-struct search {
-    uint32_t held, broke; /* The nearest steps on both sides of the limit. 0: there is none. */
-    size_t held_count;
-};
-
-/* Returns the series of the next step, or 0 if the search has ended. */
-static uint32_t next_series(const struct run_options *o, const struct search *s,
-                            const struct step *last)
-{
-    double grow = o->grow;
-
-    if (s->broke > 0) {
-        /* A store does not give back the memory of a larger step. */
-        const bool is_spoiled =
-            o->reset == NULL && last->verdict.objective != NULL &&
-            (last->load.has_ended || strcmp(last->bottleneck.resource, "memory") == 0);
-
-        if (s->held == 0 || is_spoiled || s->broke <= fmax(PRECISION * s->held, s->held + 1.0))
-            return 0;
-        return (uint32_t)ceil(sqrt((double)s->held * s->broke));
-    }
-    /* For the same reason, the bound is approached from below: memory grows at most in proportion
-     * to the series. */
-    if (o->reset == NULL && o->objectives.memory_bytes > 0 && last->load.memory_bytes > 0)
-        grow = fmin(grow,
-                    fmax(PRECISION, (double)o->objectives.memory_bytes / last->load.memory_bytes));
-    if (s->held >= o->series_max)
-        return 0;
-    return (uint32_t)fmin(o->series_max, fmax(s->held + 1.0, s->held * grow));
-}
+#include "search_private.h"
 
 /* Saved steps are sorted by their series. A new one always lies between those that held and those
  * that broke. */
@@ -46,11 +10,8 @@ static void add_step(struct run *run, struct search *s, const struct step *step)
     char series[32];
 
     json_array_insert(json_object_get(run->profile, "steps"), s->held_count, step->json);
-    if (verdict->objective == NULL) {
-        s->held = step->series;
-        s->held_count++;
-    } else {
-        s->broke = step->series;
+    tide__search_add(s, step);
+    if (verdict->objective != NULL) {
         json_object_set_new(
             run->profile, "broke",
             json_pack(
@@ -91,7 +52,7 @@ static void print_result(const struct run *run, const struct search *s)
         fputs("Interrupted before the limit was found.\n", run->out);
     else if (s->broke == 0)
         fputs("No objective broke: --series-max ended the run.\n", run->out);
-    else if (s->held > 0 && s->broke > PRECISION * s->held + 1)
+    else if (s->held > 0 && s->broke > SEARCH_PRECISION * s->held + 1)
         fputs("To narrow the limit, each step needs an empty store: see --reset.\n", run->out);
 }
 
@@ -108,7 +69,7 @@ enum tide_err tide__ramp(struct run *run, struct tide_diag *diag)
         if (err == TIDE_OK && !atomic_load(run->interrupted)) {
             add_step(run, &search, &step);
             tide__step_print(&step, run->out);
-            run->fleet.series_count = next_series(run->options, &search, &step);
+            run->fleet.series_count = tide__search_next(run->options, &search, &step);
             if (run->fleet.series_count > 0 && run->options->reset != NULL)
                 err = tide__run_reset(run, diag);
         }

@@ -59,7 +59,7 @@ void tide__traffic_probe(struct traffic *traffic);
 /* Waits a moment, and updates traffic->now and the meter. Returns false after an error or Ctrl-C.
  * phase: for the line of progress. */
 bool tide__traffic_tick(struct traffic *traffic, const char *phase, struct meter *meter);
-/* Ends the traffic, and adds its samples to those of the run. Errors: those of generators.h. */
+/* Ends the traffic, and adds its samples to those of the run. Errors: those of the generators. */
 TIDE_CHECK_RESULT enum tide_err tide__traffic_stop(struct traffic *traffic);
 
 void tide__meter_begin(struct meter *meter, const struct traffic *traffic);

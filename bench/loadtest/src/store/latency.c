@@ -1,3 +1,7 @@
+/* A log-linear histogram of microseconds, as in HdrHistogram. Times below 128 us have a bucket
+ * each. A longer time is shifted right by `bits` until it lies between 64 and 127, and is counted
+ * in bucket 64 * bits + that number. So each doubling has 64 buckets, and the middle of a bucket is
+ * within 1/128 of each of its times. */
 #include "latency_private.h"
 
 #include <math.h>
