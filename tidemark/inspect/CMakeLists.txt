@@ -1,0 +1,1 @@
+tide_library(inspect DEPS base codec block source logblock traceblock)
