@@ -10,6 +10,17 @@ if(NOT header_hash STREQUAL "32d5863b81c05160f890e5b6e0d2c10f95de1b01de5b2f0ea9c
 endif()
 tide_library(raft DEPS base LIBS ${TIDE_RAFT_ARCHIVE})
 
+# Each of these programs reproduces a defect of libraft, without any code of Tidemark. Its test fails when the defect has been fixed.
+add_library(libraft_cluster OBJECT test/libraft/cluster.c)
+target_link_libraries(libraft_cluster PUBLIC tide_test_options ${TIDE_RAFT_ARCHIVE})
+foreach(defect IN ITEMS own_term split trim commit single old_leader second_leader)
+    add_executable(libraft_${defect} test/libraft/${defect}.c)
+    add_dependencies(unit_tests libraft_${defect})
+    target_link_libraries(libraft_${defect} PRIVATE libraft_cluster)
+    add_test(NAME raft/libraft_${defect} COMMAND libraft_${defect})
+    set_tests_properties(raft/libraft_${defect} PROPERTIES TIMEOUT 60 LABELS unit)
+endforeach()
+
 add_executable(raft_bench EXCLUDE_FROM_ALL bench/raft_bench.c)
 target_link_libraries(raft_bench PRIVATE tide_raft)
 add_executable(raft_cluster_bench EXCLUDE_FROM_ALL bench/raft_cluster_bench.c)

@@ -85,8 +85,11 @@ class Layout(unittest.TestCase):
         self.assertEqual(foreign, [])
 
     def test_one_file_sees_the_private_fields_of_libraft(self):
-        """All other files have a pointer to void, so they would have to name the type."""
-        naming = [name for name in files("*.c", "*.h", "*.cc") if re.search(r"\bstruct\s+raft\b", read(name))]
+        """All other files have a pointer to void, so they would have to name the type.
+
+        The reproductions of libraft's defects are programs of their own."""
+        sources = files("*.c", "*.h", "*.cc", ":!libcommon/raft/test/libraft")
+        naming = [name for name in sources if re.search(r"\bstruct\s+raft\b", read(name))]
         self.assertEqual(naming, ["libcommon/raft/src/group/libraft.c"])
 
     def test_links_lead_to_a_file_and_its_heading(self):

@@ -1,6 +1,7 @@
 /* Faults of libraft that random runs find rarely or never, as scripts: each must show with its
  * patch off, so that we notice when a patch is no longer needed, and must not with all patches on.
- * Workarounds without a switch are tested only as they are. See libcommon/raft/LIBRAFT.md.
+ * Workarounds without a switch are tested only as they are. So are those for defects of safety,
+ * which libcommon/raft/test/libraft reproduces. See libcommon/raft/LIBRAFT.md.
  *
  * The laboratory: replicas with instant disks and links that are there or not. */
 #include <setjmp.h>
@@ -16,7 +17,6 @@
 #include "tide/base/mem.h"
 
 #define REPLICAS_MAX 5
-#define INDEXES_MAX 128
 #define PUMP_STEPS_MAX 20000
 
 struct lab;
@@ -39,8 +39,6 @@ struct lab {
     uint64_t seq;
     struct tide__op *ops, **ops_end;
     struct lab_mail *mail, **mail_end;
-    uint64_t committed_term[INDEXES_MAX]; /* The terms of the applied entries. */
-    bool unsafe;
     bool quiesces; /* Set it before replicas are opened. */
     uint64_t wall_ms;
     struct tide__message sent; /* The last one, even if it was lost. Its pointers are invalid. */
@@ -95,12 +93,7 @@ static enum tide_err hook_load(void *context, uint64_t index, struct tide__entry
 
 static bool hook_apply(void *context, uint64_t index, const struct tide__entry *entry)
 {
-    struct lab *lab = ((struct lab_replica *)context)->lab;
-
-    assert_true(index < INDEXES_MAX);
-    if (lab->committed_term[index] != 0 && lab->committed_term[index] != entry->term)
-        lab->unsafe = true;
-    lab->committed_term[index] = entry->term;
+    (void)context, (void)index, (void)entry;
     return true;
 }
 
@@ -376,63 +369,8 @@ static uint64_t lab_snapshot(struct lab *lab, int id)
     return index;
 }
 
-/* Four voters; the first leader promotes a fifth where only that one hears it, the second one
- * removes the first where only one voter hears it, then the first comes back: two majorities
- * without a common member (Ongaro, 2015). */
-static bool own_term_script(unsigned patches)
-{
-    struct lab *lab = lab_new();
-    struct tide__members members;
-    enum tide_err removed;
-    bool unsafe;
-
-    members_of(&members, 4);
-    for (uint64_t id = 1; id <= 5; id++) {
-        lab_open(lab, id, patches, NULL, id < 5 ? &members : NULL);
-        raft_set_pre_vote(lab->replicas[id].core->libraft, false);
-    }
-    lab_links(lab, "12345");
-    lab_elect(lab, 1);
-    lab_heartbeats(lab, 1);
-    assert_int_equal(
-        tide__group_change(lab->replicas[1].core, 5, TIDE__ADD_STANDBY, 1, lab->now_ms), TIDE_OK);
-    lab_pump(lab);
-    lab_heartbeats(lab, 1);
-    lab_links(lab, "15");
-    assert_int_equal(tide__group_change(lab->replicas[1].core, 5, TIDE__PROMOTE, 1, lab->now_ms),
-                     TIDE_OK);
-    lab_pump(lab);
-    lab_links(lab, "234");
-    lab_elect(lab, 2);
-    lab_links(lab, "23");
-    removed = tide__group_change(lab->replicas[2].core, 1, TIDE__REMOVE, 1, lab->now_ms);
-    lab_pump(lab);
-    lab_heartbeats(lab, 2);
-    lab_links(lab, "145");
-    /* The first leader notices that it leads no one any more, then is elected by the others. */
-    lab->now_ms += 3000;
-    tide__group_tick(lab->replicas[1].core, lab->now_ms);
-    lab_pump(lab);
-    lab_elect(lab, 1);
-    lab_heartbeats(lab, 1);
-    unsafe = lab->unsafe;
-    if ((patches & TIDE__PATCH_OWN_TERM) != 0)
-        assert_int_equal(status_of(lab, 2).uncommitted_conf_index, 0);
-    (void)removed;
-    lab_free(lab);
-    return unsafe;
-}
-
-static void test_patch_own_term__keeps_two_majorities_from_disagreeing(void **state)
-{
-    (void)state;
-    assert_true(own_term_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_OWN_TERM));
-    assert_false(own_term_script(TIDE__PATCHES_ALL));
-}
-
-/* A change that comes behind a command, and is overwritten by the next leader. Returns the members
- * that the follower sees then. */
-static uint32_t split_script(unsigned patches)
+/* A change that comes behind a command, and is overwritten by the next leader. */
+static void test_patch_split__undoes_a_change_that_is_overwritten(void **state)
 {
     struct lab *lab = lab_new();
     struct tide__payload *conf = conf_payload(5);
@@ -450,10 +388,10 @@ static uint32_t split_script(unsigned patches)
                                     .entry_count = 2,
                                     .entries = entries};
     struct tide__members members;
-    uint32_t count;
 
+    (void)state;
     members_of(&members, 3);
-    lab_open(lab, 3, patches, NULL, &members);
+    lab_open(lab, 3, TIDE__PATCHES_ALL, NULL, &members);
     lab_pump(lab);
     tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
     lab_pump(lab);
@@ -468,18 +406,10 @@ static uint32_t split_script(unsigned patches)
     tide__group_receive(lab->replicas[3].core, &message, lab->now_ms);
     lab_pump(lab);
     tide__group_members(lab->replicas[3].core, &members);
-    count = members.count;
+    assert_int_equal(members.count, 3);
     lab_free(lab);
     tide__payload_unref(conf);
     tide__payload_unref(command);
-    return count;
-}
-
-static void test_patch_split__undoes_a_change_that_is_overwritten(void **state)
-{
-    (void)state;
-    assert_int_equal(split_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_SPLIT), 5);
-    assert_int_equal(split_script(TIDE__PATCHES_ALL), 3);
 }
 
 /* Six voters. A follower has a change of the first leader that was never committed. It already has
@@ -626,9 +556,8 @@ static void muddy_stack(void)
         mud[i] = 1;
 }
 
-/* A leader sends a snapshot, and leads again in a later term before the follower gets it. Returns
- * the last entry that the follower says it has. */
-static uint64_t old_leader_script(unsigned patches)
+/* A leader sends a snapshot, and leads again in a later term before the follower gets it. */
+static void test_patch_old_leader__promises_no_entries(void **state)
 {
     static void (*volatile const muddy)(void) = muddy_stack; /* Cannot be inlined. */
     struct lab *lab = lab_new();
@@ -640,11 +569,11 @@ static uint64_t old_leader_script(unsigned patches)
                                     .log_index = 50,
                                     .log_term = 5};
     struct tide__stored stored;
-    uint64_t index;
 
+    (void)state;
     message.snapshot = tide__snapshot_new(50, 5, 1, conf->parts[0], TIDE_SLICE("state"));
     craft(&stored, 6, 5, 3);
-    lab_open(lab, 3, patches, &stored, NULL);
+    lab_open(lab, 3, TIDE__PATCHES_ALL, &stored, NULL);
     tide__stored_deinit(&stored);
     lab_links(lab, "13");
     muddy();
@@ -653,20 +582,10 @@ static uint64_t old_leader_script(unsigned patches)
     assert_int_equal(lab->mail->message.type, TIDE__APPEND_RESULT);
     assert_int_equal(lab->mail->message.term, 6);
     assert_int_equal(lab->mail->message.rejected, 0);
-    index = lab->mail->message.log_index;
+    assert_int_equal(lab->mail->message.log_index, 0);
     lab_free(lab);
     tide__snapshot_unref(message.snapshot);
     tide__payload_unref(conf);
-    return index;
-}
-
-static void test_patch_old_leader__promises_no_entries(void **state)
-{
-    (void)state;
-    /* Without the patch, the number depends on the compiler. */
-    print_message("without the patch: %llu\n", (unsigned long long)old_leader_script(
-                                                   TIDE__PATCHES_ALL & ~TIDE__PATCH_OLD_LEADER));
-    assert_int_equal(old_leader_script(TIDE__PATCHES_ALL), 0);
 }
 
 enum stuck { RESTORED, RESTORED_BEFORE_WRITE, REFUSED_LATE };
@@ -822,26 +741,18 @@ static void test_patch_send_commit__lets_no_read_wait_for_a_heartbeat(void **sta
 }
 
 /* A follower has applied ten entries when its leader probes an earlier index. Then a leader that
- * was restored from a copy replaces one of the ten. Returns whether the follower notices. */
-static bool commit_script(unsigned patches)
+ * was restored from a copy replaces one of the ten. The follower must notice that. */
+static void test_patch_commit__protects_applied_entries(void **state)
 {
-    struct lab *lab = lab_follower(patches, 3);
-    bool notices;
+    struct lab *lab = lab_follower(TIDE__PATCHES_ALL, 3);
 
+    (void)state;
     lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 20, .commit = 10});
     lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 5, .commit = 12});
     assert_int_equal(status_of(lab, 3).applied_index, 10);
     lab_append(lab, (struct tide__message){.from = 2, .term = 2, .log_index = 7, .entry_count = 1});
-    notices = status_of(lab, 3).dead;
+    assert_true(status_of(lab, 3).dead);
     lab_free(lab);
-    return notices;
-}
-
-static void test_patch_commit__protects_applied_entries(void **state)
-{
-    (void)state;
-    assert_false(commit_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_COMMIT));
-    assert_true(commit_script(TIDE__PATCHES_ALL));
 }
 
 /* A second leader replaces entry 21 while it is being written. Returns the index that the follower
@@ -909,26 +820,18 @@ static void test_patch_trim__notices_a_leader_with_another_log(void **state)
     lab_free(lab);
 }
 
-/* The only voter hears of another leader in term 7. Returns the term in which it leads again. */
-static uint64_t single_script(unsigned patches)
+/* The only voter hears of another leader in term 7. Then it leads again. */
+static void test_patch_single__does_not_lead_in_the_term_of_another(void **state)
 {
-    struct lab *lab = lab_start(lab_new(), patches, 1);
-    uint64_t term;
+    struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 1);
 
-    assert_int_equal(status_of(lab, 1).term, patches == TIDE__PATCHES_ALL ? 2 : 1);
+    (void)state;
+    assert_int_equal(status_of(lab, 1).term, 2);
     lab_receive(lab, (struct tide__message){.type = TIDE__APPEND, .from = 2, .to = 1, .term = 7});
     lab_run(lab, 5000);
     assert_int_equal(lab_leader(lab), 1);
-    term = status_of(lab, 1).term;
+    assert_int_equal(status_of(lab, 1).term, 8);
     lab_free(lab);
-    return term;
-}
-
-static void test_patch_single__does_not_lead_in_the_term_of_another(void **state)
-{
-    (void)state;
-    assert_int_equal(single_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_SINGLE), 7);
-    assert_int_equal(single_script(TIDE__PATCHES_ALL), 8);
 }
 
 /* The leader of two voters is asked to remove itself during a partition. Returns the leader a
@@ -1022,6 +925,15 @@ static void test_patch_resend_snapshot__sends_the_newest_one(void **state)
     (void)state;
     assert_false(resend_snapshot_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_RESEND_SNAPSHOT));
     assert_true(resend_snapshot_script(TIDE__PATCHES_ALL));
+}
+
+static void test_patch_own_term__appends_a_barrier_to_a_committed_log(void **state)
+{
+    struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 3);
+
+    (void)state;
+    assert_int_equal(status_of(lab, 1).applied_index, 2); /* Entry 1 is the configuration. */
+    lab_free(lab);
 }
 
 static void test_patch_own_term__refuses_a_change_before_the_barrier_is_committed(void **state)
@@ -1206,7 +1118,6 @@ static void test_timer__restarts_after_quiescence(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_patch_own_term__keeps_two_majorities_from_disagreeing),
         cmocka_unit_test(test_patch_split__undoes_a_change_that_is_overwritten),
         cmocka_unit_test(test_patch_read_members__notices_a_change_that_replaces_another),
         cmocka_unit_test(test_patch_pre_vote__lets_three_that_disagree_elect),
@@ -1223,6 +1134,7 @@ int main(void)
         cmocka_unit_test(test_patch_own_vote__leaves_a_group_that_can_elect),
         cmocka_unit_test(test_patch_role__votes_or_campaigns_when_the_leader_is_silent),
         cmocka_unit_test(test_patch_resend_snapshot__sends_the_newest_one),
+        cmocka_unit_test(test_patch_own_term__appends_a_barrier_to_a_committed_log),
         cmocka_unit_test(test_patch_own_term__refuses_a_change_before_the_barrier_is_committed),
         cmocka_unit_test(test_patch_retry__begins_each_further_round_with_a_pre_vote),
         cmocka_unit_test(test_change__is_sent_when_it_is_durable_on_the_leader),
