@@ -87,19 +87,14 @@ static enum tide_err describe(struct call *call)
     return tide_buf_ok(&call->about);
 }
 
-enum tide_err tide__query_begin(struct call *call, struct tide_querier *querier,
-                                struct tide_http_exchange *x)
+enum tide_err tide__active_add(struct call *call)
 {
-    enum tide_err err = tide__call_begin(call, querier, x);
+    struct tide_querier *querier = call->querier;
+    struct tide_http_exchange *x = call->x;
+    const enum tide_err err = describe(call);
 
     if (err != TIDE_OK)
         return err;
-    err = describe(call);
-    if (err != TIDE_OK) {
-        tide__call_fail(call, err);
-        tide__call_finish(call);
-        return err;
-    }
     tide_trace_begin_request(&call->span, tide_http_header(x, "traceparent"));
     call->limits.trace = call->span.trace;
     call->begun_mono_ns = tide_clock_mono_ns();

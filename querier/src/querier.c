@@ -38,23 +38,6 @@ void tide_querier_free(struct tide_querier *querier)
     tide_mem_free(querier);
 }
 
-void tide_querier_limits_set(struct tide_querier *querier, const struct tide_querier_limits *bounds)
-{
-    pthread_mutex_lock(&querier->active_lock);
-    querier->bounds = *bounds;
-    pthread_mutex_unlock(&querier->active_lock);
-}
-
-struct tide_querier_limits tide__process_limits(struct tide_querier *querier)
-{
-    struct tide_querier_limits bounds;
-
-    pthread_mutex_lock(&querier->active_lock);
-    bounds = querier->bounds;
-    pthread_mutex_unlock(&querier->active_lock);
-    return bounds;
-}
-
 /* ---- Routes ---- */
 
 static void handle_query_route(void *context, struct tide_http_exchange *x)

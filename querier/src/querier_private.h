@@ -1,11 +1,4 @@
-/* The parts of the querier: parameters (params.c), responses (request_lifecycle.c), and the calls:
- * queries (query.c, query_stats.c), objectives (slos.c), series and labels (series_and_labels.c),
- * metadata, exemplars and text (metadata.c), syntax trees (parse_query.c), remote read
- * (remote_read.c), federation (federate.c), status (status.c), calls about scraping and rules
- * (features_and_stubs.c), the list of running and waiting queries (active_queries.c,
- * query_list_api.c), the share of each tenant (tenant_fair_share.c), several tenants together
- * (tenants.c), shards that do not respond (shard_retry.c), and calls for operators (tsdb_admin.c).
- */
+/* What the files of the querier share. The README has their layers. */
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
 
@@ -24,6 +17,7 @@
 
 struct call;
 struct share;
+struct tide_logs_params;
 struct tide_top_k;
 
 /* An endpoint of the APIs for logs and traces. It has one of the two functions. */
@@ -113,10 +107,11 @@ TIDE_CHECK_RESULT enum tide_err tide__call_begin(struct call *call, struct tide_
 /* Does the same for a call that may take long, and adds it to the list of running queries. */
 TIDE_CHECK_RESULT enum tide_err tide__query_begin(struct call *call, struct tide_querier *querier,
                                                   struct tide_http_exchange *x);
-/* Returns the limits of the process that are now in effect. Threads: any. */
-struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
 /* Frees the memory of a call, after its response was sent. */
 void tide__call_finish(struct call *call);
+
+/* ---- errors.c ---- */
+
 /* Responds with call->diag, or the error's own text: in the form of the API that was called. */
 void tide__call_fail(struct call *call, enum tide_err err);
 /* Does the same for a request that has no call. */
@@ -133,9 +128,15 @@ enum tide_err tide__call_over_memory(struct call *call);
 /* If the call has exceeded a memory limit, adds to call->diag how much it and all other calls
  * hold. */
 void tide__call_explain_memory(struct call *call);
+/* Counts a response that tide__respond_error() has not sent. */
+void tide__response_count(bool complete);
+/* Returns whether a request is for /api/v3 of Jaeger, which has envelopes of its own. */
+bool tide__jaeger_is_v3(const struct tide_http_exchange *x);
 
 /* ---- limits.c ---- */
 
+/* Returns the limits of the process that are now in effect. Threads: any. */
+struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
 /* Returns the limits that are now in effect for a tenant. For several, as in "a|b", the lowest of
  * theirs apply. Threads: any. */
 struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querier,
@@ -146,6 +147,9 @@ const char *tide__memory_limit_name(struct call *call);
 /* If the call has exceeded its limit on samples or series, adds that limit to call->diag. Records
  * rejections by a limit of the tenant. */
 void tide__limits_explain(struct call *call);
+
+/* ---- admission.c ---- */
+
 /* Checks the length of the time range that a call reads. Errors: TIDE_ERR_LIMIT, explained in
  * call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__range_check(struct call *call, int64_t range_ms);
@@ -157,6 +161,11 @@ TIDE_CHECK_RESULT enum tide_err tide__blocked_check(struct call *call, struct ti
  * text. */
 TIDE_CHECK_RESULT enum tide_err tide__query_admit(struct call *call,
                                                   const struct tide_engine_params *params);
+/* Parses a LogQL query, and checks it against the limits of the tenant: time range, entries and
+ * blocked queries. Errors, explained in call->diag: TIDE_ERR_LIMIT, those of the parser;
+ * TIDE_ERR_INVALID for a metric query if needs_lines is set. */
+TIDE_CHECK_RESULT enum tide_err
+tide__logql_admit(struct call *call, const struct tide_logs_params *params, bool needs_lines);
 
 /* ---- read_consistency.c ---- */
 
@@ -192,7 +201,7 @@ void tide__top_queries_add(const struct call *call);
 void tide__top_queries_write(struct tide_querier *querier, struct tide_slice tenant,
                              struct tide_json *json);
 
-/* ---- query_list_api.c ---- */
+/* ---- query_list.c ---- */
 
 /* Returns whether another item fits into a list. */
 bool tide__list_has_room(const struct tide_json *json);
@@ -203,6 +212,8 @@ void tide__process_write(const struct tide_querier *querier, struct tide_json *j
 
 void tide__active_init(struct tide_querier *querier);
 void tide__active_deinit(struct tide_querier *querier);
+/* Adds a call to the list of running queries, and begins its span. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__active_add(struct call *call);
 void tide__active_remove(struct call *call); /* Allowed for calls that are not in the list. */
 /* Writes the running and waiting queries of a tenant into the open array. */
 void tide__active_write(struct tide_querier *querier, struct tide_http_server *server,
@@ -301,8 +312,6 @@ void tide__response_finish(struct response *response);
 void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
                           void (*write)(const struct tide_querier *querier,
                                         struct tide_json *json));
-/* Counts a response that was not written by the functions above. */
-void tide__response_count(bool complete);
 /* Writes {"a":"b",…}. */
 void tide__json_labels(struct tide_json *json, struct tide_labels labels);
 
@@ -318,12 +327,10 @@ TIDE_CHECK_RESULT enum tide_err tide__promql_run(struct call *call,
 void tide__write_result(struct response *response, const struct tide_engine_result *result,
                         size_t series_count);
 
-/* ---- loki/request.c, jaeger/routes.c, tempo/request.c ---- */
+/* ---- loki/routes.c, jaeger/routes.c, tempo/routes.c ---- */
 
 extern const struct endpoint tide__loki_endpoints[], tide__jaeger_endpoints[],
     tide__tempo_endpoints[];
-/* Responds with an error in the envelope of one of Jaeger's APIs. */
-void tide__jaeger_respond_error(struct tide_http_exchange *x, int status, const char *message);
 
 /* ---- query_stats.c ---- */
 

@@ -2,20 +2,6 @@
  * own queries, so it also sends the request to the others. */
 #include "querier_private.h"
 
-/* More than the longest item of a list: a path and a query of 4 KiB, with all bytes escaped. */
-#define ITEM_BYTES (64u << 10)
-
-bool tide__list_has_room(const struct tide_json *json)
-{
-    return json->out->len + ITEM_BYTES < TIDE_QUERIER_LIST_BYTES_MAX;
-}
-
-void tide__process_write(const struct tide_querier *querier, struct tide_json *json)
-{
-    if (querier->options.others != NULL)
-        tide_json_field_str(json, "process", querier->options.others->address);
-}
-
 void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
                        const struct tide_querier_list_request *list_request, struct tide_buf *out)
 {

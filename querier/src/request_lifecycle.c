@@ -1,128 +1,11 @@
-/* The life cycle of a call: setup, memory accounting, streamed responses and errors. */
+/* The life cycle of a call: setup, memory accounting and streamed responses. */
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
-#include "tide/base/metrics.h"
 
 #define JSON_TYPE "application/json"
 #define FLUSH_BYTES (128u << 10)
-
-TIDE_COUNTER(responses_ok, "tide_querier_requests_total", "outcome=\"success\"",
-             "API requests by outcome.");
-TIDE_COUNTER(responses_bad, "tide_querier_requests_total", "outcome=\"refused\"",
-             "API requests by outcome.");
-TIDE_COUNTER(responses_failed, "tide_querier_requests_total", "outcome=\"failed\"",
-             "API requests by outcome.");
-
-/* ---- Errors ---- */
-
-/* Returns the status of an error in the APIs for logs and traces. */
-static int status_of(enum tide_err err)
-{
-    const int status = tide_http_api_status(err);
-
-    return err == TIDE_ERR_TIMEOUT    ? 504
-           : err == TIDE_ERR_CANCELED ? 499
-           : status == 422            ? 400
-                                      : status;
-}
-
-static void respond_plain_error(struct tide_http_exchange *x, int status, const char *message)
-{
-    struct tide_buf body = {0};
-
-    tide_buf_printf(&body, "%s\n", message);
-    tide_http_add_header(x, "X-Content-Type-Options", "nosniff");
-    tide_http_respond(x, status, "text/plain; charset=utf-8", &body);
-}
-
-void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message)
-{
-    const struct tide_slice path = tide_http_path(x);
-    const char *text = message[0] != '\0' ? message : tide_err_text(err);
-
-    /* Counted first, so that the client finds its request in the metrics. */
-    tide_metric_add(tide_http_api_status(err) < 500 ? &responses_bad : &responses_failed, 1);
-    if (tide_slice_starts(path, TIDE_SLICE("/loki/")) ||
-        tide_slice_starts(path, TIDE_SLICE("/tempo/")))
-        respond_plain_error(x, status_of(err), text);
-    else if (tide_slice_starts(path, TIDE_SLICE("/jaeger/")))
-        tide__jaeger_respond_error(x, status_of(err), text);
-    else
-        tide_http_api_respond_error(x, err, message);
-}
-
-void tide_querier_respond_timed_out(struct tide_http_exchange *x)
-{
-    tide__respond_error(x, TIDE_ERR_TIMEOUT, "query timed out in query queue");
-}
-
-void tide__call_fail(struct call *call, enum tide_err err)
-{
-    if (err == TIDE_ERR_LIMIT)
-        tide__limits_explain(call);
-    call->failed = true;
-    tide__respond_error(call->x, err, call->diag.text);
-}
-
-enum tide_err tide__evaluation_error(struct call *call, enum tide_err err,
-                                     const struct tide_diag *diag)
-{
-    /* The query is too large; the machine has memory. */
-    if (err == TIDE_ERR_NO_MEMORY && atomic_load(&call->limits.refused_bytes) > 0)
-        err = TIDE_ERR_LIMIT;
-    if (err == TIDE_ERR_TIMEOUT)
-        return tide_diag_err(&call->diag, err, "query timed out in expression evaluation");
-    if (err == TIDE_ERR_CANCELED)
-        return tide_diag_err(&call->diag, err, "query was canceled in expression evaluation");
-    if (call->diag.text[0] != '\0') /* The querier's own code has explained it. */
-        return err;
-    call->diag = *diag;
-    if (err == TIDE_ERR_LIMIT)
-        tide__call_explain_memory(call);
-    return err;
-}
-
-enum tide_err tide__call_over_memory(struct call *call)
-{
-    enum tide_err err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
-                                      "the response needs more memory than a query may use");
-
-    tide__call_explain_memory(call);
-    return err;
-}
-
-static double mib(uint64_t bytes)
-{
-    return (double)bytes / (1 << 20);
-}
-
-void tide__call_explain_memory(struct call *call)
-{
-    const struct tide_query_limits *limits = &call->limits;
-    const struct tide_query_budget *budget = limits->budget;
-    const struct tide_diag why = call->diag;
-    uint64_t asked = atomic_load_explicit(&limits->refused_bytes, memory_order_relaxed);
-    uint64_t own = atomic_load_explicit(&limits->refused_budget_bytes, memory_order_relaxed);
-    uint64_t peak = atomic_load_explicit(&limits->memory_peak_bytes, memory_order_relaxed);
-
-    if (asked == 0)
-        return;
-    call->diag.text[0] = '\0';
-    tide_diag_set(&call->diag,
-                  "%s: it held %.1f MiB of %.1f (%s) and asked for %.1f more; "
-                  "queries of this tenant held %.1f MiB of %.1f, and all hold %.1f of %.1f "
-                  "(query.max_total_memory)",
-                  why.text, mib(peak), mib(limits->memory_bytes_max), tide__memory_limit_name(call),
-                  mib(asked), mib(own), mib(budget->memory_bytes_max),
-                  mib(budget->above->memory_bytes), mib(budget->above->memory_bytes_max));
-}
-
-enum tide_err tide__call_charged(struct call *call, enum tide_err err)
-{
-    return err == TIDE_ERR_LIMIT ? tide__call_over_memory(call) : err;
-}
 
 /* ---- The frame of a call ---- */
 
@@ -185,6 +68,21 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     tide_http_on_disconnect(x, cancel, call);
     tide_http_set_write_deadline(x, call->limits.deadline_mono_ms, &call->limits.canceled);
     return TIDE_OK;
+}
+
+enum tide_err tide__query_begin(struct call *call, struct tide_querier *querier,
+                                struct tide_http_exchange *x)
+{
+    enum tide_err err = tide__call_begin(call, querier, x);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide__active_add(call);
+    if (err != TIDE_OK) {
+        tide__call_fail(call, err);
+        tide__call_finish(call);
+    }
+    return err;
 }
 
 void tide__call_finish(struct call *call)
@@ -274,7 +172,7 @@ void tide__response_finish(struct response *response)
         tide__call_fail(call, tide__call_over_memory(call));
     } else if (is_long || response->streaming) {
         send(response);
-        tide_metric_add(response->err == TIDE_OK ? &responses_ok : &responses_failed, 1);
+        tide__response_count(response->err == TIDE_OK);
         tide_http_end(call->x, response->err == TIDE_OK);
         tide_buf_deinit(&response->buf);
         tide_query_memory_deinit(&memory);
@@ -285,7 +183,7 @@ void tide__response_finish(struct response *response)
         tide_buf_deinit(&response->buf);
         tide__call_fail(call, response->err);
     } else {
-        tide_metric_add(&responses_ok, 1);
+        tide__response_count(true);
         tide_http_respond(call->x, 200, response->content_type, &response->buf);
     }
 }
@@ -304,11 +202,6 @@ void tide__respond_object(struct tide_querier *querier, struct tide_http_exchang
     tide_json_object_end(&response.json);
     tide__response_end(&response, NULL, 0, NULL, 0);
     tide__call_finish(&call);
-}
-
-void tide__response_count(bool complete)
-{
-    tide_metric_add(complete ? &responses_ok : &responses_failed, 1);
 }
 
 void tide__json_labels(struct tide_json *json, struct tide_labels labels)

@@ -198,7 +198,7 @@ class Docs(unittest.TestCase):
 
     def test_the_paths_of_the_api_for_logs_are_documented(self):
         paths = re.findall(
-            r'\{"[A-Z,]+",\s*"(/[^"?]*)', (ROOT / "querier/src/loki/request.c").read_text(encoding="utf-8")
+            r'\{"[A-Z,]+",\s*"(/[^"?]*)', (ROOT / "querier/src/loki/routes.c").read_text(encoding="utf-8")
         )
         self.assertEqual(set(paths), set(re.findall(r"`(/loki/api/v1/[^` ]+)`", page("logs/api.md"))))
 

@@ -50,10 +50,8 @@ enum tide_err tide__jaeger_errors(struct call *call);
 enum tide_err tide__jaeger_latencies(struct call *call);
 enum tide_err tide__jaeger_min_step(struct call *call);
 
-/* ---- routes.c ---- */
+/* ---- envelope.c ---- */
 
-/* Returns whether a request is for /api/v3. */
-bool tide__jaeger_is_v3(const struct tide_http_exchange *x);
 /* Begins a response and the array of its items, which is "data" in the old API. */
 void tide__jaeger_list_begin(struct response *response, struct call *call, const char *v3_key);
 /* Ends both, and frees the result. Returns TIDE_OK. */

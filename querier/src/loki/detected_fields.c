@@ -270,7 +270,7 @@ enum tide_err tide__loki_detected_fields(struct call *call)
     if (err == TIDE_OK)
         err = tide__param_count(call, "limit", &limit);
     if (err == TIDE_OK)
-        err = tide__loki_admit(call, &request.params, true);
+        err = tide__logql_admit(call, &request.params, true);
     if (err == TIDE_OK)
         err = tide__loki_run(call, &request, &result);
     if (err == TIDE_OK)

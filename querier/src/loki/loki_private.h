@@ -41,11 +41,6 @@ enum tide_err tide__loki_run_query(struct call *call, const struct loki_request 
 TIDE_CHECK_RESULT enum tide_err tide__loki_run(struct call *call,
                                                const struct loki_request *request,
                                                struct tide_logs_result **out);
-/* Parses the query, and checks it against the limits of the tenant: time range, entries and blocked
- * queries. Errors, explained in call->diag: TIDE_ERR_LIMIT, those of the parser; TIDE_ERR_INVALID
- * for a metric query if needs_lines is set. */
-TIDE_CHECK_RESULT enum tide_err
-tide__loki_admit(struct call *call, const struct tide_logs_params *params, bool needs_lines);
 
 /* ---- streams_json.c ---- */
 

@@ -56,7 +56,7 @@ enum tide_err tide__loki_patterns(struct call *call)
     if (err == TIDE_OK)
         err = tide__loki_step(call, params);
     if (err == TIDE_OK)
-        err = tide__loki_admit(call, params, true);
+        err = tide__logql_admit(call, params, true);
     if (params->step_ns < SECOND_NS) /* The response has whole seconds. */
         params->step_ns = SECOND_NS;
     params->limit = PATTERNS_DEFAULT;

@@ -39,7 +39,7 @@ static enum tide_err read_params(struct call *call, bool instant, struct tide_lo
     }
     if (err == TIDE_OK)
         err = read_log_params(call, params);
-    return err == TIDE_OK ? tide__loki_admit(call, params, false) : err;
+    return err == TIDE_OK ? tide__logql_admit(call, params, false) : err;
 }
 
 /* ---- query and query_range ---- */

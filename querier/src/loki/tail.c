@@ -79,7 +79,7 @@ static enum tide_err tail_init(struct call *call, struct tail *tail)
     if (err == TIDE_OK)
         err = tide__loki_entry_limit(call, "limit", &params);
     if (err == TIDE_OK)
-        err = tide__loki_admit(call, &params, true);
+        err = tide__logql_admit(call, &params, true);
     if (err == TIDE_OK) /* A tail ignores `end`. */
         err = tide__range_check(call, now_ms - tide_logs_ms(params.start_ns));
     if (err == TIDE_OK)
