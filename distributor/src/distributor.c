@@ -17,21 +17,6 @@
 #define ACTIVE_STREAMS_MAX 1000000u
 #define UNDATED_DOCUMENTS_MAX 100000u
 
-void tide__slow_add(struct tide__request *request)
-{
-    struct tide_distributor *distributor = request->distributor;
-
-    request->slow_next = NULL;
-    pthread_mutex_lock(&distributor->lock);
-    if (distributor->slow_last != NULL)
-        distributor->slow_last->slow_next = request;
-    else
-        distributor->slow_first = request;
-    distributor->slow_last = request;
-    pthread_mutex_unlock(&distributor->lock);
-    tide_worker_wake(distributor->slow_worker);
-}
-
 /* Takes the first request out of the queue whose time has come. Otherwise returns NULL, and sets
  * *wait_ms to the time until then. */
 static struct tide__request *slow_take(struct tide_distributor *distributor, int64_t *wait_ms)

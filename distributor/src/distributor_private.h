@@ -3,7 +3,7 @@
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
-#include "logs/recent_keys_private.h"
+#include "recent_keys_private.h"
 #include "request_private.h"
 #include "series/stage_private.h"
 #include "tide/base/worker.h"

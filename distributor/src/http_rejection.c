@@ -1,57 +1,14 @@
 /* Writes that the HTTP server rejects by itself: for their size, their credentials or their path,
  * or because it is overloaded. */
+#include "content_negotiation_private.h"
 #include "logs/routes_private.h"
 #include "otlp/response_private.h"
-#include "prometheus/content_negotiation_private.h"
 
-static bool has(struct tide_slice text, const char *part)
+static bool is_otlp(struct tide_slice pattern)
 {
-    return tide_slice_find(text, tide_slice_str(part)) != SIZE_MAX;
-}
-
-/* Returns whether a request without a route seems to come from a sender with a wrong URL. */
-static bool looks_like_a_write(const struct tide_http_exchange *x)
-{
-    const struct tide_slice type = tide_http_header(x, "Content-Type"), path = tide_http_path(x);
-
-    return path.len > 0 && !tide_slice_eq(tide_http_method(x), TIDE_SLICE("GET")) &&
-           (has(type, "protobuf") || has(type, "json") || has(path, "/Export") ||
-            tide_http_header(x, "Content-Encoding").len > 0);
-}
-
-static enum tide_signal_id signal_of(const struct tide_http_route *route)
-{
-    if (route == NULL)
-        return TIDE_SIGNALS;
-    if (route->pool == TIDE_HTTP_POOL_WRITE)
-        return TIDE_SIGNAL_METRICS;
-    return has(tide_slice_str(route->path), "trace") || has(tide_slice_str(route->path), "spans")
-               ? TIDE_SIGNAL_TRACES
-               : TIDE_SIGNAL_LOGS;
-}
-
-static void report(struct tide_distributor *distributor, const struct tide_http_exchange *x,
-                   const struct tide_http_rejection *rejection)
-{
-    const struct tide_slice named = tide_http_header(x, "X-Scope-OrgID");
-    const struct tide__client_errors errors = {.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] =
-                                                   rejection->status != 429};
-    struct tide__sender sender = {.address = tide_http_peer(x),
-                                  .agent = tide_http_header(x, "User-Agent"),
-                                  .tenant = named.len > 0 ? named : tide_http_tenant(x),
-                                  .is_unverified = !rejection->is_authorized};
-    struct tide_diag text = {{0}};
-
-    if (tide_tenant_check("X-Scope-OrgID", sender.tenant, NULL) != TIDE_OK)
-        sender.tenant = TIDE_SLICE("");
-    tide_diag_set(&text, "%.*s: %s%s", TIDE_SLICE_ARGS(tide_slice_cut_utf8(tide_http_path(x), 100)),
-                  rejection->message, rejection->status == 413 ? " (write.max_recv_msg_size)" : "");
-    tide__request_report(distributor, &sender,
-                         &(struct tide__sent){.signal = signal_of(rejection->route),
-                                              .status = rejection->status,
-                                              .text = text.text,
-                                              .has_failed = true,
-                                              .errors = &errors});
+    return tide_slice_find(pattern, TIDE_SLICE("/v1/metrics")) != SIZE_MAX ||
+           tide_slice_find(pattern, TIDE_SLICE("/v1/logs")) != SIZE_MAX ||
+           tide_slice_find(pattern, TIDE_SLICE("/v1/traces")) != SIZE_MAX;
 }
 
 const char *tide_distributor_http_rejected(void *context, struct tide_http_exchange *x,
@@ -61,12 +18,12 @@ const char *tide_distributor_http_rejected(void *context, struct tide_http_excha
     const struct tide_http_route *route = rejection->route;
     const struct tide_slice pattern = tide_slice_str(route != NULL ? route->path : "");
 
-    if (route != NULL ? route->context != context : !looks_like_a_write(x))
+    if (route != NULL && route->context != context)
         return NULL;
-    report(context, x, rejection);
+    tide__rejection_report(context, x, rejection);
     if (route != NULL && route->handler == tide__handle_elasticsearch)
         return tide__elasticsearch_error(x, rejection->status, rejection->message, body);
-    if (!has(pattern, "/v1/metrics") && !has(pattern, "/v1/logs") && !has(pattern, "/v1/traces"))
+    if (!is_otlp(pattern))
         return NULL;
     return tide__is_media_type(tide_http_header(x, "Content-Type"), "application/json")
                ? tide__otlp_respond_json(rejection->status, rejection->message, "", 0, body)

@@ -197,3 +197,18 @@ void tide__request_end(struct tide__request *request, const struct tide__sent *s
     tide__inflight_release(request->inflight, request->share, request->inflight_bytes);
     tide_metric_add(request->kind->in_flight_bytes, -(int64_t)request->inflight_bytes);
 }
+
+void tide__slow_add(struct tide__request *request)
+{
+    struct tide_distributor *distributor = request->distributor;
+
+    request->slow_next = NULL;
+    pthread_mutex_lock(&distributor->lock);
+    if (distributor->slow_last != NULL)
+        distributor->slow_last->slow_next = request;
+    else
+        distributor->slow_first = request;
+    distributor->slow_last = request;
+    pthread_mutex_unlock(&distributor->lock);
+    tide_worker_wake(distributor->slow_worker);
+}

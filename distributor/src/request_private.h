@@ -108,6 +108,11 @@ void tide__push_span_end(const struct tide_trace_span *span, uint32_t shard, enu
 /* Counts a request for its tenant and its sender, and logs what was wrong with it. */
 void tide__request_report(struct tide_distributor *distributor, const struct tide__sender *sender,
                           const struct tide__sent *sent);
+/* Does the same for a request that was rejected without having begun. If it has no route, it counts
+ * only if it looks like a write. */
+void tide__rejection_report(struct tide_distributor *distributor,
+                            const struct tide_http_exchange *x,
+                            const struct tide_http_rejection *rejection);
 /* Ends a request, before its response: reports it, ends the span and releases the room. */
 void tide__request_end(struct tide__request *request, const struct tide__sent *sent);
 

@@ -24,7 +24,7 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
                  const struct tide__write_body *body, enum tide_err err,
                  const struct tide_diag *diag);
 
-/* The handlers of prometheus/routes.c; context is the distributor. Threads: any number at once. */
+/* The handlers of metrics/routes.c; context is the distributor. Threads: any number at once. */
 void tide__handle_remote_write(void *context, struct tide_http_exchange *x);
 void tide__handle_otlp(void *context, struct tide_http_exchange *x);
 void tide__handle_otlp_grpc(void *context, struct tide_http_exchange *x);

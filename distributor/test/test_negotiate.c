@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "prometheus/content_negotiation_private.h"
+#include "content_negotiation_private.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define V2 "io.prometheus.write.v2.Request"

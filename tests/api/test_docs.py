@@ -25,7 +25,7 @@ def route_paths():
         "querier/src/querier.c",
         "tidemark/admin/src/backup_api.c",
         "tidemark/src/http_routes.c",
-        "distributor/src/prometheus/routes.c",
+        "distributor/src/metrics/routes.c",
         "distributor/src/logs/routes.c",
     ):
         paths.update(re.findall(r'\{"[A-Z,]+",\s*"(/[^"?]*)', (ROOT / source).read_text(encoding="utf-8")))

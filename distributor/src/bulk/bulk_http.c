@@ -1,7 +1,7 @@
 #include "bulk_request_private.h"
 
+#include "content_negotiation_private.h"
 #include "otlp/response_private.h"
-#include "prometheus/content_negotiation_private.h"
 #include "write_request_private.h"
 
 static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)

@@ -150,7 +150,7 @@ static void respond_setup(void *context, struct tide_http_exchange *x, const str
                        "or INDEX/_doc, and query them with LogQL"};
 
         status = rejection.status;
-        (void)tide_distributor_http_rejected(context, x, &rejection, &body);
+        tide__rejection_report(context, x, &rejection);
         (void)write_error(status, rejection.message, &body);
     }
     tide_http_respond(x, status, JSON, &body);

@@ -1,8 +1,8 @@
 /* The HTTP and gRPC side of the protocols for logs: paths, headers, parameters and responses. */
 #include "routes_private.h"
 
+#include "content_negotiation_private.h"
 #include "otlp/response_private.h"
-#include "prometheus/content_negotiation_private.h"
 #include "write_request_private.h"
 
 #include "tide/base/assert.h"

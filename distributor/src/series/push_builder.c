@@ -40,7 +40,9 @@ static void stager_free(struct tide__stager *s)
     tide_arena_free(s->relabelled);
     tide_tenant_relabel_unref(s->options.tenant_relabel);
     tide_write_scanner_free(s->scanner);
-    tide__otlp_stage_free(s->otlp);
+    tide_otlp_reader_free(s->otlp_reader);
+    tide_buf_deinit(&s->otlp_message);
+    tide_mem_free(s->otlp);
     tide_mem_free(s);
 }
 
@@ -207,8 +209,7 @@ static void rules_begin(struct tide__stager *s)
     uint32_t version[2] = {s->limits_version, 0};
 
     s->rules = tide_tenant_relabel_find(s->options.tenant_relabel, s->body->tenant);
-    /* Other protocols do not name their senders. */
-    if (s->body->protocol != &tide__remote_write)
+    if (!s->body->protocol->has_ha_replicas)
         s->rules.replica_label.len = 0;
     version[1] = s->rules.replica_label.len > 0;
     s->key_salt = changes_labels(s)

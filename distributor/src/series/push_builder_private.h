@@ -39,7 +39,10 @@ struct tide__stager {
     uint32_t used_count;
     struct tide__lookup lookups[TIDE__LOOKUPS_MAX];
     unsigned lookup_count;
-    struct tide__otlp_stage *otlp; /* NULL until the first such request. */
+    /* For OTLP. The pointers are NULL until the first such request. */
+    struct tide_otlp_reader *otlp_reader;
+    struct tide_buf otlp_message;  /* A JSON body as protobuf. */
+    struct tide__otlp_stage *otlp; /* The state of metrics/otlp.c. It owns no memory. */
 
     /* For the request that is being staged. */
     const struct tide__write_body *body;
@@ -130,7 +133,5 @@ bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t star
  * protocol's unit. */
 bool tide__stager_rejects_time(struct tide__stager *s, int64_t ts_ms, int64_t unit_ns,
                                struct tide_diag *why);
-
-void tide__otlp_stage_free(struct tide__otlp_stage *otlp); /* NULL is allowed. */
 
 #endif

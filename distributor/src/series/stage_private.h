@@ -33,6 +33,8 @@ struct tide__protocol {
     bool last_write_wins;
     /* New series that are rejected under memory pressure are no reason to send the body again. */
     bool drops_new_series;
+    /* Senders name themselves in a replica label, for HA deduplication. */
+    bool has_ha_replicas;
 };
 extern const struct tide__protocol tide__remote_write;
 extern const struct tide__protocol tide__otlp;

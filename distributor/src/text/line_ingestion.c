@@ -1,6 +1,6 @@
 #include "line_ingestion_private.h"
 
-#include "prometheus/content_negotiation_private.h"
+#include "content_negotiation_private.h"
 #include "write_request_private.h"
 
 #include "tide/base/clock.h"

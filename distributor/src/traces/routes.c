@@ -1,8 +1,8 @@
 /* The HTTP and gRPC side of OTLP for traces, and the HTTP side of Zipkin. */
 #include "tide/distributor/traces.h"
 
+#include "content_negotiation_private.h"
 #include "otlp/response_private.h"
-#include "prometheus/content_negotiation_private.h"
 #include "trace_request_private.h"
 
 static void take(void *context, struct tide_http_exchange *x, struct tide__traces_body *body,

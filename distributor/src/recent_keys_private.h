@@ -1,7 +1,7 @@
 /* The keys that each tenant has used within the last hour, with a value for each. If there are too
  * many, tenants with more than an equal share lose their least recently used ones. Threads: any. */
-#ifndef TIDE_DISTRIBUTOR_LOGS_RECENT_KEYS_PRIVATE_H
-#define TIDE_DISTRIBUTOR_LOGS_RECENT_KEYS_PRIVATE_H
+#ifndef TIDE_DISTRIBUTOR_RECENT_KEYS_PRIVATE_H
+#define TIDE_DISTRIBUTOR_RECENT_KEYS_PRIVATE_H
 
 #include "tide/base/map.h"
 

@@ -1,7 +1,7 @@
 /* OpenTelemetry metrics: reads the bodies, and responds as OTLP specifies. Source:
  * opentelemetry.io, "OTLP Specification 1.x". */
-#include "prometheus/content_negotiation_private.h"
-#include "response_private.h"
+#include "content_negotiation_private.h"
+#include "otlp/response_private.h"
 #include "series/push_builder_private.h"
 #include "write_request_private.h"
 
@@ -10,8 +10,6 @@
 /* State that a stager keeps for these requests. */
 struct tide__otlp_stage {
     struct tide__stager *s;
-    struct tide_otlp_reader *reader;
-    struct tide_buf message; /* A JSON body as protobuf. */
     /* Samples whose cache lines have been prefetched. */
     struct tide_otlp_sample waiting[TIDE__LOOKUPS_MAX];
     unsigned waiting_count;
@@ -22,15 +20,6 @@ struct tide__otlp_stage {
 static const struct tide_otlp_options defaults;
 
 /* ---- Stages ---- */
-
-void tide__otlp_stage_free(struct tide__otlp_stage *otlp)
-{
-    if (otlp == NULL)
-        return;
-    tide_otlp_reader_free(otlp->reader);
-    tide_buf_deinit(&otlp->message);
-    tide_mem_free(otlp);
-}
 
 /* Makes s->otlp, unless an earlier request has done so. */
 static enum tide_err prepare(struct tide__stager *s)
@@ -45,8 +34,8 @@ static enum tide_err prepare(struct tide__stager *s)
     s->otlp->waiting_count = 0;
     s->otlp->skips_info = false;
     s->otlp->last_refused = UINT32_MAX;
-    return s->otlp->reader != NULL ? TIDE_OK
-                                   : tide_otlp_reader_new(options, &s->limits, &s->otlp->reader);
+    return s->otlp_reader != NULL ? TIDE_OK
+                                  : tide_otlp_reader_new(options, &s->limits, &s->otlp_reader);
 }
 
 static uint64_t seed_of(const struct tide__stager *s)
@@ -135,7 +124,7 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
     struct tide__stager *s = otlp->s;
     struct tide_hash128 identity;
     struct tide_labels labels;
-    enum tide_err err = tide_otlp_labels(otlp->reader, &sample->series, &labels, diag);
+    enum tide_err err = tide_otlp_labels(otlp->s->otlp_reader, &sample->series, &labels, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -277,7 +266,7 @@ static enum tide_err take_metric(void *context, const struct tide_otlp_metric *m
 
     if ((!s->body->with_labels &&
          tide__ref_cache_get(s->options.cache, metric->key, &shard, &ref)) ||
-        !tide_otlp_metadata(otlp->reader, metric, &metadata))
+        !tide_otlp_metadata(s->otlp_reader, metric, &metadata))
         return TIDE_OK;
     return tide__stager_metadata(s, &metadata, &metric->key);
 }
@@ -295,7 +284,7 @@ static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
     if (err != TIDE_OK)
         return err;
     tide__ref_cache_begin(s->options.cache);
-    err = tide_otlp_read(s->otlp->reader, body, seed_of(s), &sink, &diag);
+    err = tide_otlp_read(s->otlp_reader, body, seed_of(s), &sink, &diag);
     tide__ref_cache_end(s->options.cache);
     /* The response says why the request was rejected, not what was wrong with one metric before. */
     if (err != TIDE_OK && diag.text[0] != '\0')
@@ -311,9 +300,9 @@ static enum tide_err from_json(struct tide__stager *s, struct tide_slice *body,
 
     if (err != TIDE_OK)
         return err;
-    tide_buf_reset(&s->otlp->message);
-    err = tide_otlp_from_json(*body, &s->otlp->message, diag);
-    *body = tide_buf_view(&s->otlp->message);
+    tide_buf_reset(&s->otlp_message);
+    err = tide_otlp_from_json(*body, &s->otlp_message, diag);
+    *body = tide_buf_view(&s->otlp_message);
     return err;
 }
 
@@ -362,8 +351,8 @@ static bool print_point(struct tide__stager *s, struct tide_slice body, uint32_t
 
     if (prepare(s) != TIDE_OK)
         return false;
-    search.reader = s->otlp->reader;
-    return tide_otlp_read(s->otlp->reader, body, seed_of(s), &sink, NULL) == TIDE_END;
+    search.reader = s->otlp_reader;
+    return tide_otlp_read(s->otlp_reader, body, seed_of(s), &sink, NULL) == TIDE_END;
 }
 
 static bool print_json(struct tide__stager *s, struct tide_slice body, uint32_t index,

@@ -487,8 +487,11 @@ static const char *write_response(void *caller, int status, const char *text,
     return "text/plain; charset=utf-8";
 }
 
-const struct tide__protocol tide__remote_write = {
-    .stage = stage_body, .print = print_series, .respond = write_response, .status_ok = 204};
+const struct tide__protocol tide__remote_write = {.stage = stage_body,
+                                                  .print = print_series,
+                                                  .respond = write_response,
+                                                  .status_ok = 204,
+                                                  .has_ha_replicas = true};
 
 /* Years of history have many more series than are active, and would take the places of live ones.
  * Errors: TIDE_ERR_FORBIDDEN. */

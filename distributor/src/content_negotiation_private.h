@@ -1,6 +1,6 @@
 /* Reads the type and the compression of a body from the headers. Pure functions. */
-#ifndef TIDE_DISTRIBUTOR_PROMETHEUS_CONTENT_NEGOTIATION_PRIVATE_H
-#define TIDE_DISTRIBUTOR_PROMETHEUS_CONTENT_NEGOTIATION_PRIVATE_H
+#ifndef TIDE_DISTRIBUTOR_CONTENT_NEGOTIATION_PRIVATE_H
+#define TIDE_DISTRIBUTOR_CONTENT_NEGOTIATION_PRIVATE_H
 
 #include "tide/formats/write_request.h"
 
