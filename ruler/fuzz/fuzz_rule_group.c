@@ -1,8 +1,8 @@
 /* Any text that a client sends as a group of rules has an error with a message, or its templates
  * run, and what the client gets back is a group with as many rules. It needs little stack, time and
  * memory. */
-#include "files/rules_private.h"
 #include "fuzz_limits.h"
+#include "rules_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/codec/yaml_writer.h"

@@ -1,6 +1,6 @@
 /* Any file of objectives becomes rules that a rule file may have, or has an error with a message.
  */
-#include "files/rules_private.h"
+#include "rules_private.h"
 #include "slo/slo_private.h"
 
 #include "tide/base/assert.h"

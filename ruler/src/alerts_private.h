@@ -3,7 +3,7 @@
 #ifndef TIDE_RULER_ALERTS_PRIVATE_H
 #define TIDE_RULER_ALERTS_PRIVATE_H
 
-#include "files/rules_private.h"
+#include "rules_private.h"
 
 #include "ruler.pb-c.h"
 

@@ -2,8 +2,8 @@
 #ifndef TIDE_RULER_CONFIG_SNAPSHOT_PRIVATE_H
 #define TIDE_RULER_CONFIG_SNAPSHOT_PRIVATE_H
 
+#include "alertmanager_config_private.h"
 #include "files/rule_set_private.h"
-#include "notifier/config_private.h"
 
 #include "tide/ruler/ruler.h"
 

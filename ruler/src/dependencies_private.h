@@ -2,7 +2,7 @@
 #ifndef TIDE_RULER_DEPENDENCIES_PRIVATE_H
 #define TIDE_RULER_DEPENDENCIES_PRIVATE_H
 
-#include "files/rules_private.h"
+#include "rules_private.h"
 
 #include "tide/promql/parse.h"
 

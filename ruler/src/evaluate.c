@@ -83,14 +83,6 @@ void tide__rule_group_state_deinit(struct tide__group_state *state)
 
 /* ---- Limits ---- */
 
-int64_t tide__rule_deadline(const struct tide__eval_context *env)
-{
-    const int64_t own_ms = tide_clock_mono_ms() + env->timeout_ms;
-
-    return env->deadline_mono_ms != 0 && env->deadline_mono_ms < own_ms ? env->deadline_mono_ms
-                                                                        : own_ms;
-}
-
 static enum tide_err fail_quota(const struct evaluation *e)
 {
     return tide_diag_err(e->diag, TIDE_ERR_EXECUTION,
@@ -147,61 +139,6 @@ static enum tide_err limit_alerts(struct evaluation *e)
 }
 
 /* ---- Queries ---- */
-
-/* Returns whether a query failed only because other queries of its budget use memory. */
-static bool has_to_share(const struct tide_query_limits *limits)
-{
-    const uint64_t refused = atomic_load_explicit(&limits->refused_bytes, memory_order_relaxed);
-    const uint64_t most = atomic_load_explicit(&limits->memory_peak_bytes, memory_order_relaxed);
-
-    return refused > 0 && most <= limits->memory_bytes_max &&
-           refused <= limits->memory_bytes_max - most;
-}
-
-enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
-                                     struct tide_query_limits *limits, struct tide_diag *diag)
-{
-    if (atomic_load_explicit(&env->whole->canceled, memory_order_relaxed))
-        return TIDE_ERR_CANCELED;
-    if (env->queries_begun != NULL)
-        atomic_fetch_add_explicit(env->queries_begun, 1, memory_order_relaxed);
-    limits->whole = env->whole;
-    limits->deadline_mono_ms = tide__rule_deadline(env);
-    if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms()) {
-        tide_diag_set(diag, "the evaluation of the rule group timed out");
-        return TIDE_ERR_TIMEOUT;
-    }
-    limits->memory_bytes_max = env->memory_bytes_max;
-    limits->budget = env->budget;
-    return TIDE_OK;
-}
-
-enum tide_err tide__rule_query(const struct tide__eval_context *env,
-                               const struct tide_engine_params *params,
-                               struct tide_query_limits *limits, struct tide_engine_result **out,
-                               struct tide_diag *diag)
-{
-    enum tide_err err = tide__rule_query_begin(env, limits, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    err = tide_engine_query(env->engine, params, env->source, limits, out, diag);
-    if (err == TIDE_OK)
-        return TIDE_OK;
-    if (err == TIDE_ERR_NO_MEMORY && limits->refused_bytes > 0)
-        err = TIDE_ERR_LIMIT;
-    if (err == TIDE_ERR_LIMIT && env->waits_for_memory && has_to_share(limits))
-        err =
-            tide_diag_err(diag, TIDE_ERR_MEMORY_SHORT, "the query memory is in use by other rules");
-    tide__rule_query_end(limits, NULL);
-    return err;
-}
-
-void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_result *result)
-{
-    tide_engine_result_free(result);
-    tide_query_memory_release_all(limits);
-}
 
 /* ---- Recording rules ---- */
 
@@ -493,13 +430,6 @@ static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION, "rule result is not a vector or scalar");
     tide__outputs_begin(&e->state->outputs);
     return e->rule->alerts ? alert_all(e, *result) : record_all(e, *result);
-}
-
-bool tide__rule_error_is_transient(enum tide_err err)
-{
-    return err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_CANCELED ||
-           err == TIDE_ERR_OVERLOADED || err == TIDE_ERR_MEMORY_SHORT ||
-           err == TIDE_ERR_SERIES_SCARCE || err == TIDE_ERR_NO_MEMORY;
 }
 
 static bool has_alerting_rules(const struct tide__group *group)

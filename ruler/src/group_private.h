@@ -104,6 +104,8 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_sta
                                                           int64_t eval_time_ns,
                                                           struct tide_diag *diag);
 
+/* ---- rule_query.c ---- */
+
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
 int64_t tide__rule_deadline(const struct tide__eval_context *env);
 /* Sets the limits of a query that begins now. Errors: TIDE_ERR_CANCELED, the ruler stops;

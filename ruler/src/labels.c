@@ -1,6 +1,6 @@
 #include "labels_private.h"
 
-#include "files/rules_private.h"
+#include "rules_private.h"
 
 /* Beyond this, no more names are noted. */
 #define NAMES_BYTES_MAX 4096u

@@ -384,7 +384,7 @@ void tide__rule_cache_save(struct tide__rule_cache *cache, uint64_t version,
 const Ruler__ManagedCache *tide__rule_cache_load(const struct tide__rule_cache *cache,
                                                  struct tide_arena *arena);
 
-/* ---- notifier/alert_json.c ---- */
+/* ---- alert_json.c ---- */
 
 /* The label by which alert_relabel_configs can distinguish tenants. It is not sent. */
 #define TIDE__RELABEL_TENANT "__tenant_id__"

@@ -3,6 +3,8 @@
  */
 #include "ruler_private.h"
 
+#include "tide/base/assert.h"
+
 #define NS_MS INT64_C(1000000)
 /* Groups of a block. */
 #define BLOCK 128u
@@ -101,4 +103,24 @@ void tide__runs_changed(struct tide_ruler *ruler)
         ruler->runs[i]->block = i / BLOCK * BLOCK;
         ruler->runs[i]->quiet_ns = 0;
     }
+}
+
+/* ---- Readers of the groups, for which a reload waits ---- */
+
+void tide__ruler_read_begin(struct tide_ruler *ruler)
+{
+    pthread_mutex_lock(&ruler->lock);
+    while (ruler->paused)
+        pthread_cond_wait(&ruler->idle, &ruler->lock);
+    ruler->reader_count++;
+    pthread_mutex_unlock(&ruler->lock);
+}
+
+void tide__ruler_read_end(struct tide_ruler *ruler)
+{
+    pthread_mutex_lock(&ruler->lock);
+    TIDE_ASSERT(ruler->reader_count > 0);
+    ruler->reader_count--;
+    pthread_cond_broadcast(&ruler->idle);
+    pthread_mutex_unlock(&ruler->lock);
 }

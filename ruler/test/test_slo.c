@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "files/rules_private.h"
+#include "rules_private.h"
 #include "slo/slo_private.h"
 
 #include "tide/base/file.h"

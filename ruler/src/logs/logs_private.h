@@ -20,29 +20,4 @@ const struct tide_logql_range *tide__logql_first_range(const struct tide_logql_e
 void tide__logql_print_source(const struct tide_logql_expr *expr, struct tide_labels series,
                               struct tide_buf *out);
 
-/* ---- template_logs.c: the template function logs ---- */
-
-/* The most log queries of one evaluation of a rule. Each may read as much as the rule itself. */
-#define TIDE__TEMPLATE_LOGS_MAX 20u
-
-/* The state of the function during one evaluation of a rule. Set the first two members. */
-struct tide__template_logs {
-    struct tide_slice logql; /* That of the rule. */
-    int64_t data_ms;
-
-    struct tide_arena *arena; /* NULL until the first call. */
-    struct tide_logql parsed;
-    struct tide__template_lines {
-        struct tide_slice query;
-        uint32_t count;
-        struct tide_slice text;
-    } results[TIDE__TEMPLATE_LOGS_MAX];
-    size_t result_count;
-};
-
-/* Implements tide_template_data.logs; the context is a struct tide__template_queries. */
-enum tide_err tide__template_logs(void *context, struct tide_labels labels, struct tide_slice query,
-                                  uint32_t count, struct tide_slice *out, struct tide_diag *diag);
-void tide__template_logs_deinit(struct tide__template_logs *logs);
-
 #endif

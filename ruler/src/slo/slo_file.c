@@ -1,7 +1,7 @@
 /* Reads SLO files in the formats of sloth and OpenSLO, and converts them to rule files. */
 #include "slo_private.h"
 
-#include "files/rules_private.h"
+#include "rules_private.h"
 
 #include "tide/base/hash.h"
 #include "tide/base/number.h"

@@ -1,4 +1,5 @@
 /* The template function logs, which puts log lines into the text of an alert. */
+#include "logs/logs_private.h"
 #include "template_queries_private.h"
 
 #include "tide/logengine/engine.h"

@@ -1,7 +1,7 @@
 /* How Alertmanagers are found and reached: the elements of `ruler.alertmanagers`. They never
  * change. Source: Prometheus documentation, "Configuration", alertmanager_config. */
-#ifndef TIDE_RULER_NOTIFIER_CONFIG_PRIVATE_H
-#define TIDE_RULER_NOTIFIER_CONFIG_PRIVATE_H
+#ifndef TIDE_RULER_ALERTMANAGER_CONFIG_PRIVATE_H
+#define TIDE_RULER_ALERTMANAGER_CONFIG_PRIVATE_H
 
 #include "files/yaml_fields_private.h"
 

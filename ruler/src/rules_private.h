@@ -1,6 +1,6 @@
 /* Rules and groups as the files describe them. They never change, and live in one arena. */
-#ifndef TIDE_RULER_FILES_RULES_PRIVATE_H
-#define TIDE_RULER_FILES_RULES_PRIVATE_H
+#ifndef TIDE_RULER_RULES_PRIVATE_H
+#define TIDE_RULER_RULES_PRIVATE_H
 
 #include "tide/base/hash.h"
 #include "tide/labels/labels.h"

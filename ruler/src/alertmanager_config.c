@@ -1,4 +1,4 @@
-#include "config_private.h"
+#include "alertmanager_config_private.h"
 
 #define TIMEOUT_MS_DEFAULT 10000
 
