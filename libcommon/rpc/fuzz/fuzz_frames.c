@@ -79,7 +79,7 @@ static void check(struct tide_slice input)
     tide__tcp_streams_init(&owner);
     stream->owner = &owner;
     stream->loop = &loop;
-    stream->channel = (input.ptr[0] & 1) != 0 ? channel : NULL;
+    stream->route = (input.ptr[0] & 1) != 0 ? tide__tcp_route(channel) : NULL;
     stream->handler = &handler;
     stream->context = &seen;
     stream->socket.fd = fds[0];

@@ -1,5 +1,5 @@
 /* The client side: channels, their connections, and unary calls. */
-#include "rpc_private.h"
+#include "tcp/tcp_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -276,11 +276,6 @@ void tide_rpc_channel_free(struct tide_rpc_channel *channel)
     tide_mem_free(channel);
 }
 
-struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel)
-{
-    return &channel->route;
-}
-
 void tide_rpc_channel_wake(struct tide_rpc_channel *channel)
 {
     pthread_mutex_lock(&channel->lock);
@@ -539,4 +534,38 @@ enum tide_err tide_rpc_call_wait(struct tide_rpc_channel *channel, const char *m
     pthread_cond_destroy(&waiter.cond);
     pthread_mutex_destroy(&waiter.lock);
     return waiter.err;
+}
+
+/* ---- TCP streams ---- */
+
+/* Timeout of the request for a ticket. */
+#define TICKET_TIMEOUT_MS 2000
+
+struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel)
+{
+    return &channel->route;
+}
+
+bool tide__tcp_should_try(struct tide_rpc_channel *channel)
+{
+    return tide_clock_mono_ms() >=
+           atomic_load_explicit(&channel->route.blocked_ms, memory_order_relaxed);
+}
+
+enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
+                             const struct tide_rpc_stream_handler *handler, void *context,
+                             struct tide_buf *first, struct tide_rpc_stream **out)
+{
+    struct tide__tcp_stream *stream = tide__tcp_client_new(&channel->route, handler, context);
+    struct tide_buf request = {0};
+
+    if (stream == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *out = &stream->base;
+    if (first != NULL && tide_rpc_stream_send(&stream->base, first, 0) != TIDE_OK)
+        tide_rpc_stream_cancel(&stream->base);
+    tide_buf_str(&request, method);
+    tide__rpc_call(channel, TIDE__TICKET_METHOD, &request, TICKET_TIMEOUT_MS,
+                   tide__tcp_ticket_received, stream, stream->peer);
+    return TIDE_OK;
 }

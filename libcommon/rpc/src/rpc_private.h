@@ -126,15 +126,6 @@ void tide__rpc_detail(char out[TIDE__RPC_DETAIL_BYTES_MAX + 1], const char *text
 
 struct tide__rpc_method;
 
-/* Returns the streaming method with this name that clients may open over TCP, or NULL. */
-struct tide__rpc_method *tide__rpc_method_find(struct tide_rpc_server *server,
-                                               struct tide_slice name);
-const char *tide__rpc_method_name(const struct tide__rpc_method *method);
-const struct tide_rpc_streaming *tide__rpc_method_streaming(const struct tide__rpc_method *method);
-/* Counts an open stream of the method, and returns false if there are too many. The server waits
- * for tide__rpc_method_end() before it stops. */
-TIDE_CHECK_RESULT bool tide__rpc_method_begin(struct tide__rpc_method *method);
-void tide__rpc_method_end(struct tide__rpc_method *method);
 /* Writes the IP address and the port of the other side of a call as text; "" if it has none. port
  * may be NULL. */
 void tide__rpc_peer(grpc_call *call, char out[TIDE__RPC_ADDRESS_BYTES], char port[8]);
@@ -206,7 +197,15 @@ grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64
 grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *tls,
                                                          uint64_t *generation);
 
+/* Returns a TLS session with the current certificates, or NULL if there is no memory. Each side
+ * must have a certificate that the authorities have signed. host: the name that the server's
+ * certificate must have; NULL on a server. */
+struct ssl_st *tide__rpc_tls_session(struct tide__rpc_tls *tls, const char *host);
+
 /* ---- TCP streams: connect_and_accept.c ---- */
+
+/* The call with which a client requests a ticket for a TCP stream. */
+#define TIDE__TICKET_METHOD "/tide.Direct/Ask"
 
 struct tide__tcp_stream;
 
@@ -223,28 +222,20 @@ void tide__tcp_streams_cancel(struct tide__tcp_streams *streams);
 void tide__tcp_streams_deinit(struct tide__tcp_streams *streams);
 
 struct tide__tcp_listener;
-/* Lets clients of the server open TCP streams. Call it before the server is started: it adds a
- * method. */
-TIDE_CHECK_RESULT enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server,
-                                                       struct tide_rpc_env *env,
+/* Opens the port for TCP streams, on the host of `address`. */
+TIDE_CHECK_RESULT enum tide_err tide__tcp_listener_new(struct tide_rpc_env *env,
                                                        const char *address,
                                                        struct tide__tcp_listener **out,
                                                        struct tide_diag *diag);
+/* Appends a ticket for one stream of the method, and the port. Errors: TIDE_ERR_LIMIT, all tickets
+ * are in use; those of tide_random_bytes(). */
+TIDE_CHECK_RESULT enum tide_err tide__tcp_ticket_issue(struct tide__tcp_listener *tcp_listener,
+                                                       struct tide__rpc_method *method,
+                                                       struct tide_buf *answer);
 /* Stops accepting connections. */
 void tide__tcp_listener_shut(struct tide__tcp_listener *tcp_listener);
 void tide__tcp_listener_cancel(struct tide__tcp_listener *tcp_listener);
 void tide__tcp_listener_free(struct tide__tcp_listener *tcp_listener);
-
-/* Returns whether a TCP stream to the other side of the channel should be tried. */
-bool tide__tcp_should_try(struct tide_rpc_channel *channel);
-/* Opens a TCP stream, and takes ownership of `first`, its first message. If the server cannot be
- * reached on its TCP port, closed() gets TIDE_ERR_UNSUPPORTED, and tide__tcp_should_try() returns
- * false for a while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK
- * as soon as the server has responded. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
-TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
-                                               const struct tide_rpc_stream_handler *handler,
-                                               void *context, struct tide_buf *first,
-                                               struct tide_rpc_stream **out);
 
 /* ---- Client: client_channel.c ---- */
 
@@ -256,7 +247,19 @@ struct tide__tcp_route {
     atomic_int_fast64_t blocked_ms; /* No TCP stream is tried before this time. Relaxed. */
     char host[TIDE__HOST_BYTES];    /* The name of the other side, for its certificate. */
 };
-struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel);
+
+struct tide__tcp_route *tide__tcp_route(struct tide_rpc_channel *channel); /* For tests. */
+/* Returns whether a TCP stream to the other side of the channel should be tried. */
+bool tide__tcp_should_try(struct tide_rpc_channel *channel);
+
+/* Opens a TCP stream, and takes ownership of `first`, its first message. If the server cannot be
+ * reached on its TCP port, closed() gets TIDE_ERR_UNSUPPORTED, and tide__tcp_should_try() returns
+ * false for a while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK
+ * as soon as the server has responded. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
+TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
+                                               const struct tide_rpc_stream_handler *handler,
+                                               void *context, struct tide_buf *first,
+                                               struct tide_rpc_stream **out);
 
 /* Does the same as tide_rpc_call(), and writes the IP address of the other side to peer before
  * done() is called. */

@@ -1,5 +1,5 @@
 /* The RPC server: registers methods, accepts calls and streams, and dispatches them. */
-#include "rpc_private.h"
+#include "method_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
@@ -28,69 +28,7 @@
 #define EXTERNAL_ADDRESS "external:listener"
 #define PLAINTEXT_ADDRESS "external:plaintext"
 
-struct tide__rpc_method {
-    struct tide__rpc_method *next;
-    struct tide_rpc_server *server;
-    char *name;
-    bool is_stream;
-    struct tide_rpc_unary unary;
-    struct tide_rpc_streaming streaming;
-    tide_rpc_resolver resolve; /* Set for the method of a proxy. */
-    void *handle; /* The method in gRPC. NULL: this entry takes the calls of unknown methods. */
-    uint32_t max;
-    atomic_uint_fast32_t in_flight; /* Relaxed: the bound need not be exact. */
-};
-
-struct tide_rpc_server {
-    struct tide_rpc_env *env;
-    struct tide__rpc_method *methods;
-    struct tide__rpc_method unknown;
-    grpc_server *server; /* NULL until started. */
-    struct tide__rpc_listener *listener;
-    void *acceptor;           /* Set and owned by gRPC. */
-    void *plaintext_acceptor; /* The same, beside one with TLS. NULL: there is none. */
-    uint16_t port;
-    uint64_t tls_generation;                 /* Guarded by gRPC's credentials. */
-    struct tide__tcp_listener *tcp_listener; /* NULL: all streams are calls. */
-    struct tide__rpc_tag stopped_tag;
-    atomic_uint node; /* 0: not known. Relaxed: it orders nothing. */
-
-    pthread_mutex_t lock; /* Guards the fields below. */
-    pthread_cond_t changed;
-    uint64_t live; /* Number of calls, waiting ones included, and of streams. */
-    bool stopped;  /* gRPC has closed all connections. */
-};
-
 static void arrived(void *owner, bool ok);
-
-/* ---- How many there are ---- */
-
-static void live_begin(struct tide_rpc_server *server)
-{
-    pthread_mutex_lock(&server->lock);
-    server->live++;
-    pthread_mutex_unlock(&server->lock);
-}
-
-/* The server may be gone when this returns. */
-static void live_end(struct tide_rpc_server *server)
-{
-    pthread_mutex_lock(&server->lock);
-    TIDE_ASSERT(server->live > 0);
-    server->live--;
-    pthread_cond_signal(&server->changed);
-    pthread_mutex_unlock(&server->lock);
-}
-
-static bool count_in(struct tide__rpc_method *method)
-{
-    return atomic_fetch_add_explicit(&method->in_flight, 1, memory_order_relaxed) < method->max;
-}
-
-static void count_out(struct tide__rpc_method *method)
-{
-    atomic_fetch_sub_explicit(&method->in_flight, 1, memory_order_relaxed);
-}
 
 /* ---- Arming ---- */
 
@@ -129,7 +67,7 @@ static bool arm_new(struct tide__rpc_method *method, struct tide__rpc_poller *po
         return false;
     call->method = method;
     call->poller = poller;
-    live_begin(method->server);
+    tide__rpc_live_begin(method->server);
     arm(call);
     return true;
 }
@@ -145,7 +83,7 @@ static void call_free(struct tide_rpc_call *call)
     struct tide_rpc_server *server = call->method->server;
 
     tide_mem_free(call);
-    live_end(server);
+    tide__rpc_live_end(server);
 }
 
 static void replied(void *owner, bool ok)
@@ -158,7 +96,7 @@ static void replied(void *owner, bool ok)
     grpc_metadata_array_destroy(&call->metadata);
     grpc_call_unref(call->call);
     if (call->counted)
-        count_out(call->method);
+        tide__rpc_count_out(call->method);
     if (call->arm_again)
         arm(call);
     else
@@ -202,7 +140,7 @@ static bool enter(struct tide_rpc_call *call)
     char text[TIDE__RPC_DETAIL_BYTES_MAX];
 
     call->counted = true;
-    if (count_in(call->method))
+    if (tide__rpc_count_in(call->method))
         return true;
     tide__rpc_count_refused();
     snprintf(text, sizeof(text), "more than %u concurrent calls of %s", (unsigned)call->method->max,
@@ -246,44 +184,7 @@ static void receive_request(struct tide_rpc_call *call)
 
 static void stream_over(void *context)
 {
-    struct tide__rpc_method *method = context;
-
-    count_out(method);
-    live_end(method->server);
-}
-
-struct tide__rpc_method *tide__rpc_method_find(struct tide_rpc_server *server,
-                                               struct tide_slice name)
-{
-    for (struct tide__rpc_method *m = server->methods; m != NULL; m = m->next)
-        if (m->is_stream && m->streaming.tcp && tide_slice_eq(name, tide_slice_str(m->name)))
-            return m;
-    return NULL;
-}
-
-const char *tide__rpc_method_name(const struct tide__rpc_method *method)
-{
-    return method->name;
-}
-
-const struct tide_rpc_streaming *tide__rpc_method_streaming(const struct tide__rpc_method *method)
-{
-    return &method->streaming;
-}
-
-bool tide__rpc_method_begin(struct tide__rpc_method *method)
-{
-    live_begin(method->server);
-    if (count_in(method))
-        return true;
-    tide__rpc_count_refused();
-    stream_over(method);
-    return false;
-}
-
-void tide__rpc_method_end(struct tide__rpc_method *method)
-{
-    stream_over(method);
+    tide__rpc_method_end(context);
 }
 
 static void handle_stream(struct tide_rpc_call *call)
@@ -303,9 +204,9 @@ static void handle_stream(struct tide_rpc_call *call)
         tide_rpc_reply(call, TIDE_ERR_NO_MEMORY, NULL, NULL);
         return;
     }
-    live_begin(method->server);
+    tide__rpc_live_begin(method->server);
     if (tide__rpc_stream_accept(&accepted) != TIDE_OK) {
-        live_end(method->server);
+        tide__rpc_live_end(method->server);
         tide_rpc_reply(call, TIDE_ERR_NO_MEMORY, NULL, NULL);
         return;
     }
@@ -517,6 +418,42 @@ static enum tide_err arm_all(struct tide_rpc_server *server, struct tide__rpc_me
     return TIDE_OK;
 }
 
+static void handle_ticket_request(void *context, struct tide_rpc_call *call,
+                                  struct tide_buf *request)
+{
+    struct tide_rpc_server *server = context;
+    struct tide__rpc_method *method = tide__rpc_method_find(server, tide_buf_view(request));
+    struct tide_buf answer = {0};
+    enum tide_err err;
+
+    if (method == NULL)
+        err = TIDE_ERR_UNSUPPORTED;
+    else if (!tide__rpc_admits(call, method->name))
+        err = TIDE_ERR_DENIED;
+    else
+        err = tide__tcp_ticket_issue(server->tcp_listener, method, &answer);
+    tide_rpc_reply(call, err,
+                   method == NULL ? "the method does not support the TCP transport" : NULL,
+                   &answer);
+}
+
+/* Lets clients open TCP streams. It adds a method, so it is called before gRPC starts. */
+static enum tide_err listen_on_tcp(struct tide_rpc_server *server, const char *address,
+                                   struct tide_diag *diag)
+{
+    const struct tide_rpc_unary unary = {
+        .method = TIDE__TICKET_METHOD, .handle = handle_ticket_request, .context = server};
+    enum tide_err err = tide__tcp_listener_new(server->env, address, &server->tcp_listener, diag);
+
+    if (err == TIDE_OK)
+        err = tide_rpc_server_unary(server, &unary);
+    if (err != TIDE_OK) {
+        tide__tcp_listener_free(server->tcp_listener);
+        server->tcp_listener = NULL;
+    }
+    return err;
+}
+
 enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *address,
                                     struct tide_diag *diag)
 {
@@ -528,8 +465,7 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
     err = tide__rpc_listener_new(server->env, address, &server->port, &server->listener, diag);
     if (err != TIDE_OK)
         return err;
-    if (tide__tcp_listener_new(server, server->env, address, &server->tcp_listener, &cause) !=
-        TIDE_OK)
+    if (listen_on_tcp(server, address, &cause) != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "rpc",
                  "TCP transport is disabled; all streams use gRPC, which uses more CPU", "error=%s",
                  cause.text);

@@ -1,5 +1,5 @@
 /* Loads, checks and reloads the certificates for mutual TLS. */
-#include "tcp/tcp_private.h"
+#include "rpc_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"
@@ -8,6 +8,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <sys/socket.h>
 

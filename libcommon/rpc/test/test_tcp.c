@@ -429,7 +429,7 @@ static void test_tcp__is_canceled_before_there_is_a_ticket(void **state)
     rig_gate_init(&owner.gate);
     tide__tcp_streams_init(&streams);
     stream = tide__tcp_new(rig.env);
-    stream->channel = rig.channel;
+    stream->route = tide__tcp_route(rig.channel);
     stream->handler = &handler;
     stream->context = &owner;
     stream->awaits_ticket = true;

@@ -3,6 +3,7 @@
  * know this call, and then the stream goes over gRPC. */
 #define _GNU_SOURCE /* accept4() */
 
+#include "method_private.h"
 #include "tcp_private.h"
 
 #include "tide/base/clock.h"
@@ -21,10 +22,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define TICKET_METHOD "/tide.Direct/Ask"
-/* Timeouts of the request for a ticket, and of the connection after it. The second one delays the
- * first messages if a firewall drops all packets. */
-#define TICKET_TIMEOUT_MS 2000
+/* Timeout of the connection. It delays the first messages if a firewall drops all packets. */
 #define CONNECT_MS 1000
 #define TICKETS_MAX 256
 /* Most connections that have not sent a ticket yet. */
@@ -42,7 +40,6 @@ struct ticket {
 struct tide__tcp_listener {
     struct tide__tcp_socket socket;
     struct tide_rpc_env *env;
-    struct tide_rpc_server *server;
     uint16_t port;
     struct tide__tcp_streams streams;
 
@@ -108,6 +105,24 @@ void tide__tcp_streams_deinit(struct tide__tcp_streams *streams)
 
 /* ---- Client ---- */
 
+struct tide__tcp_stream *tide__tcp_client_new(struct tide__tcp_route *route,
+                                              const struct tide_rpc_stream_handler *handler,
+                                              void *context)
+{
+    struct tide__tcp_stream *stream = tide__tcp_new(route->env);
+
+    if (stream == NULL)
+        return NULL;
+    stream->route = route;
+    stream->handler = handler;
+    stream->context = context;
+    stream->awaits_ticket = true;
+    stream->deadline_ms = INT64_MAX; /* The request for the ticket has a limit of its own. */
+    streams_add(&route->streams, stream);
+    tide__rpc_count_stream(TIDE__RPC_CLIENT, 1);
+    return stream;
+}
+
 /* Begins to connect to an IP address. Returns the socket, or -1 and sets errno. */
 static int connect_to(const char address[TIDE__RPC_ADDRESS_BYTES], uint16_t port)
 {
@@ -148,14 +163,14 @@ static void greet_first(struct tide__tcp_stream *stream, const uint8_t ticket[TI
     stream->first_end += TIDE__GREETING_BYTES;
 }
 
-/* Takes the response with the port and the ticket. */
-static void responded(void *context, enum tide_err err, const char *detail, struct tide_buf *answer)
+void tide__tcp_ticket_received(void *context, enum tide_err err, const char *detail,
+                               struct tide_buf *answer)
 {
     struct tide__tcp_stream *stream = context;
     struct tide_reader r = tide_reader(tide_buf_view(answer));
     const struct tide_slice ticket = tide_get_slice(&r, TIDE__TICKET_BYTES);
     const uint32_t port = tide_get_u32(&r);
-    const struct tide__tcp_route *route = tide__tcp_route(stream->channel);
+    const struct tide__tcp_route *route = stream->route;
 
     pthread_mutex_lock(&stream->lock);
     stream->awaits_ticket = false;
@@ -187,70 +202,29 @@ static void responded(void *context, enum tide_err err, const char *detail, stru
     pthread_mutex_unlock(&stream->lock);
 }
 
-bool tide__tcp_should_try(struct tide_rpc_channel *channel)
-{
-    return tide_clock_mono_ms() >=
-           atomic_load_explicit(&tide__tcp_route(channel)->blocked_ms, memory_order_relaxed);
-}
-
-enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
-                             const struct tide_rpc_stream_handler *handler, void *context,
-                             struct tide_buf *first, struct tide_rpc_stream **out)
-{
-    struct tide__tcp_stream *stream = tide__tcp_new(tide__tcp_route(channel)->env);
-    struct tide_buf request = {0};
-
-    if (stream == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    stream->channel = channel;
-    stream->handler = handler;
-    stream->context = context;
-    stream->awaits_ticket = true;
-    stream->deadline_ms = INT64_MAX; /* The call has a limit of its own. */
-    streams_add(&tide__tcp_route(channel)->streams, stream);
-    *out = &stream->base;
-    tide__rpc_count_stream(TIDE__RPC_CLIENT, 1);
-    if (first != NULL && tide_rpc_stream_send(&stream->base, first, 0) != TIDE_OK)
-        tide_rpc_stream_cancel(&stream->base);
-    tide_buf_str(&request, method);
-    tide__rpc_call(channel, TICKET_METHOD, &request, TICKET_TIMEOUT_MS, responded, stream,
-                   stream->peer);
-    return TIDE_OK;
-}
-
 /* ---- Server ---- */
 
-static void handle_ticket_request(void *context, struct tide_rpc_call *call,
-                                  struct tide_buf *request)
+enum tide_err tide__tcp_ticket_issue(struct tide__tcp_listener *tcp_listener,
+                                     struct tide__rpc_method *method, struct tide_buf *answer)
 {
-    struct tide__tcp_listener *tcp_listener = context;
-    struct tide__rpc_method *method =
-        tide__rpc_method_find(tcp_listener->server, tide_buf_view(request));
     const int64_t now_ms = tide_clock_mono_ms();
     struct ticket *ticket = NULL;
-    struct tide_buf answer = {0};
-    enum tide_err err = method == NULL ? TIDE_ERR_UNSUPPORTED : TIDE_OK;
+    enum tide_err err = TIDE_ERR_LIMIT;
 
-    if (err == TIDE_OK && !tide__rpc_admits(call, tide__rpc_method_name(method)))
-        err = TIDE_ERR_DENIED;
     pthread_mutex_lock(&tcp_listener->lock);
-    for (size_t i = 0; err == TIDE_OK && i < TICKETS_MAX && ticket == NULL; i++)
+    for (size_t i = 0; i < TICKETS_MAX && ticket == NULL; i++)
         if (tcp_listener->tickets[i].method == NULL || now_ms >= tcp_listener->tickets[i].until_ms)
             ticket = &tcp_listener->tickets[i];
-    if (err == TIDE_OK && ticket == NULL)
-        err = TIDE_ERR_LIMIT;
-    if (err == TIDE_OK)
+    if (ticket != NULL)
         err = tide_random_bytes(ticket->bytes, TIDE__TICKET_BYTES, NULL);
     if (err == TIDE_OK) {
         ticket->method = method;
         ticket->until_ms = now_ms + TIDE__TICKET_MS;
-        tide_buf_add(&answer, ticket->bytes, TIDE__TICKET_BYTES);
-        tide_buf_u32(&answer, tcp_listener->port);
+        tide_buf_add(answer, ticket->bytes, TIDE__TICKET_BYTES);
+        tide_buf_u32(answer, tcp_listener->port);
     }
     pthread_mutex_unlock(&tcp_listener->lock);
-    tide_rpc_reply(call, err,
-                   method == NULL ? "the method does not support the TCP transport" : NULL,
-                   &answer);
+    return err;
 }
 
 /* Returns the method that the ticket opens, and makes the ticket invalid. NULL: it has never been
@@ -314,7 +288,7 @@ bool tide__tcp_admit(struct tide__tcp_stream *stream, const uint8_t greeting[TID
     if (tide__rpc_method_begin(method)) {
         greeting_ends(stream->tcp_listener);
         stream->method = method;
-        streaming = tide__rpc_method_streaming(method);
+        streaming = &method->streaming;
         stream->context = streaming->open(streaming->context, &stream->base, &stream->handler);
     }
     if (stream->context != NULL) {
@@ -388,13 +362,10 @@ void tide__tcp_leave(struct tide__tcp_stream *stream)
     streams_remove(stream);
 }
 
-enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server, struct tide_rpc_env *env,
-                                     const char *address, struct tide__tcp_listener **out,
-                                     struct tide_diag *diag)
+enum tide_err tide__tcp_listener_new(struct tide_rpc_env *env, const char *address,
+                                     struct tide__tcp_listener **out, struct tide_diag *diag)
 {
     struct tide__tcp_listener *tcp_listener = tide_mem_new(sizeof(*tcp_listener));
-    const struct tide_rpc_unary unary = {
-        .method = TICKET_METHOD, .handle = handle_ticket_request, .context = tcp_listener};
     struct epoll_event event = {.events = EPOLLIN | EPOLLET};
     char listen[256 + 8];
     const char *colon = strrchr(address, ':');
@@ -403,7 +374,6 @@ enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server, struct tide
     if (tcp_listener == NULL)
         return TIDE_ERR_NO_MEMORY;
     tcp_listener->env = env;
-    tcp_listener->server = server;
     tcp_listener->socket = (struct tide__tcp_socket){.ready = enter, .fd = -1};
     tide__tcp_streams_init(&tcp_listener->streams);
     pthread_mutex_init(&tcp_listener->lock, NULL);
@@ -421,8 +391,6 @@ enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server, struct tide
     if (err == TIDE_OK &&
         epoll_ctl(env->tcp->epoll, EPOLL_CTL_ADD, tcp_listener->socket.fd, &event) != 0)
         err = TIDE_ERR_NO_MEMORY;
-    if (err == TIDE_OK)
-        err = tide_rpc_server_unary(server, &unary);
     if (err != TIDE_OK) {
         tide__tcp_listener_free(tcp_listener);
         return err;

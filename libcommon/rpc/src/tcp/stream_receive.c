@@ -53,7 +53,7 @@ static bool may_read(struct tide__tcp_stream *stream)
 
     pthread_mutex_lock(&stream->lock);
     /* A server that has finished needs no more messages. */
-    if (stream->finishing && stream->channel == NULL)
+    if (stream->finishing && stream->route == NULL)
         stream->drops = true;
     may = !stream->paused && stream->state == TIDE__TCP_OPEN && !stream->drops;
     pthread_mutex_unlock(&stream->lock);
@@ -68,7 +68,7 @@ static void take_end(struct tide__tcp_stream *stream, struct tide_slice bytes)
     char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1] = "";
 
     stream->drops = true;
-    if (stream->channel == NULL) {
+    if (stream->route == NULL) {
         if (stream->handler->end != NULL)
             stream->handler->end(stream->context, &stream->base);
         return;
@@ -82,7 +82,7 @@ static void take_end(struct tide__tcp_stream *stream, struct tide_slice bytes)
 /* Returns whether the stream only tests that the server can be reached: see tide__tcp_open(). */
 static bool is_probe(const struct tide__tcp_stream *stream)
 {
-    return stream->channel != NULL && stream->handler->message == NULL;
+    return stream->route != NULL && stream->handler->message == NULL;
 }
 
 static void take_frame(struct tide__tcp_stream *stream, uint8_t kind, struct tide_slice bytes)
@@ -193,7 +193,7 @@ static void receive(struct tide__tcp_stream *stream, int64_t now_ms)
         }
         got = tide__tcp_read(stream, room, READ_BYTES);
         if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
-            fail(stream, stream->channel != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_CANCELED,
+            fail(stream, stream->route != NULL ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_CANCELED,
                  "the peer closed the connection");
         if (got <= 0)
             return;
@@ -262,7 +262,7 @@ static void proceed(struct tide__tcp_stream *stream, uint32_t events)
             return;
         }
     }
-    if (stream->channel != NULL)
+    if (stream->route != NULL)
         tide__tcp_opened_locked(stream);
     else
         stream->state = TIDE__TCP_GREETING;
@@ -329,8 +329,8 @@ static void notify_closed(struct tide__tcp_stream *stream)
     if (stream->closed)
         return;
     stream->closed = true;
-    if (stream->channel != NULL && stream->err == TIDE_ERR_UNSUPPORTED) {
-        struct tide__tcp_route *route = tide__tcp_route(stream->channel);
+    if (stream->route != NULL && stream->err == TIDE_ERR_UNSUPPORTED) {
+        struct tide__tcp_route *route = stream->route;
         const int64_t now_ms = tide_clock_mono_ms();
 
         atomic_store_explicit(&route->blocked_ms,
@@ -345,7 +345,7 @@ static void notify_closed(struct tide__tcp_stream *stream)
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, stream->err, stream->detail);
     if (stream->handler != NULL)
-        tide__rpc_count_stream(stream->channel != NULL ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
+        tide__rpc_count_stream(stream->route != NULL ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
 }
 
 static void stream_free(struct tide__tcp_stream *stream)

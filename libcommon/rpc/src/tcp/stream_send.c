@@ -145,7 +145,7 @@ static void end_locked(struct tide__tcp_stream *stream, enum tide_err err, const
     struct tide_buf bytes = {0};
 
     stream->finishing = true;
-    if (stream->channel == NULL) {
+    if (stream->route == NULL) {
         stream->err = err;
         tide__rpc_detail(stream->detail, detail);
     }
@@ -226,11 +226,11 @@ void tide__tcp_fail_locked(struct tide__tcp_stream *stream, enum tide_err err, c
         return;
     /* The server has never responded. Perhaps a firewall or proxy accepts connections but forwards
      * no data, or the server has too many connections. So the next stream goes over gRPC. */
-    if (stream->state == TIDE__TCP_OPEN && stream->channel != NULL && !stream->responded &&
+    if (stream->state == TIDE__TCP_OPEN && stream->route != NULL && !stream->responded &&
         err != TIDE_ERR_CANCELED)
         err = TIDE_ERR_UNSUPPORTED;
     stream->state = TIDE__TCP_FAILED;
-    if (!stream->finishing || stream->channel != NULL) {
+    if (!stream->finishing || stream->route != NULL) {
         stream->err = err;
         tide__rpc_detail(stream->detail, detail);
     }

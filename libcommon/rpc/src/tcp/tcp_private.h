@@ -59,7 +59,7 @@ enum tide__tcp_state {
 struct tide__tcp_stream {
     struct tide_rpc_stream base;
     struct tide__tcp_loop *loop;
-    struct tide_rpc_channel *channel;        /* Client. */
+    struct tide__tcp_route *route;           /* Client. */
     struct tide__tcp_listener *tcp_listener; /* Server. */
     struct tide__rpc_method *method;         /* Server: once it is open. */
     const struct tide_rpc_stream_handler *handler;
@@ -130,17 +130,17 @@ void tide__tcp_ping_locked(struct tide__tcp_stream *stream, int64_t now_ms);
 
 /* ---- Opening: connect_and_accept.c ---- */
 
+/* Returns a new stream of a client, which waits for its ticket. NULL: no memory. */
+struct tide__tcp_stream *tide__tcp_client_new(struct tide__tcp_route *route,
+                                              const struct tide_rpc_stream_handler *handler,
+                                              void *context);
+/* Takes the response with the port and the ticket, and begins to connect. context is the stream. */
+void tide__tcp_ticket_received(void *context, enum tide_err err, const char *detail,
+                               struct tide_buf *answer);
 /* Opens the stream for which the client has a ticket. Returns false if it has none. */
 TIDE_CHECK_RESULT bool tide__tcp_admit(struct tide__tcp_stream *stream,
                                        const uint8_t greeting[TIDE__GREETING_BYTES]);
 /* Removes the stream from its channel or server, which may be freed before this returns. */
 void tide__tcp_leave(struct tide__tcp_stream *stream);
-
-/* ---- TLS: tls.c ---- */
-
-/* Returns a TLS session with the current certificates, or NULL if there is no memory. Each side
- * must have a certificate that the authorities have signed. host: the name that the server's
- * certificate must have; NULL on a server. */
-SSL *tide__rpc_tls_session(struct tide__rpc_tls *tls, const char *host);
 
 #endif
