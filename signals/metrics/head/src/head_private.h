@@ -6,11 +6,11 @@
 
 #include "histograms/histograms_private.h"
 #include "index_hibernation_private.h"
-#include "mmap/write_queue_private.h"
 #include "out_of_order/ooo_private.h"
 #include "slab_pool_private.h"
 #include "start_timestamps_private.h"
 #include "timestamp_columns_private.h"
+#include "write_queue_private.h"
 
 #include "tide/index/index.h"
 #include "tide/signal/changes.h"

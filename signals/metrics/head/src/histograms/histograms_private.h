@@ -5,7 +5,7 @@
 #ifndef TIDE_HEAD_HISTOGRAMS_HISTOGRAMS_PRIVATE_H
 #define TIDE_HEAD_HISTOGRAMS_HISTOGRAMS_PRIVATE_H
 
-#include "mmap/write_queue_private.h"
+#include "mmap/mapping_private.h"
 
 #include "tide/chunk/histogram_chunk.h"
 

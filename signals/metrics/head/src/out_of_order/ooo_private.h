@@ -6,7 +6,7 @@
 #ifndef TIDE_HEAD_OUT_OF_ORDER_OOO_PRIVATE_H
 #define TIDE_HEAD_OUT_OF_ORDER_OOO_PRIVATE_H
 
-#include "mmap/write_queue_private.h"
+#include "mmap/mapping_private.h"
 
 #include "tide/chunk/chunk.h"
 #include "tide/model/sample.h"

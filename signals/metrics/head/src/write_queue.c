@@ -18,34 +18,9 @@ _Static_assert(BATCH_BYTES + CHUNK_BYTES_MAX + (size_t)BATCH_CHUNKS_MAX * ALIGNM
 
 /* ---- Extents ---- */
 
-/* Returns the index of the first extent that ends after an address. */
-static size_t extent_from(const struct tide__mapping *mapping, uintptr_t address)
-{
-    size_t low = 0, high = mapping->extent_count;
-
-    TIDE_SEARCH(low, high, mid,
-                (uintptr_t)mapping->extents[mid].memory + mapping->extents[mid].bytes <= address);
-    return low;
-}
-
-/* Returns the extent with a chunk, or NULL if the chunk is on the heap. */
-static struct tide__extent *extent_of(const struct tide__mapping *mapping, const void *memory)
-{
-    const size_t at = extent_from(mapping, (uintptr_t)memory);
-
-    return at < mapping->extent_count && (uintptr_t)mapping->extents[at].memory <= (uintptr_t)memory
-               ? &mapping->extents[at]
-               : NULL;
-}
-
-bool tide__is_mapped(const struct tide__mapping *mapping, const void *memory)
-{
-    return extent_of(mapping, memory) != NULL;
-}
-
 bool tide__mapping_release(struct tide_head *head, const void *memory)
 {
-    struct tide__extent *extent = extent_of(&head->mapping, memory);
+    struct tide__extent *extent = tide__extent_of(&head->mapping, memory);
 
     if (extent == NULL)
         return false;
@@ -65,7 +40,7 @@ static void extent_add(struct tide__mapping *mapping, const struct tide__extent 
         if (mapping->extents[i].chunks > 0)
             mapping->extents[kept++] = mapping->extents[i];
     mapping->extent_count = kept;
-    at = extent_from(mapping, (uintptr_t)extent->memory);
+    at = tide__extent_from(mapping, (uintptr_t)extent->memory);
     memmove(&mapping->extents[at + 1], &mapping->extents[at], (kept - at) * sizeof(*extent));
     mapping->extents[at] = *extent;
     mapping->extent_count++;
@@ -79,7 +54,7 @@ void tide_head_verify(struct tide_head *head)
         size_t at;
 
         tide__head_lock_read(head);
-        at = extent_from(mapping, next);
+        at = tide__extent_from(mapping, next);
         next = UINTPTR_MAX;
         if (at < mapping->extent_count) {
             if (mapping->extents[at].chunks > 0)
@@ -186,7 +161,7 @@ enum tide_err tide__unmap_slab(struct tide_head *head, uint32_t number)
     copy = tide__head_reserve_deferred(head, 1) == TIDE_OK ? tide_mem_alloc(slab->bytes) : NULL;
     if (copy == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide__extent_verify(extent_of(&head->mapping, slab->memory));
+    tide__extent_verify(tide__extent_of(&head->mapping, slab->memory));
     memcpy(copy, slab->memory, slab->bytes);
     tide__head_defer_free_chunk(head, slab->memory, slab->bytes, &head->slab_pool.mapped);
     slab->memory = copy;

@@ -2,40 +2,13 @@
  * and sealed histogram chunks, all called chunks here. The writer queues them. The thread of the
  * file writes them in batches, and then replaces their pointers by pointers into the mapping. So
  * readers need not know where a chunk is, but may use its pointer only while they hold the lock. */
-#ifndef TIDE_HEAD_MMAP_WRITE_QUEUE_PRIVATE_H
-#define TIDE_HEAD_MMAP_WRITE_QUEUE_PRIVATE_H
+#ifndef TIDE_HEAD_WRITE_QUEUE_PRIVATE_H
+#define TIDE_HEAD_WRITE_QUEUE_PRIVATE_H
 
-#include "chunk_file_private.h"
+#include "mmap/mapping_private.h"
 
 struct tide_head;
 struct tide__slab_pool;
-
-enum tide__kind { TIDE__KIND_SLAB, TIDE__KIND_OOO, TIDE__KIND_HISTOGRAMS };
-
-/* A chunk that waits to be mapped. It may have been freed since. */
-struct tide__pending {
-    void *memory;
-    uint32_t id; /* The number of the slab, or the reference of the series. */
-    uint32_t bytes : 30;
-    uint32_t kind : 2;
-};
-
-/* A zeroed queue is empty. */
-struct tide__map_queue {
-    struct tide__pending *items;
-    size_t count, capacity;
-    uint64_t bytes;  /* Of the chunks. */
-    bool has_failed; /* For tide__map_ahead(). */
-};
-
-/* Guarded by the lock of the head. */
-struct tide__mapping {
-    struct tide__map_queue queue;
-    struct tide__chunk_task task; /* Its function is NULL while the head is being restored. */
-    /* Sorted by address. Those without chunks are released, and stay until the next is added. */
-    struct tide__extent *extents;
-    size_t extent_count, extent_capacity;
-};
 
 /* ---- Under the write lock ---- */
 
@@ -53,7 +26,6 @@ TIDE_CHECK_RESULT enum tide_err tide__unmap_slab(struct tide_head *head, uint32_
 void tide__map_queue_adopt(struct tide_head *head, struct tide__map_queue *queue);
 /* Removes freed chunks from the queue, which would otherwise grow while the disk is full. */
 void tide__map_queue_prune(struct tide_head *head);
-bool tide__is_mapped(const struct tide__mapping *mapping, const void *memory);
 /* Frees a mapped chunk. Returns false, and does nothing, for NULL and for memory of the heap. */
 bool tide__mapping_release(struct tide_head *head, const void *memory);
 
