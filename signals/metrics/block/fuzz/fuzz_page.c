@@ -1,7 +1,7 @@
 /* Property: any bytes are parsed or rejected, as a page of samples, of timestamp columns, of
  * summaries and of a page table; nothing is read beyond them and their pad. All chunks of a page
  * decode or are rejected, and decode to the same after its conversion. */
-#include "summary/summary_private.h"
+#include "query/summary_private.h"
 
 #include "tide/base/mem.h"
 

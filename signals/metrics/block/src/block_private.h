@@ -3,10 +3,11 @@
 #define TIDE_BLOCK_BLOCK_PRIVATE_H
 
 #include "page_table_private.h"
-#include "query/time_filter_private.h"
 
+#include "tide/block/block.h"
 #include "tide/block/values.h"
 #include "tide/blockfile/file.h"
+#include "tide/blockfile/index.h"
 
 _Static_assert(TIDE_VALUES_PAD <= TIDE_PAGE_PADDING, "values are decoded in their pages");
 

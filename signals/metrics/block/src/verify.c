@@ -1,7 +1,7 @@
 /* Checks a whole block: first the checksum of every page, then the samples, summaries and
  * exemplars. */
 #include "exemplars_private.h"
-#include "summary/summary_private.h"
+#include "query/summary_private.h"
 
 #include "tide/base/mem.h"
 

@@ -1,5 +1,6 @@
 /* Lists the label names and values of a block. */
 #include "block_private.h"
+#include "time_filter_private.h"
 
 /* Nanoseconds to find out whether a candidate has a pair, like tide_block_series_scan_cost(). */
 #define PROBE_COST 200u

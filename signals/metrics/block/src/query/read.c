@@ -4,7 +4,7 @@
 #include "read_private.h"
 
 #include "encoding/histograms_private.h"
-#include "summary/summary_private.h"
+#include "summary_private.h"
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"

@@ -1,5 +1,6 @@
 /* Selects series of a block: by their labels, and then by their times and keys. */
 #include "series_set_private.h"
+#include "time_filter_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/model/presence.h"

@@ -2,6 +2,7 @@
 #include "builder_private.h"
 
 #include "exemplars_private.h"
+#include "query/time_filter_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"

@@ -3,7 +3,7 @@
  * So a short query reads one small page of each group, and a long one reads adjacent pages. */
 #include "samples_write_private.h"
 
-#include "summary/summary_private.h"
+#include "query/summary_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"

@@ -1,7 +1,7 @@
 /* Computes the summaries of long series, and writes them to pages. */
-#include "summary_private.h"
+#include "query/summary_private.h"
 
-#include "write/samples_write_private.h"
+#include "samples_write_private.h"
 
 /* A shorter series is decoded in about the time that using a summary takes. */
 #define SAMPLES_MIN ((uint64_t)2 * TIDE_VALUES_MAX)

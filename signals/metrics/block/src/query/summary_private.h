@@ -1,10 +1,10 @@
 /* Summaries say for each time slice of a long series what range functions need of it, so that only
  * the slices at the edges of windows have to be decoded. Layout: docs/format/block.md. Source:
  * Moerkotte, "Small Materialized Aggregates" (VLDB 1998). */
-#ifndef TIDE_BLOCK_SUMMARY_SUMMARY_PRIVATE_H
-#define TIDE_BLOCK_SUMMARY_SUMMARY_PRIVATE_H
+#ifndef TIDE_BLOCK_QUERY_SUMMARY_PRIVATE_H
+#define TIDE_BLOCK_QUERY_SUMMARY_PRIVATE_H
 
-#include "query/read_private.h"
+#include "read_private.h"
 
 /* A column has one value for each slice, and is encoded like a chunk. */
 #define TIDE__SUMMARY_SLICES_MAX TIDE_VALUES_MAX

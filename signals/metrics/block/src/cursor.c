@@ -1,7 +1,8 @@
 #include "tide/block/cursor.h"
 
 #include "exemplars_private.h"
-#include "series_set_private.h"
+#include "query/series_set_private.h"
+#include "query/time_filter_private.h"
 #include "write/builder_private.h"
 
 #include "tide/base/mem.h"

@@ -3,8 +3,8 @@
  * ten. Each line of them is stored as its distance above a straight line, because counters and many
  * gauges are nearly straight for a while. This takes about as much memory as the chunk did. The
  * shortest chunks become plain doubles. */
+#include "encoding/values_private.h"
 #include "samples_private.h"
-#include "values_private.h"
 
 #include "tide/base/binary.h"
 #include "tide/base/mem.h"
