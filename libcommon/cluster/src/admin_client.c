@@ -1,5 +1,6 @@
 /* Requests the status of the cluster, and sends it commands, through any ingester that responds. */
-#include "control/control_private.h"
+#include "messages_private.h"
+#include "view_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/raft/node.h"

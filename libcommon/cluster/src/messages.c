@@ -2,6 +2,8 @@
 
 #include "tide/proto/proto.h"
 
+#include <stdio.h>
+
 #define ID_BYTES 16u
 
 _Static_assert((int)TIDE_CLUSTER_SPLIT_AGAIN == CLUSTER__COMMAND__WHAT__SPLIT_AGAIN,
@@ -94,4 +96,41 @@ void tide_cluster_status_deinit(struct tide_cluster_status *status)
     tide_cluster_map_free(status->map);
     tide_arena_free(status->arena);
     memset(status, 0, sizeof(*status));
+}
+
+static bool text_copy(const char *text, char *out, size_t room)
+{
+    return tide_slice_is_utf8(tide_slice_str(text)) && snprintf(out, room, "%s", text) < (int)room;
+}
+
+void tide__process_add_unreachable(struct tide__process *process, const Cluster__Unreachable *item)
+{
+    Cluster__Unreachable *copy;
+
+    if (process->message.n_unreachable == TIDE__UNREACHABLE_MAX)
+        return;
+    copy = &process->unreachable[process->message.n_unreachable];
+    cluster__unreachable__init(copy);
+    copy->node = item->node;
+    copy->cause = item->cause;
+    process->unreachable_list[process->message.n_unreachable++] = copy;
+}
+
+bool tide__process_copy(const Cluster__Process *from, struct tide__process *out)
+{
+    if (!text_copy(from->roles, out->roles, sizeof(out->roles)) ||
+        !text_copy(from->address, out->address, sizeof(out->address)) ||
+        !text_copy(from->program, out->program, sizeof(out->program)))
+        return false;
+    out->message = *from;
+    out->message.base.n_unknown_fields = 0;
+    out->message.base.unknown_fields = NULL;
+    out->message.roles = out->roles;
+    out->message.address = out->address;
+    out->message.program = out->program;
+    out->message.unreachable = out->unreachable_list;
+    out->message.n_unreachable = 0;
+    for (size_t i = 0; i < from->n_unreachable; i++)
+        tide__process_add_unreachable(out, from->unreachable[i]);
+    return true;
 }

@@ -27,6 +27,14 @@ static enum tide_err run_pipe(struct tide__run *run, const struct tide__pipe *pi
 static enum tide_err run_list(struct tide__run *run, const struct tide__node *node,
                               const struct tide__value *dot, enum flow *flow);
 
+struct tide__named *tide__template_find(const struct tide_template *t, struct tide_slice name)
+{
+    for (struct tide__named *named = t->named; named != NULL; named = named->next)
+        if (tide_slice_eq(named->name, name))
+            return named;
+    return NULL;
+}
+
 enum tide_err tide__run_fail(struct tide__run *run, const char *format, ...)
 {
     char text[256];

@@ -573,14 +573,6 @@ static enum tide_err parse_list(struct parser *p, struct tide__node **out, enum 
     return TIDE_OK;
 }
 
-struct tide__named *tide__template_find(const struct tide_template *t, struct tide_slice name)
-{
-    for (struct tide__named *named = t->named; named != NULL; named = named->next)
-        if (tide_slice_eq(named->name, name))
-            return named;
-    return NULL;
-}
-
 enum tide_err tide__template_parse(struct tide_slice text, struct tide_template *out,
                                    struct tide_diag *diag)
 {

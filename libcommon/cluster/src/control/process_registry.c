@@ -10,43 +10,6 @@
 /* Processes that have just gone; the oldest are forgotten first. */
 #define GONE_MAX 1024u
 
-static bool text_copy(const char *text, char *out, size_t room)
-{
-    return tide_slice_is_utf8(tide_slice_str(text)) && snprintf(out, room, "%s", text) < (int)room;
-}
-
-void tide__process_add_unreachable(struct tide__process *process, const Cluster__Unreachable *item)
-{
-    Cluster__Unreachable *copy;
-
-    if (process->message.n_unreachable == TIDE__UNREACHABLE_MAX)
-        return;
-    copy = &process->unreachable[process->message.n_unreachable];
-    cluster__unreachable__init(copy);
-    copy->node = item->node;
-    copy->cause = item->cause;
-    process->unreachable_list[process->message.n_unreachable++] = copy;
-}
-
-bool tide__process_copy(const Cluster__Process *from, struct tide__process *out)
-{
-    if (!text_copy(from->roles, out->roles, sizeof(out->roles)) ||
-        !text_copy(from->address, out->address, sizeof(out->address)) ||
-        !text_copy(from->program, out->program, sizeof(out->program)))
-        return false;
-    out->message = *from;
-    out->message.base.n_unknown_fields = 0;
-    out->message.base.unknown_fields = NULL;
-    out->message.roles = out->roles;
-    out->message.address = out->address;
-    out->message.program = out->program;
-    out->message.unreachable = out->unreachable_list;
-    out->message.n_unreachable = 0;
-    for (size_t i = 0; i < from->n_unreachable; i++)
-        tide__process_add_unreachable(out, from->unreachable[i]);
-    return true;
-}
-
 bool tide__has_role(const char *roles, const char *role)
 {
     const size_t len = strlen(role);

@@ -71,7 +71,7 @@ TIDE_CHECK_RESULT enum tide_err tide__fetch_volumes(struct tide__result *result,
 TIDE_CHECK_RESULT enum tide_err tide__fetch_labels(struct tide__result *result,
                                                    const struct tide__request *request);
 
-/* ---- patterns/clusters.c ---- */
+/* ---- pattern_clusters.c ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__fetch_patterns(struct tide__result *result,
                                                      const struct tide__request *request);

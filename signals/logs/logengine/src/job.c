@@ -6,15 +6,6 @@
 #include "tide/logengine/read_ops.h"
 #include "tide/model/tenant_federation.h"
 
-enum tide_err tide__job_stream(const struct tide__job *job, struct tide_arena *scratch,
-                               struct tide_labels *stream)
-{
-    if (!job->request->is_federated)
-        return TIDE_OK;
-    tide_arena_reset(scratch);
-    return tide_tenant_federation_labels(*stream, job->request->tenant, scratch, stream);
-}
-
 /* Parses the request's query. Returns its selector, or NULL and an error. */
 static const struct tide_logql_log *parse(struct tide__job *job, enum tide_err *err)
 {

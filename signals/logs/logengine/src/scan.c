@@ -152,3 +152,12 @@ enum tide_err tide__scan(struct tide__job *job, struct tide__consumer consumer)
     scan.source.close(scan.source.state);
     return tide_scan_finish(&scan.shared);
 }
+
+enum tide_err tide__job_stream(const struct tide__job *job, struct tide_arena *scratch,
+                               struct tide_labels *stream)
+{
+    if (!job->request->is_federated)
+        return TIDE_OK;
+    tide_arena_reset(scratch);
+    return tide_tenant_federation_labels(*stream, job->request->tenant, scratch, stream);
+}

@@ -1,5 +1,5 @@
 /* Opens blocks: reads footer and header. */
-#include "file_private.h"
+#include "file/file_private.h"
 
 #include "tide/base/cond.h"
 #include "tide/base/hash.h"

@@ -1,6 +1,6 @@
 /* The querier's side: joins the templates of each partition to patterns. A template belongs to the
  * most frequent one that is similar to it and does not belong to another itself. */
-#include "patterns_private.h"
+#include "patterns/patterns_private.h"
 
 #include "engine_private.h"
 
