@@ -2,7 +2,7 @@
 import type { Sender } from "./activity";
 import type { Verdict } from "./alerts/notifications";
 import { ApiError, get, post, type Series } from "./api";
-import { loki } from "./logs/api";
+import { loki } from "./loki/api";
 import { present } from "./place";
 import { search } from "./traces/api";
 

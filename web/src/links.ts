@@ -1,7 +1,7 @@
 /* The links between metrics, logs, traces and services. Without a range they have the one that the user is looking at. */
 import type { Labels } from "./api";
 import { pageHref, type TimeRange } from "./range";
-import { identityOf, type Identity } from "./services/identity";
+import { identityOf, type Identity } from "./identity";
 
 export const logsHref = (query: string, range?: TimeRange): string => pageHref("logs", { query }, range);
 export const tracesHref = (query: string): string => pageHref("traces", { query });

@@ -11,7 +11,7 @@ import { Problem, Table, useLoaded, type Column } from "./parts";
 import { keepRange, latestPeriod, pageHref } from "./range";
 import { loadFleet } from "./services/api";
 import { isUnwell, type Service } from "./services/fleet";
-import { identityOf, keyOf } from "./services/identity";
+import { identityOf, keyOf } from "./identity";
 import { DatabaseTable, redColumns, ServiceLink, State } from "./services/parts";
 import { Welcome } from "./start";
 

@@ -2,19 +2,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Series } from "../src/api";
-import { cssColour } from "../src/dashboards/colours";
-import { parseFilter, withFilters } from "../src/dashboards/adhoc";
-import { contentOf, readingsOf, timeSeriesOf, unsupportedIn } from "../src/dashboards/content";
-import { editPanel, removePanel, storePositions } from "../src/dashboards/edits";
-import { colourOfValue, textOf } from "../src/dashboards/fields";
-import { PANELS_MAX, sectionsOf, withPanel } from "../src/dashboards/layout";
-import { upgraded } from "../src/dashboards/legacy";
-import { linkHref } from "../src/dashboards/links";
-import type { Dashboard, Json, Panel, VariableModel } from "../src/dashboards/model";
-import { tracesOf } from "../src/dashboards/plot";
-import { periodOf, queriesOf } from "../src/dashboards/queries";
-import { classicOf } from "../src/dashboards/resources";
-import { unitText } from "../src/dashboards/units";
+import { cssColour } from "../src/dashboards/data/colours";
+import { parseFilter, withFilters } from "../src/dashboards/data/adhoc";
+import { contentOf, readingsOf, timeSeriesOf, unsupportedIn } from "../src/dashboards/data/content";
+import { editPanel, removePanel, storePositions } from "../src/dashboards/data/edits";
+import { colourOfValue, textOf } from "../src/dashboards/data/fields";
+import { PANELS_MAX, sectionsOf, withPanel } from "../src/dashboards/data/layout";
+import { upgraded } from "../src/dashboards/data/legacy";
+import { linkHref } from "../src/dashboards/data/links";
+import type { Dashboard, Json, Panel, VariableModel } from "../src/dashboards/data/model";
+import { tracesOf } from "../src/dashboards/data/plot";
+import { periodOf, queriesOf } from "../src/dashboards/data/queries";
+import { classicOf } from "../src/dashboards/data/resources";
+import { unitText } from "../src/dashboards/data/units";
 import {
   dependents,
   extended,
@@ -22,7 +22,7 @@ import {
   resolveVariables,
   type Lookups,
   type Scope,
-} from "../src/dashboards/variables";
+} from "../src/dashboards/data/variables";
 import { tickTexts } from "../src/format";
 
 const NONE: Scope = new Map();

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exemplarHref } from "../src/links";
-import { nextLines, traceQueries } from "../src/logs/api";
-import { countFields, entriesOf, fieldsOf, textOf, traceOf, type Entry, type Kind } from "../src/logs/entry";
+import { nextLines, traceQueries } from "../src/loki/api";
+import { countFields, entriesOf, fieldsOf, textOf, traceOf, type Entry, type Kind } from "../src/loki/entry";
 import {
   contextOf,
   countQuery,

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { post, type Labels, type Series } from "../api";
 import { parseDuration, plural, seriesText, spanText, timeText } from "../format";
-import { querySeries } from "../logs/api";
+import { querySeries } from "../loki/api";
 import { Choice, Problem, Table, useFresh, type Column } from "../parts";
 import { present } from "../place";
 import { runsOf, type Run } from "../series";

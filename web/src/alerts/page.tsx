@@ -20,7 +20,7 @@ import { Choice, Dialog, Empty, Problem, Table, useLoaded, type Column } from ".
 import { change, exprHref, useParam, type Place } from "../place";
 import { QuickGraph } from "../quick";
 import { splitLabels } from "../series";
-import { identityOf } from "../services/identity";
+import { identityOf } from "../identity";
 import { isSilenced, SilenceDialog, SilenceList, useSilences, type Silences } from "./silences";
 import "./page.css";
 

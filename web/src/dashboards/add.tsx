@@ -3,10 +3,10 @@ import { useState } from "preact/hooks";
 import { unitOf } from "../format";
 import { Dialog, Form, Problem, useLoaded } from "../parts";
 import { go, type Panel as QueryPanel } from "../place";
-import { getDashboard, listDashboards, saveDashboard } from "./api";
-import { withPanel } from "./layout";
-import { dashboardHref } from "./links";
-import type { Panel } from "./model";
+import { getDashboard, listDashboards, saveDashboard } from "./data/api";
+import { withPanel } from "./data/layout";
+import { dashboardHref } from "./data/links";
+import type { Panel } from "./data/model";
 
 function panelOf({ expr, view, style, exemplars }: QueryPanel, title: string): Panel {
   const type = view === "table" ? "table" : style === "heatmap" ? "heatmap" : "timeseries";

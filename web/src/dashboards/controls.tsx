@@ -4,11 +4,11 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { matcherText, OPERATORS } from "../matchers";
 import { Form, Problem, useFresh, useLoaded } from "../parts";
 import { pageHref } from "../range";
-import { parseFilter } from "./adhoc";
-import { listDashboards } from "./api";
-import { linkAttributes, linkHref, variableParams } from "./links";
-import type { Link } from "./model";
-import { ALL, interpolate, type Option, type Scope, type Variable } from "./variables";
+import { parseFilter } from "./data/adhoc";
+import { listDashboards } from "./data/api";
+import { linkAttributes, linkHref, variableParams } from "./data/links";
+import type { Link } from "./data/model";
+import { ALL, interpolate, type Option, type Scope, type Variable } from "./data/variables";
 
 const OPTIONS_SHOWN = 200;
 

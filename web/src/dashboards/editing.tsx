@@ -6,14 +6,14 @@ import { ApiError } from "../api";
 import { download } from "../export";
 import { Problem } from "../parts";
 import type { Period } from "../range";
-import { saveDashboard, type Stored } from "./api";
-import { editPanel, isMovable, removePanel, storePositions } from "./edits";
-import { COLUMNS, sectionsOf, type Placed } from "./layout";
-import type { GridPos } from "./model";
+import { saveDashboard, type Stored } from "./data/api";
+import { editPanel, isMovable, removePanel, storePositions } from "./data/edits";
+import { COLUMNS, sectionsOf, type Placed } from "./data/layout";
+import type { GridPos } from "./data/model";
 import { PanelFrame } from "./panel";
 import { PanelForm } from "./panel-form";
-import { classicOf } from "./resources";
-import type { Scope } from "./variables";
+import { classicOf } from "./data/resources";
+import type { Scope } from "./data/variables";
 import "gridstack/dist/gridstack.min.css";
 
 const CONFLICT =

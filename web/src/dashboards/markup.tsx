@@ -2,7 +2,7 @@
 import DOMPurify from "dompurify";
 import { marked } from "marked";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { linkAttributes, safeHref } from "./links";
+import { linkAttributes, safeHref } from "./data/links";
 
 /* Nothing here loads a resource, takes input, or can be styled to pose as a part of the application. */
 const TAGS =

@@ -3,8 +3,8 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api";
 import { Problem, useLoaded } from "../parts";
 import { go, useParam, type Place } from "../place";
-import { listDashboards, saveDashboard, type Summary } from "./api";
-import { dashboardHref } from "./links";
+import { listDashboards, saveDashboard, type Summary } from "./data/api";
+import { dashboardHref } from "./data/links";
 import { DashboardView } from "./view";
 import "./dashboards.css";
 

@@ -1,11 +1,11 @@
 /* The dialog in which a panel is edited. */
 import { useState } from "preact/hooks";
 import { Dialog, Form } from "../parts";
-import { SERIES_PANELS } from "./content";
-import { isMovable, type PanelEdit, type QueryEdit } from "./edits";
-import { COLUMNS, type Placed } from "./layout";
-import { upgraded } from "./legacy";
-import type { GridPos } from "./model";
+import { SERIES_PANELS } from "./data/content";
+import { isMovable, type PanelEdit, type QueryEdit } from "./data/edits";
+import { COLUMNS, type Placed } from "./data/layout";
+import { upgraded } from "./data/legacy";
+import type { GridPos } from "./data/model";
 
 const UNITS = ["short", "percent", "percentunit", "s", "ms", "bytes", "decbytes", "Bps", "bps", "reqps", "ops"];
 const COLOURS = ["green", "yellow", "orange", "red", "blue", "purple", "transparent"];

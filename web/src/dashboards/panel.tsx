@@ -15,13 +15,13 @@ import {
   unsupportedIn,
   type OTHER_PANELS,
   type SERIES_PANELS,
-} from "./content";
-import { styled, textOf } from "./fields";
-import type { Placed } from "./layout";
-import { upgraded } from "./legacy";
-import { linkAttributes, linkHref } from "./links";
-import { run, type Reply } from "./load";
-import { lookUp } from "./model";
+} from "./data/content";
+import { styled, textOf } from "./data/fields";
+import type { Placed } from "./data/layout";
+import { upgraded } from "./data/legacy";
+import { linkAttributes, linkHref } from "./data/links";
+import { run, type Reply } from "./data/load";
+import { lookUp } from "./data/model";
 import { BarChartPanel, PieChartPanel } from "./panels/categories";
 import { DataLinks } from "./panels/data-links";
 import { HeatmapPanel } from "./panels/heatmap";
@@ -31,8 +31,8 @@ import { BarGaugePanel, GaugePanel, StatPanel } from "./panels/stats";
 import { TablePanel } from "./panels/table";
 import { TimelinePanel } from "./panels/timeline";
 import { TimeSeriesPanel } from "./panels/timeseries";
-import { periodOf, queriesOf, scrapeInterval, type Query } from "./queries";
-import { interpolate } from "./variables";
+import { periodOf, queriesOf, scrapeInterval, type Query } from "./data/queries";
+import { interpolate } from "./data/variables";
 
 const Markup = later(() => import("./markup"));
 

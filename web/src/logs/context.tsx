@@ -1,7 +1,7 @@
 /* The lines of a stream before and after one line, whatever the query has filtered. */
 import { useEffect, useMemo, useRef } from "preact/hooks";
 import { Dialog, Problem } from "../parts";
-import { secondsOf } from "./entry";
+import { secondsOf } from "../loki/entry";
 import { usePages } from "./feed";
 import { Lines } from "./lines";
 

@@ -4,7 +4,7 @@ import { tags } from "@lezer/highlight";
 import { editorFor } from "../codemirror";
 import { languageOf } from "../completion";
 import { latestPeriod } from "../range";
-import { labelValues, loki } from "./api";
+import { labelValues, loki } from "../loki/api";
 import { contextOf, type Context } from "./logql";
 
 const STAGES = "json logfmt pattern regexp unpack line_format label_format drop keep decolorize unwrap".split(" ");

@@ -1,8 +1,8 @@
 /* The lines that a list shows: the pages of a query, or a live tail. */
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { showLoading } from "../parts";
-import { nextLines, tail, type Bounds } from "./api";
-import { sorted, type Direction, type Entry } from "./entry";
+import { nextLines, tail, type Bounds } from "../loki/api";
+import { sorted, type Direction, type Entry } from "../loki/entry";
 
 const TAIL_MAX = 1000;
 const TAIL_BACK_SECONDS = 300;

@@ -3,8 +3,8 @@ import { useMemo, useState } from "preact/hooks";
 import { countText, plural } from "../format";
 import { useFresh } from "../parts";
 import type { Period } from "../range";
-import { querySeries } from "./api";
-import { countFields, type Entry, type FieldCounts, type Kind } from "./entry";
+import { querySeries } from "../loki/api";
+import { countFields, type Entry, type FieldCounts, type Kind } from "../loki/entry";
 import { FilterButtons, type OnFilter } from "./lines";
 import { countQuery } from "./logql";
 

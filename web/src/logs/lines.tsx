@@ -6,7 +6,7 @@ import { serviceHref, traceHref } from "../links";
 import { copyText } from "../parts";
 import { between, pageHref } from "../range";
 import { useSettings } from "../settings";
-import { fieldsOf, levelOf, secondsOf, traceOf, type Entry, type Field } from "./entry";
+import { fieldsOf, levelOf, secondsOf, traceOf, type Entry, type Field } from "../loki/entry";
 import "./lines.css";
 
 const SHOWN_MAX = 1000; /* Characters of a line that is not open. */

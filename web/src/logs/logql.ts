@@ -1,8 +1,8 @@
 /* Reads and changes LogQL queries. Nothing here uses the document. */
 import { parser } from "@grafana/lezer-logql";
 import { escapeRegex } from "../format";
-import { ALL_STREAMS } from "./api";
-import { labelName, type Field } from "./entry";
+import { ALL_STREAMS } from "../loki/api";
+import { labelName, type Field } from "../loki/entry";
 
 interface Part {
   from: number;

@@ -11,7 +11,7 @@ import type { Period } from "../range";
 import { GraphResult } from "../results";
 import { chooseStep, gridOf } from "../series";
 import { useTime } from "../time";
-import { ALL_STREAMS, firstWithLines, loki, querySeries, traceQueries } from "./api";
+import { ALL_STREAMS, firstWithLines, loki, querySeries, traceQueries } from "../loki/api";
 import { Context } from "./context";
 import { usePages, useTail } from "./feed";
 import { isLogQuery, isTraceId, queryOf, stagesOf } from "./logql";

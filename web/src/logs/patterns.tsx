@@ -4,7 +4,7 @@ import { Problem, Table, useFresh, type Column } from "../parts";
 import type { Place } from "../place";
 import { changedHref, type Period } from "../range";
 import { chooseStep } from "../series";
-import { lokiBody } from "./api";
+import { lokiBody } from "../loki/api";
 
 const PATTERNS_MAX = 300;
 

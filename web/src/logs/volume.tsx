@@ -7,8 +7,8 @@ import { Problem, useFresh } from "../parts";
 import { usePlot } from "../plot";
 import type { Period } from "../range";
 import { chooseStep, gridOf, linesOf } from "../series";
-import { querySeries } from "./api";
-import { levelOf, LEVELS, type Field, type Level } from "./entry";
+import { querySeries } from "../loki/api";
+import { levelOf, LEVELS, type Field, type Level } from "../loki/entry";
 import type { OnFilter } from "./lines";
 import { countQuery } from "./logql";
 

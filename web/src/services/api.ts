@@ -1,6 +1,6 @@
 /* Loads what the pages of services show. */
 import { ApiError, call, get, post, type Series } from "../api";
-import { labelValues } from "../logs/api";
+import { labelValues } from "../loki/api";
 import type { Period } from "../range";
 import { chooseStep, gridOf } from "../series";
 import { loadSlos } from "../slo-results";

@@ -3,7 +3,7 @@ import type { Labels, Series } from "../api";
 
 import { linesOf } from "../series";
 import type { Objective } from "../slo-results";
-import { identityOf, keyOf, meantBy, overlaps, type Identity } from "./identity";
+import { identityOf, keyOf, meantBy, overlaps, type Identity } from "../identity";
 import { INBOUND, STATUS_LABELS } from "./promql";
 
 /* Shares of failed requests. */

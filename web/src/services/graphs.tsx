@@ -12,7 +12,7 @@ import { useSettings } from "../settings";
 import type { PageTime } from "../time";
 import { ranged, stepsOf } from "./api";
 import { errorShare, historyOf, serviceKey, type Service } from "./fleet";
-import { keyOf } from "./identity";
+import { keyOf } from "../identity";
 import { exemplarQuery, REQUESTS, SPANS } from "./promql";
 import { loadReleases } from "./signals";
 

@@ -7,7 +7,7 @@ import type { Period } from "../range";
 import { useTime } from "../time";
 import { loadFleet, ranged, stepsOf } from "./api";
 import { eitherRates, historyOf, isUnwell, unmeasured, type Fleet, type Service, type Traffic } from "./fleet";
-import { keyOf, meantBy } from "./identity";
+import { keyOf, meantBy } from "../identity";
 import { ServiceMap } from "./map";
 import { Budget, redColumns, ServiceLink, State, Window } from "./parts";
 import { REQUESTS, SPANS } from "./promql";

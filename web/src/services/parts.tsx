@@ -5,7 +5,7 @@ import { Table, type Column } from "../parts";
 import type { Period } from "../range";
 import { windowOf } from "./api";
 import { errorShare, healthOf, type Database, type Service, type Traffic } from "./fleet";
-import { scopeText, type Identity } from "./identity";
+import { scopeText, type Identity } from "../identity";
 import "./page.css";
 
 const STATES = {

@@ -1,6 +1,6 @@
 /* The queries on span metrics, the service graph (docs/traces/span-metrics.md) and request metrics. `window` is in seconds. */
 import { escapeRegex } from "../format";
-import { ENVIRONMENT_LABELS, NAMESPACE_LABELS } from "./identity";
+import { ENVIRONMENT_LABELS, NAMESPACE_LABELS } from "../identity";
 
 /** Queries about one kind of requests: of all services, or of those with a name. `by` has further labels of the results. */
 export interface Queries {

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo } from "preact/hooks";
 import { logsHref, serviceHref, tracesHref } from "../links";
-import { queryLines } from "../logs/api";
+import { queryLines } from "../loki/api";
 import { Lines } from "../logs/lines";
 import { Choice, Problem, Table, useFresh, useLoaded, type Column } from "../parts";
 import { change, type Place } from "../place";
@@ -13,7 +13,7 @@ import { TraceTable } from "../traces/table";
 import { instant, windowOf } from "./api";
 import { errorShare, originsBehind, serviceKey, trafficBy, valuesBy, type Fleet, type Service } from "./fleet";
 import { Graphs } from "./graphs";
-import { keyOf, overlaps, scopeText } from "./identity";
+import { keyOf, overlaps, scopeText } from "../identity";
 import { ServiceMap } from "./map";
 import { Budget, DatabaseTable, Errors, latencyText, rateText, redColumns, ServiceLink, State, Window } from "./parts";
 import { SPANS } from "./promql";

@@ -7,7 +7,7 @@ import { queryMetrics } from "../traces/api";
 import { queryFrom } from "../traces/traceql";
 import { ranged, stepsOf } from "./api";
 import type { Service } from "./fleet";
-import { ENVIRONMENT_LABELS, firstOf, identityOf, overlaps, type Identity } from "./identity";
+import { ENVIRONMENT_LABELS, firstOf, identityOf, overlaps, type Identity } from "../identity";
 import { VERSION_LABELS, versionsQuery } from "./promql";
 
 const quote = (text: string) => JSON.stringify(text);

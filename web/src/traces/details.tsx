@@ -1,7 +1,7 @@
 /* The panel beside the waterfall: one span, or where the time of the whole trace went. */
 import { numberText, percentText, plural } from "../format";
 import { serviceHref, traceHref, traceLogsHref, tracesHref } from "../links";
-import { traceOf as idsOf, type Entry } from "../logs/entry";
+import { traceOf as idsOf, type Entry } from "../loki/entry";
 import { Lines } from "../logs/lines";
 import type { TimeRange } from "../range";
 import { KINDS, lengthOf, since, valueText, type Attribute, type Span, type Trace } from "./trace";

@@ -1,14 +1,14 @@
 /* Counts the dashboards that need no note. tests/deploy/fleet.py runs it with their files. Each query gets one made-up series, so that
  * transformations run. Notes that depend on real data, and errors of queries, are not counted. */
 import { readFileSync } from "node:fs";
-import { annotationsOf } from "../../src/dashboards/annotations";
-import { contentOf, unsupportedIn, unsupportedTimes } from "../../src/dashboards/content";
-import { sectionsOf } from "../../src/dashboards/layout";
-import { upgraded } from "../../src/dashboards/legacy";
-import type { Reply } from "../../src/dashboards/load";
-import { periodOf, queriesOf } from "../../src/dashboards/queries";
-import { classicOf } from "../../src/dashboards/resources";
-import { extended, resolveVariables, timeValues } from "../../src/dashboards/variables";
+import { annotationsOf } from "../../src/dashboards/data/annotations";
+import { contentOf, unsupportedIn, unsupportedTimes } from "../../src/dashboards/data/content";
+import { sectionsOf } from "../../src/dashboards/data/layout";
+import { upgraded } from "../../src/dashboards/data/legacy";
+import type { Reply } from "../../src/dashboards/data/load";
+import { periodOf, queriesOf } from "../../src/dashboards/data/queries";
+import { classicOf } from "../../src/dashboards/data/resources";
+import { extended, resolveVariables, timeValues } from "../../src/dashboards/data/variables";
 
 const PERIOD = { start: 1767222000, end: 1767225600 };
 const some = async () => ["a"];

@@ -2,9 +2,9 @@
 import { useMemo } from "preact/hooks";
 import { percentText } from "../../format";
 import { colourOf } from "../../series";
-import { readingsOf } from "../content";
-import { colourOfValue, textOf, type StyledField } from "../fields";
-import { isNumber, least, most, type Value } from "../frames";
+import { readingsOf } from "../data/content";
+import { colourOfValue, textOf, type StyledField } from "../data/fields";
+import { isNumber, least, most, type Value } from "../data/frames";
 import { DataLinks } from "./data-links";
 import type { PanelProps } from "./props";
 import { TimeSeriesPanel } from "./timeseries";

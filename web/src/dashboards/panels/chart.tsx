@@ -17,12 +17,12 @@ import {
 } from "../../graph";
 import type { Period } from "../../range";
 import { settings } from "../../settings";
-import { translucent } from "../colours";
-import type { TimeSeries } from "../content";
-import { stepsOf, textOf } from "../fields";
-import { numberOf } from "../model";
-import { tracesOf, type Trace } from "../plot";
-import { isBinaryUnit, unitText } from "../units";
+import { translucent } from "../data/colours";
+import type { TimeSeries } from "../data/content";
+import { stepsOf, textOf } from "../data/fields";
+import { numberOf } from "../data/model";
+import { tracesOf, type Trace } from "../data/plot";
+import { isBinaryUnit, unitText } from "../data/units";
 
 const TOOLTIP_ROWS = 12;
 

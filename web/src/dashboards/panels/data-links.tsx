@@ -1,8 +1,8 @@
 /* The data links of a value. */
-import type { Reading } from "../content";
-import { fieldScope, textOf, type StyledField } from "../fields";
-import { linkAttributes, linkHref } from "../links";
-import { extended, interpolate, type Scope } from "../variables";
+import type { Reading } from "../data/content";
+import { fieldScope, textOf, type StyledField } from "../data/fields";
+import { linkAttributes, linkHref } from "../data/links";
+import { extended, interpolate, type Scope } from "../data/variables";
 
 /** Returns the names by which a link refers to the cells of its row. */
 function cellValues(frame: StyledField[], row: number): Record<string, string> {

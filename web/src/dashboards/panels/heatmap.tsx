@@ -4,7 +4,7 @@ import { unitOf } from "../../format";
 import { Heatmap } from "../../heatmap";
 import { markOf } from "../../results";
 import { gridOf, heatOf } from "../../series";
-import { unitText } from "../units";
+import { unitText } from "../data/units";
 import type { PanelProps } from "./props";
 
 export function HeatmapPanel({ panel, title, replies, onZoom }: PanelProps) {

@@ -5,9 +5,9 @@ import { plural } from "../../format";
 import { matchesAll } from "../../matchers";
 import { Problem, useLoaded } from "../../parts";
 import { pageHref } from "../../range";
-import { listDashboards } from "../api";
-import { alertFilterOf } from "../content";
-import { interpolate } from "../variables";
+import { listDashboards } from "../data/api";
+import { alertFilterOf } from "../data/content";
+import { interpolate } from "../data/variables";
 import type { PanelProps } from "./props";
 
 const contains = (text: string, part: string) => text.toLowerCase().includes(part.toLowerCase());

@@ -1,8 +1,8 @@
 /* The logs panel. */
-import { queryLines } from "../../logs/api";
+import { queryLines } from "../../loki/api";
 import { Lines } from "../../logs/lines";
 import { Problem, useLoaded } from "../../parts";
-import { clamp, numberOf } from "../model";
+import { clamp, numberOf } from "../data/model";
 import type { PanelProps } from "./props";
 
 const LINES = 100;

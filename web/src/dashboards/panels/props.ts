@@ -1,10 +1,10 @@
 /* What each type of panel gets. */
 import type { Period } from "../../range";
-import type { StyledField } from "../fields";
-import type { Reply } from "../load";
-import type { Panel } from "../model";
-import type { Query } from "../queries";
-import type { Scope } from "../variables";
+import type { StyledField } from "../data/fields";
+import type { Reply } from "../data/load";
+import type { Panel } from "../data/model";
+import type { Query } from "../data/queries";
+import type { Scope } from "../data/variables";
 
 export interface PanelProps {
   /** In the present schema. */

@@ -1,9 +1,9 @@
 /* The panels that show one value of each series: stat, gauge and bar gauge. */
 import type { ComponentChildren } from "preact";
-import { readable, translucent } from "../colours";
-import { readingsOf, type Reading } from "../content";
-import { colourOfValue, shareOf, stepsOf, textOf, type StyledField } from "../fields";
-import { isNumber, least, most } from "../frames";
+import { readable, translucent } from "../data/colours";
+import { readingsOf, type Reading } from "../data/content";
+import { colourOfValue, shareOf, stepsOf, textOf, type StyledField } from "../data/fields";
+import { isNumber, least, most } from "../data/frames";
 import { DataLinks } from "./data-links";
 import type { PanelProps } from "./props";
 

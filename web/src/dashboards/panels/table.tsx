@@ -1,9 +1,9 @@
 /* The table panel. */
 import { Table, type Column } from "../../parts";
-import { readable } from "../colours";
-import { colourOfValue, textOf, type StyledField } from "../fields";
-import { calculate, calculationTitle } from "../frames";
-import { linkAttributes } from "../links";
+import { readable } from "../data/colours";
+import { colourOfValue, textOf, type StyledField } from "../data/fields";
+import { calculate, calculationTitle } from "../data/frames";
+import { linkAttributes } from "../data/links";
 import { DataLinks, dataLinksOf } from "./data-links";
 import type { PanelProps } from "./props";
 import { Bar } from "./stats";

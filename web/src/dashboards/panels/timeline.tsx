@@ -1,8 +1,8 @@
 /* The state timeline and the status history: a strip for each series, with a segment for each state. */
 import { timeText } from "../../format";
-import { readable } from "../colours";
-import { timeSeriesOf, type TimeSeries } from "../content";
-import { colourOfValue, textOf } from "../fields";
+import { readable } from "../data/colours";
+import { timeSeriesOf, type TimeSeries } from "../data/content";
+import { colourOfValue, textOf } from "../data/fields";
 import type { PanelProps } from "./props";
 
 const STRIPS_MAX = 100;

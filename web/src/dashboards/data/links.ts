@@ -1,5 +1,5 @@
 /* Addresses of dashboards, and the links in them. */
-import { between, latestRange, pageHref, type Params } from "../range";
+import { between, latestRange, pageHref, type Params } from "../../range";
 import { interpolate, type Scope } from "./variables";
 
 /** Returns the address of a dashboard in its own time range. */

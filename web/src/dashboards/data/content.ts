@@ -1,6 +1,6 @@
 /* Turns the replies to a panel's queries into what it shows, and names the parts of a panel that the viewer does not have. */
-import { parseMatchers, type Matcher } from "../matchers";
-import { settings } from "../settings";
+import { parseMatchers, type Matcher } from "../../matchers";
+import { settings } from "../../settings";
 import { isMatcher, styled, type StyledField } from "./fields";
 import {
   bucketFrames,

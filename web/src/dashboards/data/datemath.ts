@@ -1,5 +1,5 @@
 /* Grafana's relative times, such as "now-6h" and "now-1d/d". Source: Grafana documentation, "Time units and relative ranges". */
-import { parseTime, zoned } from "../format";
+import { parseTime, zoned } from "../../format";
 
 const SECONDS: Record<string, number> = { s: 1, m: 60, h: 3600 };
 

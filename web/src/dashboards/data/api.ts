@@ -1,6 +1,6 @@
 /* The dashboards of the server, and Tidemark's own, which are part of the application. */
-import { call, get } from "../api";
-import { ownMetrics } from "../own-metrics";
+import { call, get } from "../../api";
+import { ownMetrics } from "../../own-metrics";
 import type { Dashboard, Json } from "./model";
 import { classicOf } from "./resources";
 

@@ -1,5 +1,5 @@
 /* What tells one service from another. Nothing here uses the document. */
-import type { Labels } from "../api";
+import type { Labels } from "./api";
 
 /** An empty namespace or environment is not known. */
 export interface Identity {

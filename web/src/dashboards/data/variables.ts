@@ -1,7 +1,7 @@
 /* The variables of a dashboard: their options, their values, and their replacement in texts. Source: Grafana documentation, "Variable syntax"
  * and "Prometheus template variables". Nothing here uses the document. */
-import { durationText } from "../format";
-import { chooseStep } from "../series";
+import { durationText } from "../../format";
+import { chooseStep } from "../../series";
 import { filterParam } from "./adhoc";
 import { lookUp, patternOf, type VariableModel } from "./model";
 

@@ -1,7 +1,7 @@
 /* Ad hoc filters: matchers that are added to each selector of a query. In an address, one is "name|operator|value", as in Grafana. */
 import { parser, VectorSelector } from "@prometheus-io/lezer-promql";
-import { escapeRegex } from "../format";
-import { matcherText, OPERATORS, type Matcher } from "../matchers";
+import { escapeRegex } from "../../format";
+import { matcherText, OPERATORS, type Matcher } from "../../matchers";
 import type { Json } from "./model";
 
 /** Grafana's operators "one of" and "not one of" become regular expressions. */

@@ -1,11 +1,11 @@
 /* The annotations of a dashboard: events from PromQL or LogQL, which its graphs mark. */
 import { createContext } from "preact";
-import type { Labels } from "../api";
-import type { Annotation } from "../graph";
-import { queryLines } from "../logs/api";
-import { secondsOf } from "../logs/entry";
-import type { Period } from "../range";
-import { runsOf } from "../series";
+import type { Labels } from "../../api";
+import type { Annotation } from "../../graph";
+import { queryLines } from "../../loki/api";
+import { secondsOf } from "../../loki/entry";
+import type { Period } from "../../range";
+import { runsOf } from "../../series";
 import { cssColour } from "./colours";
 import { run } from "./load";
 import { lookUp, type Dashboard, type Json } from "./model";

@@ -1,6 +1,6 @@
 /* How the values of a field are shown: overrides, units, value mappings, thresholds and colours. */
-import { timeText } from "../format";
-import { colourOf } from "../series";
+import { timeText } from "../../format";
+import { colourOf } from "../../series";
 import { cssColour, schemeColour } from "./colours";
 import { calculate, isNumber, least, most, nameOf, type Field, type Frame, type Value } from "./frames";
 import { lookUp, numberOf, patternOf, type FieldConfig, type Json, type Panel } from "./model";

@@ -1,8 +1,8 @@
 /* What a panel asks the server: its queries with all variables replaced, their times and their steps. */
-import { parseDuration } from "../format";
-import type { Period } from "../range";
-import { chooseStep } from "../series";
-import { settings } from "../settings";
+import { parseDuration } from "../../format";
+import type { Period } from "../../range";
+import { chooseStep } from "../../series";
+import { settings } from "../../settings";
 import { filterParam, parseFilter, withFilters } from "./adhoc";
 import { relativeTime } from "./datemath";
 import { clamp, numberOf, type DataSource, type Panel, type Target } from "./model";

@@ -1,9 +1,9 @@
 /* Runs the queries of panels and variables. */
-import { get, post, type Labels, type Result, type Series } from "../api";
-import { seriesText } from "../format";
-import { labelValues, loki, querySeries } from "../logs/api";
-import type { Period } from "../range";
-import type { Exemplar } from "../results";
+import { get, post, type Labels, type Result, type Series } from "../../api";
+import { seriesText } from "../../format";
+import { labelValues, loki, querySeries } from "../../loki/api";
+import type { Period } from "../../range";
+import type { Exemplar } from "../../results";
 import type { VariableModel } from "./model";
 import { sourceType, type Query } from "./queries";
 import type { Lookups, Scope } from "./variables";

@@ -1,7 +1,7 @@
 /* Results of queries as data frames: tables whose columns are called fields. Transformations and panels work on them. */
-import type { Labels, Series } from "../api";
-import { seriesText } from "../format";
-import { gridOf } from "../series";
+import type { Labels, Series } from "../../api";
+import { seriesText } from "../../format";
+import { gridOf } from "../../series";
 import { lookUp, type Target } from "./model";
 
 export type Value = number | string | null;

@@ -1,5 +1,5 @@
 /* Numbers in the units of Grafana, which dashboards name by their ids. */
-import { spanText, timeText } from "../format";
+import { spanText, timeText } from "../../format";
 import { clamp, lookUp } from "./model";
 
 /** Formats a number that has been scaled to its unit. */
