@@ -10,6 +10,3 @@ endforeach()
 target_link_libraries(ingester_test_toy PRIVATE tide_compactor tide_backup)
 # A view of the cluster that the test controls leads to a real RPC server.
 target_link_libraries(ingester_test_shard_service PRIVATE tide_shardrpc_support)
-
-add_test(NAME ingester/test_folders COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/test/test_folders.py)
-set_tests_properties(ingester/test_folders PROPERTIES LABELS unit)

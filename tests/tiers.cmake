@@ -35,6 +35,7 @@ set(tide_quick_tests
     cluster/test_log_queries
     cluster/test_log_storage # Ingesters crash, and one is replaced.
     cluster/test_trace_queries
+    scripts/test_folders
     scripts/test_layout
     scripts/test_symbols
     scripts/test_tiers)

@@ -17,6 +17,7 @@ def files(*patterns):
     return [name for name in names.splitlines() if (ROOT / name).exists()]
 
 
+@functools.cache
 def read(name):
     return (ROOT / name).read_text(encoding="utf-8")
 
