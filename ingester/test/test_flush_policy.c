@@ -183,7 +183,7 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     store_deinit(&store);
 }
 
-/* Writes 250,000 samples of one series, and returns the size of its shard's log. */
+/* Writes 250,000 samples into one shard, and returns the size of its log. */
 static uint64_t write_many(struct store *store, int64_t first_ms, int64_t step_ms, uint32_t *id)
 {
     struct tide_raft_group_stats stats;
@@ -193,8 +193,14 @@ static uint64_t write_many(struct store *store, int64_t first_ms, int64_t step_m
 
     request_init(&request, store, "t");
     request_series(&request, "x", 0, id);
-    for (int i = 0; i < 250000; i++)
-        request_sample(&request, "x", 0, first_ms + i * step_ms, i);
+    /* With so many out-of-order samples in a single series, the write would take seconds. */
+    for (int n = 0, i = 0; i < 250000; n++) {
+        uint32_t other;
+
+        request_series(&request, "x", n, &other);
+        for (const int end = i + 2500; other == *id && i < end; i++)
+            request_sample(&request, "x", n, first_ms + i * step_ms, i);
+    }
     request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     assert_int_equal(out.reject_count, 0);

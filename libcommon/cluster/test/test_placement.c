@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "support_placement.h"
+#include "support_rounds.h"
 
 #include "tide/base/mem.h"
 #include "tide/raft/node.h"
@@ -568,7 +569,7 @@ static void random_event(struct model *model, uint32_t zones, uint32_t *drained)
 static void test_placement__random_histories_end_even(void **state)
 {
     const char *more = getenv("TIDE_PLACEMENT_SEEDS");
-    uint64_t seeds = more == NULL ? 40 : strtoull(more, NULL, 10);
+    uint64_t seeds = more == NULL ? TEST_ROUNDS(40) : strtoull(more, NULL, 10);
 
     (void)state;
     for (uint64_t seed = 1; seed <= seeds; seed++) {

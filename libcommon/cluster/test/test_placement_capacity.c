@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "support_placement.h"
+#include "support_rounds.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -211,16 +212,19 @@ static void random_history(uint64_t seed, uint32_t nodes, uint32_t shards)
 
 static void test_capacity__unequal_nodes_converge_without_overload(void **state)
 {
-    const char *seeds = getenv("TIDE_PLACEMENT_SEEDS");
+    const char *wanted = getenv("TIDE_PLACEMENT_SEEDS");
+    const unsigned long seeds = wanted == NULL ? TEST_ROUNDS(16) : strtoul(wanted, NULL, 10);
 
     (void)state;
-    for (uint32_t seed = 1; seed <= (seeds == NULL ? 16 : strtoul(seeds, NULL, 10)); seed++)
+    for (uint32_t seed = 1; seed <= seeds; seed++)
         random_history(seed, 9 + seed % 16, 64);
 }
 
 static void test_capacity__so_does_the_largest_cluster(void **state)
 {
     (void)state;
+    if (!test_is_long())
+        skip();
     random_history(1, TIDE_CLUSTER_NODES_MAX, 2048);
 }
 

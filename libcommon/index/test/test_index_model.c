@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "support_rounds.h"
 #include "support_series.h"
 
 #include "tide/base/mem.h"
@@ -488,7 +489,7 @@ static void run(uint64_t seed, uint32_t step)
 static void test_index__agrees_with_a_list_of_few_series(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1; seed <= 4; seed++)
+    for (uint64_t seed = 1; seed <= TEST_ROUNDS(4); seed++)
         run(seed, 60);
 }
 

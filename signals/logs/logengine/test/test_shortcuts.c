@@ -1,4 +1,5 @@
 /* Random lines and pipelines for shortcuts_check(). TIDE_MODEL_SEEDS=N runs N blocks. */
+#include "support_rounds.h"
 #include "support_shortcuts.h"
 
 #include "tide/base/unicode.h"
@@ -124,7 +125,7 @@ static void test_shortcuts__give_the_results_of_a_plain_scan(void **unused)
     static const char *const numbers[] = {"9",    "99",   "0100",  "499", "500", "501", "\"610\"",
                                           "1000", "9999", "10000", "4:",  "/9",  "1e3", "5.5"};
     const char *wanted = getenv("TIDE_MODEL_SEEDS");
-    const size_t seeds = wanted == NULL ? 200 : strtoul(wanted, NULL, 10);
+    const size_t seeds = wanted == NULL ? TEST_ROUNDS(200) : strtoul(wanted, NULL, 10);
     struct shortcut_counts counts = {0};
 
     (void)unused;

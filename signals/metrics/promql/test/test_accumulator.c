@@ -3,6 +3,7 @@
 #include "aggregate/aggregate_private.h"
 #include "support_histogram.h"
 #include "support_rng.h"
+#include "support_rounds.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,7 +12,7 @@
 
 #include <cmocka.h>
 
-#define ROUNDS 1500
+#define ROUNDS TEST_ROUNDS(1500)
 #define STEPS_MAX 150
 #define SERIES_MAX 9
 

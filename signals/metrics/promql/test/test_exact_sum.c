@@ -10,10 +10,12 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+
+#include "support_rounds.h"
 #include <float.h>
 #include <stdlib.h>
 
-#define ROUNDS 2000
+#define ROUNDS TEST_ROUNDS(2000)
 #define VALUES_MAX 24
 #define PARTS_MAX 4
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "support_plain.h"
+#include "support_rounds.h"
 #include "support_shortcuts.h"
 #include "support_source.h"
 
@@ -315,7 +316,7 @@ static size_t check_search(const char *expr, uint32_t limit, double *span_counts
 static void test_search__agrees_with_a_plain_evaluator(void **state)
 {
     const char *wanted = getenv("TRACEQL_QUERIES");
-    const long count = wanted != NULL ? strtol(wanted, NULL, 10) : 10000;
+    const long count = wanted != NULL ? strtol(wanted, NULL, 10) : TEST_ROUNDS(10000);
     long nonempty = 0;
 
     (void)state;
