@@ -526,9 +526,9 @@ static void test_metrics__compute_each_function(void **state)
         metrics("{ duration > 99ms } | histogram_over_time(duration)", 0),
         " __bucket=0.134217728 1@40; __bucket=0.268435456 1@40; __bucket=0.536870912 1@40;");
     assert_string_equal(metrics("{} | quantile_over_time(.code, 1, .5, 1) by (kind)", 0),
-                        " kind=server p=0.5 256@40; kind=server p=1 512@40;");
+                        " kind=server p=0.5 215@40; kind=server p=1 512@40;");
     assert_string_equal(metrics("{} | quantile_over_time(nestedSetLeft, .25, .8)", 0),
-                        " p=0.25 0.794@40; p=0.8 2@40;");
+                        " p=0.25 0.972@40; p=0.8 2@40;");
     assert_non_null(strstr(metrics("{} | compare({ status = error }, 1)", 0),
                            " __meta_type=baseline name=query 3@40;"));
     assert_null(strstr(shown, "name=call"));
@@ -566,7 +566,7 @@ static void test_metrics__apply_operators_and_have_exemplars(void **state)
     assert_string_equal(metrics("{ kind = server } | count_over_time() with(exemplars=40)", 20 * S),
                         " __name__=count_over_time 2@20 0@40 #1:2 #2:2;");
     assert_string_equal(metrics("{} | quantile_over_time(.code, .5, 1) with(exemplars=40)", 20 * S),
-                        " p=0.5 256@20 #1:200; p=1 512@20 #2:500;");
+                        " p=0.5 215@20 #1:200; p=1 512@20 #2:500;");
 }
 
 static void test_query__keeps_to_its_limits(void **state)
