@@ -122,13 +122,14 @@ static const struct tide__job *small_take(struct turn *turn)
     return job;
 }
 
-static void small_run(void *context, unsigned thread)
+static bool small_run(void *context, size_t thread)
 {
     const struct tide__job *job;
 
     (void)thread;
     while ((job = small_take(context)) != NULL)
         job_run(context, job);
+    return false; /* No small job is left. */
 }
 
 static uint64_t large_disk_bytes(const struct turn *turn)
@@ -231,7 +232,7 @@ bool tide__schedule_turn(struct tide_compactor *c, struct tide__shard *shard)
     turn_plan(&turn);
     if (!turn_begin(&turn))
         return false;
-    tide_thread_parallel_for(turn.threads, small_run, &turn);
+    tide_thread_parallel_for(&tide_thread_pool_default, turn.threads, small_run, &turn);
     if (turn.large != NULL && !turn.ends) {
         snprintf(shard->served, sizeof(shard->served), "%.*s", TIDE_SLICE_ARGS(turn.large->tenant));
         job_run(&turn, turn.large);

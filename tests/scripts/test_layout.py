@@ -93,6 +93,28 @@ class Layout(unittest.TestCase):
         naming = [name for name in sources if re.search(r"\bstruct\s+raft\b", read(name))]
         self.assertEqual(naming, ["libcommon/raft/src/group/libraft.c"])
 
+    def test_threads_come_from_a_parallel_loop_or_a_worker(self):
+        """The README of libcommon/base says why the others are exempt. Load generators are, too."""
+        starting = [
+            name
+            for name in files("*.c", "*.h", "*.cc")
+            if not re.search(r"(^|/)(tests?|fuzz|bench)/", name) and "pthread_create(" in read(name)
+        ]
+        self.assertCountEqual(
+            starting,
+            [
+                "libcommon/base/src/thread.c",
+                "libcommon/base/src/worker.c",
+                "libcommon/http/src/event_loop.c",
+                "libcommon/http/src/worker_pool.c",
+                "libcommon/raft/src/log/wal.c",
+                "libcommon/raft/src/node/group_event_loop.c",
+                "libcommon/rpc/src/grpc_runtime.c",
+                "libcommon/rpc/src/tcp/event_loop.c",
+                "tidemark/src/run.c",  # Waits for signals until the process ends.
+            ],
+        )
+
     def test_links_lead_to_a_file_and_its_heading(self):
         broken, checked = [], 0
         for name in files("*.md"):

@@ -271,7 +271,7 @@ struct bulk_round {
     unsigned count;
 };
 
-static void flush_bulk_job(void *context, unsigned i)
+static bool flush_bulk_job(void *context, size_t i)
 {
     struct bulk_round *round = context;
     struct tide_diag cause = {{0}};
@@ -279,6 +279,7 @@ static void flush_bulk_job(void *context, unsigned i)
     round->results[i] = flush_shard(round->flusher, round->jobs[i], &cause);
     round->results[i] = report_flush(round->jobs[i].shard->id, round->results[i], &cause);
     tide__shard_release(round->jobs[i].shard);
+    return true;
 }
 
 /* Flushes the next few shards in which a bulk signal is due: one for each loop thread, since those
@@ -311,7 +312,7 @@ static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signa
         else
             tide__shard_release(job.shard);
     }
-    tide_thread_parallel_for(round.count, flush_bulk_job, &round);
+    tide_thread_parallel_for(&tide_thread_pool_default, round.count, flush_bulk_job, &round);
     for (unsigned i = 0; i < round.count; i++)
         err = err != TIDE_OK ? err : round.results[i];
     *flushed = *flushed || round.count > 0;

@@ -80,7 +80,7 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
 }
 
 /* Flushes one head after another, until none is left or a thread has failed. */
-static void flush_heads(void *context, unsigned thread)
+static bool flush_heads(void *context, size_t thread)
 {
     struct work *work = context;
     const struct flush_job *m = work->job;
@@ -96,7 +96,7 @@ static void flush_heads(void *context, unsigned thread)
     enum tide_err err = TIDE_OK;
     size_t own = thread == 0 ? 0 : work->large_count;
 
-    snprintf(path, sizeof(path), "%s/shard-%u-%u", m->dir, m->shard->id, thread);
+    snprintf(path, sizeof(path), "%s/shard-%u-%zu", m->dir, m->shard->id, thread);
     while (err == TIDE_OK) {
         const size_t i = own < work->large_count
                              ? own++
@@ -115,6 +115,7 @@ static void flush_heads(void *context, unsigned thread)
         pthread_mutex_unlock(&work->lock);
     }
     (void)unlink(path); /* A signal that fails may leave it behind. */
+    return false;       /* No head is left, or a flush has failed. */
 }
 
 /* Moves the large heads to the front, and returns how many threads have work. */
@@ -162,7 +163,7 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
 
     pthread_mutex_init(&work.large, NULL);
     pthread_mutex_init(&work.lock, NULL);
-    tide_thread_parallel_for(divide_work(&work), flush_heads, &work);
+    tide_thread_parallel_for(&tide_thread_pool_default, divide_work(&work), flush_heads, &work);
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
     for (size_t i = 0; i < work.count; i++) {

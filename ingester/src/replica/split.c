@@ -303,7 +303,7 @@ static void pass_upper(const struct halves *halves)
 }
 
 /* Copies one half of the state through a file, which is how heads can be copied. */
-static void half_build(void *context, unsigned upper)
+static bool half_build(void *context, size_t upper)
 {
     struct halves *halves = context;
     struct tide_shard *shard = halves->shard;
@@ -323,11 +323,12 @@ static void half_build(void *context, unsigned upper)
         err = tide__checkpoint_read(shard, whole->next_index, &manifest, path, half, diag);
     unlink(path);
     halves->errs[upper] = err == TIDE_OK ? tide__split_half(whole, shard->id, upper, *half) : err;
+    return true;
 }
 
 static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
 {
-    tide_thread_parallel_for(2, half_build, halves);
+    tide_thread_parallel_for(&tide_thread_pool_default, 2, half_build, halves);
     for (unsigned i = 0; i < 2; i++)
         if (halves->errs[i] != TIDE_OK)
             return tide_diag_err(diag, halves->errs[i], "%s", halves->diags[i].text);

@@ -2,14 +2,13 @@
 #include "replica_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/thread.h"
 
 /* A shard that replays a long log may take this long before it responds. */
 #define READY_TIMEOUT_MS 600000
 
 struct opening {
     struct tide_shard *shard;
-    pthread_t thread;
-    bool started;
     enum tide_err err;
     struct tide_diag diag;
 };
@@ -33,21 +32,47 @@ static enum tide_err shard_open(struct tide_shard *shard, struct tide_diag *diag
     if (err != TIDE_OK)
         return err;
     tide__checkpoint_cleanup(shard, false);
-    err = tide_raft_group_wait_ready(shard->group, READY_TIMEOUT_MS);
+    return TIDE_OK;
+}
+
+static bool open_one(void *context, size_t index)
+{
+    struct opening *opening = (struct opening *)context + index;
+    const bool was_nofail = tide_mem_nofail(true); /* A start waits for memory. */
+
+    opening->err = shard_open(opening->shard, &opening->diag);
+    tide_mem_nofail(was_nofail);
+    return true;
+}
+
+/* Waits until a shard that was opened has replayed its log. */
+static enum tide_err shard_await(const struct tide_shard *shard, struct tide_diag *diag)
+{
+    const enum tide_err err = tide_raft_group_wait_ready(shard->group, READY_TIMEOUT_MS);
+
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "shard %u cannot be used: %s", shard->id,
                              tide_err_text(err));
     return TIDE_OK;
 }
 
-static void *opening_main(void *context)
+/* Opens all shards, and returns the error of the first one that fails. Each shard reads its own
+ * checkpoint, and then replays its part of the log on a loop thread. So the waits for the replays
+ * come last, where they delay no other shard. */
+static enum tide_err open_all(struct opening *openings, uint32_t count, struct tide_diag *diag)
 {
-    struct opening *opening = context;
+    enum tide_err err = TIDE_OK;
 
-    tide_mem_nofail(true); /* A start waits for memory. */
-    opening->err = shard_open(opening->shard, &opening->diag);
-    tide_mem_nofail(false);
-    return NULL;
+    tide_thread_parallel_for(&tide_thread_pool_default, count, open_one, openings);
+    for (uint32_t i = 0; i < count; i++) {
+        struct opening *opening = &openings[i];
+
+        if (opening->err == TIDE_OK)
+            opening->err = shard_await(opening->shard, &opening->diag);
+        if (opening->err != TIDE_OK && err == TIDE_OK)
+            err = tide_diag_err(diag, opening->err, "%s", opening->diag.text);
+    }
+    return err;
 }
 
 enum tide_err tide__shards_open(struct tide_ingester *ingester, struct tide_diag *diag)
@@ -61,19 +86,8 @@ enum tide_err tide__shards_open(struct tide_ingester *ingester, struct tide_diag
         if (err == TIDE_OK)
             tide__shard_register(openings[i].shard);
     }
-    /* All at once: each reads its own checkpoint and replays its own part of the log. */
-    for (uint32_t i = 0; err == TIDE_OK && i < shard_count; i++) {
-        openings[i].started =
-            pthread_create(&openings[i].thread, NULL, opening_main, &openings[i]) == 0;
-        if (!openings[i].started)
-            opening_main(&openings[i]);
-    }
-    for (uint32_t i = 0; openings != NULL && i < shard_count; i++) {
-        if (openings[i].started)
-            pthread_join(openings[i].thread, NULL);
-        if (openings[i].err != TIDE_OK && err == TIDE_OK)
-            err = tide_diag_err(diag, openings[i].err, "%s", openings[i].diag.text);
-    }
+    if (err == TIDE_OK)
+        err = open_all(openings, shard_count, diag);
     tide_mem_free(openings);
     return err;
 }

@@ -218,14 +218,14 @@ static enum tide_err restore_group(struct restore *restore, struct tide_reshard 
     return err;
 }
 
-static void restore_groups(void *context, unsigned thread)
+static bool restore_groups(void *context, size_t thread)
 {
     struct restore *restore = context;
     char prefix[TIDE_BLOCK_TEMP_PREFIX_BYTES_MAX];
     struct tide_reshard reshard = {.output = {prefix, restore, upload},
                                    .sharding = restore->sharding};
 
-    snprintf(prefix, sizeof(prefix), "%s-%u", restore->options->repository->temp_path, thread);
+    snprintf(prefix, sizeof(prefix), "%s-%zu", restore->options->repository->temp_path, thread);
     while (group_take(restore, &reshard.input)) {
         struct tide_diag diag = {""};
         const enum tide_err err = restore_group(restore, &reshard, &diag);
@@ -237,6 +237,7 @@ static void restore_groups(void *context, unsigned thread)
         }
         pthread_mutex_unlock(&restore->lock);
     }
+    return false; /* No group is left, or one has failed. */
 }
 
 enum tide_err tide_backup_restore(const struct tide_backup_options *options,
@@ -254,7 +255,7 @@ enum tide_err tide_backup_restore(const struct tide_backup_options *options,
     if (err == TIDE_OK && restore.block_count > 0) {
         qsort(restore.blocks, restore.block_count, sizeof(*restore.blocks), by_group_and_time);
         pthread_mutex_init(&restore.lock, NULL);
-        tide_thread_parallel_for(THREADS, restore_groups, &restore);
+        tide_thread_parallel_for(&tide_thread_pool_default, THREADS, restore_groups, &restore);
         pthread_mutex_destroy(&restore.lock);
         TIDE_ASSERT(restore.err != TIDE_OK || restore.taken == restore.block_count);
         if (restore.err != TIDE_OK)

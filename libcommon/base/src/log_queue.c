@@ -6,6 +6,7 @@
 
 #include "tide/base/cond.h"
 #include "tide/base/metrics.h"
+#include "tide/base/worker.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -24,10 +25,9 @@ struct lines {
     size_t len;
 };
 
-/* Static, and the thread is never joined: it may be blocked in write() for ever. */
+/* Static, and the writer is never stopped: it may be blocked in write() for ever. */
 static struct {
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
-    pthread_cond_t arrived;
     pthread_cond_t written;
     bool running;
     bool writing;
@@ -35,7 +35,8 @@ static struct {
     struct lines *waiting;
 
     struct lines buffers[2]; /* One collects lines while the thread writes the other. */
-} queue = {.lock = PTHREAD_MUTEX_INITIALIZER, .arrived = PTHREAD_COND_INITIALIZER};
+    struct tide_worker *writer;
+} queue = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* Writes all bytes. Gives up if standard error fails, since there is nowhere to report it. */
 static void write_line(const char *text, size_t len)
@@ -70,43 +71,44 @@ static void write_lines(const struct lines *lines)
     }
 }
 
-static void *writer_main(void *context)
+/* Writes the lines that are waiting. Implements tide_worker_fn. */
+static int64_t write_waiting(void *context)
 {
-    pthread_mutex_lock(&queue.lock);
-    for (;;) {
-        struct lines *lines = queue.waiting;
-        const uint64_t dropped = queue.dropped;
+    struct lines *lines;
+    uint64_t dropped;
 
-        if (lines->len == 0) {
-            queue.writing = false;
-            pthread_cond_broadcast(&queue.written);
-            pthread_cond_wait(&queue.arrived, &queue.lock);
-            continue;
-        }
-        queue.waiting = lines == &queue.buffers[0] ? &queue.buffers[1] : &queue.buffers[0];
-        queue.waiting->len = 0;
-        queue.dropped = 0;
-        queue.writing = true;
+    (void)context;
+    pthread_mutex_lock(&queue.lock);
+    lines = queue.waiting;
+    queue.writing = lines->len > 0;
+    if (!queue.writing) {
+        pthread_cond_broadcast(&queue.written);
         pthread_mutex_unlock(&queue.lock);
-        write_lines(lines);
-        if (dropped > 0)
-            tide_log(TIDE_LOG_WARN, "log", "dropped log lines: stderr is blocked", "lines=%llu",
-                     (unsigned long long)dropped);
-        pthread_mutex_lock(&queue.lock);
+        return TIDE_WORKER_IDLE;
     }
-    return context;
+    queue.waiting = lines == &queue.buffers[0] ? &queue.buffers[1] : &queue.buffers[0];
+    queue.waiting->len = 0;
+    dropped = queue.dropped;
+    queue.dropped = 0;
+    pthread_mutex_unlock(&queue.lock);
+
+    write_lines(lines);
+    if (dropped > 0)
+        tide_log(TIDE_LOG_WARN, "log", "dropped log lines: stderr is blocked", "lines=%llu",
+                 (unsigned long long)dropped);
+    return 0;
 }
 
 enum tide_err tide_log_start(void)
 {
-    pthread_t thread;
+    enum tide_err err;
 
     tide_metric_register(&lines_dropped);
     tide_cond_init(&queue.written);
     queue.waiting = &queue.buffers[0];
-    if (pthread_create(&thread, NULL, writer_main, NULL) != 0)
-        return TIDE_ERR_NO_MEMORY;
-    pthread_detach(thread);
+    err = tide_worker_new(write_waiting, NULL, 1, &queue.writer);
+    if (err != TIDE_OK)
+        return err;
     pthread_mutex_lock(&queue.lock);
     queue.running = true;
     pthread_mutex_unlock(&queue.lock);
@@ -122,7 +124,7 @@ void tide__log_write(const char *text, size_t len)
     if (running && len <= QUEUE_BYTES - queue.waiting->len) {
         memcpy(queue.waiting->text + queue.waiting->len, text, len);
         queue.waiting->len += len;
-        pthread_cond_signal(&queue.arrived);
+        tide_worker_wake(queue.writer);
     } else if (running) {
         queue.dropped++;
         tide_metric_add(&lines_dropped, 1);

@@ -1,5 +1,6 @@
 #include "tide/base/worker.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
@@ -88,6 +89,14 @@ void tide_worker_wake(struct tide_worker *worker)
     pthread_mutex_unlock(&worker->lock);
 }
 
+void tide_worker_wake_one(struct tide_worker *worker)
+{
+    pthread_mutex_lock(&worker->lock);
+    worker->wakes++;
+    pthread_cond_signal(&worker->wake);
+    pthread_mutex_unlock(&worker->lock);
+}
+
 bool tide_worker_stopping(const struct tide_worker *worker)
 {
     /* Relaxed: the flag comes alone. */
@@ -113,8 +122,13 @@ void tide_worker_stop(struct tide_worker *worker)
     atomic_store_explicit(&worker->stopping, true, memory_order_relaxed);
     pthread_cond_broadcast(&worker->wake);
     pthread_mutex_unlock(&worker->lock);
-    while (worker->thread_count > 0)
-        pthread_join(worker->threads[--worker->thread_count], NULL);
+    while (worker->thread_count > 0) {
+        const pthread_t thread = worker->threads[--worker->thread_count];
+
+        /* The join would fail, and the caller would free a worker that still runs. */
+        TIDE_ASSERT(!pthread_equal(thread, pthread_self()));
+        pthread_join(thread, NULL);
+    }
 }
 
 void tide_worker_free(struct tide_worker *worker)

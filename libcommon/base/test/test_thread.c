@@ -1,4 +1,8 @@
 #include "tide/base/thread.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/crash.h"
+#include "tide/base/mem.h"
 #include "tide/base/waiter.h"
 
 #include <setjmp.h>
@@ -35,63 +39,270 @@ static void test_thread_lower_priority__changes_only_itself(void **state)
         assert_int_equal(niceness, 5);
 }
 
-static void note_call(void *context, unsigned i)
-{
-    atomic_uint *calls = context;
+/* ---- Loops ---- */
 
-    atomic_fetch_add(&calls[i], 1);
+/* Long enough for a busy machine. A test only waits this long if it fails. */
+#define PATIENCE_MS 20000
+#define OWN_THREADS 4u
+#define POOLS 4u
+
+static struct tide_thread_pool *pools[POOLS] = {&tide_thread_pool_default, &tide_thread_pool_io};
+#define OWN_POOL 2
+#define POOL_WITHOUT_HELPERS 3
+
+static int pools_new(void **state)
+{
+    (void)state;
+    return tide_thread_pool_new(OWN_THREADS, &pools[OWN_POOL]) != TIDE_OK ||
+           tide_thread_pool_new(1, &pools[POOL_WITHOUT_HELPERS]) != TIDE_OK;
 }
 
-static void test_thread_parallel_for__makes_each_call_once(void **state)
+static int pools_free(void **state)
 {
-    atomic_uint calls[TIDE_THREAD_PARALLEL_MAX];
+    (void)state;
+    tide_thread_pool_free(pools[OWN_POOL]);
+    tide_thread_pool_free(pools[POOL_WITHOUT_HELPERS]);
+    return 0;
+}
+
+/* Returns whether a counter has reached a value in time. */
+static bool await_count(const atomic_uint *counter, unsigned value)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + PATIENCE_MS;
+
+    while (atomic_load(counter) < value && tide_clock_mono_ms() < until_ms)
+        tide_clock_sleep_ms(1);
+    return atomic_load(counter) >= value;
+}
+
+/* The counters are not atomic, so ThreadSanitizer checks that the caller may read them. */
+static bool count_call(void *context, size_t index)
+{
+    unsigned *calls = context;
+
+    calls[index]++;
+    return true;
+}
+
+static void test_thread_parallel_for__runs_each_index_once(void **state)
+{
+    static const size_t counts[] = {0, 1, 2, 3, 16, 17, 65, 66, 200};
 
     (void)state;
-    for (unsigned count = 0; count <= TIDE_THREAD_PARALLEL_MAX; count++) {
-        for (unsigned i = 0; i < TIDE_THREAD_PARALLEL_MAX; i++)
-            atomic_init(&calls[i], 0);
-        tide_thread_parallel_for(count, note_call, calls);
-        for (unsigned i = 0; i < TIDE_THREAD_PARALLEL_MAX; i++)
-            assert_int_equal(atomic_load(&calls[i]), i < count);
+    for (size_t p = 0; p < POOLS; p++) {
+        for (size_t c = 0; c < sizeof(counts) / sizeof(counts[0]); c++) {
+            unsigned calls[201] = {0};
+
+            tide_thread_parallel_for(pools[p], counts[c], count_call, calls);
+            for (size_t i = 0; i < 201; i++)
+                assert_int_equal(calls[i], i < counts[c]);
+        }
     }
 }
 
-/* More calls at once than there are threads. */
-#define NESTED 40u
+/* What a call finds on its thread. */
+struct seen {
+    pthread_t thread;
+    int niceness;
+    int64_t deadline_ms;
+    struct tide_slice note;
+};
 
-static void inner_call(void *context, size_t i)
+/* A loop whose calls wait until `threads` of them run. Only a test may do that. */
+struct meeting {
+    unsigned threads;
+    atomic_uint arrived, running;
+    atomic_bool was_too_few, was_too_many;
+    struct seen seen[TIDE_THREAD_IO_MAX];
+};
+
+static bool meet(void *context, size_t index)
 {
-    atomic_uint *calls = context;
+    struct meeting *meeting = context;
 
-    atomic_fetch_add(&calls[i], tide_waiter_deadline(INT64_MAX) == 12345);
+    meeting->seen[index] = (struct seen){.thread = pthread_self(),
+                                         .niceness = getpriority(PRIO_PROCESS, 0),
+                                         .deadline_ms = tide_waiter_deadline(INT64_MAX),
+                                         .note = tide_crash_scope_note()};
+    if (atomic_fetch_add(&meeting->running, 1) >= meeting->threads)
+        meeting->was_too_many = true;
+    meeting->arrived++;
+    if (!await_count(&meeting->arrived, meeting->threads))
+        meeting->was_too_few = true;
+    tide_clock_sleep_ms(10); /* Gives a surplus thread the time to arrive. */
+    meeting->running--;
+    return true;
 }
 
-static void outer_call(void *context, size_t i)
+static void test_thread_parallel_for__uses_as_many_threads_as_the_pool_allows(void **state)
 {
-    tide_thread_parallel_for_io(NESTED, inner_call, (atomic_uint *)context + i * NESTED);
-}
-
-static void test_thread_parallel_for_io__nests_and_passes_the_waiter_on(void **state)
-{
-    static atomic_uint calls[NESTED * NESTED];
-    const struct tide_waiter before =
-        tide_waiter_set((struct tide_waiter){.deadline_mono_ms = 12345});
+    static const unsigned threads[POOLS] = {TIDE_THREAD_PARALLEL_MAX, TIDE_THREAD_IO_MAX / 2 + 1,
+                                            OWN_THREADS, 1};
 
     (void)state;
-    tide_thread_parallel_for_io(0, outer_call, calls);
-    tide_thread_parallel_for_io(NESTED, outer_call, calls);
-    tide_waiter_set(before);
-    for (unsigned i = 0; i < NESTED * NESTED; i++)
-        assert_int_equal(atomic_load(&calls[i]), 1);
+    for (size_t p = 0; p < POOLS; p++) {
+        struct meeting meeting = {.threads = threads[p]};
+        const uint64_t waits = tide_waiter_waits();
+
+        assert_int_equal(tide_thread_pool_threads(pools[p]), threads[p]);
+        tide_thread_parallel_for(pools[p], threads[p] + 3, meet, &meeting);
+        assert_false(meeting.was_too_few);
+        assert_false(meeting.was_too_many);
+        assert_int_equal(meeting.running, 0);
+        assert_true(pthread_equal(meeting.seen[0].thread, pthread_self()));
+        assert_int_equal(tide_waiter_waits() - waits, pools[p] == &tide_thread_pool_io);
+    }
+}
+
+static void test_thread_parallel_for__helpers_work_on_behalf_of_the_caller(void **state)
+{
+    const int niceness = getpriority(PRIO_PROCESS, 0);
+
+    (void)state;
+    for (size_t p = 0; p <= OWN_POOL; p++) {
+        struct meeting within = {.threads = OWN_THREADS}, after = {.threads = OWN_THREADS};
+        const struct tide_waiter before =
+            tide_waiter_set((struct tide_waiter){.deadline_mono_ms = 12345});
+        struct tide_crash_scope scope;
+
+        tide_crash_scope_begin(&scope, TIDE_SLICE("group"));
+        tide_thread_parallel_for(pools[p], OWN_THREADS, meet, &within);
+        tide_crash_scope_end(&scope);
+        tide_waiter_set(before);
+        tide_thread_parallel_for(pools[p], OWN_THREADS, meet, &after);
+        for (size_t i = 1; i < OWN_THREADS; i++) {
+            assert_false(pthread_equal(within.seen[i].thread, pthread_self()));
+            assert_int_equal(within.seen[i].deadline_ms, 12345);
+            assert_true(tide_slice_eq(within.seen[i].note, TIDE_SLICE("group")));
+            assert_int_equal(after.seen[i].deadline_ms, INT64_MAX);
+            assert_int_equal(after.seen[i].note.len, 0);
+            if (niceness < 5) /* A thread may not raise its own priority. */
+                assert_int_equal(within.seen[i].niceness, p == OWN_POOL ? 5 : niceness);
+        }
+    }
+}
+
+static bool count_and_break(void *context, size_t index)
+{
+    (void)index;
+    atomic_fetch_add((atomic_uint *)context, 1);
+    return false;
+}
+
+static void test_thread_parallel_for__a_break_skips_the_other_indexes(void **state)
+{
+    (void)state;
+    for (size_t p = 0; p < POOLS; p++) {
+        atomic_uint calls = 0;
+
+        tide_thread_parallel_for(pools[p], 1000, count_and_break, &calls);
+        assert_in_range(calls, 1, tide_thread_pool_threads(pools[p]));
+    }
+}
+
+/* Two levels of this many calls want more threads than the pool for I/O has. */
+#define NESTED 14u
+
+struct nest {
+    struct tide_thread_pool *pool;
+    unsigned calls[NESTED][NESTED];
+};
+
+static bool run_inner_loop(void *context, size_t index)
+{
+    struct nest *nest = context;
+
+    tide_thread_parallel_for(nest->pool, NESTED, count_call, nest->calls[index]);
+    return true;
+}
+
+static void test_thread_parallel_for__nests(void **state)
+{
+    (void)state;
+    for (size_t p = 0; p < POOLS; p++) {
+        struct nest nest = {.pool = pools[p]};
+
+        tide_thread_parallel_for(nest.pool, NESTED, run_inner_loop, &nest);
+        for (size_t i = 0; i < NESTED; i++)
+            for (size_t k = 0; k < NESTED; k++)
+                assert_int_equal(nest.calls[i][k], 1);
+    }
+}
+
+/* Two loops that hold all threads for I/O, and a third one that runs meanwhile. */
+#define HOLDERS (TIDE_THREAD_IO_MAX / 2 + 1)
+
+struct shortage {
+    atomic_uint holding, released;
+    struct meeting third;
+};
+
+static bool hold(void *context, size_t index)
+{
+    struct shortage *shortage = context;
+
+    (void)index;
+    shortage->holding++;
+    return await_count(&shortage->released, 1);
+}
+
+static bool hold_or_run_third(void *context, size_t index)
+{
+    struct shortage *shortage = context;
+
+    if (index > 0) {
+        tide_thread_parallel_for(&tide_thread_pool_io, HOLDERS, hold, shortage);
+        return true;
+    }
+    if (await_count(&shortage->holding, 2 * HOLDERS))
+        tide_thread_parallel_for(&tide_thread_pool_io, 3, meet, &shortage->third);
+    shortage->released = 1;
+    return true;
+}
+
+static void test_thread_parallel_for__works_alone_if_the_pool_is_exhausted(void **state)
+{
+    struct shortage shortage = {.third.threads = 1};
+
+    (void)state;
+    tide_thread_parallel_for(&tide_thread_pool_default, 3, hold_or_run_third, &shortage);
+    assert_int_equal(shortage.third.arrived, 3);
+    for (size_t i = 0; i < 3; i++)
+        assert_true(pthread_equal(shortage.third.seen[i].thread, pthread_self()));
+}
+
+static void test_thread_pool_new__survives_each_failed_allocation(void **state)
+{
+    const int64_t live = (int64_t)tide_test_mem_live();
+
+    (void)state;
+    for (int nth = 1;; nth++) {
+        struct tide_thread_pool *pool = NULL;
+        enum tide_err err;
+
+        tide_test_mem_fail_nth(nth);
+        err = tide_thread_pool_new(3, &pool);
+        tide_thread_pool_free(pool);
+        assert_int_equal(tide_test_mem_live(), live);
+        if (!tide_test_mem_fired())
+            break;
+        assert_int_equal(err, TIDE_ERR_NO_MEMORY);
+    }
+    tide_test_mem_fail_nth(0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_thread_lower_priority__changes_only_itself),
-        cmocka_unit_test(test_thread_parallel_for__makes_each_call_once),
-        cmocka_unit_test(test_thread_parallel_for_io__nests_and_passes_the_waiter_on),
+        cmocka_unit_test(test_thread_parallel_for__runs_each_index_once),
+        cmocka_unit_test(test_thread_parallel_for__uses_as_many_threads_as_the_pool_allows),
+        cmocka_unit_test(test_thread_parallel_for__helpers_work_on_behalf_of_the_caller),
+        cmocka_unit_test(test_thread_parallel_for__a_break_skips_the_other_indexes),
+        cmocka_unit_test(test_thread_parallel_for__nests),
+        cmocka_unit_test(test_thread_parallel_for__works_alone_if_the_pool_is_exhausted),
+        cmocka_unit_test(test_thread_pool_new__survives_each_failed_allocation),
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, pools_new, pools_free);
 }

@@ -108,11 +108,32 @@ static void test_worker__turns_come_by_period_and_by_wake(void **state)
     tide_worker_wake(NULL);
 }
 
+static void test_worker__wake_one_leaves_the_other_threads_asleep(void **state)
+{
+    enum { THREADS = 8, WAKES = 20 };
+    struct queue queue = {.lock = PTHREAD_MUTEX_INITIALIZER, .idle_ms = TIDE_WORKER_IDLE};
+
+    (void)state;
+    assert_int_equal(tide_worker_new(take_one, &queue, THREADS, &queue.worker), TIDE_OK);
+    wait_turns(&queue, THREADS);
+    for (uint32_t i = 0; i < WAKES; i++) {
+        const uint32_t turns = turns_of(&queue);
+
+        tide_worker_wake_one(queue.worker);
+        wait_turns(&queue, turns + 1);
+        tide_clock_sleep_ms(2); /* Other threads would run their turns now. */
+    }
+    /* A thread that is not asleep yet runs another turn, too. So the count is not exact. */
+    assert_in_range(turns_of(&queue) - THREADS, WAKES, WAKES * THREADS / 2);
+    tide_worker_free(queue.worker);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_worker__a_queue_is_emptied_before_it_stops),
         cmocka_unit_test(test_worker__turns_come_by_period_and_by_wake),
+        cmocka_unit_test(test_worker__wake_one_leaves_the_other_threads_asleep),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

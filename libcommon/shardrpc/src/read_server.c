@@ -11,6 +11,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
+#include "tide/base/worker.h"
 #include "tide/tracing/trace.h"
 
 #include <pthread.h>
@@ -42,12 +43,12 @@ struct tide_read_server {
     struct tide__read_queue queue;
     uint64_t call_count;
     bool stopping;
+    struct tide_arena *scratch[THREADS_MAX]; /* Arenas for pages that no task uses now. */
+    uint32_t scratch_count;
 
-    pthread_cond_t work; /* A task came, or the server stops. */
     pthread_cond_t idle; /* The last call was freed. */
     uint32_t tenant_max; /* Threads that one tenant may use. One is left for the others. */
-    uint32_t thread_count;
-    pthread_t threads[THREADS_MAX];
+    struct tide_worker *worker;
 };
 
 /* One stream. It is freed once the stream is closed and all its tasks are done. */
@@ -335,7 +336,7 @@ static enum tide_err run_open(struct call *call, struct tide_slice message, stru
     return err;
 }
 
-/* *scratch is the thread's arena, which is created on first use. */
+/* *scratch is an arena that is used again for later pages. It is created if it is NULL. */
 static enum tide_err run_page(struct call *call, struct tide_slice request,
                               struct tide_arena **scratch, struct tide_diag *diag)
 {
@@ -368,41 +369,45 @@ static void run_task(struct tide__read_task *task, struct tide_arena **scratch)
         call_finish(task->call, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
-static void *thread_main(void *context)
+/* Runs the next task. Implements tide_worker_fn. */
+static int64_t run_next(void *context)
 {
     struct tide_read_server *server = context;
     struct tide_arena *scratch = NULL;
+    struct tide__read_task *task;
+    struct call *call;
+    uint32_t lane;
 
     tide_thread_lower_priority(); /* Writes come first. */
     pthread_mutex_lock(&server->lock);
-    for (;;) {
-        struct tide__read_task *task = tide__read_queue_take(&server->queue, server->tenant_max);
-        struct call *call;
-        uint32_t lane;
-
-        if (task == NULL && server->stopping)
-            break;
-        if (task == NULL) {
-            pthread_cond_wait(&server->work, &server->lock);
-            continue;
-        }
-        if (server->queue.tasks.count > 0) /* Another thread may take a task that had to wait. */
-            pthread_cond_signal(&server->work);
+    task = tide__read_queue_take(&server->queue, server->tenant_max);
+    if (task == NULL) {
         pthread_mutex_unlock(&server->lock);
-        call = task->call;
-        lane = task->lane;
-        run_task(task, &scratch);
-        tide_buf_deinit(&task->message);
-        tide_mem_free(task);
-        pthread_mutex_lock(&call->lock);
-        call->tasks--;
-        call_unlock(call);
-        pthread_mutex_lock(&server->lock);
-        tide__read_queue_done(&server->queue, lane);
+        return TIDE_WORKER_IDLE;
+    }
+    if (server->queue.tasks.count > 0) /* Another thread may take a task that had to wait. */
+        tide_worker_wake_one(server->worker);
+    if (server->scratch_count > 0)
+        scratch = server->scratch[--server->scratch_count];
+    pthread_mutex_unlock(&server->lock);
+
+    call = task->call;
+    lane = task->lane;
+    run_task(task, &scratch);
+    tide_buf_deinit(&task->message);
+    tide_mem_free(task);
+    pthread_mutex_lock(&call->lock);
+    call->tasks--;
+    call_unlock(call);
+
+    pthread_mutex_lock(&server->lock);
+    tide__read_queue_done(&server->queue, lane);
+    if (scratch != NULL) {
+        TIDE_ASSERT(server->scratch_count < THREADS_MAX); /* Each thread has at most one. */
+        server->scratch[server->scratch_count++] = scratch;
     }
     pthread_mutex_unlock(&server->lock);
-    tide_arena_free(scratch);
-    return NULL;
+    return 0;
 }
 
 /* ---- Streams ---- */
@@ -414,7 +419,7 @@ static bool task_add(struct tide_read_server *server, struct tide__read_task *ta
     pthread_mutex_lock(&server->lock);
     fits = !server->stopping && tide__read_queue_add(&server->queue, task);
     if (fits)
-        pthread_cond_signal(&server->work);
+        tide_worker_wake_one(server->worker);
     pthread_mutex_unlock(&server->lock);
     return fits;
 }
@@ -531,16 +536,6 @@ static void alive(void *context, struct tide_rpc_call *call, struct tide_buf *re
 
 /* ---- Creating and freeing ---- */
 
-static void threads_stop(struct tide_read_server *server)
-{
-    pthread_mutex_lock(&server->lock);
-    server->stopping = true;
-    pthread_cond_broadcast(&server->work);
-    pthread_mutex_unlock(&server->lock);
-    for (uint32_t i = 0; i < server->thread_count; i++)
-        pthread_join(server->threads[i], NULL);
-}
-
 enum tide_err tide_read_serve(struct tide_rpc_server *server,
                               const struct tide_read_server_options *options,
                               struct tide_read_server **out)
@@ -550,7 +545,7 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
         .method = "/tide.Read/Stream", .open = on_open, .context = read};
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
     uint32_t wanted = options->threads != 0 ? options->threads : cores < 1 ? 1 : (uint32_t)cores;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     if (read == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -558,15 +553,9 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
     read->budget.memory_bytes_max =
         options->memory_bytes_max == 0 ? MEMORY_BYTES_MAX_DEFAULT : options->memory_bytes_max;
     pthread_mutex_init(&read->lock, NULL);
-    pthread_cond_init(&read->work, NULL);
     pthread_cond_init(&read->idle, NULL);
     read->tenant_max = wanted < THREADS_MAX ? wanted : THREADS_MAX - 1;
-    while (err == TIDE_OK && read->thread_count <= read->tenant_max) {
-        if (pthread_create(&read->threads[read->thread_count], NULL, thread_main, read) == 0)
-            read->thread_count++;
-        else
-            err = TIDE_ERR_NO_MEMORY;
-    }
+    err = tide_worker_new(run_next, read, read->tenant_max + 1, &read->worker);
     tide_metrics_register("tide_shardrpc_read");
     if (err == TIDE_OK)
         err = tide_rpc_server_streaming(server, &streaming);
@@ -586,13 +575,17 @@ void tide_read_server_free(struct tide_read_server *server)
 {
     if (server == NULL)
         return;
-    threads_stop(server);
+    pthread_mutex_lock(&server->lock);
+    server->stopping = true;
+    pthread_mutex_unlock(&server->lock);
+    tide_worker_free(server->worker); /* It runs the tasks that are queued. */
+    for (uint32_t i = 0; i < server->scratch_count; i++)
+        tide_arena_free(server->scratch[i]);
     pthread_mutex_lock(&server->lock);
     while (server->call_count > 0)
         pthread_cond_wait(&server->idle, &server->lock);
     pthread_mutex_unlock(&server->lock);
     pthread_cond_destroy(&server->idle);
-    pthread_cond_destroy(&server->work);
     pthread_mutex_destroy(&server->lock);
     tide_mem_free(server);
 }

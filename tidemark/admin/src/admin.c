@@ -66,7 +66,7 @@ static enum tide_err broadcast_call(const struct broadcast *b, const Shard__Requ
     return err;
 }
 
-static void broadcast_run(void *context, unsigned thread)
+static bool broadcast_run(void *context, size_t thread)
 {
     struct broadcast *b = context;
     Shard__Request request = b->request;
@@ -97,6 +97,7 @@ static void broadcast_run(void *context, unsigned thread)
         }
     }
     pthread_mutex_unlock(&b->lock);
+    return false; /* No shard is left, or one has failed. */
 }
 
 /* Sends the same request to all shards, `threads` of them at a time. */
@@ -115,7 +116,7 @@ static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Met
     b.request.ask = ask;
     b.request.tombstone = tombstone;
     pthread_mutex_init(&b.lock, NULL);
-    tide_thread_parallel_for(threads, broadcast_run, &b);
+    tide_thread_parallel_for(&tide_thread_pool_default, threads, broadcast_run, &b);
     pthread_mutex_destroy(&b.lock);
     return b.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, b.err, "%s", b.diag.text);
 }

@@ -29,7 +29,7 @@ void tide__import_fail(struct import *import, enum tide_err err, const struct ti
                 diag->text[0] != '\0' ? diag->text : tide_err_text(err));
 }
 
-static void run_thread(void *context, unsigned thread)
+static bool run_thread(void *context, size_t thread)
 {
     struct queue *queue = context;
 
@@ -46,6 +46,7 @@ static void run_thread(void *context, unsigned thread)
         if (err != TIDE_OK)
             tide__import_fail(queue->import, err, &diag);
     }
+    return false; /* The queue is empty, or the import has failed. */
 }
 
 void tide__import_run(struct import *import, size_t count,
@@ -56,7 +57,8 @@ void tide__import_run(struct import *import, size_t count,
 
     import->started_ms = tide_clock_mono_ms();
     import->printed_ms = import->started_ms;
-    tide_thread_parallel_for(import->options->threads, run_thread, &queue);
+    tide_thread_parallel_for(&tide_thread_pool_default, import->options->threads, run_thread,
+                             &queue);
 }
 
 struct import_text tide__import_time_text(int64_t ms)

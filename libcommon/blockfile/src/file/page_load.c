@@ -195,7 +195,7 @@ struct prefetch {
     struct tide_diag *diag;
 };
 
-static void request_run(void *context, size_t i)
+static bool request_run(void *context, size_t i)
 {
     struct prefetch *p = context;
     const struct tide_extent *first = &p->extents[p->firsts[i]],
@@ -205,7 +205,7 @@ static void request_run(void *context, size_t i)
     enum tide_err err, none = TIDE_OK;
 
     if (atomic_load(&p->err) != TIDE_OK)
-        return;
+        return false;
     err = tide__file_read(&p->block->blob, first->offset,
                           (size_t)(last->offset + last->bytes - first->offset), &stored, &why);
     for (const struct tide_extent *e = first; err == TIDE_OK && e <= last; e++) {
@@ -223,6 +223,7 @@ static void request_run(void *context, size_t i)
     if (err != TIDE_OK && err != TIDE_ERR_CORRUPT &&
         atomic_compare_exchange_strong(&p->err, &none, err) && why.text[0] != '\0')
         tide_diag_set(p->diag, "%s", why.text);
+    return true;
 }
 
 /* Divides extents that do not overlap into requests, and returns their number. */
@@ -296,7 +297,7 @@ enum tide_err tide_page_prefetch(struct tide_blockfile *block, const struct tide
     pthread_mutex_unlock(&block->lock);
     requests = coalesce(block, extents, claim.count, p.firsts);
     if (block->blob.remote)
-        tide_thread_parallel_for_io(requests, request_run, &p);
+        tide_thread_parallel_for(&tide_thread_pool_io, requests, request_run, &p);
     else
         for (size_t i = 0; i < requests; i++)
             request_run(&p, i);

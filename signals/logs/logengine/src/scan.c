@@ -119,10 +119,11 @@ static void finish_reader(void *context, enum tide_err err)
     stats->matches += reader->worker.matches;
 }
 
-static void read_parts(void *context, unsigned slot)
+static bool read_parts(void *context, size_t slot)
 {
     struct scan *scan = context;
-    struct reader reader = {.scan = scan, .worker.slot = slot, .arena = tide_arena_new(0)};
+    struct reader reader = {
+        .scan = scan, .worker.slot = (unsigned)slot, .arena = tide_arena_new(0)};
     const enum tide_err err =
         reader.arena == NULL
             ? TIDE_ERR_NO_MEMORY
@@ -136,6 +137,7 @@ static void read_parts(void *context, unsigned slot)
     tide_arena_free(reader.arena);
     for (size_t i = 0; i < sizeof(reader.worker.buffers) / sizeof(struct tide_buf); i++)
         tide_buf_deinit(&reader.worker.buffers[i]);
+    return false; /* The scan has ended. */
 }
 
 enum tide_err tide__scan(struct tide__job *job, struct tide__consumer consumer)
@@ -148,7 +150,7 @@ enum tide_err tide__scan(struct tide__job *job, struct tide__consumer consumer)
     if (err != TIDE_OK)
         return err;
     tide_scan_init(&scan.shared, job->shared, &ops);
-    tide_thread_pool_run(tide_engine_pool(job->local->engine), job->threads, read_parts, &scan);
+    tide_thread_parallel_for(tide_engine_pool(job->local->engine), job->threads, read_parts, &scan);
     scan.source.close(scan.source.state);
     return tide_scan_finish(&scan.shared);
 }

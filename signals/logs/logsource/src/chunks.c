@@ -175,12 +175,13 @@ static enum tide_err block_open(const struct tide__read *read, struct tide__read
                                                       : err;
 }
 
-static void opening_run(void *context, size_t i)
+static bool opening_run(void *context, size_t i)
 {
     struct opening *o = context;
 
     o->whys[i].text[0] = '\0';
     o->errs[i] = block_open(o->read, &o->blocks[i], &o->whys[i]);
+    return true;
 }
 
 enum tide_err tide__read_open(struct tide__read *read, size_t i, struct tide_diag *diag)
@@ -195,7 +196,7 @@ enum tide_err tide__read_open(struct tide__read *read, size_t i, struct tide_dia
          count++)
         o.blocks[count].is_tried = true;
     if (count > 1)
-        tide_thread_parallel_for_io(count, opening_run, &o);
+        tide_thread_parallel_for(&tide_thread_pool_io, count, opening_run, &o);
     else if (count == 1)
         opening_run(&o, 0);
     if (count > 0 && o.blocks[0].file != NULL && o.blocks[0].file->blob.remote &&

@@ -79,7 +79,7 @@ static enum tide_err reader_prepare(struct tide__part_reader **reader, size_t to
 /* ---- Prefetching from a remote store. Errors show again when the pages are read. ---- */
 
 /* Prefetches the chunks of a block, if chunk i of a part is the first of them. */
-static void block_prefetch(void *context, size_t i)
+static bool block_prefetch(void *context, size_t i)
 {
     const struct reading *r = context;
     const struct tide__part *part = r->part;
@@ -89,12 +89,13 @@ static void block_prefetch(void *context, size_t i)
 
     if (block == NULL || !block->file->blob.remote ||
         (i > 0 && part->chunks[i - 1]->block == block))
-        return;
+        return true;
     for (; i < part->chunk_count && part->chunks[i]->block == block &&
            count + TIDE_LOGS_PAGES <= PREFETCH_PAGES_MAX;
          i++)
         count += tide_logs_chunk_extents(part->chunks[i]->info, r->needs_text, pages + count);
     (void)!tide_page_prefetch(block->file, &tide_chunk_page_type, pages, count, NULL);
+    return true;
 }
 
 static void part_prefetch(struct reading *r)
@@ -105,7 +106,7 @@ static void part_prefetch(struct reading *r)
     for (size_t i = 0; i < part->chunk_count && part->chunks[i]->block != NULL; i++)
         count = part->chunks[i]->block->file->blob.remote ? i + 1 : count;
     if (count > 1 && !r->sink->takes_most_whole)
-        tide_thread_parallel_for_io(count, block_prefetch, r);
+        tide_thread_parallel_for(&tide_thread_pool_io, count, block_prefetch, r);
 }
 
 /* Does the same for the current chunk, which would otherwise take a request for each page. */

@@ -514,7 +514,7 @@ static void test_view__survives_each_failed_allocation(void **unused)
 
 /* ---- Threads ---- */
 
-static void reader_run(void *context, unsigned i)
+static bool reader_run(void *context, size_t i)
 {
     struct readers *r = context;
     void *scratch = NULL;
@@ -532,6 +532,7 @@ static void reader_run(void *context, unsigned i)
     }
     r->failures += err != TIDE_END;
     r->scan.scratch_free(scratch);
+    return true;
 }
 
 static void test_scan__threads_share_parts_with_duplicates(void **unused)
@@ -546,7 +547,7 @@ static void test_scan__threads_share_parts_with_duplicates(void **unused)
         entries_push(world, day * DAY_NS, 70, 5 * day, 5, 10000);
     select.limits = &limits;
     assert_int_equal(tide_logs_view_scan(world_view(world, &select), &readers.scan, NULL), TIDE_OK);
-    tide_thread_parallel_for(4, reader_run, &readers);
+    tide_thread_parallel_for(&tide_thread_pool_default, 4, reader_run, &readers);
     readers.scan.close(readers.scan.state);
     assert_int_equal(readers.failures, 0);
     assert_int_equal(readers.entries, DAYS * 70);

@@ -415,12 +415,13 @@ struct readers {
     atomic_size_t wrong;
 };
 
-static void reader_run(void *context, unsigned i)
+static bool reader_run(void *context, size_t i)
 {
     struct readers *readers = context;
 
     (void)i;
     readers->wrong += wrong_series(readers->set, 0, 1, 2, 3);
+    return true;
 }
 
 static void test_pages__threads_read_a_page_once_and_need_no_cache(void **unused)
@@ -438,7 +439,7 @@ static void test_pages__threads_read_a_page_once_and_need_no_cache(void **unused
         block = store_open(&store, cache, true);
         readers.set = select_by(block, "instance", NULL, NULL);
         store.bytes = 0;
-        tide_thread_parallel_for(4, reader_run, &readers);
+        tide_thread_parallel_for(&tide_thread_pool_default, 4, reader_run, &readers);
         assert_int_equal(readers.wrong, 0);
         if (sizes[i] == LARGE_CACHE)
             assert_in_range(store.bytes, 1, fleet.len * 2 / 3);

@@ -65,7 +65,7 @@ struct job {
     void *context;
 };
 
-static void job_run(void *context, size_t k)
+static bool job_run(void *context, size_t k)
 {
     const struct job *job = context;
     struct tide__block_query *a = job->query;
@@ -75,7 +75,7 @@ static void job_run(void *context, size_t k)
     enum tide_err err;
 
     if ((a->blocks[i] == NULL) != (job->call == NULL) || has_failed(a))
-        return;
+        return true;
     diag.text[0] = '\0';
     err = tide_query_check(a->limits);
     if (err == TIDE_OK && job->call != NULL)
@@ -86,6 +86,7 @@ static void job_run(void *context, size_t k)
         a->blocks[i] = tide_block_of(opened);
     if (err != TIDE_OK)
         block_failed(a, i, err, diag.text);
+    return true;
 }
 
 static void jobs_run(struct job job)
@@ -99,7 +100,8 @@ static void jobs_run(struct job job)
         a->parallel = tide_waiter_waits() != waits;
     }
     if (job.first < a->list.block_count)
-        tide_thread_parallel_for_io(a->list.block_count - job.first, job_run, &job);
+        tide_thread_parallel_for(&tide_thread_pool_io, a->list.block_count - job.first, job_run,
+                                 &job);
     tide_waiter_set(before);
 }
 

@@ -103,13 +103,14 @@ static void add_stats(void *context, enum tide_err err)
     stats->truncated += reader->stats.truncated;
 }
 
-static void read_parts(void *context, unsigned slot)
+static bool read_parts(void *context, size_t slot)
 {
     struct scan *scan = context;
     struct reader reader = {.scan = scan, .worker = &scan->job->workers[slot]};
 
     tide_scan_work(&scan->shared, &reader, TIDE_OK, &reader.worker->diag);
     scan->source.scratch_free(reader.scratch);
+    return false; /* The scan has ended. */
 }
 
 static enum tide_err take_if_selected(void *context, const struct tide_trace *trace)
@@ -158,7 +159,7 @@ enum tide_err tide__traces_scan(struct tide__traces_job *job, struct tide__trace
     if (err != TIDE_OK)
         return err;
     tide_scan_init(&scan.shared, job->shared, &ops);
-    tide_thread_pool_run(job->local->pool, job->threads, read_parts, &scan);
+    tide_thread_parallel_for(job->local->pool, job->threads, read_parts, &scan);
     scan.source.close(scan.source.state);
     return tide_scan_finish(&scan.shared);
 }

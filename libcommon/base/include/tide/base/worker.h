@@ -1,8 +1,9 @@
 /* A worker is one or more background threads that call a function in a loop. Each iteration does
- * the pending work; then the thread sleeps until it is woken or the next iteration is due.
+ * the pending work; then the thread sleeps until it is woken or the next iteration is due. Work
+ * that the caller waits for is a parallel loop instead (thread.h).
  *
- * Threads: tide_worker_wake() and tide_worker_stopping() may be called from any thread, and with
- * any lock held. */
+ * Threads: the functions that wake a worker, and tide_worker_stopping(), may be called from any
+ * thread, and with any lock held. */
 #ifndef TIDE_BASE_WORKER_H
 #define TIDE_BASE_WORKER_H
 
@@ -26,6 +27,9 @@ TIDE_CHECK_RESULT enum tide_err tide_worker_new(tide_worker_fn fn, void *context
 /* Makes every thread run another iteration. A wake during an iteration is not lost: another one
  * follows. worker may be NULL. */
 void tide_worker_wake(struct tide_worker *worker);
+/* Like the above, but wakes only one of the idle threads, for a queue that has got one more item.
+ * The function of such a worker must not call tide_worker_sleep(), which could swallow the wake. */
+void tide_worker_wake_one(struct tide_worker *worker);
 /* Returns whether the worker is being stopped, for long iterations. */
 bool tide_worker_stopping(const struct tide_worker *worker);
 /* Sleeps within an iteration, for wait_ms or until the worker is being stopped. */

@@ -116,7 +116,7 @@ struct prefetching {
 
 /* Loads the first pages of samples (part 0) or of series (part 1). The reads that follow report
  * errors. */
-static void prefetch_part(void *context, size_t part)
+static bool prefetch_part(void *context, size_t part)
 {
     const struct prefetching *p = context;
     uint32_t key;
@@ -125,6 +125,7 @@ static void prefetch_part(void *context, size_t part)
         (void)!tide__block_prefetch(p->set, p->first, p->count, p->mint_ms, p->maxt_ms, NULL);
     else
         (void)tide__set_hashes(&p->set->base, p->first, 1, 0, &key, NULL);
+    return true;
 }
 
 static void set_prefetch(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
@@ -133,7 +134,7 @@ static void set_prefetch(struct tide_series_set *set, size_t first, size_t count
     struct prefetching p = {set_of(set), first, count, mint_ms, maxt_ms};
 
     if (count > 0 && p.set->block->file.blob.remote)
-        tide_thread_parallel_for_io(2, prefetch_part, &p);
+        tide_thread_parallel_for(&tide_thread_pool_io, 2, prefetch_part, &p);
     else
         prefetch_part(&p, 0);
 }

@@ -132,11 +132,12 @@ static enum tide_err add_block(struct search *search, struct tide_slice name)
     return find_marks(search, ulid, folder);
 }
 
-static void read_meta(void *context, size_t i)
+static bool read_meta(void *context, size_t i)
 {
     const struct search *search = context;
 
     tide__tsdb_meta_read(search->location->bucket, &search->folders.items[i]);
+    return true;
 }
 
 static enum tide_err read_blocks(struct search *search, struct tide_diag *diag)
@@ -153,7 +154,7 @@ static enum tide_err read_blocks(struct search *search, struct tide_diag *diag)
         read_meta(search, i);
     if (search->location->bucket != NULL) {
         tide__tsdb_meta_init();
-        tide_thread_parallel_for_io(folders->count, read_meta, search);
+        tide_thread_parallel_for(&tide_thread_pool_io, folders->count, read_meta, search);
     }
     if (tide_map_get(&search->names, TIDE_SLICE("meta.json")) != NULL &&
         folders->items[0].damage.text[0] != '\0')

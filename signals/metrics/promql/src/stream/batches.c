@@ -843,7 +843,7 @@ static size_t next_batch_locked(const struct stream_job *job,
     return count < left ? (size_t)count : left;
 }
 
-static void job_run(void *context, unsigned slot)
+static bool job_run(void *context, size_t slot)
 {
     struct stream_job *job = context;
     struct tide__stream_worker *worker = worker_new(job->stream);
@@ -854,7 +854,7 @@ static void job_run(void *context, unsigned slot)
     while (worker != NULL && job->err == TIDE_OK && job->next < job->stream->series_count) {
         struct tide__batch_run run = {.stream = job->stream,
                                       .worker = worker,
-                                      .slot = slot,
+                                      .slot = (unsigned)slot,
                                       .first = job->next,
                                       .count = next_batch_locked(job, worker)};
         enum tide_err err;
@@ -872,6 +872,7 @@ static void job_run(void *context, unsigned slot)
         tide__row_stats_end(&worker->stats, job->stream, job->consumer);
     (void)pthread_mutex_unlock(&job->lock);
     worker_free(worker);
+    return false; /* No series is left, or a batch has failed. */
 }
 
 enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
@@ -893,7 +894,7 @@ enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
         return err;
     (void)pthread_mutex_init(&job.lock, NULL);
     job.consumer = tide__node_enter(stream->eval, NULL);
-    tide_thread_pool_run(stream->eval->pool, job.threads, job_run, &job);
+    tide_thread_parallel_for(stream->eval->pool, job.threads, job_run, &job);
     tide__node_leave(stream->eval, job.consumer);
     (void)pthread_mutex_destroy(&job.lock);
     return job.err;

@@ -201,7 +201,7 @@ struct prefetch {
     int64_t mint_ms, maxt_ms;
 };
 
-static void input_prefetch(void *context, size_t i)
+static bool input_prefetch(void *context, size_t i)
 {
     const struct prefetch *p = context;
     const size_t number = p->all ? i : p->run->inputs[i];
@@ -212,6 +212,7 @@ static void input_prefetch(void *context, size_t i)
         input->set->ops->prefetch(input->set, first,
                                   left < input->prefetch_series ? left : input->prefetch_series,
                                   p->mint_ms, p->maxt_ms);
+    return true;
 }
 
 void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
@@ -221,7 +222,8 @@ void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ra
                          !atomic_exchange_explicit(&merge->prefetched, true, memory_order_relaxed),
                          mint_ms, maxt_ms};
 
-    tide_thread_parallel_for_io(p.all ? merge->input_count : run->count, input_prefetch, &p);
+    tide_thread_parallel_for(&tide_thread_pool_io, p.all ? merge->input_count : run->count,
+                             input_prefetch, &p);
 }
 
 /* ---- Tombstones ---- */

@@ -217,7 +217,7 @@ struct prefetch {
 };
 
 /* Brings the operations of a block into the cache. Errors are left to the read that follows. */
-static void prefetch_block(void *context, size_t i)
+static bool prefetch_block(void *context, size_t i)
 {
     const struct prefetch *prefetch = context;
     const uint32_t block = prefetch->first + (uint32_t)i;
@@ -228,6 +228,7 @@ static void prefetch_block(void *context, size_t i)
                          &(struct listing){.service = prefetch->service,
                                            .sink = skip_operation,
                                            .damaged_blocks = &damaged});
+    return true;
 }
 
 static enum tide_err list_shard(const struct shard_view *shard, struct listing *listing)
@@ -242,8 +243,8 @@ static enum tide_err list_shard(const struct shard_view *shard, struct listing *
             err = list_block(shard, i, listing);
         if (err == TIDE_OK && tide_waiter_waits() != waits && i >= prefetched) {
             prefetched = count - i > OPEN_AHEAD ? i + OPEN_AHEAD : count;
-            tide_thread_parallel_for_io(prefetched - i - 1, prefetch_block,
-                                        &(struct prefetch){shard, i + 1, listing->service});
+            tide_thread_parallel_for(&tide_thread_pool_io, prefetched - i - 1, prefetch_block,
+                                     &(struct prefetch){shard, i + 1, listing->service});
         }
     }
     return err;

@@ -4,7 +4,7 @@
 #ifndef TIDE_PROMQL_ENGINE_H
 #define TIDE_PROMQL_ENGINE_H
 
-#include "tide/base/thread_pool.h"
+#include "tide/base/thread.h"
 #include "tide/model/source.h"
 #include "tide/promql/ast.h"
 
@@ -35,8 +35,7 @@ struct tide_engine_options {
 /* An engine owns the worker threads that all queries of a process share. */
 struct tide_engine;
 
-/* Creates an engine. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_UNAVAILABLE if a thread cannot be
- * started. */
+/* Creates an engine. Errors: TIDE_ERR_NO_MEMORY, also if a thread cannot be started. */
 TIDE_CHECK_RESULT enum tide_err tide_engine_new(const struct tide_engine_options *options,
                                                 struct tide_engine **out);
 /* Stops the threads and frees the engine. No query may be running. NULL is allowed. */

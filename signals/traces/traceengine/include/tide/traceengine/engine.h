@@ -14,7 +14,7 @@
 #ifndef TIDE_TRACEENGINE_ENGINE_H
 #define TIDE_TRACEENGINE_ENGINE_H
 
-#include "tide/base/thread_pool.h"
+#include "tide/base/thread.h"
 #include "tide/tracemodel/source.h"
 
 struct tide_cluster_view;
