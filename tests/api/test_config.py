@@ -98,7 +98,7 @@ class Config(unittest.TestCase):
         keys = "target: querier\ncluster: {seeds: ['a:1'], tls: {ca_file: %s, cert_file: %s, key_file: %s, server_name: d}}"
         with tempfile.TemporaryDirectory() as folder:
             names = [f"{folder}/{name}" for name in ("ca", "cert", "key")]
-            self.assert_refused(keys % tuple(names), "cluster.tls", names[0])
+            self.assert_refused(keys % tuple(names), "cluster.tls", names[1])
             subprocess.run(
                 [
                     "openssl",

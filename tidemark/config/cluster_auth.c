@@ -60,10 +60,23 @@ static enum tide_err read_tokens(struct config *c, struct tide_diag *diag)
     return c->join_tokens == NULL ? TIDE_ERR_NO_MEMORY : check_tokens(c, diag);
 }
 
+static struct tide_slice slice_or_null(const char *text)
+{
+    return text != NULL ? tide_slice_str(text) : (struct tide_slice){0};
+}
+
+static struct tide_tls_config tls_config_of(const struct config_tls *tls)
+{
+    return (struct tide_tls_config){.ca.path = slice_or_null(tls->ca),
+                                    .cert.path = slice_or_null(tls->cert),
+                                    .key.path = slice_or_null(tls->key),
+                                    .server_name = slice_or_null(tls->server_name)};
+}
+
 enum tide_err config_resolve_auth(struct config *c, struct tide_diag *diag)
 {
     const struct config_tls *tls = &c->tls;
-    const struct tide_rpc_tls files = {tls->ca, tls->cert, tls->key, tls->server_name};
+    const struct tide_tls_config files = tls_config_of(tls);
     struct tide_diag cause = {{0}};
 
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
@@ -154,7 +167,7 @@ struct tide_rpc_options config_rpc(const struct config *config)
 {
     const struct config_tls *tls = &config->tls;
 
-    return (struct tide_rpc_options){.tls = {tls->ca, tls->cert, tls->key, tls->server_name},
+    return (struct tide_rpc_options){.tls = tls_config_of(tls),
                                      .tls_mode = (enum tide_rpc_tls_mode)tls->mode,
                                      .tcp_port = (uint16_t)config->tcp_port,
                                      .tcp_port_optional =

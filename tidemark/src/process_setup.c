@@ -489,7 +489,7 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
 static enum tide_err download(const struct tide_auth_download *d, struct tide_buf *out,
                               struct tide_diag *diag)
 {
-    const struct tide_http_client_config config = {.ca.text = d->ca};
+    const struct tide_http_client_config config = {.tls.ca.text = d->ca};
     const struct tide_http_client_request request = {.url = d->url,
                                                      .config = &config,
                                                      .timeout_ms = d->timeout_ms,

@@ -12,6 +12,7 @@
 
 #include "tide/auth/oidc.h"
 #include "tide/codec/yaml.h"
+#include "tide/tls/tls.h"
 
 #include <openssl/evp.h>
 #include <openssl/ssl.h>
@@ -41,8 +42,7 @@ bool tide__right_add(struct tide_slice name, uint32_t *rights);
 /* ---- web_config.c: the file ---- */
 
 struct tide__tls_settings {
-    struct tide_slice cert, key, client_ca; /* PEM texts. */
-    struct tide_slice cert_file, key_file, client_ca_file;
+    struct tide_tls_config config; /* Its CA is client_ca. Paths are as the file has them. */
     struct tide_slice client_auth_type, min_version, max_version;
     struct tide_yaml_strings client_allowed_sans, cipher_suites, curve_preferences;
     bool prefer_server_cipher_suites;
@@ -98,6 +98,11 @@ struct tide__files {
     struct tide__file list[TIDE__FILES_MAX];
     size_t count;
 };
+/* Remembers the state of a file that is about to be read, and gets the path by which to open it,
+ * which is in the arena. Errors with diag: TIDE_ERR_INVALID, there are too many files;
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__files_watch(struct tide__files *files, struct tide_slice path,
+                                                  const char **resolved, struct tide_diag *diag);
 /* Reads a file and remembers its state. The caller owns out. Errors with diag: those of
  * tide_file_read(); TIDE_ERR_INVALID, there are too many files. */
 TIDE_CHECK_RESULT enum tide_err tide__files_read(struct tide__files *files, struct tide_slice path,
@@ -107,8 +112,7 @@ bool tide__files_changed(const struct tide__files *files);
 /* ---- tls_config.c ---- */
 
 struct tide__tls {
-    SSL_CTX *ctx;                  /* NULL: connections are plain. */
-    struct tide_buf ca, cert, key; /* PEM texts, each with a NUL at its end. */
+    SSL_CTX *ctx; /* NULL: connections are plain. */
 };
 /* The caller calls tide__tls_deinit(), also after an error. */
 TIDE_CHECK_RESULT enum tide_err tide__tls_init(const struct tide__tls_settings *settings,

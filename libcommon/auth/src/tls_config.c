@@ -6,102 +6,11 @@
 
 #include <arpa/inet.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
 
 /* Maximum number of names of a client certificate that are compared. */
 #define NAMES_MAX 256
-
-/* ---- Certificates and keys ---- */
-
-/* Gets the PEM text of a key such as "cert", with a NUL at its end: from the file, or from the
- * setting itself. Gets nothing if neither is set. */
-static enum tide_err pem_of(struct tide__files *files, const char *what, struct tide_slice path,
-                            struct tide_slice text, struct tide_buf *out, struct tide_diag *diag)
-{
-    struct tide_diag cause = {{0}};
-    enum tide_err err = TIDE_OK;
-
-    if (path.len > 0)
-        err = tide__files_read(files, path, out, &cause);
-    else
-        tide_buf_slice(out, text);
-    if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "tls_server_config: %s_file: %s", what, cause.text);
-    if (path.len + text.len > 0)
-        tide_buf_byte(out, '\0');
-    return tide_buf_ok(out);
-}
-
-static enum tide_err no_pem(struct tide_diag *diag, const char *key, const char *what)
-{
-    ERR_clear_error();
-    return tide_diag_err(diag, TIDE_ERR_INVALID, "tls_server_config: %s: no %s in PEM", key, what);
-}
-
-static BIO *reader_of(const struct tide_buf *pem)
-{
-    return BIO_new_mem_buf(pem->ptr, (int)pem->len - 1);
-}
-
-/* Uses the first certificate for the server, and the others as its chain. */
-static enum tide_err use_certificate(SSL_CTX *ctx, const struct tide_buf *pem,
-                                     struct tide_diag *diag)
-{
-    BIO *bio = reader_of(pem);
-    X509 *certificate = bio == NULL ? NULL : PEM_read_bio_X509_AUX(bio, NULL, NULL, NULL);
-    bool good = certificate != NULL && SSL_CTX_use_certificate(ctx, certificate) == 1;
-
-    X509_free(certificate);
-    while (good && (certificate = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
-        good = SSL_CTX_add0_chain_cert(ctx, certificate) == 1;
-        if (!good)
-            X509_free(certificate);
-    }
-    BIO_free(bio);
-    ERR_clear_error(); /* The end of the text is an error for PEM_read_bio_X509(). */
-    return good ? TIDE_OK : no_pem(diag, "cert", "certificate");
-}
-
-static enum tide_err use_key(SSL_CTX *ctx, const struct tide_buf *pem, struct tide_diag *diag)
-{
-    BIO *bio = reader_of(pem);
-    /* With an empty pass phrase OpenSSL does not prompt for one on the terminal if the key is
-     * encrypted. */
-    EVP_PKEY *key =
-        bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t) "");
-    const bool fits =
-        key != NULL && SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
-
-    BIO_free(bio);
-    EVP_PKEY_free(key);
-    if (key == NULL)
-        return no_pem(diag, "key", "unencrypted private key");
-    ERR_clear_error();
-    return fits ? TIDE_OK
-                : tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "tls_server_config: key: not the key of the certificate");
-}
-
-static enum tide_err use_authorities(SSL_CTX *ctx, const struct tide_buf *pem,
-                                     struct tide_diag *diag)
-{
-    BIO *bio = reader_of(pem);
-    X509 *certificate = NULL;
-    int count = 0;
-    bool good = bio != NULL;
-
-    while (good && (certificate = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL) {
-        good = X509_STORE_add_cert(SSL_CTX_get_cert_store(ctx), certificate) == 1 &&
-               SSL_CTX_add_client_CA(ctx, certificate) == 1;
-        X509_free(certificate);
-        count++;
-    }
-    BIO_free(bio);
-    ERR_clear_error();
-    return good && count > 0 ? TIDE_OK : no_pem(diag, "client_ca", "certificate");
-}
 
 /* ---- Names in certificates ---- */
 
@@ -241,7 +150,7 @@ static enum tide_err set_rules(SSL_CTX *ctx, bool verifies, const struct tide_ya
 }
 
 static enum tide_err set_client_auth(SSL_CTX *ctx, const struct tide__tls_settings *settings,
-                                     bool has_authorities, struct tide_diag *diag)
+                                     struct tide_diag *diag)
 {
     static const struct {
         const char *name;
@@ -255,6 +164,7 @@ static enum tide_err set_client_auth(SSL_CTX *ctx, const struct tide__tls_settin
         {"RequireClientCert", SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, false},
         {"VerifyClientCertIfGiven", SSL_VERIFY_PEER, true},
         {"RequireAndVerifyClientCert", SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, true}};
+    const bool has_authorities = tide_secret_is_set(&settings->config.ca);
     size_t i = 0;
 
     while (i < sizeof(types) / sizeof(types[0]) &&
@@ -284,27 +194,18 @@ static enum tide_err set_client_auth(SSL_CTX *ctx, const struct tide__tls_settin
 /* ---- Versions, ciphers and curves ---- */
 
 /* Reads "TLS12". Returns 0 if the name is unknown. */
-static int version_of(struct tide_slice name, int fallback)
+static int version_of(struct tide_slice name, enum tide_tls_version fallback)
 {
-    static const struct {
-        const char *name;
-        int version;
-    } versions[] = {{"TLS10", TLS1_VERSION},
-                    {"TLS11", TLS1_1_VERSION},
-                    {"TLS12", TLS1_2_VERSION},
-                    {"TLS13", TLS1_3_VERSION}};
+    enum tide_tls_version version = fallback;
 
-    for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++)
-        if (tide_slice_eq(name, tide_slice_str(versions[i].name)))
-            return versions[i].version;
-    return name.len == 0 ? fallback : 0;
+    return name.len == 0 || tide_tls_version_parse(name, &version) ? (int)version : 0;
 }
 
 static enum tide_err set_versions(SSL_CTX *ctx, const struct tide__tls_settings *settings,
                                   struct tide_diag *diag)
 {
-    const int min = version_of(settings->min_version, TLS1_2_VERSION);
-    const int max = version_of(settings->max_version, TLS1_3_VERSION);
+    const int min = version_of(settings->min_version, TIDE_TLS_1_2);
+    const int max = version_of(settings->max_version, TIDE_TLS_1_3);
 
     if (min == 0 || max == 0 || min > max)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -412,24 +313,41 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     return SSL_TLSEXT_ERR_OK;
 }
 
-static enum tide_err use_pems(const struct tide__tls_settings *settings, struct tide__files *files,
-                              struct tide__tls *tls, struct tide_diag *diag)
+/* Makes a change of the secret's file, if it has one, reload the web configuration. Replaces the
+ * path by one that does not depend on the folder of that configuration. */
+static enum tide_err watch(struct tide__files *files, struct tide_secret *secret,
+                           struct tide_diag *diag)
 {
-    enum tide_err err =
-        pem_of(files, "cert", settings->cert_file, settings->cert, &tls->cert, diag);
+    const char *resolved = NULL;
+    enum tide_err err;
+
+    if (secret->path.len == 0)
+        return TIDE_OK;
+    err = tide__files_watch(files, secret->path, &resolved, diag);
+    if (err == TIDE_OK)
+        secret->path = tide_slice_str(resolved);
+    return err;
+}
+
+static enum tide_err use_certificates(SSL_CTX *ctx, struct tide_tls_config config,
+                                      struct tide__files *files, struct tide_diag *diag)
+{
+    struct tide_tls_pems pems = {0};
+    struct tide_diag cause = {{0}};
+    enum tide_err err = watch(files, &config.cert, &cause);
 
     if (err == TIDE_OK)
-        err = pem_of(files, "key", settings->key_file, settings->key, &tls->key, diag);
+        err = watch(files, &config.key, &cause);
     if (err == TIDE_OK)
-        err = pem_of(files, "client_ca", settings->client_ca_file, settings->client_ca, &tls->ca,
-                     diag);
+        err = watch(files, &config.ca, &cause);
     if (err == TIDE_OK)
-        err = use_certificate(tls->ctx, &tls->cert, diag);
+        err = tide_tls_load(&config, "client_ca", &pems, &cause);
     if (err == TIDE_OK)
-        err = use_key(tls->ctx, &tls->key, diag);
-    if (err == TIDE_OK && tls->ca.len > 0)
-        err = use_authorities(tls->ctx, &tls->ca, diag);
-    return err;
+        err = tide_tls_use(&pems, true, ctx, &cause);
+    tide_tls_pems_deinit(&pems);
+    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
+        return err;
+    return tide_diag_err(diag, err, "tls_server_config: %s", cause.text);
 }
 
 enum tide_err tide__tls_init(const struct tide__tls_settings *settings, struct tide__files *files,
@@ -454,9 +372,9 @@ enum tide_err tide__tls_init(const struct tide__tls_settings *settings, struct t
     SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
     err = set_versions(ctx, settings, diag);
     if (err == TIDE_OK)
-        err = use_pems(settings, files, out, diag);
+        err = use_certificates(ctx, settings->config, files, diag);
     if (err == TIDE_OK)
-        err = set_client_auth(ctx, settings, out->ca.len > 0, diag);
+        err = set_client_auth(ctx, settings, diag);
     if (err == TIDE_OK)
         err = set_ciphers(ctx, &settings->cipher_suites, diag);
     if (err == TIDE_OK)
@@ -468,11 +386,6 @@ enum tide_err tide__tls_init(const struct tide__tls_settings *settings, struct t
 void tide__tls_deinit(struct tide__tls *tls)
 {
     SSL_CTX_free(tls->ctx);
-    if (tls->key.len > 0)
-        OPENSSL_cleanse(tls->key.ptr, tls->key.len);
-    tide_buf_deinit(&tls->ca);
-    tide_buf_deinit(&tls->cert);
-    tide_buf_deinit(&tls->key);
 }
 
 bool tide__tls_needs_client(const struct tide__tls *tls)

@@ -17,8 +17,8 @@ static char *resolve(struct tide__files *files, struct tide_slice path)
                              files->main_path, TIDE_SLICE_ARGS(path));
 }
 
-enum tide_err tide__files_read(struct tide__files *files, struct tide_slice path,
-                               struct tide_buf *out, struct tide_diag *diag)
+enum tide_err tide__files_watch(struct tide__files *files, struct tide_slice path,
+                                const char **resolved, struct tide_diag *diag)
 {
     struct tide__file *file = &files->list[files->count];
 
@@ -30,7 +30,17 @@ enum tide_err tide__files_read(struct tide__files *files, struct tide_slice path
         return TIDE_ERR_NO_MEMORY;
     files->count++;
     file->exists = stat(file->path, &file->seen) == 0;
-    return tide_file_read(file->path, FILE_BYTES_MAX, out, diag);
+    *resolved = file->path;
+    return TIDE_OK;
+}
+
+enum tide_err tide__files_read(struct tide__files *files, struct tide_slice path,
+                               struct tide_buf *out, struct tide_diag *diag)
+{
+    const char *resolved = NULL;
+    const enum tide_err err = tide__files_watch(files, path, &resolved, diag);
+
+    return err == TIDE_OK ? tide_file_read(resolved, FILE_BYTES_MAX, out, diag) : err;
 }
 
 bool tide__files_changed(const struct tide__files *files)

@@ -255,24 +255,23 @@ static enum tide_err read_jwts(struct tide_yaml *yaml, const struct yaml_node_s 
 static enum tide_err read_tls(struct tide_yaml *yaml, const struct yaml_node_s *node,
                               struct tide__settings *out)
 {
-#define KEY(name, reader)                                                                          \
-    {                                                                                              \
-#name, reader, offsetof(struct tide__tls_settings, name)                                   \
-    }
-    static const struct tide_yaml_key keys[] = {KEY(cert, tide_yaml_string),
-                                                KEY(key, tide_yaml_string),
-                                                KEY(client_ca, tide_yaml_string),
-                                                KEY(cert_file, tide_yaml_string),
-                                                KEY(key_file, tide_yaml_string),
-                                                KEY(client_ca_file, tide_yaml_string),
-                                                KEY(client_auth_type, tide_yaml_string),
-                                                KEY(min_version, tide_yaml_string),
-                                                KEY(max_version, tide_yaml_string),
-                                                KEY(client_allowed_sans, tide_yaml_list),
-                                                KEY(cipher_suites, tide_yaml_list),
-                                                KEY(curve_preferences, tide_yaml_list),
-                                                KEY(prefer_server_cipher_suites, tide_yaml_bool)};
-#undef KEY
+#define AT(member) offsetof(struct tide__tls_settings, member)
+    static const struct tide_yaml_key keys[] = {
+        {"cert", tide_yaml_string, AT(config.cert.text)},
+        {"cert_file", tide_yaml_string, AT(config.cert.path)},
+        {"key", tide_yaml_string, AT(config.key.text)},
+        {"key_file", tide_yaml_string, AT(config.key.path)},
+        {"client_ca", tide_yaml_string, AT(config.ca.text)},
+        {"client_ca_file", tide_yaml_string, AT(config.ca.path)},
+        {"client_auth_type", tide_yaml_string, AT(client_auth_type)},
+        {"min_version", tide_yaml_string, AT(min_version)},
+        {"max_version", tide_yaml_string, AT(max_version)},
+        {"client_allowed_sans", tide_yaml_list, AT(client_allowed_sans)},
+        {"cipher_suites", tide_yaml_list, AT(cipher_suites)},
+        {"curve_preferences", tide_yaml_list, AT(curve_preferences)},
+        {"prefer_server_cipher_suites", tide_yaml_bool, AT(prefer_server_cipher_suites)},
+    };
+#undef AT
     struct tide__tls_settings *tls = &out->tls;
     size_t count;
     enum tide_err err = tide_yaml_pairs(yaml, node, &count);
@@ -284,11 +283,11 @@ static enum tide_err read_tls(struct tide_yaml *yaml, const struct yaml_node_s *
     err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), tls);
     if (err != TIDE_OK)
         return err;
-    if ((tls->cert.len > 0) == (tls->cert_file.len > 0))
+    if ((tls->config.cert.text.len > 0) == (tls->config.cert.path.len > 0))
         return tide_yaml_fail(yaml, node, "expected either cert_file or cert");
-    if ((tls->key.len > 0) == (tls->key_file.len > 0))
+    if ((tls->config.key.text.len > 0) == (tls->config.key.path.len > 0))
         return tide_yaml_fail(yaml, node, "expected either key_file or key");
-    if (tls->client_ca.len > 0 && tls->client_ca_file.len > 0)
+    if (tls->config.ca.text.len > 0 && tls->config.ca.path.len > 0)
         return tide_yaml_fail(yaml, node, "expected either client_ca_file or client_ca");
     return TIDE_OK;
 }

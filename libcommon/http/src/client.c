@@ -239,27 +239,27 @@ static void set_credentials(struct tide__attempt *a, const struct tide_http_clie
     const struct tide_slice type =
         c->authorization_type.len > 0 ? c->authorization_type : TIDE_SLICE("Bearer");
 
-    if (tide_http_secret_is_set(&c->username)) {
+    if (tide_secret_is_set(&c->username)) {
         SET(a, CURLOPT_USERNAME, terminated(a, c->username.text));
         SET(a, CURLOPT_PASSWORD, terminated(a, c->password.text));
-    } else if (tide_http_secret_is_set(&c->credentials)) {
+    } else if (tide_secret_is_set(&c->credentials)) {
         add_header(a, FORMAT(a, "Authorization: %.*s %s", TIDE_SLICE_ARGS(type),
                              terminated(a, c->credentials.text)));
     }
 }
 
-static void set_pem(struct tide__attempt *a, CURLoption option,
-                    const struct tide_http_secret *secret)
+static void set_pem(struct tide__attempt *a, CURLoption option, const struct tide_secret *secret)
 {
     struct curl_blob blob = {(void *)secret->text.ptr, secret->text.len, CURL_BLOB_COPY};
 
-    if (tide_http_secret_is_set(secret))
+    if (tide_secret_is_set(secret))
         SET(a, option, &blob);
 }
 
-static long tls_version(uint32_t version)
+static long tls_version(enum tide_tls_version version)
 {
-    return version == 0 ? CURL_SSLVERSION_DEFAULT : CURL_SSLVERSION_TLSv1_0 + (long)version - 10;
+    return version == TIDE_TLS_DEFAULT ? CURL_SSLVERSION_DEFAULT
+                                       : CURL_SSLVERSION_TLSv1_0 + (long)(version - TIDE_TLS_1_0);
 }
 
 static void set_tls(struct tide__attempt *a, const struct tide_http_client_config *c)
@@ -268,16 +268,16 @@ static void set_tls(struct tide__attempt *a, const struct tide_http_client_confi
         SET(a, CURLOPT_SSL_VERIFYPEER, 0L);
         SET(a, CURLOPT_SSL_VERIFYHOST, 0L);
     }
-    if (tide_http_secret_is_set(&c->ca)) {
+    if (tide_secret_is_set(&c->tls.ca)) {
         SET(a, CURLOPT_CAINFO, NULL);
         SET(a, CURLOPT_CAPATH, NULL);
     } else if (c->ca_bundle_path != NULL) {
         SET(a, CURLOPT_CAINFO, c->ca_bundle_path);
     }
     SET(a, CURLOPT_SSLVERSION, tls_version(c->tls_min) | tls_version(c->tls_max) << 16);
-    set_pem(a, CURLOPT_CAINFO_BLOB, &c->ca);
-    set_pem(a, CURLOPT_SSLCERT_BLOB, &c->cert);
-    set_pem(a, CURLOPT_SSLKEY_BLOB, &c->key);
+    set_pem(a, CURLOPT_CAINFO_BLOB, &c->tls.ca);
+    set_pem(a, CURLOPT_SSLCERT_BLOB, &c->tls.cert);
+    set_pem(a, CURLOPT_SSLKEY_BLOB, &c->tls.key);
 }
 
 static void set_connection(struct tide__attempt *a, const struct tide_http_client_config *c)
@@ -348,7 +348,7 @@ void tide__attempt_begin(struct tide__attempt *a)
     for (size_t i = config.header_count; i-- > 0;)
         add_header(a, FORMAT(a, "%.*s: %s", TIDE_SLICE_ARGS(config.headers[i].name),
                              terminated(a, config.headers[i].value.text)));
-    set_url(a, config.server_name);
+    set_url(a, config.tls.server_name);
     set_credentials(a, &config);
     set_tls(a, &config);
     set_connection(a, &config);

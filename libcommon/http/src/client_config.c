@@ -1,7 +1,6 @@
 #include "tide/http/client_config.h"
 
 #include "tide/base/ascii.h"
-#include "tide/base/file.h"
 #include "tide/base/hash.h"
 
 #define SECRET_BYTES_MAX ((size_t)1 << 20)
@@ -11,12 +10,9 @@
 static const struct {
     const char *key;
     size_t offset;
-} secrets[] = {{"username", AT(username)},
-               {"password", AT(password)},
-               {"credentials", AT(credentials)},
-               {"ca", AT(ca)},
-               {"cert", AT(cert)},
-               {"key", AT(key)}};
+} secrets[] = {{"username", AT(username)},       {"password", AT(password)},
+               {"credentials", AT(credentials)}, {"ca", AT(tls.ca)},
+               {"cert", AT(tls.cert)},           {"key", AT(tls.key)}};
 #define SECRET_COUNT (sizeof(secrets) / sizeof(secrets[0]))
 
 const struct tide_http_client_config tide_http_yaml_defaults = {.follow_redirects = true,
@@ -32,7 +28,7 @@ static size_t texts_of(struct tide_http_client_config *c, struct tide_slice *out
     size_t count = 0;
 
     for (size_t i = 0; i < SECRET_COUNT; i++) {
-        struct tide_http_secret *secret = (void *)((char *)c + secrets[i].offset);
+        struct tide_secret *secret = (void *)((char *)c + secrets[i].offset);
 
         out[count++] = &secret->text;
         out[count++] = &secret->path;
@@ -43,7 +39,7 @@ static size_t texts_of(struct tide_http_client_config *c, struct tide_slice *out
         out[count++] = &c->headers[i].value.path;
     }
     out[count++] = &c->authorization_type;
-    out[count++] = &c->server_name;
+    out[count++] = &c->tls.server_name;
     out[count++] = &c->proxy_url;
     out[count++] = &c->no_proxy;
     out[count++] = &c->unix_socket;
@@ -94,25 +90,20 @@ uint64_t tide_http_client_config_hash(const struct tide_http_client_config *conf
 
 /* ---- Secrets ---- */
 
-static enum tide_err load_secret(struct tide_http_secret *secret, struct tide_arena *arena,
+static enum tide_err load_secret(struct tide_secret *secret, struct tide_arena *arena,
                                  struct tide_diag *diag)
 {
     const bool is_file = secret->text.len == 0;
     const char *blanks = is_file ? " \t\r\n" : "\r\n";
-    struct tide_slice text = secret->text;
     struct tide_buf content = {0};
+    struct tide_slice text;
     const char *copy = NULL;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
-    if (!tide_http_secret_is_set(secret))
+    if (!tide_secret_is_set(secret))
         return TIDE_OK;
-    if (is_file) {
-        const char *path = tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(secret->path));
-
-        err = path == NULL ? TIDE_ERR_NO_MEMORY
-                           : tide_file_read(path, SECRET_BYTES_MAX, &content, diag);
-        text = tide_buf_view(&content);
-    }
+    err = tide_secret_read(secret, SECRET_BYTES_MAX, &content, diag);
+    text = tide_buf_view(&content);
     while (text.len > 0 && strchr(blanks, text.ptr[text.len - 1]) != NULL)
         text.len--;
     while (is_file && text.len > 0 && strchr(blanks, text.ptr[0]) != NULL)
@@ -168,17 +159,11 @@ enum tide_err tide_http_yaml_authorization(struct tide_yaml *yaml, const struct 
 static enum tide_err read_tls_version(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                       void *out)
 {
-    static const char *const versions[] = {"TLS10", "TLS11", "TLS12", "TLS13"};
     struct tide_slice text = {0};
     const enum tide_err err = tide_yaml_string(yaml, node, &text);
 
-    if (err != TIDE_OK)
+    if (err != TIDE_OK || tide_tls_version_parse(text, out))
         return err;
-    for (uint32_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++)
-        if (tide_slice_eq(text, tide_slice_str(versions[i]))) {
-            *(uint32_t *)out = 10 + i;
-            return TIDE_OK;
-        }
     return tide_yaml_fail(yaml, node, "expected TLS10, TLS11, TLS12 or TLS13");
 }
 
@@ -186,13 +171,13 @@ enum tide_err tide_http_yaml_tls_config(struct tide_yaml *yaml, const struct yam
                                         void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"ca", tide_yaml_string, AT(ca.text)},
-        {"ca_file", tide_yaml_path, AT(ca.path)},
-        {"cert", tide_yaml_string, AT(cert.text)},
-        {"cert_file", tide_yaml_path, AT(cert.path)},
-        {"key", tide_yaml_string, AT(key.text)},
-        {"key_file", tide_yaml_path, AT(key.path)},
-        {"server_name", tide_yaml_string, AT(server_name)},
+        {"ca", tide_yaml_string, AT(tls.ca.text)},
+        {"ca_file", tide_yaml_path, AT(tls.ca.path)},
+        {"cert", tide_yaml_string, AT(tls.cert.text)},
+        {"cert_file", tide_yaml_path, AT(tls.cert.path)},
+        {"key", tide_yaml_string, AT(tls.key.text)},
+        {"key_file", tide_yaml_path, AT(tls.key.path)},
+        {"server_name", tide_yaml_string, AT(tls.server_name)},
         {"insecure_skip_verify", tide_yaml_bool, AT(insecure_skip_verify)},
         {"min_version", read_tls_version, AT(tls_min)},
         {"max_version", read_tls_version, AT(tls_max)},
@@ -277,16 +262,15 @@ enum tide_err tide_http_client_config_validate(struct tide_yaml *yaml,
                                                const struct tide_http_client_config *config)
 {
     for (size_t i = 0; i < SECRET_COUNT; i++) {
-        const struct tide_http_secret *secret =
-            (const void *)((const char *)config + secrets[i].offset);
+        const struct tide_secret *secret = (const void *)((const char *)config + secrets[i].offset);
 
         if (secret->text.len > 0 && secret->path.len > 0)
             return tide_yaml_fail(yaml, node, "only one of %s and %s_file may be set",
                                   secrets[i].key, secrets[i].key);
     }
-    if (tide_http_secret_is_set(&config->username) && tide_http_secret_is_set(&config->credentials))
+    if (tide_secret_is_set(&config->username) && tide_secret_is_set(&config->credentials))
         return tide_yaml_fail(yaml, node, "only one of basic_auth and authorization may be set");
-    if (tide_http_secret_is_set(&config->cert) != tide_http_secret_is_set(&config->key))
+    if (tide_secret_is_set(&config->tls.cert) != tide_secret_is_set(&config->tls.key))
         return tide_yaml_fail(yaml, node, "cert and key must be set together");
     return TIDE_OK;
 }

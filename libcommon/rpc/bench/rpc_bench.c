@@ -230,8 +230,9 @@ int main(int argc, char **argv)
 
     for (int i = 1; i + 3 < argc; i++) {
         if (strcmp(argv[i], "--tls") == 0)
-            options.tls = (struct tide_rpc_tls){
-                .ca_path = argv[i + 1], .cert_path = argv[i + 2], .key_path = argv[i + 3]};
+            options.tls = (struct tide_tls_config){.ca.path = tide_slice_str(argv[i + 1]),
+                                                   .cert.path = tide_slice_str(argv[i + 2]),
+                                                   .key.path = tide_slice_str(argv[i + 3])};
     }
     TIDE_ASSERT(pipe(down) == 0);
     TIDE_ASSERT(pipe(up) == 0);

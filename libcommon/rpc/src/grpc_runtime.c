@@ -114,6 +114,13 @@ static enum tide_err start_pollers(struct tide_rpc_env *env, uint32_t count)
     return err;
 }
 
+/* An empty path counts, too. It may come from a shell variable that was not set, and must cause an
+ * error rather than connections without TLS. */
+static bool is_named(const struct tide_secret *secret)
+{
+    return secret->text.ptr != NULL || secret->path.ptr != NULL;
+}
+
 enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct tide_rpc_env **out,
                                struct tide_diag *diag)
 {
@@ -131,8 +138,7 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "no memory for RPC");
     env->message_bytes_max =
         options->message_bytes_max == 0 ? MESSAGE_BYTES_DEFAULT : (int)options->message_bytes_max;
-    if (options->tls.ca_path != NULL || options->tls.cert_path != NULL ||
-        options->tls.key_path != NULL)
+    if (is_named(&options->tls.ca) || is_named(&options->tls.cert) || is_named(&options->tls.key))
         err = tide__rpc_tls_new(&options->tls, &env->tls, diag);
     if (err != TIDE_OK) {
         tide_mem_free(env);

@@ -179,7 +179,7 @@ void tide__rpc_acceptor_take(void *acceptor, int listener, int fd);
 
 struct tide__rpc_tls;
 
-TIDE_CHECK_RESULT enum tide_err tide__rpc_tls_new(const struct tide_rpc_tls *paths,
+TIDE_CHECK_RESULT enum tide_err tide__rpc_tls_new(const struct tide_tls_config *config,
                                                   struct tide__rpc_tls **out,
                                                   struct tide_diag *diag);
 void tide__rpc_tls_free(struct tide__rpc_tls *tls);

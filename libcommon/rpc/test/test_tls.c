@@ -41,6 +41,7 @@ static const char make[] =
     "  -days 2 -extfile ca;"
     " openssl x509 -req -in a.csr -CA m-ca.pem -CAkey m-ca.key -CAcreateserial -out m.pem"
     "  -days 2 -extfile san; cp a.key m.key;"
+    " (cat a-ca.pem; head -c 1 /dev/zero; cat b-ca.pem) >nul-ca.pem;"
     " mkdir s c";
 
 static void shell(const char *format, ...)
@@ -96,8 +97,9 @@ static const struct tide_rpc_options *use(struct paths *paths, const char *ca, c
     snprintf(paths->ca, sizeof(paths->ca), "%s/%s", dir, ca);
     snprintf(paths->cert, sizeof(paths->cert), "%s/%s", dir, cert);
     snprintf(paths->key, sizeof(paths->key), "%s/%s", dir, key);
-    paths->options = (struct tide_rpc_options){
-        .tls = {.ca_path = paths->ca, .cert_path = paths->cert, .key_path = paths->key}};
+    paths->options = (struct tide_rpc_options){.tls = {.ca.path = tide_slice_str(paths->ca),
+                                                       .cert.path = tide_slice_str(paths->cert),
+                                                       .key.path = tide_slice_str(paths->key)}};
     return &paths->options;
 }
 
@@ -142,9 +144,9 @@ static void test_tls__lets_in_whom_the_authority_has_signed(void **state)
     assert_int_equal(echo(rig.channel), TIDE_OK);
     assert_int_equal(echo_as(&rig, &paths.options), TIDE_OK);
     named = paths.options;
-    named.tls.server_name = "node.test";
+    named.tls.server_name = TIDE_SLICE("node.test");
     assert_int_equal(echo_as(&rig, &named), TIDE_OK);
-    named.tls.server_name = "other.test";
+    named.tls.server_name = TIDE_SLICE("other.test");
     assert_int_equal(echo_as(&rig, &named), TIDE_ERR_UNAVAILABLE);
     rig_stop(&rig);
 }
@@ -241,7 +243,7 @@ static enum tide_err stream_as(struct rig *rig, const struct tide_rpc_options *o
 
 /* Connects to the port of TCP streams with a valid ticket. Returns whether a message comes back.
  * files: NULL, without TLS. */
-static bool gets_in(struct rig *rig, const struct tide_rpc_tls *files, const char *host)
+static bool gets_in(struct rig *rig, const struct tide_tls_config *files, const char *host)
 {
     uint8_t bytes[TIDE__GREETING_BYTES + 6];
     const uint16_t port = rig_request_ticket(rig, "/test.Rig/Echoes", bytes);
@@ -278,9 +280,9 @@ static void test_tls__tcp_streams_have_it_too(void **state)
     NEEDS_OPENSSL;
     rig_start(&rig, use(&paths, "a-ca.pem", "a.pem", "a.key"));
     assert_int_equal(stream_as(&rig, &paths.options, NULL), TIDE_ERR_NOT_LEADER);
-    paths.options.tls.server_name = "node.test";
+    paths.options.tls.server_name = TIDE_SLICE("node.test");
     assert_int_equal(stream_as(&rig, &paths.options, NULL), TIDE_ERR_NOT_LEADER);
-    paths.options.tls.server_name = NULL;
+    paths.options.tls.server_name = TIDE_SLICE("");
     assert_true(gets_in(&rig, &paths.options.tls, "127.0.0.1"));
     assert_true(gets_in(&rig, &paths.options.tls, "node.test"));
     assert_false(gets_in(&rig, &paths.options.tls, "other.test"));
@@ -370,7 +372,8 @@ static void test_tls__names_the_file_that_cannot_be_used(void **state)
         {"a.key", "a.pem", "a.key", "a.key: no certificate"},
         {"a-ca.pem", "a.csr", "a.key", "a.csr: no certificate"},
         {"a-ca.pem", "a.pem", "a.pem", "a.pem: no unencrypted private key"},
-        {"a-ca.pem", "a.pem", "b.key", "b.key: not the key of the certificate in"},
+        {"a-ca.pem", "a.pem", "b.key", "b.key: not the key of the certificate"},
+        {"nul-ca.pem", "a.pem", "a.key", "has a NUL byte"},
     };
 
     (void)state;
@@ -394,9 +397,16 @@ static void test_tls__takes_all_three_files_or_none(void **state)
 
     (void)state;
     assert_int_equal(
-        tide_rpc_env_new(&(struct tide_rpc_options){.tls = {.ca_path = "ca"}}, &env, &diag),
+        tide_rpc_env_new(&(struct tide_rpc_options){.tls = {.ca.path = TIDE_SLICE("ca")}}, &env,
+                         &diag),
         TIDE_ERR_INVALID);
     assert_true(diag.text[0] != '\0');
+    assert_int_equal(
+        tide_rpc_env_new(&(struct tide_rpc_options){.tls = {.ca.path = TIDE_SLICE(""),
+                                                            .cert.path = TIDE_SLICE(""),
+                                                            .key.path = TIDE_SLICE("")}},
+                         &env, &diag),
+        TIDE_ERR_INVALID);
 }
 
 static void install(const char *where, const char *whose)

@@ -9,7 +9,8 @@ find_library(TIDE_EVENT_ARCHIVE NAMES libevent_core.a REQUIRED)
 file(GLOB os_sources CONFIGURE_DEPENDS os/*.c)
 add_library(sim_os STATIC ${os_sources})
 target_link_libraries(sim_os PUBLIC tide_base)
-set(rpc_headers ${CMAKE_SOURCE_DIR}/libcommon/rpc/include ${CMAKE_SOURCE_DIR}/libcommon/rpc/src)
+set(rpc_headers ${CMAKE_SOURCE_DIR}/libcommon/rpc/include ${CMAKE_SOURCE_DIR}/libcommon/rpc/src
+    ${CMAKE_SOURCE_DIR}/libcommon/tls/include)
 target_include_directories(sim_os PRIVATE ${rpc_headers})
 # The fortified longjmp() refuses to change stacks.
 target_compile_options(sim_os PRIVATE -O2 -U_FORTIFY_SOURCE -D_GNU_SOURCE)

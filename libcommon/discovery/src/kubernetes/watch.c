@@ -42,7 +42,7 @@ static enum tide_err write_base_url(struct watch *w, struct tide_diag *diag)
         tide_buf_printf(&w->url, strchr(host, ':') != NULL ? "https://[%s]:%s" : "https://%s:%s",
                         host, port);
         w->http.credentials.path = TIDE_SLICE(ACCOUNT "token");
-        w->http.ca.path = TIDE_SLICE(ACCOUNT "ca.crt");
+        w->http.tls.ca.path = TIDE_SLICE(ACCOUNT "ca.crt");
     }
     if (spec->own_namespace) {
         err = tide_file_read(ACCOUNT "namespace", NAMESPACE_BYTES_MAX, &w->body, diag);

@@ -477,7 +477,7 @@ static enum tide_err sim_tide_rpc_env_new(const struct tide_rpc_options *options
 {
     struct tide_rpc_env *env = rpc_env_of(os_process->machine);
 
-    if (options->tls.ca_path != NULL || options->tokens != NULL)
+    if (tide_secret_is_set(&options->tls.ca) || options->tokens != NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "authentication is not simulated");
     TIDE_ASSERT(env->process == NULL);
     env->process = os_process;

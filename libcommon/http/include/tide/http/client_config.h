@@ -4,36 +4,24 @@
 #define TIDE_HTTP_CLIENT_CONFIG_H
 
 #include "tide/codec/yaml.h"
-
-/* A secret or a certificate: inline text, or a file that is read again for each request, so that it
- * can be rotated. The file is only read if the text is empty. */
-struct tide_http_secret {
-    struct tide_slice text;
-    struct tide_slice path;
-};
-
-static inline bool tide_http_secret_is_set(const struct tide_http_secret *secret)
-{
-    return secret->text.len > 0 || secret->path.len > 0;
-}
+#include "tide/tls/tls.h"
 
 struct tide_http_config_header {
     struct tide_slice name;
-    struct tide_http_secret value;
+    struct tide_secret value;
 };
 
 /* A zeroed config has no credentials, trusts the system's certificate authorities, follows no
- * redirects, and uses the proxy that the environment names. All slices are borrowed. */
+ * redirects, and uses the proxy that the environment names. All slices are borrowed. The files of
+ * secrets are read again for each request, so that they can be rotated. */
 struct tide_http_client_config {
-    struct tide_http_secret username, password; /* Basic authentication. */
-    struct tide_slice authorization_type;       /* Empty: Bearer. */
-    struct tide_http_secret credentials;        /* For the Authorization header. */
+    struct tide_secret username, password; /* Basic authentication. */
+    struct tide_slice authorization_type;  /* Empty: Bearer. */
+    struct tide_secret credentials;        /* For the Authorization header. */
 
-    struct tide_http_secret ca;        /* PEM. Replaces the system's authorities. */
-    const char *ca_bundle_path;        /* Replaces only the system's bundle file. May be NULL. */
-    struct tide_http_secret cert, key; /* PEM. The client's certificate. */
-    struct tide_slice server_name;     /* The name in the certificate, if it is not the host. */
-    uint32_t tls_min, tls_max;         /* 10 to 13, for TLS 1.0 to 1.3. 0: the default. */
+    struct tide_tls_config tls; /* Its CA replaces the system's authorities. */
+    const char *ca_bundle_path; /* Replaces only the system's bundle file. May be NULL. */
+    enum tide_tls_version tls_min, tls_max;
     bool insecure_skip_verify;
 
     bool follow_redirects; /* Up to 10. */

@@ -12,22 +12,13 @@
 #define TIDE_RPC_RPC_H
 
 #include "tide/base/slice.h"
+#include "tide/tls/tls.h"
 
 /* ---- Environment ---- */
 
-/* PEM files: either all three or none. With them every connection uses mutual TLS, in which both
- * sides must have a certificate signed by the authorities. Every ten seconds the files are checked
- * for changes; new connections use the new ones. */
-struct tide_rpc_tls {
-    const char *ca_path;
-    const char *cert_path;
-    const char *key_path;
-    /* The name in certificates of servers, if it is not their address. May be NULL. */
-    const char *server_name;
-};
-/* Reads the files and checks them. Returns TIDE_OK if an environment could use them. Errors with
- * diag, which names the file: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_rpc_tls_check(const struct tide_rpc_tls *files,
+/* Reads the files of tide_rpc_options.tls and checks them. Returns TIDE_OK if an environment could
+ * use them. Errors with diag, which names the file: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_rpc_tls_check(const struct tide_tls_config *config,
                                                    struct tide_diag *diag);
 
 /* The steps by which processes turn TLS on. Each works together with the one before it, and the
@@ -41,7 +32,10 @@ enum tide_rpc_tls_mode {
 struct tide_rpc_options {
     uint32_t pollers;           /* Number of poller threads, 1 to 16; 0: 1. */
     uint32_t message_bytes_max; /* Longest message received; 0: 80 MiB. */
-    struct tide_rpc_tls tls;
+    /* A CA, a certificate and a key: either all three, or all zeros. With them every connection
+     * uses mutual TLS, in which both sides must have a certificate signed by the authorities. Every
+     * ten seconds the files are checked for changes; new connections use the new ones. Copied. */
+    struct tide_tls_config tls;
     enum tide_rpc_tls_mode tls_mode; /* Ignored without TLS. */
     uint16_t tcp_port;               /* Port of a server for TCP streams; 0: any free one. */
     bool tcp_port_optional;          /* If it is in use, take a free one rather than none. */
