@@ -208,12 +208,17 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
 }
 
 /* Tells the operator what keeps the cluster at a level that this program cannot write. */
-static void log_level_wait(const struct tide_cluster_map *map)
+static void log_level_wait(const struct member *member, const struct tide_cluster_map *map)
 {
+    /* The map has the level of this node's previous program until the control leader hears of it.
+     */
+    const uint32_t self = member->node != NULL ? node_identity(member->node)->node : 0;
+
     for (uint32_t i = 0; i < map->node_count; i++) {
         const struct tide_cluster_node *node = &map->nodes[i];
 
-        if (node->state == TIDE_NODE_REMOVED || node->level >= TIDE_FORMAT_WRITABLE_MIN)
+        if (node->id == self || node->state == TIDE_NODE_REMOVED ||
+            node->level >= TIDE_FORMAT_WRITABLE_MIN)
             continue;
         tide_log(TIDE_LOG_ERROR, "tidemark",
                  "cannot serve beside an ingester that last ran 0.1.0; waiting: start all "
@@ -244,7 +249,7 @@ static enum tide_err await_writable_level(struct member *member, const _Atomic b
         const bool is_writable = map->format.level >= TIDE_FORMAT_WRITABLE_MIN;
 
         if (!is_writable && tide_clock_mono_ms() >= log_at_ms) {
-            log_level_wait(map);
+            log_level_wait(member, map);
             log_at_ms = tide_clock_mono_ms() + LEVEL_LOG_MS;
         }
         tide_cluster_view_release(member->view, map);
