@@ -248,7 +248,8 @@ static enum tide_err replace_locked(struct fake_catalog *f, const Store__Replace
             return TIDE_ERR_CONFLICT;
     f->index += 2;
     if (change->n_names == 1 && change->n_with == 1 &&
-        tide_slice_eq(first, tide_proto_slice(change->with[0]->name))) {
+        tide_slice_eq(first, tide_proto_slice(change->with[0]->name)) &&
+        change->with[0]->skipped_resolutions == entry_find(f, first)->entry.skipped_resolutions) {
         entry_renew(f, first, change->seen);
         return TIDE_OK;
     }
@@ -705,6 +706,8 @@ void world_check_rows(struct world *w)
             assert_int_equal(entries[k].entry.max_ms, entries[i].entry.max_ms);
             assert_true(rows_count(w, &entries[k]) == (double)entries[i].entry.samples);
         }
+        for (size_t k = 0; k < entries[i].entry.skipped_resolutions; k++)
+            lengths_ms += tide_resolutions_ms[k];
         if (!has_rows(&entries[i]))
             assert_int_equal(lengths_ms, tide_resolutions_ms[0] + tide_resolutions_ms[1]);
     }

@@ -96,8 +96,8 @@ void world_share(struct world *world, struct tide_key_range keys);
 void world_check(struct world *world);
 /* The same, and each block range is one block, without a deleted sample. */
 void world_check_merged(struct world *world);
-/* Checks that each raw block has downsampled blocks of both resolutions, made from the same number
- * of samples. */
+/* Checks that each raw block has downsampled blocks of all resolutions that were not skipped, made
+ * from the same number of samples. */
 void world_check_rows(struct world *world);
 /* Expires all raw blocks; downsampled blocks stay. */
 void world_expire_samples(struct world *world);

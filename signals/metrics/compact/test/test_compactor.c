@@ -124,7 +124,9 @@ static void test_compactor__downsamples_a_time_range_once(void **state)
 
     (void)state;
     w->downsamples = true;
-    assert_true(world_bring(w, 0, 0, 0, 200));
+    /* With fewer samples, the finer resolution would save no space, and be skipped. */
+    for (int i = 0; i < 3; i++)
+        assert_true(world_bring(w, 0, 0, 0, 200));
     world_merge_all(w);
     assert_int_equal(w->shared->entry_count, 3);
     world_expire_samples(w);
@@ -139,11 +141,13 @@ static void test_compactor__downsamples_a_time_range_once(void **state)
  * count as newer than the tombstone, which is then removed. */
 static void test_compactor__keeps_downsampled_blocks_of_replaced_samples(void **state)
 {
-    struct world *w = world_new(16);
+    struct world *w = world_new(15);
 
     (void)state;
     w->downsamples = true;
-    assert_true(world_bring(w, 0, 0, 0, 200));
+    /* With fewer samples, the finer resolution would save no space, and be skipped. */
+    for (int i = 0; i < 3; i++)
+        assert_true(world_bring(w, 0, 0, 0, 200));
     world_merge_all(w);
     world_expire_samples(w);
     world_delete(w, 0, 0, 50, 60);

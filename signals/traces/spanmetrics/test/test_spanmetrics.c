@@ -877,7 +877,8 @@ static void test_spanmetrics__continue_across_the_format_level(void **state)
     world.settings.service_label_sets_max = 0;
     send(internal(1, "x", end_ms));
     run_for(MINUTE_MS);
-    assert_int_equal(world.series.count, 34);
+    assert_int_equal(world.series.count, 35);
+    assert_int_equal(value_now(NATIVE), 0); /* Spans of format level 6 have no native buckets. */
     world.settings.service_label_sets_max = 50;
     send(internal(1, "x", end_ms));
     send(internal(2, "x", world.now_ms));
