@@ -1,6 +1,7 @@
 #include "tide/codec/column_frames.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 
 #include <zstd.h>
 
@@ -12,9 +13,15 @@
 #define DENSE_LEVEL 3
 #define LONG_MATCH_BYTES 7 /* The highest minimum that zstd has. */
 
-/* Integers below this are symbols themselves. The symbol of a larger one has its bit length and the
- * two bits after its highest one. Its other bits are close to random, and are stored as they are.
- * zstd's Huffman code for the symbols then takes each integer in about its entropy. */
+/* zstd codes bytes, so a sequence of integers becomes two frames: a symbol of one byte for each
+ * integer, and the bits that the symbols leave out. An integer below this limit is its own symbol.
+ * Of a larger one, the symbol has the three highest bits, and the number `width` of the others:
+ *
+ *   1000 = binary 111 1101000      symbol 4 * 7 + 4 + binary 111 = 39, stored bits 1101000
+ *
+ * The three bits are 4 to 7, so each width has four symbols, and 16 to 255 cover the widths 2 to
+ * 61. The low bits are close to random, and are stored as they are. zstd's Huffman code for the
+ * symbols then takes each integer in about its entropy. */
 #define LITERAL_SYMBOLS 16u
 
 /* ---- Writing ---- */
@@ -28,10 +35,12 @@ void tide_frame_writer_deinit(struct tide_frame_writer *writer)
 
 void *tide_frame_writer_array(struct tide_frame_writer *writer, size_t count, size_t bytes_each)
 {
-    void *array = writer->out.failed
-                      ? NULL
-                      : tide_arena_alloc(writer->arena, count * bytes_each + TIDE_FRAME_PADDING);
+    void *array;
 
+    TIDE_ASSERT_SLOW(count <= (SIZE_MAX - TIDE_FRAME_PADDING) / bytes_each);
+    if (writer->out.failed)
+        return NULL;
+    array = tide_arena_alloc(writer->arena, count * bytes_each + TIDE_FRAME_PADDING);
     writer->out.failed = array == NULL;
     return array;
 }
@@ -94,6 +103,7 @@ void tide_frame_put_integers(struct tide_frame_writer *writer, const uint64_t *v
         const uint64_t low = value & ((UINT64_C(1) << width) - 1);
 
         symbols[i] = (uint8_t)(width == 0 ? value : 4 * width + 4 + (value >> width));
+        TIDE_ASSERT_SLOW(width == 0 || (value >> width) / 4 == 1); /* Three bits are left. */
         word |= low << used;
         used += width;
         if (used >= 64) {
@@ -103,6 +113,7 @@ void tide_frame_put_integers(struct tide_frame_writer *writer, const uint64_t *v
             word = low >> (width - used);
         }
     }
+    TIDE_ASSERT(len <= count * sizeof(uint64_t)); /* The last word ends within the padding. */
     memcpy(bits + len, &word, sizeof(word));
     tide_frame_put(writer, (struct tide_slice){symbols, count});
     tide_frame_put(writer, (struct tide_slice){bits, len + (used + 7) / 8});
@@ -122,6 +133,8 @@ void *tide_frame_reader_array(struct tide_frame_reader *reader, size_t count, si
 
     if (!tide_frame_expect(reader, true))
         return NULL;
+    /* The caller has checked each count from a chunk against a limit. */
+    TIDE_ASSERT_SLOW(count <= (SIZE_MAX - TIDE_FRAME_PADDING) / bytes_each);
     array = tide_arena_alloc(reader->arena, count * bytes_each + TIDE_FRAME_PADDING);
     if (array == NULL)
         reader->err = TIDE_ERR_NO_MEMORY;
@@ -159,6 +172,7 @@ struct tide_slice tide_frame_get(struct tide_frame_reader *reader, size_t bytes_
         is_compressed ? tide_get_bytes(&reader->section) : tide_get_slice(&reader->section, len);
     uint8_t *to = tide_frame_reader_array(reader, len, 1);
 
+    TIDE_ASSERT(bytes_max < SIZE_MAX / 2); /* Otherwise the limit of the header wraps around. */
     if (to == NULL || (is_compressed && !decompress(reader, from, to, len)))
         return (struct tide_slice){NULL, 0};
     if (!is_compressed && len > 0)
@@ -250,6 +264,7 @@ struct tide_slice tide_frame_fetch(struct tide_frame_reader *reader, struct tide
         return (struct tide_slice){NULL, 0};
     if (offset >= page.len && offset - page.len < pager->bytes) {
         reader->err = pager->read(pager->context, offset - page.len, &page);
+        TIDE_ASSERT(reader->err != TIDE_END);
         offset = 0;
     }
     if (!tide_frame_expect(reader, offset <= page.len && len <= page.len - offset))
