@@ -1,6 +1,17 @@
+/* Keeps the providers, their target groups and their statuses.
+ *
+ * Each provider refreshes itself on its own thread, by mark and sweep. A refresh begins by clearing
+ * is_listed in all groups. The mechanism then builds one group at a time in p->group, and
+ * tide__provider_put() marks it and stores it if it has changed. Only when the mechanism has seen
+ * its whole source does it call tide__provider_sweep(), which removes the unmarked groups. So a
+ * refresh that fails halfway loses no targets.
+ *
+ * Only a provider's thread changes its groups. It takes the lock for that, but not for reading
+ * them. Other threads read them under the lock, and so see each group either old or new. */
 #include "provider_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
@@ -22,6 +33,7 @@ struct tide_discovery {
     struct tide_discovery_options options;
     pthread_mutex_t lock; /* Guards the providers with their groups and statuses. */
     struct tide_map providers;
+    tide__http_responder *offline_responder; /* NULL, except in tests. */
 };
 
 /* ---- Configurations ---- */
@@ -31,6 +43,9 @@ enum tide_err tide__configs_add(struct tide_yaml *yaml, struct tide_sd_configs *
 {
     struct tide_sd_config *copy = tide_arena_alloc(yaml->arena, sizeof(*copy));
 
+    /* A configuration has either a static list or a provider of targets. */
+    TIDE_ASSERT((config->static_group.len > 0) != (config->specs[TIDE__TARGETS].refresh != NULL));
+    TIDE_ASSERT(config->next == NULL);
     if (copy == NULL)
         return TIDE_ERR_NO_MEMORY;
     *copy = *config;
@@ -56,35 +71,74 @@ const char *tide_sd_advice(struct tide_slice key)
     return NULL;
 }
 
-#define SPEC_TEXTS(spec)                                                                           \
+#define MEMBER(name, is_text)                                                                      \
     {                                                                                              \
-        &(spec)->location, &(spec)->query, &(spec)->type, &(spec)->namespace,                      \
-            &(spec)->host_networking_host, NULL                                                    \
+        offsetof(struct tide__provider_spec, name),                                                \
+            sizeof(((struct tide__provider_spec *)NULL)->name), is_text                            \
     }
+
+/* The members of a spec, except for `http`. This one table is used both to hash a spec and to copy
+ * it, so no provider can depend on a member that its hash leaves out. */
+static const struct spec_member {
+    size_t offset, bytes;
+    bool is_text; /* It is a struct tide_slice. */
+} spec_members[] = {
+    MEMBER(refresh, false),
+    MEMBER(refresh_ms, false),
+    MEMBER(location, true),
+    MEMBER(query, true),
+    MEMBER(type, true),
+    MEMBER(namespace, true),
+    MEMBER(host_networking_host, true),
+    MEMBER(port, false),
+    MEMBER(own_namespace, false),
+    MEMBER(match_first_network, false),
+};
+#define SPEC_MEMBER_COUNT (sizeof(spec_members) / sizeof(spec_members[0]))
+
+/* Returns the text of a member that is one, and the bytes of any other. */
+static struct tide_slice member_value(const struct tide__provider_spec *spec,
+                                      const struct spec_member *member)
+{
+    const uint8_t *at = (const uint8_t *)spec + member->offset;
+    struct tide_slice text;
+
+    if (!member->is_text)
+        return (struct tide_slice){at, member->bytes};
+    TIDE_ASSERT(member->bytes == sizeof(text));
+    memcpy(&text, at, sizeof(text));
+    return text;
+}
 
 static uint64_t spec_hash(const struct tide__provider_spec *spec)
 {
-    const struct tide_slice *const texts[] = SPEC_TEXTS(spec);
-    const int64_t numbers[] = {spec->refresh_ms, spec->port, spec->own_namespace,
-                               spec->match_first_network};
-    uint64_t hash = tide_hash64(TIDE_MAP_KEY(numbers), tide_http_client_config_hash(&spec->http));
+    uint64_t hash = tide_http_client_config_hash(&spec->http);
 
-    for (size_t i = 0; texts[i] != NULL; i++)
-        hash = tide_hash64(*texts[i], hash);
-    return tide_hash64(TIDE_MAP_KEY(spec->refresh), hash);
+    for (size_t i = 0; i < SPEC_MEMBER_COUNT; i++)
+        hash = tide_hash64(member_value(spec, &spec_members[i]), hash);
+    return hash;
 }
 
-/* Moves the texts of a spec into arena. */
-static enum tide_err spec_copy(struct tide__provider_spec *spec, struct tide_arena *arena)
+/* Copies a spec, and puts its texts into arena. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err spec_copy(const struct tide__provider_spec *spec, struct tide_arena *arena,
+                               struct tide__provider_spec *out)
 {
-    struct tide_slice *const texts[] = SPEC_TEXTS(spec);
+    for (size_t i = 0; i < SPEC_MEMBER_COUNT; i++) {
+        const struct spec_member *member = &spec_members[i];
+        struct tide_slice value = member_value(spec, member);
+        uint8_t *to = (uint8_t *)out + member->offset;
 
-    for (size_t i = 0; texts[i] != NULL; i++) {
-        *texts[i] = tide_arena_copy(arena, *texts[i]);
-        if (texts[i]->ptr == NULL)
-            return TIDE_ERR_NO_MEMORY;
+        if (member->is_text) {
+            value = tide_arena_copy(arena, value);
+            if (value.ptr == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            memcpy(to, &value, sizeof(value));
+        } else {
+            memcpy(to, value.ptr, value.len);
+        }
     }
-    return tide_http_client_config_copy(&spec->http, arena);
+    out->http = spec->http;
+    return tide_http_client_config_copy(&out->http, arena);
 }
 
 /* ---- Groups ---- */
@@ -116,6 +170,7 @@ static enum tide_err replace_locked(struct tide__provider *p, struct tide__group
     uint8_t *copy;
 
     if (p->group.len == 0) {
+        TIDE_ASSERT(group != NULL);
         tide_map_remove(&p->groups, &group->node);
         group_free(group);
         return TIDE_OK;
@@ -157,9 +212,13 @@ enum tide_err tide__provider_put(struct tide__provider *p, struct tide_slice key
 void tide__provider_sweep(struct tide__provider *p)
 {
     begin_group(p);
-    TIDE_MAP_EACH (struct tide__group, group, &p->groups)
-        if (!group->is_listed)
-            (void)!tide__provider_put(p, group->node.key); /* Removing cannot fail. */
+    TIDE_MAP_EACH (struct tide__group, group, &p->groups) {
+        if (!group->is_listed) {
+            const enum tide_err err = tide__provider_put(p, group->node.key);
+
+            TIDE_ASSERT(err == TIDE_OK); /* Removing a group needs no memory. */
+        }
+    }
 }
 
 /* ---- The thread of a provider ---- */
@@ -175,10 +234,16 @@ enum tide_err tide__provider_check(void *provider, bool has_progressed)
 enum tide_err tide__provider_get(struct tide__provider *p, struct tide_http_client_request request,
                                  struct tide_diag *diag)
 {
+    const struct tide_discovery *d = p->discovery;
     struct tide_http_client_response response;
     enum tide_err err;
 
-    if (request.url == NULL || (p->client == NULL && tide_http_client_new(&p->client) != TIDE_OK))
+    TIDE_ASSERT((request.into != NULL) != (request.on_body != NULL));
+    if (request.url == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (d->offline_responder != NULL)
+        return d->offline_responder(d->options.context, &request, diag);
+    if (p->client == NULL && tide_http_client_new(&p->client) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     if (request.check == NULL) {
         request.check = tide__provider_check;
@@ -203,6 +268,7 @@ void tide__provider_report(struct tide__provider *p, enum tide_err err,
     struct tide_diag error = {""}, place = {""};
     const bool is_change = p->status.is_pending || (err == TIDE_OK) != (p->failure_count == 0);
 
+    TIDE_ASSERT(err != TIDE_END);
     p->failure_count = err == TIDE_OK ? 0 : p->failure_count + 1;
     if (err != TIDE_OK) {
         tide_diag_set(&place, "%.*s",
@@ -224,15 +290,21 @@ void tide__provider_report(struct tide__provider *p, enum tide_err err,
         d->options.changed(d->options.context);
 }
 
-static int64_t refresh(void *context)
+int64_t tide__discovery_refresh(void *provider)
 {
-    struct tide__provider *p = context;
+    struct tide__provider *p = provider;
     struct tide_diag diag = {""};
     enum tide_err err;
 
+    TIDE_ASSERT(p->group.len == 0);
+    TIDE_ASSERT(!p->labels.failed);
     TIDE_MAP_EACH (struct tide__group, group, &p->groups)
         group->is_listed = false;
     err = p->spec.refresh(p, &diag);
+    if (p->labels.failed) { /* The mechanism has judged its input by a text that was missing. */
+        err = TIDE_ERR_NO_MEMORY;
+        diag = (struct tide_diag){""};
+    }
     begin_group(p);
     if (atomic_load(&p->is_stopping))
         return TIDE_WORKER_IDLE;
@@ -249,6 +321,7 @@ static int64_t refresh(void *context)
 static void provider_free(struct tide__provider *p)
 {
     tide_worker_free(p->worker);
+    TIDE_ASSERT(p->group.ptr == NULL); /* Each refresh frees it. */
     tide_http_client_free(p->client);
     tide_map_clear(&p->groups, group_free);
     tide_arena_free(p->labels.arena);
@@ -275,14 +348,20 @@ static struct tide__provider *start_locked(struct tide_discovery *d,
     if (p == NULL)
         return NULL;
     p->discovery = d;
-    p->spec = *spec;
     p->status.is_pending = true;
     p->spec_arena = tide_arena_new_small();
     p->labels.arena = tide_arena_new_small();
-    if (p->spec_arena != NULL && p->labels.arena != NULL &&
-        spec_copy(&p->spec, p->spec_arena) == TIDE_OK &&
-        tide_worker_new(refresh, p, 1, &p->worker) == TIDE_OK)
-        return p;
+    if (p->spec_arena == NULL || p->labels.arena == NULL)
+        goto fail;
+    if (spec_copy(spec, p->spec_arena, &p->spec) != TIDE_OK)
+        goto fail;
+    TIDE_ASSERT(spec_hash(&p->spec) == hash);
+    if (d->offline_responder == NULL &&
+        tide_worker_new(tide__discovery_refresh, p, 1, &p->worker) != TIDE_OK)
+        goto fail;
+    return p;
+
+fail:
     tide_map_remove(&d->providers, &p->node);
     provider_free(p);
     return NULL;
@@ -356,6 +435,22 @@ void tide_discovery_free(struct tide_discovery *d)
     tide_mem_free(d);
 }
 
+void tide__discovery_set_offline(struct tide_discovery *d, tide__http_responder *respond)
+{
+    TIDE_ASSERT(d->providers.count == 0);
+    d->offline_responder = respond;
+}
+
+struct tide__provider *tide__discovery_provider(struct tide_discovery *d, size_t index)
+{
+    struct tide__provider *p = tide_map_first(&d->providers);
+
+    TIDE_ASSERT(d->offline_responder != NULL);
+    for (size_t i = 0; i < index && p != NULL; i++)
+        p = tide_map_next(p);
+    return p;
+}
+
 /* ---- Targets ---- */
 
 struct tide_discovery_status tide_discovery_status(struct tide_discovery *d,
@@ -388,10 +483,14 @@ struct tide_discovery_status tide_discovery_status(struct tide_discovery *d,
 bool tide__group_next(struct tide_reader *group, struct tide_label_builder *b)
 {
     struct tide_labels labels;
+    enum tide_err err;
 
     if (group->rest.len == 0)
         return false;
-    if (tide_labels_unpack(group, b->arena, &labels) == TIDE_OK)
+    err = tide_labels_unpack(group, b->arena, &labels);
+    /* Whatever the input was, a group was packed from sorted labels without empty texts. */
+    TIDE_ASSERT(err != TIDE_ERR_CORRUPT);
+    if (err == TIDE_OK)
         tide_label_builder_fill(b, labels);
     else
         b->failed = true;
@@ -441,6 +540,7 @@ static enum tide_err visit_config_locked(const struct tide_discovery *d,
     if (v->providers[TIDE__TARGETS] == NULL)
         return TIDE_OK;
     TIDE_MAP_EACH (const struct tide__group, group, &v->providers[TIDE__TARGETS]->groups) {
+        TIDE_ASSERT(group->packed.len > 0); /* Empty groups are removed. */
         tide_arena_reset(v->arena);
         if (err == TIDE_OK)
             err = (c->visit != NULL ? c->visit : visit_group)(v, group->packed);

@@ -4,6 +4,7 @@
 #include "provider_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
@@ -92,6 +93,8 @@ enum tide_err tide__dns_read(struct tide__provider *p, struct tide_slice respons
     bool ok = response.len <= RESPONSE_BYTES_MAX &&
               ns_initparse(response.ptr, (int)response.len, &message) >= 0;
 
+    TIDE_ASSERT(type_of(&p->spec)->name != NULL); /* The configuration has been checked. */
+    TIDE_ASSERT(p->group.len == 0);               /* The common labels come first. */
     tide_label_builder_set(&p->labels, TIDE_SLICE("__meta_dns_name"), p->spec.location);
     tide__provider_end_labels(p);
     for (int i = 0; ok && i < ns_msg_count(message, ns_s_an); i++) {
@@ -102,7 +105,7 @@ enum tide_err tide__dns_read(struct tide__provider *p, struct tide_slice respons
     return ok ? TIDE_OK : tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed DNS response");
 }
 
-static enum tide_err refresh(struct tide__provider *p, struct tide_diag *diag)
+enum tide_err tide__dns_refresh(struct tide__provider *p, struct tide_diag *diag)
 {
     const char *name =
         tide_arena_printf(p->labels.arena, "%.*s", TIDE_SLICE_ARGS(p->spec.location));
@@ -134,8 +137,9 @@ static enum tide_err read_config(struct tide_yaml *yaml, const struct yaml_node_
     struct fields {
         struct tide__provider_spec spec;
         struct tide_yaml_strings names;
-    } from = {
-        .spec = {.refresh = refresh, .refresh_ms = REFRESH_MS_DEFAULT, .type = TIDE_SLICE("SRV")}};
+    } from = {.spec = {.refresh = tide__dns_refresh,
+                       .refresh_ms = REFRESH_MS_DEFAULT,
+                       .type = TIDE_SLICE("SRV")}};
     static const struct tide_yaml_key keys[] = {
         {"names", tide_yaml_list, offsetof(struct fields, names)},
         {"type", tide_yaml_string, offsetof(struct fields, spec.type)},

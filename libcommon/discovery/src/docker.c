@@ -2,6 +2,7 @@
  * "List containers" and "List networks". */
 #include "provider_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/text.h"
 #include "tide/codec/json.h"
 
@@ -59,6 +60,7 @@ static void add_container(struct tide__provider *p, const struct tide_json_value
     const struct tide_json_value *ports = tide__json_at(container, "Ports", TIDE_JSON_ARRAY);
     const struct tide_json_value *endpoints, *first = NULL;
 
+    TIDE_ASSERT(p->group.len == 0); /* The common labels come first. */
     if (names->span == 1)
         return;
     tide__json_label(b, META "container_id", container, "Id");

@@ -16,7 +16,8 @@
 
 struct tide__provider;
 
-/* Everything that decides what a provider finds. Equal ones share a provider. */
+/* Everything that decides what a provider finds. Equal ones share a provider. A member needs a row
+ * in `spec_members` of discovery.c, or the provider sees 0 in it. */
 struct tide__provider_spec {
     /* Updates the groups. Errors with diag. NULL: this spec is not used. */
     enum tide_err (*refresh)(struct tide__provider *p, struct tide_diag *diag);
@@ -67,7 +68,7 @@ struct tide__provider {
     struct tide_discovery *discovery;
     struct tide_arena *spec_arena;
     struct tide__provider_spec spec;
-    struct tide_worker *worker;
+    struct tide_worker *worker; /* NULL if the discovery is offline. */
     _Atomic bool is_stopping;
 
     /* Guarded by the lock of the discovery. The provider's thread reads groups without it. */
@@ -110,6 +111,20 @@ TIDE_CHECK_RESULT enum tide_err tide__visit_target(const struct tide__visit *v,
                                                    struct tide_label_builder *target,
                                                    const struct tide_label_builder *defaults);
 
+/* ---- For tests, which run providers without threads and sockets ---- */
+
+/* Delivers the body of a response as the request says. Errors: those of tide__provider_get(). */
+typedef enum tide_err tide__http_responder(void *context,
+                                           const struct tide_http_client_request *request,
+                                           struct tide_diag *diag);
+/* Makes a new discovery offline. Its providers get no threads, and their HTTP requests go to
+ * `respond`, with the context of its options. */
+void tide__discovery_set_offline(struct tide_discovery *discovery, tide__http_responder *respond);
+/* Returns the provider that was required after `index` others, or NULL. Takes no lock. */
+struct tide__provider *tide__discovery_provider(struct tide_discovery *discovery, size_t index);
+/* Refreshes a provider once, and returns the milliseconds until its next refresh. */
+int64_t tide__discovery_refresh(void *provider);
+
 /* ---- json_labels.c. A path, such as "status.podIP", names members; "" is the value itself. ----
  */
 
@@ -134,8 +149,15 @@ struct tide_slice tide__label_name(struct tide_label_builder *b, struct tide_sli
 void tide__set_address(struct tide_label_builder *b, struct tide_slice host,
                        struct tide_slice port);
 
+/* ---- target_lists.c ---- */
+
+/* Implements tide__provider_spec.refresh for a file pattern. */
+enum tide_err tide__files_refresh(struct tide__provider *p, struct tide_diag *diag);
+
 /* ---- dns.c ---- */
 
+/* Implements tide__provider_spec.refresh for a name. */
+enum tide_err tide__dns_refresh(struct tide__provider *p, struct tide_diag *diag);
 /* Appends the records of a response to p->group. Errors with diag: TIDE_ERR_UNAVAILABLE. */
 TIDE_CHECK_RESULT enum tide_err tide__dns_read(struct tide__provider *p, struct tide_slice response,
                                                struct tide_diag *diag);

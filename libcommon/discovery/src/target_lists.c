@@ -2,6 +2,7 @@
 #include "provider_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/text.h"
 
@@ -178,6 +179,10 @@ static enum tide_err read_json(struct tide__provider *p, struct tide_slice text,
             const char *why = read_json_entry(&list, entry, &p->labels);
 
             number++;
+            if (p->labels.failed) { /* `why` may only be due to a text that is missing. */
+                err = TIDE_ERR_NO_MEMORY;
+                break;
+            }
             if (why != NULL) {
                 err = tide_diag_err(diag, TIDE_ERR_INVALID, "entry %zu: %s", number, why);
                 break;
@@ -200,6 +205,7 @@ static enum tide_err put_list(struct tide__provider *p, struct tide_label origin
     const uint64_t hash = tide_hash_keyed(text);
     enum tide_err err;
 
+    TIDE_ASSERT(origin.value.len > 0);
     if (group != NULL && group->input_hash == hash)
         return TIDE_OK;
     tide_buf_reset(&p->group);
@@ -209,6 +215,7 @@ static enum tide_err put_list(struct tide__provider *p, struct tide_label origin
         err = tide__provider_put(p, origin.value);
     if (err == TIDE_OK) {
         group = tide_map_get(&p->groups, origin.value);
+        TIDE_ASSERT(group != NULL); /* Even a list without targets has the label `origin`. */
         group->input_hash = hash;
     }
     return err;
@@ -238,7 +245,7 @@ static enum tide_err read_file(struct tide__provider *p, const char *path, struc
     return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
 }
 
-static enum tide_err refresh_files(struct tide__provider *p, struct tide_diag *diag)
+enum tide_err tide__files_refresh(struct tide__provider *p, struct tide_diag *diag)
 {
     const char *pattern =
         tide_arena_printf(p->labels.arena, "%.*s", TIDE_SLICE_ARGS(p->spec.location));
@@ -269,7 +276,7 @@ static enum tide_err read_file_config(struct tide_yaml *yaml, const struct yaml_
         {"refresh_interval", tide_yaml_duration, offsetof(struct fields, refresh_ms)},
     };
     enum tide_err err = TIDE_YAML_KEYS(yaml, node, keys, &from);
-    struct tide_sd_config config = {.specs[0] = {.refresh = refresh_files,
+    struct tide_sd_config config = {.specs[0] = {.refresh = tide__files_refresh,
                                                  .refresh_ms = from.refresh_ms < FILE_REFRESH_MS_MAX
                                                                    ? from.refresh_ms
                                                                    : FILE_REFRESH_MS_MAX}};

@@ -1,7 +1,16 @@
-/* Gives the targets of an object the labels of their service, pod, node and namespace. */
+/* Gives the targets of an object the labels of their service, pod, node and namespace.
+ *
+ * Each kind of object has its own provider, which stores only that object's own labels, under the
+ * key NAMESPACE/NAME. A target names its related objects in some of its labels, and this file looks
+ * them up each time that the targets are read. So the labels of a pod are stored once, and a change
+ * of the pod needs no update of the endpoints that refer to it.
+ *
+ * Endpoints take two passes. The first visits each endpoint, and notes which ports of which pods
+ * are in use. The second visits the other ports of these pods, as Prometheus does. */
 #include "kubernetes_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
@@ -42,6 +51,8 @@ static struct tide_reader attach(const struct join *j, size_t provider, struct t
                                                          TIDE_SLICE_ARGS(name)));
     struct tide_reader targets = {.failed = group == NULL};
 
+    TIDE_ASSERT(provider != TIDE__TARGETS);
+    TIDE_ASSERT(p == NULL || p->has_succeeded); /* Otherwise labels would be missing. */
     if (group != NULL)
         targets.rest = group->packed;
     tide__group_next(&targets, b);

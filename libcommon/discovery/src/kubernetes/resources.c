@@ -3,6 +3,7 @@
 #include "kubernetes_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 #include "tide/base/text.h"
 
 /* The targets of an object are products of its lists, whose lengths any user of the cluster
@@ -290,6 +291,10 @@ enum tide_err tide__object_put(struct tide__provider *p, const struct tide_json_
     struct tide_label_builder *b = &p->labels;
     const char *role = resource->role;
 
+    TIDE_ASSERT(role != NULL); /* The configuration has been checked. */
+    /* Nothing is left of the object before. */
+    TIDE_ASSERT(b->count == 0);
+    TIDE_ASSERT(p->group.len == 0);
     if (!is_deleted) {
         SET("namespace", namespace);
         tide_label_builder_set(b, TIDE_LABEL_PRINTF(b, META "%s_name", role), name);
@@ -302,6 +307,9 @@ enum tide_err tide__object_put(struct tide__provider *p, const struct tide_json_
         tide__json_map_labels(b, TIDE_LABEL_PRINTF(b, META "%s_annotationpresent_", role), object,
                               "metadata.annotations", "true");
         resource->convert(p, object);
+        /* An empty group would delete the object, and labels that are not ended would be lost. */
+        TIDE_ASSERT(p->group.len > 0 || p->group.failed);
+        TIDE_ASSERT(b->count == 0);
     }
     return tide__provider_put(
         p, TIDE_LABEL_PRINTF(b, "%.*s/%.*s", TIDE_SLICE_ARGS(namespace), TIDE_SLICE_ARGS(name)));

@@ -1,7 +1,17 @@
-/* Lists a resource in pages, and then watches it. Source: Kubernetes documentation, "API Concepts",
- * "Efficient detection of changes". */
+/* Lists a resource in pages, and then watches it.
+ *
+ * A list gives all objects as of one resourceVersion. A watch from that version is a long response
+ * with a line for each later change, which has a version again. The server ends a watch after a
+ * while, and the next one continues from the last version that was seen, so no change is missed.
+ * Bookmarks are events that only advance the version. If the server no longer has the changes since
+ * our version, it responds with 410. Then, and after any error, the refresh returns, and the next
+ * one begins with a list. Objects that were deleted in between are missing from that list, and the
+ * sweep after it removes them.
+ *
+ * Source: Kubernetes documentation, "API Concepts", "Efficient detection of changes". */
 #include "kubernetes_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/text.h"
 #include "tide/base/worker.h"
@@ -60,6 +70,7 @@ static enum tide_err write_base_url(struct watch *w, struct tide_diag *diag)
 static enum tide_err get(struct watch *w, struct tide_slice value,
                          struct tide_http_client_request request, struct tide_diag *diag)
 {
+    TIDE_ASSERT(w->url.len > w->base_len || w->url.failed); /* The parameter has its name. */
     tide_buf_query_escaped(&w->url, value);
     tide_buf_byte(&w->url, '\0');
     w->url.len = w->base_len;
@@ -104,7 +115,8 @@ static enum tide_err list(struct watch *w, struct tide_diag *diag)
                 err = tide__object_put(w->p, item, false);
         next = tide__json_text(&w->p->labels, page, "metadata.continue");
     } while (err == TIDE_OK && next.len > 0);
-    return err;
+    /* Without the token for the next page, the list would seem complete. */
+    return err == TIDE_OK && w->p->labels.failed ? TIDE_ERR_NO_MEMORY : err;
 }
 
 /* Returns TIDE_END if the server no longer has the changes since our version. */
@@ -174,7 +186,8 @@ enum tide_err tide__kubernetes_refresh(struct tide__provider *p, struct tide_dia
     for (; err == TIDE_OK; watch_count++) {
         tide_buf_str(&w.url, "&watch=1&allowWatchBookmarks=true&resourceVersion=");
         err = get(&w, tide_buf_view(&w.version), events, diag);
-        tide_worker_sleep(p->worker, WATCH_PAUSE_MS);
+        if (p->worker != NULL)
+            tide_worker_sleep(p->worker, WATCH_PAUSE_MS);
     }
     if (watch_count == 1 && err != TIDE_END) /* Lists must back off if only they are allowed. */
         p->failure_count = failure_count;
