@@ -60,15 +60,16 @@ static void samples_check(const struct tide__page *page)
 
 static void summaries_check(const struct tide__summary_page *page)
 {
+    struct tide__slice_state states[TIDE__SUMMARY_SLICES_MAX];
     double values[TIDE__SUMMARY_SLICES_MAX];
 
     for (size_t i = 0; i < page->count; i++) {
         const struct tide__series_summary *s = &page->summaries[i];
 
-        tide__summary_decode(s->states, s->slices, values);
+        tide__summary_decode_states(s, states);
         for (size_t c = 0; c < TIDE__SUMMARY_COLUMNS; c++)
             if (s->columns[c].len > 0)
-                tide__summary_decode(s->columns[c], s->slices, values);
+                tide__summary_decode_column(s, (enum tide__summary_column)c, values);
     }
 }
 

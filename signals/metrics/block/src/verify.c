@@ -77,8 +77,7 @@ static enum tide_err summary_verify(struct check *c, uint64_t samples, struct ti
     const struct tide__series_summary *s;
     const enum tide_err err = tide__summary_find(&c->summaries, c->series, &s, diag);
 
-    if (err != TIDE_OK || s == NULL ||
-        (s->state / TIDE__SLICE_SAMPLE == samples && s->last_ms == c->last_ms))
+    if (err != TIDE_OK || s == NULL || (s->all.samples == samples && s->last_ms == c->last_ms))
         return err;
     return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                          "block: the summary of series %u does not match its samples", c->series);

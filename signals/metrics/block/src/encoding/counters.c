@@ -1,3 +1,25 @@
+/* A column is stored as its first value, its slope and a list. The slope is the smallest increase
+ * from one row to the next. What the column has gained beyond the slope up to a row is that row's
+ * growth, and the list has the growth of all rows but the first:
+ *
+ *   value    200  210  233  250  281  300  312  345      first value 200, slope 10
+ *   growth          0   13   20   41   50   52   75
+ *
+ * Growth never falls, so the list can be in the Elias-Fano representation. That splits each integer
+ * into `width` low bits and a high part. The low bits are stored one after the other. The high
+ * parts share one bitmap, in which integer i sets bit i + its high part:
+ *
+ *   high part       0    1    2    5    6    6    9      width 3
+ *   its bit         0    2    4    8   10   11   15
+ *
+ * The width is chosen so that the bitmap has at most three bits for each integer. To get integer i,
+ * a reader finds the one with index i in the bitmap, and subtracts i from its position. It passes
+ * the ones before it by counting those of 64 bits at a time. So a query can take two rows from a
+ * column without decoding the others, which it could not with a list of differences.
+ *
+ * Most buckets of a histogram rarely change, and even two bits for each row would be too many. If
+ * the total growth is less than half the steps, the list is sparse: it has an integer for each unit
+ * of growth, which is the step at which that happened. These never fall either. */
 #include "counters_private.h"
 
 #include "tide/base/assert.h"
@@ -28,6 +50,7 @@ static struct list list_of(size_t steps, uint64_t growth)
     struct list list = {.count = steps, .max = growth};
 
     TIDE_ASSERT(steps > 0);
+    TIDE_ASSERT(growth > 0);
     if (growth < steps / 2)
         list = (struct list){.count = (size_t)growth, .max = steps - 1, .is_sparse = true};
     list.width = tide_bit_width(list.max / list.count / 2);
@@ -51,6 +74,8 @@ static void list_write(const struct list *list, const uint64_t *items, struct ti
     for (size_t i = 0, count = list->count; i < count; i++) {
         const size_t bit = i + (size_t)(items[i] >> width);
 
+        TIDE_ASSERT_SLOW(bit < list->high_bits);
+        TIDE_ASSERT_SLOW(i == 0 || items[i - 1] <= items[i]);
         to[bit / 8] |= (uint8_t)(1u << bit % 8);
     }
     to += list->high_bits / 8;
@@ -92,6 +117,8 @@ void tide__counter_encode(const uint64_t *values, size_t count, struct tide_buf 
     size_t changes = 0;
     struct list list;
 
+    TIDE_ASSERT(count >= 2);
+    TIDE_ASSERT(count <= TIDE_VALUES_MAX);
     for (size_t i = 0; i < steps; i++) {
         const uint64_t increase = values[i + 1] - values[i];
 
@@ -99,6 +126,8 @@ void tide__counter_encode(const uint64_t *values, size_t count, struct tide_buf 
         largest = increase > largest ? increase : largest;
         changes += increase > 0;
     }
+    TIDE_ASSERT(values[steps] <= VALUE_MAX);
+    TIDE_ASSERT(largest <= VALUE_MAX); /* The increase of a value that falls wraps around. */
     growth = values[steps] - values[0] - slope * steps;
     tide_buf_uvarint(out, growth << 1 | (slope > 0));
     if (slope > 0)
@@ -129,6 +158,10 @@ void tide__counter_picks_finish(struct tide__counter_picks *picks)
 {
     size_t row = 0;
 
+    TIDE_ASSERT(picks->count > 0);
+    TIDE_ASSERT(picks->rows[picks->count - 1] < picks->row_count);
+    for (size_t i = 1; i < picks->count; i++)
+        TIDE_ASSERT_SLOW(picks->rows[i - 1] < picks->rows[i]);
     for (uint16_t i = 0; i <= picks->count; i++)
         for (const size_t end = i < picks->count ? picks->rows[i] + 1u : picks->row_count;
              row < end; row++)
@@ -143,7 +176,10 @@ struct cursor {
     size_t next, end; /* The indexes of the integers that these ones belong to. */
 };
 
-/* The builtin is a call on x86-64, which would make the loops below spill their registers. */
+/* Returns the number of ones in a word. It adds neighbouring fields of 1, 2 and 4 bits, for which
+ * the quotients are the masks 0x55..., 0x33... and 0x0f.... The product with 0x01... then adds all
+ * bytes in the highest one. Source: Warren, "Hacker's Delight", section 5-1. The builtin is a call
+ * on x86-64, which would make the loops below spill their registers. */
 static inline size_t ones_of(uint64_t word)
 {
     word -= word >> 1 & UINT64_MAX / 3;
@@ -174,8 +210,10 @@ static inline uint64_t list_get(const struct list *list, struct cursor *c, size_
 
     if (!word_find(list, c, i))
         return UINT64_MAX;
+    TIDE_ASSERT_SLOW(c->next <= i);
     for (; c->next < i; c->next++)
-        c->word &= c->word - 1;
+        c->word &= c->word - 1; /* This clears the lowest one. */
+    TIDE_ASSERT_SLOW(c->word != 0);
     high = c->end_bit - 64 + (size_t)__builtin_ctzll(c->word) - i;
     c->word &= c->word - 1;
     c->next++;
@@ -209,6 +247,7 @@ static bool sparse_pick(struct list list, struct cursor c, const struct tide__co
             break;
         grown[picks->before[step + 1]] = i + 1;
     }
+    /* A pick without growth since the pick before has as much as that one. */
     for (uint64_t i = 0, most = 0; i < picks->count; i++)
         grown[i] = most = grown[i] > most ? grown[i] : most;
     return true;

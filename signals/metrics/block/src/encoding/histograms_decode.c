@@ -1,13 +1,26 @@
+/* Decodes a chunk of histograms. One of columns has the timestamps, the sums, the segments with the
+ * layouts, and then a column of counters (counters.c) for the count and for each bucket.
+ *
+ * No count falls within such a chunk. So rate() needs only the samples next to the edges of its
+ * windows, and the first and the last of the chunk, which show resets between chunks. These samples
+ * are the picks, and only they are taken from each column. Any other sample gets the histogram of
+ * the pick before it. If the query needs no buckets, only the outer two picks get them.
+ *
+ * The columns are those of the last layout. An earlier histogram may have fewer buckets, and then
+ * keeps only those of its own layout. */
 #include "histograms_private.h"
 
 #include "counters_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/search.h"
 
 struct tide__encoded_histograms tide__histograms_get_encoded(struct tide_reader *r, size_t count)
 {
     struct tide__encoded_histograms chunk = {.bytes = tide_get_bytes(r), .count = count};
 
+    TIDE_ASSERT(count > 0);
+    TIDE_ASSERT(count <= TIDE_VALUES_MAX);
     if (chunk.bytes.len > 0)
         return chunk;
     chunk.column_count = (size_t)tide_get_uvarint_max(r, TIDE__HISTOGRAM_COUNTS_MAX / count);
@@ -67,6 +80,8 @@ static enum tide_err pick(struct decoder *d, struct tide_histogram_picker *picke
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0, taken = 0; i < read->count; i++) {
         taken += picks->rows[taken] == read->first + i;
+        TIDE_ASSERT_SLOW(taken > 0);
+        TIDE_ASSERT_SLOW(taken <= picks->count);
         read->histograms[i] = d->picked + taken - 1;
     }
     return TIDE_OK;
@@ -115,6 +130,7 @@ static bool row_set(struct tide_histogram *h, const struct tide_histogram *last,
     if (h->positive_spans != last->positive_spans || h->negative_spans != last->negative_spans) {
         if (!tide_histogram_places(h, last, places))
             return false;
+        /* No bucket moves up, so none is overwritten before it is read. */
         for (size_t i = 0; i < (size_t)h->positive_count + h->negative_count; i++)
             buckets[i] = buckets[places[i]];
     }
@@ -145,6 +161,7 @@ static enum tide_err counts_read(struct decoder *d)
     struct tide_reader first_column = d->r;
     double counts[TIDE_VALUES_MAX];
 
+    TIDE_ASSERT(d->picks.count > 2);
     tide__counter_pick(&first_column, &d->picks, counts, 1);
     if (first_column.failed)
         return TIDE_ERR_CORRUPT;
@@ -163,8 +180,12 @@ static enum tide_err columns_decode(struct tide__encoded_histograms chunk,
                         .arena = read->arena,
                         .picks.row_count = (uint16_t)chunk.count};
     struct tide_histogram_picker picker = tide_histogram_picker(read);
-    enum tide_err err = times_read(&d, chunk.count, read);
+    enum tide_err err;
 
+    /* tide__histograms_get_encoded() has checked these. */
+    TIDE_ASSERT(chunk.count >= 2);
+    TIDE_ASSERT(chunk.column_count * chunk.count <= TIDE__HISTOGRAM_COUNTS_MAX);
+    err = times_read(&d, chunk.count, read);
     if (err != TIDE_OK || read->count == 0)
         return err;
     err = pick(&d, &picker, read);

@@ -1,3 +1,12 @@
+/* Encodes the first histograms of a series as one chunk.
+ *
+ * A run is a sequence of histograms of integers in which no count falls, the bounds stay the same,
+ * and buckets are only added. The last histogram of a run therefore has all its buckets. Each of
+ * them becomes a column of counters (counters.c), which is 0 in the rows before the bucket appears.
+ * The segments say which layout each row had, so that a reader gets the same histograms back.
+ *
+ * A chunk of columns ends with its run. If the histograms do not begin with a run that is long
+ * enough, those before the next such run become a chunk of rows. */
 #include "histograms_private.h"
 
 #include "counters_private.h"
@@ -115,6 +124,9 @@ static enum tide_err columns_write(const int64_t *times_ms, const struct tide_hi
     uint64_t sums[TIDE_VALUES_MAX];
     struct tide_buf body = {0};
 
+    /* A reader rejects any other chunk as corrupt. */
+    TIDE_ASSERT(count >= 2);
+    TIDE_ASSERT(column_count * count <= TIDE__HISTOGRAM_COUNTS_MAX);
     if (columns == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++)

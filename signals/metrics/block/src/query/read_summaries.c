@@ -1,9 +1,31 @@
-/* Reads a series through its summary. The edges of all windows divide it into runs, whose samples
- * are in the same windows. Of each run, the result has the first and the last sample, and one that
- * stands for those between them. Slices are decoded only if they have an edge, the sample next to
- * one, or values that the summary does not describe. */
+/* Reads a series through its summary. summary_private.h says what a summary has.
+ *
+ * The caller names the windows of its query. The start and the end of a window are its edges. All
+ * edges together divide the series into runs, and the samples of one run are in exactly the same
+ * windows. So no window can tell the inner samples of a run apart, and they may be replaced by
+ * their number and by one result: their minimum, maximum or sum.
+ *
+ *   samples   a b c d e f | g h i j k | l m n      (| is an edge)
+ *   points    a       * f | g     * k | l * n      (* stands for the samples between two others)
+ *
+ * The result of a read is such points. Each says how many samples were omitted before it. A point *
+ * has the time of the next sample minus 1 ms, which is in the same run. Counting and rate() need no
+ * result for the inner samples, and get no points *.
+ *
+ * The reader passes over the slices once, and alternates between two steps:
+ *
+ *   1. slices_skip() takes the slices up to the next one that must be decoded from the summary.
+ *   2. slice_decode() reads the chunks of that slice, and divides them at the edges.
+ *
+ * decoded_find() chooses these slices. One must be decoded if it has an edge, or the sample next to
+ * an edge, or a flag that matters to the query. All samples of a flagged slice are kept. The ends
+ * of a decoded chunk are kept too, which only divides a run further. A series without edges and
+ * flags needs no chunk at all, because the summary has its first and its last sample.
+ *
+ * A summary and its chunks come from a disk. If they disagree, the read fails as corrupt. */
 #include "summary_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -70,6 +92,7 @@ static enum tide_err reserve(struct tide__summary_reader *r, size_t calls)
                : tide_mem_grow((void **)&r->points, &r->capacity, count, sizeof(*r->points));
 }
 
+/* Omits some samples, whose minimum, maximum or sum is `result`. */
 static void skip(struct tide__summary_reader *r, uint32_t samples, double result)
 {
     if (r->reduces && samples > 0)
@@ -79,8 +102,10 @@ static void skip(struct tide__summary_reader *r, uint32_t samples, double result
     r->skipped += samples;
 }
 
+/* Adds a point for a sample, after one for the samples that were omitted before it. */
 static void keep(struct tide__summary_reader *r, int64_t time_ms, double value)
 {
+    TIDE_ASSERT_SLOW(r->count + 2 <= r->capacity); /* The caller has called reserve(). */
     if (r->reduces && r->skipped > 0) {
         r->points[r->count++] =
             (struct point){tide_wrapping_sub(time_ms, 1), r->result, r->skipped - 1};
@@ -97,6 +122,8 @@ static enum tide_err slices_skip(struct tide__summary_reader *r, uint32_t sample
     const struct tide__series_summary *s = r->summary;
     const enum tide_err err = reserve(r, 2);
 
+    /* Parsing has checked that the first and the last slice have samples. */
+    TIDE_ASSERT(samples >= (uint32_t)begins + ends);
     if (err != TIDE_OK)
         return err;
     if (r->column == TIDE__SUMMARY_SUM)
@@ -183,6 +210,7 @@ static enum tide_err run_take(struct tide__summary_reader *r, const struct view 
             sample_keep(r, v, low++);
         return TIDE_OK;
     }
+    TIDE_ASSERT(!r->reduces || v->values != NULL);
     sample_keep(r, v, low);
     skip(r, count - 2,
          r->reduces ? tide__summary_reduce(r->column, v->values + low + 1, count - 2) : 0);
@@ -280,43 +308,68 @@ static enum tide_err chunks_begin(struct tide__summary_reader *r, int64_t from_m
     return err;
 }
 
+/* Moves the iterator to the first chunk of its page that begins at r->from_ms or later. This is a
+ * binary search, of which each step may have to load a column of timestamps. */
+static enum tide_err chunks_seek(struct tide__summary_reader *r, struct chunk_iterator *it)
+{
+    uint32_t high = it->end;
+
+    while (it->next < high) {
+        const uint32_t middle = it->next + (high - it->next) / 2;
+        struct view v;
+        const enum tide_err err = view_of(r, it->page, middle, &v);
+
+        if (err != TIDE_OK)
+            return err;
+        if (v.column->min_ms < r->from_ms)
+            it->next = middle + 1;
+        else
+            high = middle;
+    }
+    return TIDE_OK;
+}
+
+/* Moves the iterator to the next page of the series. */
+static enum tide_err page_next(struct tide__summary_reader *r, struct chunk_iterator *it)
+{
+    const uint32_t index = r->summary->series - r->pins.first_series;
+    const size_t at = it->next_page++;
+    enum tide_err err;
+
+    if (at >= r->pins.page_count)
+        return mismatch(r);
+    err = tide__pins_page(&r->pins, at, r->summary->series, r->diag);
+    if (err != TIDE_OK)
+        return err;
+    it->page = r->pins.pages[at].page;
+    it->next = it->page->first_chunks[index];
+    it->end = it->page->first_chunks[index + 1];
+    return r->pins.samples.group[at].min_ms < r->from_ms ? chunks_seek(r, it) : TIDE_OK;
+}
+
 /* Gets the next chunk, which the summary has promised. */
 static enum tide_err chunk_next(struct tide__summary_reader *r, struct chunk_iterator *it,
                                 struct view *v)
 {
-    const uint32_t index = r->summary->series - r->pins.first_series;
-
     while (it->next >= it->end) {
-        const size_t at = it->next_page++;
-        uint32_t high;
-        enum tide_err err = at < r->pins.page_count
-                                ? tide__pins_page(&r->pins, at, r->summary->series, r->diag)
-                                : mismatch(r);
+        const enum tide_err err = page_next(r, it);
 
-        if (err != TIDE_OK)
-            return err;
-        it->page = r->pins.pages[at].page;
-        it->next = it->page->first_chunks[index];
-        it->end = high = it->page->first_chunks[index + 1];
-        if (r->pins.samples.group[at].min_ms < r->from_ms) {
-            TIDE_SEARCH(it->next, high, mid,
-                        err == TIDE_OK && (err = view_of(r, it->page, mid, v)) == TIDE_OK &&
-                            v->column->min_ms < r->from_ms);
-        }
         if (err != TIDE_OK)
             return err;
     }
     return view_of(r, it->page, it->next++, v);
 }
 
-static enum tide_err slice_decode(struct tide__summary_reader *r, int64_t from_ms, uint32_t state)
+/* Takes the slice that begins at from_ms from its chunks. */
+static enum tide_err slice_decode(struct tide__summary_reader *r, int64_t from_ms,
+                                  struct tide__slice_state state)
 {
-    const bool keeps_all = (state & r->decoded_flags) != 0;
+    const bool keeps_all = (state.flags & r->decoded_flags) != 0;
     struct chunk_iterator it;
     struct view v;
     enum tide_err err = chunks_begin(r, from_ms, !keeps_all, &it);
 
-    for (uint32_t left = state / TIDE__SLICE_SAMPLE; err == TIDE_OK && left > 0;) {
+    for (uint32_t left = state.samples; err == TIDE_OK && left > 0;) {
         err = chunk_next(r, &it, &v);
         if (err != TIDE_OK)
             return err;
@@ -349,7 +402,8 @@ static enum tide_err edge_precedes(struct tide__summary_reader *r, int64_t from_
 struct slices {
     int64_t from_ms;
     uint32_t count;
-    double states[TIDE__SUMMARY_SLICES_MAX], results[TIDE__SUMMARY_SLICES_MAX];
+    struct tide__slice_state states[TIDE__SUMMARY_SLICES_MAX];
+    double results[TIDE__SUMMARY_SLICES_MAX]; /* The column, if the reader reduces. */
 };
 
 /* Returns the slice with a time: 0 before the series, and their count from its last sample on. */
@@ -370,67 +424,89 @@ static enum tide_err decoded_find(struct tide__summary_reader *r, const struct s
     bool precedes = false;
     enum tide_err err = TIDE_OK;
 
-    if ((r->summary->state & r->decoded_flags) == 0 && at_edge > at)
+    TIDE_ASSERT(at_edge <= s->count);
+    /* Without flags, nothing before the next edge has to be looked at. */
+    if ((r->summary->all.flags & r->decoded_flags) == 0 && at_edge > at)
         at = at_edge;
-    while (at < s->count && (s->states[at] < TIDE__SLICE_SAMPLE ||
-                             (at < at_edge && ((uint32_t)s->states[at] & r->decoded_flags) == 0)))
-        at++;
+    for (; at < s->count; at++) {
+        const struct tide__slice_state state = s->states[at];
+
+        if (state.samples > 0 && (at >= at_edge || (state.flags & r->decoded_flags) != 0))
+            break;
+    }
     if (at > first && at < s->count)
         err = edge_precedes(r, s->from_ms + at * r->slice_ms, &precedes);
-    /* The sample before the edge is needed, too. */
-    while (precedes && at > first)
-        precedes = s->states[--at] < TIDE__SLICE_SAMPLE;
+    /* The sample before the edge is needed, too. It is in the last earlier slice with samples. */
+    if (precedes) {
+        do
+            at--;
+        while (at > first && s->states[at].samples == 0);
+    }
     *out = at;
     return err;
 }
 
-/* Returns the samples of some slices, or with `flags` only of those that have one of them. */
-static uint32_t samples_in(const double *states, uint32_t count, uint32_t flags)
+/* Takes the slices from `first` to before `end` from the summary. The first one has samples. */
+static enum tide_err range_skip(struct tide__summary_reader *r, const struct slices *s,
+                                uint32_t first, uint32_t end)
 {
     uint32_t samples = 0;
+    double result = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        const uint32_t state = (uint32_t)(int32_t)states[i];
-
-        samples += ((flags == 0) | ((state & flags) != 0)) ? state / TIDE__SLICE_SAMPLE : 0;
-    }
-    return samples;
+    /* An empty slice has the extremes of the one before it, which must be among these. */
+    TIDE_ASSERT(s->states[first].samples > 0);
+    for (size_t i = first; i < end; i++)
+        samples += s->states[i].samples;
+    if (r->reduces)
+        result = tide__summary_reduce(r->column, s->results + first, end - first);
+    return slices_skip(r, samples, result, first == 0, end == s->count);
 }
 
+/* Returns whether so many samples are in flagged slices that the summary should not be used. */
+static bool has_many_flagged(const struct tide__summary_reader *r, const struct slices *s)
+{
+    uint32_t flagged = 0;
+
+    if ((r->summary->all.flags & r->decoded_flags) == 0)
+        return false;
+    for (size_t i = 0; i < s->count; i++)
+        if ((s->states[i].flags & r->decoded_flags) != 0)
+            flagged += s->states[i].samples;
+    /* Beyond a quarter, reading all is faster, because series share its work on timestamps. */
+    return flagged > r->summary->all.samples / 4 || flagged > FLAGGED_SAMPLES_MAX;
+}
+
+/* Takes the slices in the time range. Adds no points if reading all samples is faster. */
 static enum tide_err slices_take(struct tide__summary_reader *r)
 {
     const struct tide__series_summary *summary = r->summary;
     struct slices s;
-    uint32_t flagged = 0;
+    uint32_t at;
     enum tide_err err = TIDE_OK;
 
     s.count = summary->slices;
     s.from_ms = tide_floor_div(summary->first_ms, r->slice_ms) * r->slice_ms;
     if ((summary->last_ms - s.from_ms) / r->slice_ms + 1 != s.count)
         return mismatch(r);
-    tide__summary_decode(summary->states, s.count, s.states);
-    if ((summary->state & r->decoded_flags) != 0)
-        flagged = samples_in(s.states, s.count, r->decoded_flags);
-    /* Beyond a quarter, reading all is faster, because series share its work on timestamps. */
-    if (flagged > summary->state / TIDE__SLICE_SAMPLE / 4 || flagged > FLAGGED_SAMPLES_MAX)
+    tide__summary_decode_states(summary, s.states);
+    if (has_many_flagged(r, &s))
         return TIDE_OK;
     if (r->reduces)
-        tide__summary_decode(summary->columns[r->column], s.count, s.results);
-    for (uint32_t at = slice_of(r, &s, r->mint_ms - 1), end;
-         err == TIDE_OK && at < s.count && s.from_ms + at * r->slice_ms <= r->maxt_ms;
-         at = end + 1) {
-        end = at;
-        if (s.states[at] < TIDE__SLICE_SAMPLE)
+        tide__summary_decode_column(summary, r->column, s.results);
+    at = slice_of(r, &s, r->mint_ms - 1);
+    while (err == TIDE_OK && at < s.count && s.from_ms + at * r->slice_ms <= r->maxt_ms) {
+        uint32_t decoded;
+
+        if (s.states[at].samples == 0) {
+            at++;
             continue;
-        err = decoded_find(r, &s, at, &end);
-        /* An empty slice has the extremes of the one before it, which is among these. */
-        if (err == TIDE_OK && end > at)
-            err = slices_skip(r, samples_in(s.states + at, end - at, 0),
-                              r->reduces ? tide__summary_reduce(r->column, s.results + at, end - at)
-                                         : 0,
-                              at == 0, end == s.count);
-        if (err == TIDE_OK && end < s.count)
-            err = slice_decode(r, s.from_ms + end * r->slice_ms, (uint32_t)s.states[end]);
+        }
+        err = decoded_find(r, &s, at, &decoded);
+        if (err == TIDE_OK && decoded > at)
+            err = range_skip(r, &s, at, decoded);
+        if (err == TIDE_OK && decoded < s.count)
+            err = slice_decode(r, s.from_ms + decoded * r->slice_ms, s.states[decoded]);
+        at = decoded + 1;
     }
     return err;
 }
@@ -458,13 +534,13 @@ static enum tide_err points_copy(const struct tide__summary_reader *r, struct ti
             return mismatch(r);
     }
     if (summarized > 0)
-        *out =
-            (struct tide_series_samples){.times_ms = times_ms,
-                                         .values = values,
-                                         .count = count,
-                                         .omitted = omitted,
-                                         .no_nan = (r->summary->state & TIDE__SLICE_UNORDERED) == 0,
-                                         .summarized = summarized};
+        *out = (struct tide_series_samples){
+            .times_ms = times_ms,
+            .values = values,
+            .count = count,
+            .omitted = omitted,
+            .no_nan = (r->summary->all.flags & TIDE__SLICE_UNORDERED) == 0,
+            .summarized = summarized};
     return TIDE_OK;
 }
 
@@ -475,6 +551,7 @@ enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position
     const struct tide__series_summary *s;
     enum tide_err err;
 
+    TIDE_ASSERT(position < r->set->base.count);
     r->cursor.position = position;
     err = tide__summary_find(&r->cursor, series, &s, diag);
     if (err != TIDE_OK || s == NULL || (s->has_starts && r->needs_starts) ||
@@ -484,13 +561,13 @@ enum tide_err tide__summary_read(struct tide__summary_reader *r, size_t position
     r->reduces = r->column < TIDE__SUMMARY_COLUMNS && s->columns[r->column].len > 0;
     if (r->column == TIDE__SUMMARY_SUM && !r->reduces)
         return TIDE_OK;
+    TIDE_ASSERT(s->series == series);
     r->summary = s;
     r->diag = diag;
     r->count = r->skipped = 0;
     r->edge = r->edges_ms + tide_search_times(r->edges_ms, r->edge_count, s->first_ms);
-    if (*r->edge >= s->last_ms && (s->state & r->decoded_flags) == 0)
-        err = slices_skip(r, s->state / TIDE__SLICE_SAMPLE, r->reduces ? s->totals[r->column] : 0,
-                          true, true);
+    if (*r->edge >= s->last_ms && (s->all.flags & r->decoded_flags) == 0)
+        err = slices_skip(r, s->all.samples, r->reduces ? s->totals[r->column] : 0, true, true);
     else
         err = slices_take(r);
     return err == TIDE_OK && r->count > 0 ? points_copy(r, arena, out) : err;
@@ -564,6 +641,7 @@ enum tide_err tide__summary_reader_new(const struct tide__block_set *set,
         maxt_ms - mint_ms < block->info.slice_ms ||
         block->info.slice_ms > TIDE__SUMMARY_TIME_MS_MAX)
         return TIDE_OK;
+    TIDE_ASSERT(block->info.slice_ms > 0); /* Opening the block has checked it. */
     starts = times_between(edges->start_ms, edges->count, mint_ms, maxt_ms);
     ends = times_between(edges->end_ms, edges->count, mint_ms, maxt_ms);
     r = tide_mem_new(sizeof(*r) +

@@ -43,6 +43,7 @@ static inline __attribute__((always_inline)) double reduce(enum tide__summary_co
 
 double tide__summary_reduce(enum tide__summary_column column, const double *values, size_t count)
 {
+    TIDE_ASSERT(count > 0);
     if (column == TIDE__SUMMARY_SUM)
         return reduce(TIDE__SUMMARY_SUM, values, count);
     return column == TIDE__SUMMARY_MIN ? reduce(TIDE__SUMMARY_MIN, values, count)
@@ -51,12 +52,40 @@ double tide__summary_reduce(enum tide__summary_column column, const double *valu
 
 /* ---- Parsing ---- */
 
-void tide__summary_decode(struct tide_slice encoded, uint32_t slices, double *out)
+static void values_decode(struct tide_slice encoded, uint32_t slices, double *out)
 {
     size_t used;
     const enum tide_err err = tide_values_decode(encoded, slices, (uint64_t *)(void *)out, &used);
 
     TIDE_ASSERT(err == TIDE_OK);
+    TIDE_ASSERT(used == encoded.len);
+}
+
+/* Returns the state that a stored number stands for. The number is from 0 to INT32_MAX. */
+static inline struct tide__slice_state state_of(double stored)
+{
+    const uint32_t number = (uint32_t)(int32_t)stored;
+
+    return (struct tide__slice_state){.samples = number / TIDE__STATE_SAMPLE,
+                                      .flags = number % TIDE__STATE_SAMPLE};
+}
+
+void tide__summary_decode_states(const struct tide__series_summary *summary,
+                                 struct tide__slice_state *out)
+{
+    const size_t count = summary->slices;
+    double stored[TIDE__SUMMARY_SLICES_MAX];
+
+    values_decode(summary->states, summary->slices, stored);
+    for (size_t i = 0; i < count; i++)
+        out[i] = state_of(stored[i]);
+}
+
+void tide__summary_decode_column(const struct tide__series_summary *summary,
+                                 enum tide__summary_column column, double *out)
+{
+    TIDE_ASSERT(column < TIDE__SUMMARY_COLUMNS);
+    values_decode(summary->columns[column], summary->slices, out);
 }
 
 static bool values_parse(struct tide_reader *r, size_t count, double *values,
@@ -71,20 +100,21 @@ static bool values_parse(struct tide_reader *r, size_t count, double *values,
     return true;
 }
 
+/* Sets s->all from the stored states. Returns false if they are invalid. */
 static bool states_add_up(const double *states, struct tide__series_summary *s)
 {
     uint64_t samples = 0;
     uint32_t flags = 0;
 
     for (size_t i = 0; i < s->slices; i++) {
-        const double least = i == 0 || i + 1 == s->slices ? TIDE__SLICE_SAMPLE : 0;
+        const double least = i == 0 || i + 1 == s->slices ? TIDE__STATE_SAMPLE : 0;
 
         if (!(states[i] >= least && states[i] <= INT32_MAX))
             return false;
-        samples += (uint32_t)states[i] / TIDE__SLICE_SAMPLE;
-        flags |= (uint32_t)states[i] % TIDE__SLICE_SAMPLE;
+        samples += state_of(states[i]).samples;
+        flags |= state_of(states[i]).flags;
     }
-    s->state = (uint32_t)samples * TIDE__SLICE_SAMPLE | flags;
+    s->all = (struct tide__slice_state){.samples = (uint32_t)samples, .flags = flags};
     return samples <= TIDE__SUMMARY_SAMPLES_MAX;
 }
 
@@ -162,6 +192,7 @@ static enum tide_err read_ahead(const struct tide__summary_cursor *cursor, struc
     size_t pages = 0, bytes = 0;
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(cursor->position < cursor->set->base.count);
     tide__set_numbers(cursor->set, cursor->position, count, series);
     for (size_t i = 0; err == TIDE_OK && i < count && pages < AHEAD_PAGES && bytes <= bytes_max;
          i++) {

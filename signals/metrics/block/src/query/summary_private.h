@@ -1,6 +1,31 @@
-/* Summaries say for each time slice of a long series what range functions need of it, so that only
- * the slices at the edges of windows have to be decoded. Layout: docs/format/block.md. Source:
- * Moerkotte, "Small Materialized Aggregates" (VLDB 1998). */
+/* Summaries let a query over a long time range skip most of the samples.
+ *
+ * A block divides time into slices of equal length, and no chunk crosses the border of a slice. For
+ * a long series of floats, the block also stores a summary. It has the first and the last sample of
+ * the series, and for each slice:
+ *
+ *   - its state: the number of samples, and two flags for values that need a closer look;
+ *   - the minimum and the maximum, unless the series never falls;
+ *   - the sum, if the values are integers whose sum is exact in any order.
+ *
+ * A function such as max_over_time() or rate() does not need each sample of its window. It needs
+ * the first, the last, their number, and one result for the rest. So only the slices in which a
+ * window begins or ends have to be decoded:
+ *
+ *   slices    |   0   |   1   |   2   |   3   |   4   |   5   |
+ *   window        (---------------------------------------]
+ *   read from  chunks  <-------- the summary --------> chunks
+ *
+ * A query must give the same bits with and without summaries. That is the reason for the flags, and
+ * for storing only exact sums. rate() must see each counter reset, so it decodes the slices in
+ * which a value falls. All functions decode those with values that have no order, such as NaN.
+ *
+ * Summaries are optional. The writer leaves them out when they would take too much space, and the
+ * reader does not use them when reading all samples is faster.
+ *
+ * write/summaries.c computes summaries, summary_page.c parses and finds them, and read_summaries.c
+ * reads a series through one.
+ * Layout: docs/format/block.md. Source: Moerkotte, "Small Materialized Aggregates" (VLDB 1998). */
 #ifndef TIDE_BLOCK_QUERY_SUMMARY_PRIVATE_H
 #define TIDE_BLOCK_QUERY_SUMMARY_PRIVATE_H
 
@@ -12,13 +37,19 @@
 #define TIDE__SUMMARY_TIME_MS_MAX (INT64_C(1) << 61)
 #define TIDE__SUMMARY_SAMPLES_MAX (1u << 28)
 
-/* The state of a slice is its samples * TIDE__SLICE_SAMPLE, plus flags. A flag that is due to a
- * pair of neighbouring samples is set in the slices of both. */
-enum {
-    TIDE__SLICE_FALLS = 1,     /* A value is less than the one before it. */
-    TIDE__SLICE_UNORDERED = 2, /* A value or its neighbour is NaN, a stale marker or -0. */
-    TIDE__SLICE_SAMPLE = 4
+/* A flag that is due to a pair of neighbouring samples is set in the slices of both. */
+enum tide__slice_flag {
+    TIDE__SLICE_FALLS = 1,    /* A value is less than the one before it. */
+    TIDE__SLICE_UNORDERED = 2 /* A value or its neighbour is NaN, a stale marker or -0. */
 };
+
+/* Describes the samples of one slice, or of all slices together. */
+struct tide__slice_state {
+    uint32_t samples;
+    uint32_t flags; /* A set of tide__slice_flag. */
+};
+/* A file stores a state as one number: samples * TIDE__STATE_SAMPLE + flags. */
+#define TIDE__STATE_SAMPLE 4u
 
 enum tide__summary_column {
     TIDE__SUMMARY_MIN,
@@ -37,7 +68,7 @@ double tide__summary_reduce(enum tide__summary_column column, const double *valu
 
 struct tide__series_summary {
     uint32_t series;
-    uint32_t state; /* Of all slices together. */
+    struct tide__slice_state all; /* The state of all slices together. */
     uint32_t slices;
     bool has_starts;
     int64_t first_ms, last_ms;
@@ -53,8 +84,12 @@ struct tide__summary_page {
 };
 extern const struct tide_page_type tide__summary_page_type;
 
-/* Decodes the states or a column of a summary. Cannot fail, because parsing has decoded them. */
-void tide__summary_decode(struct tide_slice encoded, uint32_t slices, double *out);
+/* These decode the states and a column of a summary, with an item for each slice. They cannot fail,
+ * because parsing has decoded them before. The first and the last slice have samples. */
+void tide__summary_decode_states(const struct tide__series_summary *summary,
+                                 struct tide__slice_state *out);
+void tide__summary_decode_column(const struct tide__series_summary *summary,
+                                 enum tide__summary_column column, double *out);
 
 /* Set table.block and table.root, which may be NULL, and zero the rest. One thread. */
 struct tide__summary_cursor {

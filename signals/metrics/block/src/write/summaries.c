@@ -1,7 +1,15 @@
-/* Computes the summaries of long series, and writes them to pages. */
+/* Computes the summaries of long series, and writes them to pages. query/summary_private.h says
+ * what they are for.
+ *
+ * The writer of samples works on a group of series at a time. Before it writes the group's pages,
+ * tide__summaries_stage() decodes the chunks again, and encodes a summary for each series that
+ * qualifies. Whether the file has room for them is known only when these pages are compressed. So
+ * the summaries wait in `staged`, and tide__summaries_commit() keeps those that fit. */
 #include "query/summary_private.h"
 
 #include "samples_write_private.h"
+
+#include "tide/base/assert.h"
 
 /* A shorter series is decoded in about the time that using a summary takes. */
 #define SAMPLES_MIN ((uint64_t)2 * TIDE_VALUES_MAX)
@@ -18,7 +26,7 @@ struct slices {
     double ends[2], sum;
     uint32_t flags;
     bool has_starts, are_whole;
-    uint32_t states[TIDE__SUMMARY_SLICES_MAX];
+    struct tide__slice_state states[TIDE__SUMMARY_SLICES_MAX];
     double columns[TIDE__SUMMARY_COLUMNS][TIDE__SUMMARY_SLICES_MAX];
 };
 
@@ -31,7 +39,9 @@ static uint32_t flags_of(const double *values, size_t count)
     uint64_t unordered = 0;
     size_t rising = 1;
 
-    /* The top bit of the first term shows NaN, and that of the second -0. This is vectorized. */
+    /* This loop has no branches, so that it is vectorized. Only a NaN has a larger magnitude than
+     * infinity, so only then does the first difference wrap around and set the top bit. The second
+     * wraps around only for a zero, and keeps its top bit only if the sign is set: for -0. */
     for (size_t i = 0; i < count; i++) {
         const uint64_t bits = tide_value_bits(values[i]), magnitude = bits & ~sign;
 
@@ -47,13 +57,14 @@ static uint32_t flags_of(const double *values, size_t count)
 static void slices_extend(struct slices *s, size_t until)
 {
     for (; s->count <= until; s->count++) {
-        s->states[s->count] = 0;
+        s->states[s->count] = (struct tide__slice_state){.samples = 0};
         for (enum tide__summary_column c = 0; c < TIDE__SUMMARY_COLUMNS; c++)
             s->columns[c][s->count] =
                 s->count == 0 || c == TIDE__SUMMARY_SUM ? 0 : s->columns[c][s->count - 1];
     }
 }
 
+/* Adds the values of a chunk, which follows those that were added before. */
 static void values_add(struct slices *s, size_t slice, const double *values, size_t count)
 {
     const bool is_first = s->count == 0, begins_slice = slice >= s->count;
@@ -62,9 +73,11 @@ static void values_add(struct slices *s, size_t slice, const double *values, siz
     const double sum_before = s->sum;
     double results[TIDE__SUMMARY_COLUMNS] = {values[0], values[count - 1], 0};
 
+    TIDE_ASSERT(slice < TIDE__SUMMARY_SLICES_MAX);
     slices_extend(s, slice);
-    s->states[s->last] |= shared;
-    s->states[slice] = (s->states[slice] + (uint32_t)count * TIDE__SLICE_SAMPLE) | own | shared;
+    s->states[s->last].flags |= shared;
+    s->states[slice].flags |= own | shared;
+    s->states[slice].samples += (uint32_t)count;
     s->flags |= own | shared;
     s->ends[0] = is_first ? values[0] : s->ends[0];
     s->ends[1] = values[count - 1];
@@ -97,12 +110,16 @@ static void slices_encode(const struct slices *s, struct tide_buf *out)
     double states[TIDE__SUMMARY_SLICES_MAX];
     unsigned contents = s->has_starts ? TIDE__SUMMARY_HAS_STARTS : 0;
 
+    /* A reader rejects any other summary as corrupt. */
+    TIDE_ASSERT(s->count >= 2);
+    TIDE_ASSERT(s->states[0].samples > 0);
+    TIDE_ASSERT(s->states[s->count - 1].samples > 0);
     if (!rises)
         contents |= 1u << TIDE__SUMMARY_MIN | 1u << TIDE__SUMMARY_MAX;
     if (s->are_whole && (!rises || s->ends[0] == s->ends[1]))
         contents |= 1u << TIDE__SUMMARY_SUM;
     for (size_t i = 0; i < s->count; i++)
-        states[i] = s->states[i];
+        states[i] = s->states[i].samples * TIDE__STATE_SAMPLE + s->states[i].flags;
     tide_buf_uvarint(out, s->count);
     tide_buf_byte(out, (uint8_t)contents);
     values_encode(s->ends, 2, out);
@@ -180,6 +197,8 @@ static enum tide_err page_write(struct tide__summaries_writer *w, struct tide_pa
 {
     enum tide_err err;
 
+    TIDE_ASSERT(w->page_count > 0);
+    TIDE_ASSERT(w->series >= w->entry.first);
     tide_buf_reset(&w->body);
     tide_buf_uvarint(&w->body, w->page_count);
     tide_buf_slice(&w->body, tide_buf_view(&w->page));
@@ -213,6 +232,9 @@ enum tide_err tide__summaries_commit(struct tide__summaries_writer *w,
         const uint32_t series = tide_get_u32(&r);
         const int64_t first_ms = tide_get_varint(&r), last_ms = tide_get_varint(&r);
 
+        /* Readers search the summaries of a page by their series. */
+        TIDE_ASSERT(w->page_count == 0 || series > w->series);
+        TIDE_ASSERT(first_ms < last_ms);
         tide_buf_uvarint(&w->page, series - w->series);
         tide_buf_varint(&w->page, first_ms - w->first_ms);
         tide_buf_varint(&w->page, last_ms - w->last_ms);
@@ -229,6 +251,7 @@ enum tide_err tide__summaries_commit(struct tide__summaries_writer *w,
         if (w->page.len >= PAGE_BYTES)
             err = page_write(w, pages, diag);
     }
+    TIDE_ASSERT(!r.failed);
     tide_buf_reset(&w->staged);
     return err;
 }
