@@ -1,6 +1,8 @@
 /* Reads the pages of a chunk. */
 #include "block_private.h"
 
+#include "tide/base/assert.h"
+
 static struct tide_chunk_pages pages_of(const struct tide_logs_chunk_info *chunk)
 {
     return (struct tide_chunk_pages){
@@ -21,6 +23,7 @@ static enum tide_err pages_open(struct tide_logs_chunk_pages *pages, struct tide
 {
     if (pages->stored.loaded[0] == NULL) /* A chunk may be opened again with other hints. */
         pages->stored = pages_of(pages->chunk);
+    TIDE_ASSERT(pages->stored.offset == pages->chunk->offset); /* No other chunk is still open. */
     pages->stored.reader = *pages->reader;
     return tide_chunk_pages_open(&pages->stored, first, pager);
 }

@@ -1,7 +1,28 @@
-/* Removes the chunks of a selection that the Bloom filters exclude. Each term is looked up for all
- * chunks together, because those with the same filter have it on the same page. */
+/* Removes the chunks of a selection that the Bloom filters exclude.
+ *
+ * A filter may have a term that its chunk lacks, but never lacks one that the chunk has. So a chunk
+ * is removed only when a term that each match needs is missing. Whenever a limit keeps us from
+ * looking a term up, it counts as present.
+ *
+ * A chunk must pass each pair and each condition of the query, and passes a condition if it may
+ * have one of its needles. It may have a needle only if it may have all words of it. A word in the
+ * middle of a needle is a whole word of the line. The first and the last may be part of a longer
+ * one:
+ *
+ *   needle   "rror in conn"
+ *   line     "error in connection"
+ *
+ * For these, the filter has each trigram with the lengths of the words that contain it (see
+ * terms_private.h). A chunk begins with a bit for each length that such a word could have. Each
+ * trigram clears the bits of the lengths with which it is missing. If a bit is left, the chunk may
+ * have one word with all trigrams.
+ *
+ * Each term is looked up for all chunks together, because those with the same filter have it on the
+ * same page. */
 #include "block_private.h"
 #include "terms_private.h"
+
+#include "tide/base/assert.h"
 
 /* Pages of filters that are read at once. */
 #define PREFETCH_PAGES_MAX 64u
@@ -47,6 +68,7 @@ static size_t pages_prefetch(struct pruner *p, uint64_t hash, size_t from)
     if (p->err == TIDE_OK)
         p->err = tide_page_prefetch(p->reader->block, &tide_bloom_page_type, pages, count,
                                     p->reader->diag);
+    TIDE_ASSERT(count > 0); /* The caller needs the page of the first chunk. */
     return from;
 }
 
@@ -128,6 +150,7 @@ static void pass_by_label(struct pruner *p, struct tide_label pair, bool tests_n
 {
     struct tide_ranges labeled = {.memory.limits = p->reader->limits};
 
+    TIDE_ASSERT(p->err == TIDE_OK); /* The next line would lose an error. */
     p->err = streams_with(p->reader, &p->selection->streams, pair, &labeled);
     for (size_t i = 0; i < p->selection->chunk_count; i++) {
         p->candidates[i].passes |=
@@ -146,8 +169,7 @@ static void pass_by_label(struct pruner *p, struct tide_label pair, bool tests_n
 /* ---- Text ---- */
 
 /* Clears may_have_needle for the chunks without a word. Unless it is whole, it may be a part of
- * one.
- */
+ * one. */
 static void require_word(struct pruner *p, struct tide_slice word, bool is_whole)
 {
     const struct tide_logs_chunk_info *chunks = p->selection->chunks;
@@ -157,6 +179,7 @@ static void require_word(struct pruner *p, struct tide_slice word, bool is_whole
     const bool is_term = !tide__logs_is_fraction(word);
     struct candidate *c = p->candidates;
 
+    TIDE_ASSERT(word.len > 0);
     if (!is_whole && tide__logs_trigram_hash(word, 0) == 0)
         return;
     for (size_t i = 0; i < count; i++)
@@ -184,6 +207,7 @@ static void pass_by_needle(struct pruner *p, const struct tide_logs_condition *c
 {
     struct tide_slice rest, word;
 
+    TIDE_ASSERT(p->err == TIDE_OK); /* It would be lost below. */
     tide_buf_reset(&p->folded);
     tide__logs_fold(needle, &p->folded);
     p->err = p->folded.failed ? TIDE_ERR_NO_MEMORY : tide_query_check(p->reader->limits);

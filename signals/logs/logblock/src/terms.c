@@ -1,6 +1,7 @@
 #include "terms_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 #include "tide/base/hex.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
@@ -31,14 +32,16 @@ void tide__logs_fold(struct tide_slice text, struct tide_buf *out)
     if (to == NULL)
         return;
     for (; text.len - at >= sizeof(ones); at += sizeof(ones)) {
-        uint64_t bytes, low;
+        uint64_t bytes, low, from_a, after_z, is_upper;
 
+        /* This folds eight bytes at once. Without its highest bit, a byte plus 0x80 - n reaches
+         * that bit exactly if it is at least n, and never carries into the next byte. */
         memcpy(&bytes, text.ptr + at, sizeof(bytes));
         low = bytes & 0x7f * ones;
-        /* A sum carries into the highest bit of each byte that is at least 'A', or above 'Z'. */
-        bytes |=
-            ((low + (0x80 - 'A') * ones) & ~(low + (0x7f - 'Z') * ones) & ~bytes & 0x80 * ones) >>
-            2;
+        from_a = low + (0x80 - 'A') * ones;
+        after_z = low + (0x80 - ('Z' + 1)) * ones;
+        is_upper = from_a & ~after_z & ~bytes & 0x80 * ones;
+        bytes |= is_upper >> 2; /* 0x80 becomes 0x20, the bit of lower case. */
         memcpy(to + at, &bytes, sizeof(bytes));
     }
     for (; at < text.len; at++)
@@ -142,6 +145,7 @@ static void set_grow(struct set *set)
     struct set larger = {.slot_count = set->slots == NULL ? SET_SLOTS_MIN : 2 * set->slot_count,
                          .count_max = set->count_max};
 
+    TIDE_ASSERT(!set->is_full); /* The larger set would forget that terms are missing. */
     larger.slots = tide_mem_array(larger.slot_count, sizeof(*larger.slots));
     larger.is_full = larger.failed = larger.slots == NULL;
     for (size_t i = 0; set->slots != NULL && !larger.is_full && i < set->slot_count; i++)
@@ -164,6 +168,7 @@ static enum tide_err set_write(const struct set *set, uint32_t chunk,
 {
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(!set->is_full); /* A missing term would hide lines from searches. */
     for (size_t i = 0; err == TIDE_OK && i < set->slot_count; i++)
         if (set->slots[i] != 0)
             err = tide_bloom_add(items, tide_bloom_item(set->slots[i], chunk));
@@ -225,6 +230,7 @@ static void collect_trigrams(struct collector *c, struct tide_slice word)
 {
     const unsigned length = tide__logs_length_class(word.len);
 
+    TIDE_ASSERT_SLOW(length < 64); /* It is the number of a bit. */
     if (word.ptr[0] >= 0x80) {
         for (size_t at = 0; at + 1 < word.len; at++)
             if (tide__logs_trigram_hash(word, at) != 0)
@@ -283,6 +289,8 @@ enum tide_err tide__logs_terms_add(struct tide_bloom_items *items, uint32_t chun
     struct collector *c = tide_mem_new(sizeof(*c));
     enum tide_err err;
 
+    TIDE_ASSERT(*level != TIDE_LOGS_INDEX_NONE); /* The level must not rise below. */
+    TIDE_ASSERT(terms_max <= TIDE__LOGS_TERMS_MAX);
     if (c == NULL)
         return TIDE_ERR_NO_MEMORY;
     c->trigrams.count_max = c->words.count_max = terms_max;

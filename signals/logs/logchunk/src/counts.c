@@ -3,6 +3,7 @@
 #include "metadata_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 
 /* Shorter runs are counted about as fast from the column. */
 #define RUN_ENTRIES_MIN 16u
@@ -130,6 +131,7 @@ bool tide__logs_counter_begin(struct tide__logs_input *input, struct tide__logs_
     for (size_t i = 0; i < input->directory.run_count; i++)
         if (input->directory.runs[i].count > rows_max)
             rows_max = input->directory.runs[i].count;
+    c->capacity = rows_max;
     c->times_ns = tide_frame_reader_array(&input->reader, rows_max, sizeof(*c->times_ns));
     c->groups = tide_frame_reader_array(&input->reader, rows_max, sizeof(*c->groups));
     c->counts = tide_frame_reader_array(&input->reader, rows_max, sizeof(*c->counts));
@@ -139,6 +141,7 @@ bool tide__logs_counter_begin(struct tide__logs_input *input, struct tide__logs_
 static inline void row_add(struct tide__logs_counter *c, int64_t time_ns, size_t group,
                            size_t count)
 {
+    TIDE_ASSERT(c->count < c->capacity);
     c->times_ns[c->count] = time_ns;
     c->groups[c->count] = (uint16_t)group;
     c->counts[c->count++] = (uint32_t)count;
@@ -154,8 +157,9 @@ void tide__logs_counter_add_levels(struct tide__logs_counter *c, int64_t time_ns
             row_add(c, time_ns, i, counts[i]);
 }
 
-/* Counts up to eight groups in the bytes of a register. Increments in memory would each wait for
- * the previous one. */
+/* Counts up to eight groups in the bytes of a register: an entry of group n adds 1 to byte n. After
+ * 255 entries a byte could overflow, so the bytes are then added to the totals. Increments in
+ * memory would each wait for the previous one. */
 static void add_few_groups(struct tide__logs_counter *c, int64_t time_ns, const uint16_t *groups,
                            size_t count, size_t group_count)
 {
@@ -182,6 +186,8 @@ bool tide__logs_counter_add_groups(struct tide__logs_input *input, struct tide__
                                    int64_t time_ns, const uint16_t *groups, size_t count,
                                    size_t group_count)
 {
+    TIDE_ASSERT(count > 0);
+    TIDE_ASSERT(group_count > 0);
     if (group_count == 1) {
         row_add(c, time_ns, 0, count);
         return true;
@@ -198,9 +204,11 @@ bool tide__logs_counter_add_groups(struct tide__logs_input *input, struct tide__
     }
     for (size_t i = 0; i < count; i++)
         c->pending[groups[i]]++;
+    /* The first entry of each group adds its row and clears its count, until all are in rows. */
     for (; count > 0; groups++) {
         if (c->pending[*groups] == 0)
             continue;
+        TIDE_ASSERT(c->pending[*groups] <= count); /* Nothing was left by the call before. */
         row_add(c, time_ns, *groups, c->pending[*groups]);
         count -= c->pending[*groups];
         c->pending[*groups] = 0;

@@ -28,6 +28,7 @@ bool tide__logs_levels_read(struct tide__logs_input *input, const struct tide_lo
 /* The rows of a batch with counts. It is zeroed for each chunk. */
 struct tide__logs_counter {
     size_t count;
+    size_t capacity; /* The entries of the longest run. A row stands for at least one. */
     int64_t *times_ns;
     uint16_t *groups;
     uint32_t *counts;

@@ -3,6 +3,7 @@
 #include "fields_private.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 
 #define DEPTH_MAX 8u
 
@@ -34,6 +35,8 @@ static size_t name_append(struct scanner *s, size_t len, const uint8_t *key, con
 
 static void emit(const struct scanner *s, size_t name_len, const uint8_t *value)
 {
+    TIDE_ASSERT_SLOW(name_len > 0);
+    TIDE_ASSERT_SLOW(s->at <= s->end);
     s->sink(s->context, (struct tide_slice){s->name, name_len},
             (struct tide_slice){value, (size_t)(s->at - value)});
 }
@@ -41,6 +44,7 @@ static void emit(const struct scanner *s, size_t name_len, const uint8_t *value)
 /* Moves from behind an opening quote to behind the closing one. */
 static bool skip_string(struct scanner *s)
 {
+    TIDE_ASSERT_SLOW(s->at[-1] == '"'); /* It ends the search for backslashes below. */
     for (const uint8_t *quote; (quote = memchr(s->at, '"', (size_t)(s->end - s->at))) != NULL;) {
         const uint8_t *escapes = quote;
 

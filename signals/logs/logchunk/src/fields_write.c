@@ -1,6 +1,14 @@
+/* Writes the columns of fields (fields_private.h).
+ *
+ * One pass over the lines gives each field a dictionary of its values, and a code for each line. A
+ * field loses its column as soon as it has too many values or a long one, or occurs twice in a
+ * line. Its name stays in the directory, so that a reader can tell a field without a column from
+ * one that no line has. The columns are then written, those with the fewest values first. One that
+ * would exceed the space for all of them is taken back. */
 #include "fields_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
 
@@ -56,6 +64,7 @@ static struct field *field_of(struct splitter *s, struct tide_slice name)
         s->writer->out.failed = true;
         return NULL;
     }
+    TIDE_ASSERT(number + 1 == s->names.count);
     field = &s->fields[number];
     *field = (struct field){.name = name};
     if (s->names.count * s->line_count <= CODES_MAX) {
@@ -108,11 +117,15 @@ static void column_write(struct splitter *s, const struct field *field)
     struct tide_buf values = {0};
     uint8_t *plane = tide_frame_writer_array(s->writer, s->line_count, 1);
 
+    TIDE_ASSERT(field->values.count <= TIDE__LOGS_FIELD_VALUES_MAX); /* Readers check this. */
     tide_buf_uvarint(&s->writer->out, field->values.count);
     for (size_t i = 0; i < field->values.count; i++)
         tide_buf_bytes(&values, tide_symbols_text(&field->values, i));
     s->writer->out.failed |= values.failed;
     tide_frame_put(s->writer, tide_buf_view(&values));
+    for (size_t i = 0; i < s->line_count; i++)
+        TIDE_ASSERT_SLOW(field->codes[i] <= field->values.count || s->writer->out.failed);
+    /* The low bytes of all codes are one frame, and the high bytes another if there are any. */
     s->writer->long_matches_only = true;
     for (unsigned shift = 0; plane != NULL && field->values.count >> shift > 0; shift += 8) {
         for (size_t i = 0; i < s->line_count; i++)
@@ -147,6 +160,7 @@ void tide__logs_fields_write(struct tide_frame_writer *writer,
     tide_frame_put(writer, (struct tide_slice){syntaxes, lines->count});
     directory->syntaxes = tide__logs_section_end(writer, start);
     directory->has_all_fields = s.has_all_names;
+    TIDE_ASSERT(s.names.count <= TIDE__LOGS_FIELDS_MAX);
     directory->field_count = s.names.count;
     tide_sort(s.fields, s.names.count, sizeof(*s.fields), fewest_values_first);
     for (size_t i = 0; i < s.names.count; i++) {

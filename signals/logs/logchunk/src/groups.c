@@ -1,5 +1,21 @@
-/* Groups the entries of a chunk by their codes in some dictionary columns: those of fields, and the
- * templates of metadata that has no variables. */
+/* Groups the entries of a chunk that a query cannot tell apart.
+ *
+ * A query such as sum by (status) (count_over_time({app="a"} | json [5m])) looks at few fields, and
+ * these have few values. So the chunk gives it one made-up entry for each combination of values,
+ * the representative of a group, and the group of each real entry. The query runs its pipeline on
+ * the representatives only, and no line is decoded.
+ *
+ * The values come from dictionary columns: those of fields (fields_private.h), and the templates of
+ * metadata that has no variables. Such a column has a code for each entry. All entries begin in one
+ * group, or in two if only some lines are JSON objects. Each column then refines the groups:
+ *
+ *   combination = group so far * radix + code, where radix is the number of possible codes
+ *
+ * While the combinations are few, each of them is a new group. Otherwise only those that occur get
+ * a number, and a table has the combination of each. codes_of() undoes these steps from the last to
+ * the first, and so finds the values with which print_group() writes a representative.
+ *
+ * If a column is missing, or the groups become too many, the query reads the lines instead. */
 #include "fields_private.h"
 
 #include "metadata_private.h"
@@ -7,6 +23,7 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 
 #include <math.h>
 
@@ -68,12 +85,15 @@ static inline void codes_store(uint16_t *to, code_vector codes)
 /* Adds a dictionary, and splits the groups by its code for each entry. Overwrites the codes. */
 static bool refine(struct grouper *g, struct dictionary dictionary, uint16_t *codes)
 {
-    struct dictionary *d = &g->dictionaries[g->dictionary_count++];
+    struct dictionary *d = &g->dictionaries[g->dictionary_count];
     const size_t radix = dictionary.count + 1, slots = g->group_count * radix, entries = g->entries;
     const uint16_t *before = g->numbers;
     const void *mark;
     uint16_t *refined;
 
+    TIDE_ASSERT(g->dictionary_count < sizeof(g->dictionaries) / sizeof(g->dictionaries[0]));
+    TIDE_ASSERT(dictionary.count <= TIDE__LOGS_FIELD_VALUES_MAX);
+    g->dictionary_count++;
     *d = dictionary;
     g->numbers = codes;
     if (g->group_count == 1 || slots <= FEW_COMBINATIONS) {
@@ -95,6 +115,7 @@ static bool refine(struct grouper *g, struct dictionary dictionary, uint16_t *co
     for (size_t i = 0; i < entries; i++) {
         const size_t combination = before[i] * radix + codes[i];
 
+        TIDE_ASSERT_SLOW(combination < slots);
         if (refined[combination] == UINT16_MAX) {
             if (g->group_count == GROUPS_MAX)
                 return false;
@@ -130,17 +151,33 @@ static uint16_t *read_codes(struct grouper *g, size_t code_max)
     return tide__logs_section_close(g->input) ? codes : NULL;
 }
 
-/* Parses one to four digits, behind which there is padding. It has no loop, because the processor
- * cannot predict the lengths. */
+/* Parses a text of one to four bytes, behind which there is padding. Returns false unless all are
+ * digits. The processor cannot predict the lengths, so instead of a loop this works on the four
+ * bytes of a word at once. The lowest byte is the first. For the text "375":
+ *
+ *   loaded                     '3'  '7'  '5'   ?
+ *   after XOR with '0'          3    7    5    ?     Only a digit gives a byte below 10.
+ *   digits                      0    3    7    5     The shift drops the padding, and adds zeros.
+ *   pairs                       3    -   75    -     Each is ten times a digit, plus the next one.
+ *
+ * A pair is at most 99, so no byte carries into the next. Source: Langdale and Lemire, "Parsing
+ * Gigabytes of JSON per Second" (2019), on parsing numbers. */
 static bool parse_short_integer(struct tide_slice text, uint32_t *out)
 {
-    uint32_t digits, pairs;
+    const uint32_t each_byte = 0x01010101u;
+    uint32_t digits, pairs, high_halves;
 
+    TIDE_ASSERT_SLOW(text.len > 0);
+    TIDE_ASSERT_SLOW(text.len <= sizeof(digits));
     memcpy(&digits, text.ptr, sizeof(digits));
-    digits = (digits ^ 0x30303030u) << 8 * (sizeof(digits) - text.len);
+    digits ^= '0' * each_byte;
+    digits <<= 8 * (sizeof(digits) - text.len);
     pairs = digits * 10 + (digits >> 8);
     *out = (pairs & 0xff) * 100 + (pairs >> 16 & 0xff);
-    return ((digits | (digits + 0x06060606u)) & 0xf0f0f0f0u) == 0;
+    /* A byte is below 10 exactly if it is below 16 both as it is and with 6 added. That sum carries
+     * into the next byte only from a byte that fails the first test anyway. */
+    high_halves = (digits | (digits + 6 * each_byte)) & 0xf0 * each_byte;
+    return high_halves == 0;
 }
 
 /* Returns the value of a field that is a short decimal without a sign, or else NaN. Padding
@@ -168,7 +205,8 @@ static double number_of(struct tide_slice text)
     return (double)digits / (double)tide__logs_powers_of_ten[fraction_digits];
 }
 
-/* Keeps only one of the numbers below a threshold, and one of those above it. */
+/* Keeps only one of the numbers below a threshold, and one of those above it. The query only
+ * compares the field with the threshold, so it cannot tell the others from these. */
 static void merge_numbers(struct dictionary *d, double threshold, uint16_t *codes, size_t entries)
 {
     uint16_t merged[TIDE__LOGS_FIELD_VALUES_MAX + 1] = {0}, sides[2] = {0, 0}, kept = 0;
@@ -269,6 +307,7 @@ static bool add_syntaxes(struct grouper *g, struct tide__logs_groups *out)
     if (memcmp(syntaxes.ptr, syntaxes.ptr + 1, syntaxes.len - 1) == 0)
         return true;
     out->syntaxes = syntaxes.ptr;
+    /* The division moves the bit for objects to bit 0. It is 1 if it differs from the first. */
     for (size_t i = 0; i < syntaxes.len; i += LANES)
         codes_store(g->numbers + i,
                     (bytes_load(syntaxes.ptr + i) ^ (uint16_t)out->syntax) / TIDE__LOGS_IS_OBJECT &
@@ -289,6 +328,7 @@ static size_t codes_of(const struct grouper *g, size_t number, size_t *codes)
         codes[i] = combination % (d->count + 1);
         number = combination / (d->count + 1);
     }
+    TIDE_ASSERT(number <= 1);
     return number;
 }
 
@@ -345,6 +385,8 @@ static bool print_groups(const struct grouper *g, struct tide__logs_groups *grou
         tide_frame_reader_array(g->reader, g->group_count + 1, sizeof(uint32_t));
     struct tide_buf lines = {0}, metadata = {0};
 
+    TIDE_ASSERT(g->group_count > 0);
+    TIDE_ASSERT(g->group_count <= GROUPS_MAX);
     if (line_offsets == NULL || metadata_offsets == NULL)
         return false;
     line_offsets[0] = metadata_offsets[0] = 0;
@@ -385,6 +427,8 @@ static void group(struct tide__logs_input *input, const struct tide_logs_hints *
                         hints->thresholds == NULL ? (double)NAN : hints->thresholds[i])) ||
             !add_metadata(&g, metadata, hints->metadata_names[i]))
             return;
+    for (size_t i = 0; i < g.entries; i++)
+        TIDE_ASSERT_SLOW(g.numbers[i] < g.group_count);
     if (print_groups(&g, out))
         out->numbers = g.numbers;
 }
@@ -395,6 +439,8 @@ bool tide__logs_groups_read(struct tide__logs_input *input, const struct tide_lo
 {
     unsigned syntaxes = 0;
 
+    TIDE_ASSERT(first <= end);
+    TIDE_ASSERT(end <= input->directory.lines.count);
     if (!groups->is_tried)
         group(input, hints, metadata, groups);
     groups->is_tried = true;
