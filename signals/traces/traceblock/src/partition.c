@@ -1,7 +1,15 @@
-/* Partitions the spans of pushes by time, in one pass. Without this, a flush would decode a push
- * again for each block that gets some of its spans. */
+/* Partitions the spans of pushes by time, in one pass.
+ *
+ * A flush writes a block for each range of days, and decodes all pushes that overlap the range. If
+ * each push has spans of many days, each is decoded many times. Then this file first sorts the
+ * spans into a builder for each range, and encodes the builders whenever they have grown large
+ * together. The resulting chunks replace the pushes, and each of them overlaps only one range.
+ *
+ * That is only an optimization. If the chunks become much larger than the pushes, they are dropped,
+ * and the flush reads the pushes. */
 #include "sources_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/tracechunk/builder.h"
@@ -44,6 +52,7 @@ static enum tide_err builder_encode(struct partition *p, struct tide_traces_buil
         err = tide_traces_encode(p->encoder, traces, count, TIDE_FRAME_FAST, &chunk);
     if (err != TIDE_OK)
         return err;
+    TIDE_ASSERT(chunk.resources == NULL); /* It is plain, so these two copies are all of it. */
     chunk.table = tide_arena_copy(p->arena, chunk.table);
     chunk.columns = tide_arena_copy(p->arena, chunk.columns);
     p->encoded_bytes_left -= (int64_t)(chunk.table.len + chunk.columns.len);
@@ -129,6 +138,12 @@ enum tide_err tide__sources_partition(struct tide__sources *sources,
     struct tide_traces_chunk *chunks = NULL;
     enum tide_err err;
 
+    TIDE_ASSERT(sources->input == NULL);
+    TIDE_ASSERT(sources->partitioned == NULL);
+    TIDE_ASSERT(count > 0);
+    TIDE_ASSERT(count <= TIDE__RANGES_MAX);
+    for (size_t i = 1; i < count; i++)
+        TIDE_ASSERT(ranges[i - 1].max_ns < ranges[i].min_ns);
     if (!measure(&p, sources))
         return TIDE_OK;
     p.encoder = tide_traces_encoder_new();

@@ -1,7 +1,19 @@
-/* Decodes single columns of attributes, and puts the attributes of spans together again. */
+/* Decodes single columns of attributes, and puts the attributes of spans together again.
+ * attributes_write.c describes columns and schemas.
+ *
+ * A column is decoded in three stages, each only when it is needed. Opening decompresses its
+ * dictionary, which is enough to search for a substring. Then each entry becomes a text, a packed
+ * attribute with its key, which is enough to test the distinct values. Last come the numbers of the
+ * rows, which need the schemas.
+ *
+ * A projection is the attributes that a query wants: all, or those with some keys. If one column
+ * has them, a span points to that column's text. Otherwise the texts of a row are copied together
+ * in the order of its schema, when the row is first read. The coded form avoids these copies: it is
+ * one dictionary for all columns, and a list of numbers for each row. */
 #include "decoder_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 
 #define VARINT_BYTES_MAX 10u
 
@@ -14,6 +26,7 @@ void tide__attributes_open(struct tide_traces_decoder *d)
 
     a->count = is_plain ? 1 : 1 + (uint32_t)tide_get_uvarint_max(section, TIDE__COLUMNS_MAX - 1);
     a->columns = tide_frame_reader_array(&d->reader, a->count, sizeof(*a->columns));
+    TIDE_ASSERT(a->count <= TIDE__COLUMNS_MAX);
     if (a->columns == NULL)
         return;
     if (is_plain) {
@@ -106,6 +119,7 @@ static struct tide__rows rows_of(struct tide_traces_decoder *d, int column)
     uint32_t *rows = tide_frame_reader_array(&d->reader, span_count, sizeof(*rows));
     size_t count = 0;
 
+    TIDE_ASSERT(d->resource_table != NULL); /* A plain chunk has the rows of its only column. */
     if (has == NULL || rows == NULL)
         return (struct tide__rows){.count = 0};
     for (uint32_t i = 1; i <= schemas.count; i++)
@@ -294,6 +308,8 @@ void tide__attributes_get(struct tide_traces_decoder *d, bool all, size_t first_
 
     if (d->reader.err != TIDE_OK)
         return;
+    TIDE_ASSERT(first_row + count <= d->table.span_count);
+    TIDE_ASSERT(p->only == NULL || p->rows == NULL);
     for (size_t i = 0; p->only != NULL && i < count; i++)
         spans[i].attributes = text_at(p->only, first_row + i);
     for (size_t i = 0; p->rows != NULL && i < count; i++)
@@ -317,6 +333,7 @@ static void coded_texts_make(struct tide_traces_decoder *d, uint32_t *firsts, co
     for (uint32_t i = 0, first = 0; texts != NULL && i < a->count; i++) {
         const struct tide__texts *values = &a->columns[i].values;
 
+        TIDE_ASSERT(first + values->count < a->coded.text_count);
         memcpy(texts + first, values->texts, (values->count + 1) * sizeof(*texts));
         firsts[i] = first + (values->count == 1);
         if (values->count > 1)

@@ -1,7 +1,23 @@
-/* Divides the attributes of spans into a column for each key and type. */
+/* Divides the attributes of spans into a column for each key and type.
+ *
+ * A column has a dictionary of its values, and the number of a value for each row that has the
+ * attribute (codes.c). The schema of a row has a byte for each of its attributes, in their order,
+ * which names the column:
+ *
+ *   row   attributes               schema   column 1: method   column 2: status
+ *   0     method=GET status=200    1 2      GET                200
+ *   1     status=500               2                           500
+ *   2     status=200 method=PUT    2 1      PUT                200
+ *
+ * So the schemas tell a reader which rows a column has, and how to get back the exact bytes of a
+ * span. They take little space, because the spans of an operation mostly have the same one.
+ *
+ * Column 0 is the overflow. Its value for a row is all attributes that fit no other column: those
+ * with a key that the row has already used, and those for which no column is left. */
 #include "chunk_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/dictionary.h"
@@ -79,6 +95,7 @@ static uint32_t number_of(struct tide__attributes_writer *w, struct column *colu
     if (!has_room(&w->numbers, &w->number_capacity, count) ||
         tide_dictionary_add(&w->values, &(struct tide_label){{&index, 1}, value}, &id) != TIDE_OK)
         return 0;
+    TIDE_ASSERT_SLOW(id <= count);
     if (id == count) {
         w->numbers[id] = ++column->entry_count;
         tide_buf_bytes(&column->entries, value);
@@ -97,6 +114,7 @@ static void value_add(struct tide__attributes_writer *w, struct column *column,
         w->frames->out.failed = true;
         return;
     }
+    TIDE_ASSERT_SLOW(column->count == 0 || column->rows[column->count - 1] < w->row);
     column->rows[column->count] = w->row;
     column->numbers[column->count++] = number;
 }
@@ -165,6 +183,8 @@ static void integers_write(struct tide_frame_writer *frames, const struct column
         (void)tide_get_byte(&entries);
         integers[i] = tide_get_uvarint(&entries);
     }
+    TIDE_ASSERT(!entries.failed);
+    TIDE_ASSERT(entries.rest.len == 0);
     tide_frame_put_integers(frames, integers, column->entry_count);
 }
 
@@ -176,6 +196,7 @@ static void column_write(struct tide_frame_writer *frames, const struct column *
     const size_t start = frames->out.len;
     uint32_t len;
 
+    TIDE_ASSERT(column->count <= rows.count);
     rows.rows = column->rows;
     rows.count = column->count;
     tide_buf_uvarint(&frames->out, column->entry_count);
@@ -185,8 +206,12 @@ static void column_write(struct tide_frame_writer *frames, const struct column *
         tide_frame_put(frames, tide_buf_view(&column->entries));
     tide__codes_write(frames, rows, column->numbers, column->entry_count);
     len = (uint32_t)(frames->out.len - start);
-    if (!frames->out.failed)
+    if (!frames->out.failed) {
+        /* tide__attributes_list() has left room for the length. */
+        TIDE_ASSERT(column->length_offset > 0);
+        TIDE_ASSERT(column->length_offset + sizeof(len) <= start);
         memcpy(frames->out.ptr + column->length_offset, &len, sizeof(len));
+    }
     tide_arena_rewind(frames->arena, mark);
 }
 
@@ -194,6 +219,7 @@ void tide__attributes_list(struct tide__attributes_writer *w)
 {
     struct tide_buf *out = &w->frames->out;
 
+    TIDE_ASSERT(w->by_prefix.count < TIDE__COLUMNS_MAX); /* A schema names a column in a byte. */
     tide_buf_uvarint(out, w->by_prefix.count);
     for (size_t i = 0; i <= w->by_prefix.count; i++) {
         tide_buf_bytes(out, w->columns[i].node.key);

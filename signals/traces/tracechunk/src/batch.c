@@ -1,8 +1,19 @@
-/* Divides the rows of a chunk into classes by their codes in the columns that a query reads, and
- * builds only one span for each class. */
+/* Divides the rows of a chunk into classes that a query cannot tell apart, and builds only one span
+ * for each class. The query evaluates its expression on these representatives, and then only looks
+ * up the class of each row.
+ *
+ * Each column that the query reads has a dictionary, and a code for each row. All rows begin in one
+ * class. Each column then splits the classes, so that two rows stay together only if they have the
+ * same code. This is partition refinement:
+ *
+ *   row            0  1  2  3  4
+ *   class before   0  0  1  1  0
+ *   code           1  2  1  1  1
+ *   class after    0  2  1  1  0      (or other numbers for the same classes) */
 #include "decoder_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 
 struct classes {
     struct tide_frame_reader *reader;
@@ -18,7 +29,10 @@ static void *zeroes(struct tide_frame_reader *reader, size_t count, size_t bytes
     return array == NULL ? NULL : memset(array, 0, count * bytes_each);
 }
 
-/* Takes the rows code by code, so that the time is linear however many combinations there are. */
+/* Splits the classes by a column. A table of all pairs of a class and a code could be huge, so this
+ * takes the rows code by code, in linear time. `latest` has the new class that each old one got
+ * last. If that was made before the current code began, the pair is new, and gets the next
+ * class. */
 static void classes_split(struct classes *c, const uint32_t *codes, uint32_t code_max)
 {
     /* A list of the rows of each code. Its links are rows plus 1. */
@@ -30,6 +44,7 @@ static void classes_split(struct classes *c, const uint32_t *codes, uint32_t cod
     if (heads == NULL || links == NULL || latest == NULL)
         return;
     for (uint32_t row = 0; row < c->row_count; row++) {
+        TIDE_ASSERT_SLOW(codes[row] <= code_max);
         links[row] = heads[codes[row]];
         heads[codes[row]] = row + 1;
     }
@@ -41,6 +56,7 @@ static void classes_split(struct classes *c, const uint32_t *codes, uint32_t cod
                 *number = ++count;
             c->rows[link - 1] = *number - 1;
         }
+    TIDE_ASSERT(count <= c->row_count);
     c->count = count;
 }
 
@@ -49,6 +65,7 @@ static void refine(struct classes *c, const uint32_t *codes, uint32_t code_max)
 {
     const void *mark = tide_arena_mark(c->reader->arena);
 
+    TIDE_ASSERT(c->reader->err == TIDE_OK); /* Otherwise the codes may be unchecked. */
     if (c->count == 1) {
         memcpy(c->rows, codes, c->row_count * sizeof(*codes));
         c->count = code_max + 1;
@@ -141,8 +158,10 @@ enum tide_err tide_traces_decoder_batch(struct tide_traces_decoder *d,
     spans = zeroes(&d->reader, c.count, sizeof(*spans));
     if (c.rows == NULL || traces == NULL || spans == NULL)
         return tide__decoder_result(d, diag);
-    for (uint32_t row = 0; row < c.row_count; row++)
+    for (uint32_t row = 0; row < c.row_count; row++) {
+        TIDE_ASSERT_SLOW(c.rows[row] < c.count);
         spans[c.rows[row]].row = row;
+    }
     for (uint32_t i = 0; i < c.count; i++)
         representative_get(d, hints, &spans[i]);
     *out = (struct tide_span_batch){

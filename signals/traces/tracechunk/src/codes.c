@@ -1,8 +1,20 @@
-/* Most values repeat that of the last span of the same operation, or of the span before, which is
- * as a rule of the same trace. A code of two bits says so, and only other numbers are stored. */
+/* Stores which entry of a dictionary each row has.
+ *
+ * Entries are numbered in the order of their first use. Most rows repeat the entry of the last span
+ * of the same group, which has the same operation, or that of the span before, which is as a rule
+ * of the same trace. So a row has a code of two bits, the first of these that applies:
+ *
+ *   AS_IN_GROUP  the same entry as the last row of its group
+ *   AS_BEFORE    the same entry as the row before
+ *   NEW          the first entry that was not used yet
+ *   STORED       another one, whose number is next in a list behind the codes
+ *
+ * The writer and the reader keep the same state, and update it in the same way after each row. A
+ * dictionary with one entry needs no codes. */
 #include "chunk_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 
 enum { AS_IN_GROUP, AS_BEFORE, NEW, STORED };
 
@@ -33,12 +45,15 @@ void tide__codes_write(struct tide_frame_writer *writer, struct tide__rows rows,
                               : number > known    ? NEW
                                                   : STORED;
 
+        TIDE_ASSERT_SLOW(number > 0);
+        TIDE_ASSERT_SLOW(number <= known + 1);
         codes[i / 4] |= (uint8_t)(code << i % 4 * 2);
         known += code == NEW;
         stored[stored_count] = number;
         stored_count += code == STORED;
         *in_group = before = number;
     }
+    TIDE_ASSERT(known == entry_count); /* Readers check that each entry is used. */
     tide_buf_uvarint(&writer->out, stored_count);
     tide_frame_put(writer, (struct tide_slice){codes, bytes});
     tide_frame_put_integers(writer, stored, stored_count);
@@ -67,6 +82,7 @@ static void codes_read(struct tide_frame_reader *reader, struct tide__rows rows,
         /* A table, because the processor could not predict branches. */
         const uint32_t choices[] = {*in_group, number, known + 1, (uint32_t)stored[used]};
 
+        TIDE_ASSERT_SLOW(rows.groups[row] <= rows.group_count);
         out[row] = *in_group = number = choices[code];
         known += code == NEW;
         used += code == STORED;

@@ -1,7 +1,14 @@
-/* Tests conditions on the distinct values of a chunk. Only if one passes are its rows decoded. */
+/* Finds the spans of a chunk that satisfy a condition, without building any.
+ *
+ * A condition is a list of tests that must all hold, in which some are alternatives. A column has
+ * few distinct values, so a test runs once for each entry of its dictionary. Only if one passes are
+ * the numbers of the rows decoded, and the rows with a passing entry marked as found. After the
+ * last alternative, the rows that were not found stop being candidates. The search ends as soon as
+ * none is left, and the remaining columns are never read. */
 #define _GNU_SOURCE /* memmem() */
 #include "decoder_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/waiter.h"
 
 struct match {
@@ -54,6 +61,7 @@ static void columns_test(struct match *m, const struct tide_attribute_test *test
         if ((i > 0 && !tide_slice_eq(column->key, test->key)) || !tide__column_open(d, column) ||
             !may_contain(column, test->substring) || !tide__column_texts(d, column))
             continue;
+        TIDE_ASSERT(column->values.count <= m->row_count); /* `passes` has room for them. */
         for (uint32_t number = 1; number <= column->values.count; number++) {
             m->passes[number] =
                 tide_attribute_test_holds(test, TIDE_PLACE_SPAN, column->values.texts[number]);
@@ -71,6 +79,7 @@ static void place_test(struct match *m, enum tide_attribute_place place,
     const uint32_t count = tide__place_count(d, place);
     bool any = false;
 
+    TIDE_ASSERT(count <= m->row_count);
     for (uint32_t number = 1; number <= count; number++) {
         m->passes[number] =
             tide_attribute_test_holds(test, place, tide__place_field(d, place, number));
@@ -114,6 +123,7 @@ static bool operations_test(struct match *m, const struct tide_span_condition *c
         return true;
     if (!tide__section_decode(d, TIDE__OPERATIONS))
         return false;
+    TIDE_ASSERT(d->columns[TIDE__OPERATIONS].count <= m->row_count);
     for (uint32_t i = 1; i <= d->columns[TIDE__OPERATIONS].count; i++) {
         const struct tide__operation *operation = &d->operations[i];
 
