@@ -278,6 +278,8 @@ static bool add_comment(struct tide_exposition *in, struct tide_slice line, cons
 
 static enum tide_err give_metadata(struct tide_exposition *in, struct tide_exposition_item *out)
 {
+    if (in->help.failed) /* Its text would be incomplete. */
+        return TIDE_ERR_NO_MEMORY;
     out->is_metadata = true;
     out->metadata = in->metadata;
     in->metadata = (struct tide_metadata){.kind = TIDE_KIND_UNKNOWN};

@@ -227,7 +227,9 @@ static struct tide_slice plain(struct tide_slice text, struct tide_arena *arena)
 {
     uint8_t *to;
 
-    if (text.len == 0 || memchr(text.ptr, '\\', text.len) == NULL)
+    if (text.len == 0)
+        return TIDE_SLICE("");
+    if (memchr(text.ptr, '\\', text.len) == NULL)
         return text;
     to = tide_arena_alloc(arena, text.len);
     return (struct tide_slice){to, to == NULL ? 0 : unescape(text, to)};
@@ -277,7 +279,7 @@ enum tide_err tide_influx_labels(struct tide_slice series, struct tide_slice fie
         pair->name = plain(tide__cut(&series, len), arena);
         series = tide_slice_from(series, 1);
         pair->value = plain(tide__cut(&series, find(series, ',', ',')), arena);
-        if (pair->name.ptr == NULL || (pair->value.ptr == NULL && pair->value.len > 0))
+        if (pair->name.ptr == NULL || pair->value.ptr == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
     return TIDE_OK;

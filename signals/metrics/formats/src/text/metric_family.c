@@ -1,5 +1,6 @@
 #include "metric_family_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 
@@ -243,7 +244,8 @@ static bool put_histogram(struct printer *p, struct tide_slice message)
     p->err = p->natives->take(p->natives->context, &item, &h);
     pass_exemplars(p, message, &item);
     p->out->len = start;
-    p->end -= item.series.len; /* It still counts as work. */
+    p->end -= item.series.len;    /* It still counts as work. */
+    TIDE_ASSERT(p->end >= start); /* The series was within the limit. */
     return p->err == TIDE_OK && p->why == NULL &&
            (!p->natives->keeps_classic || !tide_wire_seek(&buckets, 3) ||
             put_distribution(p, message, true));

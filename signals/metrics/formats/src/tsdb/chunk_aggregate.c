@@ -3,6 +3,7 @@
  * Source: Thanos' pkg/compact/downsample. */
 #include "chunk_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/text.h"
 
 enum aggregate { COUNT, SUM, MINIMUM, MAXIMUM, COUNTER };
@@ -67,6 +68,7 @@ static enum tide_err average_histograms(struct tide_series_samples *s, const dou
     int64_t *times_ms = tide_arena_new_array(arena, s->count, sizeof(*times_ms));
     size_t n = 0;
 
+    TIDE_ASSERT(s->histograms != NULL);
     if (kept == NULL || times_ms == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < s->count; i++) {

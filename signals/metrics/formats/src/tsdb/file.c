@@ -2,6 +2,7 @@
  * and would make the resident size follow that of the block. */
 #include "tsdb_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/object/object.h"
 
@@ -27,6 +28,7 @@ enum tide_err tide__tsdb_file_open(struct tide_objects *bucket, const char *dir,
                                    struct tide_diag *diag)
 {
     *out = (struct tsdb_file){.path = tide__tsdb_path(dir, name), .ahead_bytes = ahead_bytes};
+    TIDE_ASSERT(ahead_bytes > 0); /* Otherwise reading a section would never end. */
     if (out->path == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (bucket != NULL)
@@ -68,6 +70,7 @@ enum tide_err tide__tsdb_peek(struct tsdb_file *file, uint64_t at, uint64_t size
             return err;
         }
     }
+    TIDE_ASSERT(at - file->buffer_at + size <= file->buffer.len); /* A blob reads all or fails. */
     *out = (struct tide_slice){file->buffer.ptr + (at - file->buffer_at), size};
     return TIDE_OK;
 }
@@ -128,6 +131,7 @@ enum tide_err tide__tsdb_section(struct tsdb_file *file, uint64_t at, const char
         err = tide__tsdb_peek(file, at, file->ahead_bytes, &bytes, diag);
         if (err != TIDE_OK)
             return err;
+        TIDE_ASSERT(bytes.len == file->ahead_bytes); /* The section ends within the file. */
         crc = tide_crc32c(crc, bytes);
     }
     return check_end(file, at, out->end - at, crc, what, &bytes, diag);

@@ -3,6 +3,7 @@
 #include "tsdb_private.h"
 
 #include "tide/base/arena.h"
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 #include "tide/base/thread.h"
@@ -15,7 +16,7 @@ struct search {
     const struct tide_tsdb_location *location;
     struct tide_map names; /* Of all meta.json files and marks, relative to the location. */
     struct tide_tsdb_folders folders;
-    bool is_out_of_memory;
+    _Atomic bool is_out_of_memory; /* Several threads read the blocks of a bucket. */
 };
 
 static bool add_name(void *context, const char *text, uint64_t size, int64_t modified_ms)
@@ -118,6 +119,7 @@ static enum tide_err add_block(struct search *search, struct tide_slice name)
         if (ulid.len != TIDE_TSDB_ULID_LEN || !tide_slice_eq(rest, TIDE_SLICE("meta.json")))
             return TIDE_OK;
     }
+    TIDE_ASSERT(search->folders.count < search->names.count); /* A name adds at most one. */
     folder = &search->folders.items[search->folders.count++];
     folder->arena = tide_arena_new_small();
     if (folder->arena == NULL)
@@ -134,9 +136,10 @@ static enum tide_err add_block(struct search *search, struct tide_slice name)
 
 static bool read_meta(void *context, size_t i)
 {
-    const struct search *search = context;
+    struct search *search = context;
 
-    tide__tsdb_meta_read(search->location->bucket, &search->folders.items[i]);
+    if (tide__tsdb_meta_read(search->location->bucket, &search->folders.items[i]) != TIDE_OK)
+        search->is_out_of_memory = true;
     return true;
 }
 
@@ -156,6 +159,8 @@ static enum tide_err read_blocks(struct search *search, struct tide_diag *diag)
         tide__tsdb_meta_init();
         tide_thread_parallel_for(&tide_thread_pool_io, folders->count, read_meta, search);
     }
+    if (search->is_out_of_memory)
+        return TIDE_ERR_NO_MEMORY;
     if (tide_map_get(&search->names, TIDE_SLICE("meta.json")) != NULL &&
         folders->items[0].damage.text[0] != '\0')
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s", folders->items[0].damage.text);

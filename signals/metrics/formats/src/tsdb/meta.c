@@ -113,7 +113,7 @@ void tide__tsdb_meta_init(void)
     json_object_seed(0);
 }
 
-void tide__tsdb_meta_read(struct tide_objects *bucket, struct tide_tsdb_folder *folder)
+enum tide_err tide__tsdb_meta_read(struct tide_objects *bucket, struct tide_tsdb_folder *folder)
 {
     struct tsdb_file file;
     struct tide_slice text;
@@ -129,4 +129,5 @@ void tide__tsdb_meta_read(struct tide_objects *bucket, struct tide_tsdb_folder *
         folder->meta = (struct tide_tsdb_meta){.series = 0};
     }
     tide__tsdb_file_close(&file);
+    return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK;
 }

@@ -3,6 +3,7 @@
 #include "tsdb_private.h"
 
 #include "chunk_private.h"
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
@@ -20,7 +21,7 @@ static enum tide_err open_file(const struct tide_tsdb_reader *reader, const char
                                struct tsdb_file *out, struct tide_diag *diag)
 {
     return tide__tsdb_file_open(reader->options.bucket, reader->dir, name,
-                                (reader->options.buffer_bytes + 7) / 8, out, diag);
+                                reader->options.buffer_bytes / 8 + 1, out, diag);
 }
 
 static enum tide_err open_index(struct tide_tsdb_reader *reader, struct tide_diag *diag)
@@ -69,6 +70,7 @@ enum tide_err tide_tsdb_open_with(const char *dir, const struct tide_tsdb_read_o
     struct tide_tsdb_reader *reader = tide_mem_new(sizeof(*reader));
     enum tide_err err;
 
+    TIDE_ASSERT(options->part < options->part_count);
     if (reader == NULL)
         return TIDE_ERR_NO_MEMORY;
     reader->options = *options;
@@ -274,6 +276,7 @@ enum tide_err tide_tsdb_next_samples(struct tide_tsdb_reader *reader,
         first = pass(reader, 0, true);
     }
     reader->sample_next = pass(reader, first, false);
+    TIDE_ASSERT(reader->sample_next > first); /* Otherwise the caller would never end. */
     *out = (struct tide_series_samples){
         .times_ms = all->times_ms + first,
         .values = all->values + first,

@@ -1,7 +1,13 @@
-/* Looks up the symbols of an index. Their table can take gigabytes, and series refer to it in any
- * order. So it is read in pages, through an LRU cache. */
+/* Looks up the symbols of an index.
+ *
+ * Their table can take gigabytes, and series refer to it in any order. Symbols differ in length, so
+ * the place of one is known only from reading all before it. Opening does that once, and keeps the
+ * position of every 64th symbol. The symbols between two such positions are a page, which is read
+ * when it is needed and kept in an LRU cache. Pages are evicted only between two series, so the
+ * labels of a series can point into them. */
 #include "tsdb_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
@@ -107,6 +113,8 @@ void tide__tsdb_symbols_evict(struct tsdb_symbols *symbols)
     while (symbols->bytes > symbols->bytes_max) {
         struct page *oldest = tide_map_first(&symbols->pages);
 
+        TIDE_ASSERT(oldest != NULL); /* `bytes` counts exactly the pages in the cache. */
+        TIDE_ASSERT(symbols->bytes >= sizeof(*oldest) + oldest->bytes);
         symbols->bytes -= sizeof(*oldest) + oldest->bytes;
         tide_map_remove(&symbols->pages, &oldest->node);
         tide_mem_free(oldest);
@@ -121,11 +129,13 @@ static enum tide_err load_page(struct tsdb_symbols *symbols, uint64_t number, st
     struct page *page;
     enum tide_err err;
 
+    TIDE_ASSERT(bytes <= TSDB_RECORD_BYTES_MAX); /* find_pages() has checked it. */
     symbols->scratch.len = 0;
     err = symbols->blob.read(symbols->blob.context, symbols->table.at + symbols->page_at[number],
                              bytes, &symbols->scratch, diag);
     if (err != TIDE_OK)
         return err;
+    TIDE_ASSERT(symbols->scratch.len == bytes);
     page = tide_map_add(&symbols->pages, TIDE_MAP_KEY(number), sizeof(*page) + bytes);
     if (page == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -146,9 +156,12 @@ enum tide_err tide__tsdb_symbol(struct tsdb_symbols *symbols, uint64_t symbol,
 {
     const uint64_t number = symbol / PAGE_SYMBOLS;
     struct page *page = tide_map_get(&symbols->pages, TIDE_MAP_KEY(number));
-    const enum tide_err err = page == NULL ? load_page(symbols, number, &page, diag) : TIDE_OK;
     struct tide_reader r;
+    enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(symbol < symbols->table.count);
+    if (page == NULL)
+        err = load_page(symbols, number, &page, diag);
     if (err != TIDE_OK)
         return err;
     tide_map_touch(&symbols->pages, &page->node);

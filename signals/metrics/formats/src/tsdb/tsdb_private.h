@@ -97,8 +97,10 @@ TIDE_CHECK_RESULT enum tide_err tide__tsdb_section(struct tsdb_file *file, uint6
                                                    const char *what, struct tsdb_section *out,
                                                    struct tide_diag *diag);
 
-/* Reads the meta.json of a folder that has its path and arena, or else sets its damage. */
-void tide__tsdb_meta_read(struct tide_objects *bucket, struct tide_tsdb_folder *folder);
+/* Reads the meta.json of a folder that has its path and arena, or else sets its damage.
+ * Errors: TIDE_ERR_NO_MEMORY, which says nothing about the block. */
+TIDE_CHECK_RESULT enum tide_err tide__tsdb_meta_read(struct tide_objects *bucket,
+                                                     struct tide_tsdb_folder *folder);
 /* Prepares for doing that on several threads. */
 void tide__tsdb_meta_init(void);
 

@@ -1,7 +1,15 @@
 /* A record has a name and a block, each after a big-endian length of 4 bytes. A block has two
- * columns of integers: times, and the digits of values that share one decimal exponent. */
+ * columns of integers: times, and the digits of values that share one decimal exponent. The values
+ * 1.5 and 2.25 are the digits 150 and 225 with the exponent -2. The largest and smallest integers
+ * stand for the infinities and the stale marker.
+ *
+ * The header of a block has the first integer of each column. The others follow from zigzag
+ * varints, which may be compressed with zstd. Depending on the encoding, a varint is the difference
+ * from the integer before, or the change of that difference. A column with a constant difference
+ * has one varint, and a constant column has none. */
 #include "tide/formats/victoria_native.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/codec/compression.h"
 #include "tide/codec/protobuf.h"
@@ -63,6 +71,8 @@ static enum tide_err decode_labels(struct tide_slice name, struct tide_arena *ar
     if (texts == NULL || pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (bool is_first = true; r.rest.len > 0 && !r.failed; is_first = false) {
+        /* Each label but the first and an incomplete last one takes two terminators. */
+        TIDE_ASSERT(count < terminators / 2 + 2);
         pairs[count].name = is_first ? TIDE_SLICE(TIDE_LABEL_METRIC) : take_text(&r, &texts);
         pairs[count].value = take_text(&r, &texts);
         count += pairs[count].value.len > 0;
@@ -82,6 +92,8 @@ static enum tide_err add_up(const struct column *column, size_t rows, int64_t *o
     struct tide_wire w = tide_wire_of(column->data);
     int64_t delta = 0;
 
+    TIDE_ASSERT(rows > 0);
+    TIDE_ASSERT(rows <= ROWS_MAX);
     out[0] = column->first;
     for (size_t i = 1; i < rows; i++) {
         uint64_t zigzag;

@@ -41,7 +41,7 @@ struct tide_exposition_item {
 
 /* Reads the next item. Returns TIDE_END after the last one. TIDE_ERR_INVALID means that one line is
  * malformed, as the static text *why says; the next call continues after it. Labels are not
- * parsed. */
+ * parsed. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_exposition_next(struct tide_exposition *in,
                                                      struct tide_exposition_item *out,
                                                      const char **why);
