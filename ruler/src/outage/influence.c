@@ -1,3 +1,18 @@
+/* Finds out which changes of a selector's series can make an alert begin.
+ *
+ * An alert begins when a series appears in the result of its expression. From there, this works
+ * down the syntax tree. Each node turns the changes of its result that matter into the changes of
+ * an operand that can cause them:
+ *
+ *   sum(up) < 3     the alert begins if a series APPEARS here,
+ *   sum(up)         so if one APPEARS or FALLS here,
+ *   up              so if one APPEARS, FALLS or VANISHES here.
+ *
+ * Samples that are missing after an outage can therefore begin this alert. They cannot begin one
+ * for sum(up) > 3, for which a series would have to appear or rise.
+ *
+ * Each node also notes which labels it passes on. Those that reach the root connect a series with
+ * the alerts that it can influence. */
 #include "influence_private.h"
 
 #include "tide/base/hash.h"

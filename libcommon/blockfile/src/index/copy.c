@@ -1,5 +1,14 @@
-/* Copies an index for a block with the same series, leaf by leaf. Only the times are re-encoded.
- * The leaves come through the page cache, which has verified their checksums. */
+/* Copies an index for a block with the same series, leaf by leaf.
+ *
+ * Building an index sorts all labels and postings, and consecutive blocks often have exactly the
+ * same series. So a new block can have an existing one as its base. Each series that is added is
+ * compared with the next one of the base. If all are equal, both indexes have the same symbols,
+ * series and postings, and differ only in the times at which these have samples.
+ *
+ * The copy then takes the leaves of the four trees as they are, and encodes only the times again.
+ * Those of the series come from the writer. They are joined to give the times of each label pair,
+ * and these to give the times of each name. The leaves come through the page cache, which has
+ * verified their checksums. */
 #include "index_write_private.h"
 
 #include "tide/base/mem.h"

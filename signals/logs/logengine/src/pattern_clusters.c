@@ -1,5 +1,10 @@
-/* The querier's side: joins the templates of each partition to patterns. A template belongs to the
- * most frequent one that is similar to it and does not belong to another itself. */
+/* The querier's side: joins the templates of each partition to patterns.
+ *
+ * A variable without digits, such as the name of a user, makes a template for each of its values.
+ * To join these, the templates are taken from the most frequent to the least. Each is compared with
+ * the leaders so far, and joins the first that is similar. If none is, it becomes a leader. A
+ * pattern is the template of a leader, with <_> for each word in which one of its members
+ * differs. */
 #include "patterns/patterns_private.h"
 
 #include "engine_private.h"

@@ -10,9 +10,11 @@
 #include "tide/signal/push_group.h"
 #include "tide/signal/tenant_routing.h"
 
-/* Of one command: 512 KiB. */
+/* Limits one command to 512 KiB of fingerprints, because it is an entry in the Raft log of each of
+ * the tenant's shards, and a large entry delays the writes behind it. */
 #define FINGERPRINTS_MAX ((size_t)65536)
-/* The time for a batch or a write that was sent just before a command. */
+/* The caller waits this long after each round of commands, so that a batch or a write that was sent
+ * just before them has arrived. */
 #define IN_FLIGHT_MS 500
 
 /* ---- In the shards ---- */

@@ -1,4 +1,12 @@
-/* Counts lines by template and step. A partition ends with the longest templates of which it can
+/* Counts lines by template and step, in bounded memory.
+ *
+ * Lines are partitioned by their number of words. When a partition has too many templates, all of
+ * them lose their last word. Those that become equal are merged, and their counts are added. This
+ * repeats until few enough are left. Later lines of the partition are cut in the same way.
+ *
+ * Each thread has its own table, and the querier merges all of them in another. A record says how
+ * far its partition was cut, and the querier cuts at least as far. A part of the lines never needs
+ * a deeper cut than all of them. So a partition ends with the longest templates of which it can
  * hold all, however the lines were divided among threads and ingesters. */
 #include "patterns_private.h"
 

@@ -1,6 +1,14 @@
-/* Consecutive parts form a stratum, of which one is read. Its chance is proportional to its
- * entries, so that the totals are unbiased. The index says when the entries of a stratum are, so
- * steps in which nothing was read have their share, too.
+/* Estimates how many lines each template has in each step, from some parts of a scan.
+ *
+ * If a selection is n times as large as a request may read, each n consecutive parts form a
+ * stratum, of which one is read. Its chance is proportional to its entries, so that the totals are
+ * unbiased. One pass chooses it: each part replaces the choice so far with the chance of its
+ * entries among all that the stratum has so far (weighted reservoir sampling).
+ *
+ * The index says how many entries each part has, and from when to when. That gives the entries of
+ * the stratum in each step. A template with a tenth of the lines that were read is then assumed to
+ * have a tenth of these, so steps in which nothing was read have their share, too.
+ *
  * Source: Cochran, "Sampling techniques", 3rd edition, chapters 5 and 9A. */
 #include "sampler_private.h"
 

@@ -1,5 +1,14 @@
-/* The filter |> ends a <_> at the first occurrence of the text behind it. That is the right one,
- * because this text begins with a delimiter that the replaced word cannot contain. */
+/* Makes the template of a line, and compares templates.
+ *
+ * A line consists of words and the delimiters between them. A word is a variable if it has a digit,
+ * is long, or has bytes that a pattern cannot have. The template has <_> in its place:
+ *
+ *   line       level=info user=u17 msg="took 12ms"
+ *   template   level=info user=<_> msg="took <_>"
+ *
+ * Users pass a template to the filter |>, so the line must match it. That filter ends a <_> at the
+ * first occurrence of the text behind it. That is the right one, because this text begins with a
+ * delimiter that the replaced word cannot contain. */
 #include "patterns_private.h"
 
 #include "tide/base/text.h"

@@ -1,6 +1,13 @@
-/* Finds traces in blocks that are not in the index, by a hash join. One pass over the ids of these
- * blocks fills a hash table. If they are too many, a Bloom filter admits only those that some parts
- * of the scan have. */
+/* Finds traces in blocks that are not in the index, by a hash join.
+ *
+ * The spans of a trace may be in several chunks, and a scan needs all of them. Searching these
+ * blocks once for each trace would take quadratic time. So one pass over their ids fills a hash
+ * table, which maps an id to its chunks. It keeps only 32 bits of the id's hash, so it may also
+ * name a chunk that lacks the trace.
+ *
+ * If the ids are too many for one table, a table serves only some parts of the scan. A first pass
+ * then puts the ids of these parts into a Bloom filter, and only ids that pass it enter the
+ * table. */
 #include "view_private.h"
 
 #include "tide/base/hash.h"
