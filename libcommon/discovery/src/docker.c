@@ -174,6 +174,8 @@ static enum tide_err read_filters(struct tide_yaml *yaml, const struct yaml_node
     enum tide_err err =
         tide_yaml_array(yaml, node, read_filter, sizeof(*filters), (void **)&filters, &count);
 
+    if (err != TIDE_OK) /* The last filter may be incomplete. */
+        return err;
     tide_json_object_begin(&json);
     for (size_t i = 0; i < count; i++) {
         const struct tide_slice name = filters[i].name;
@@ -194,7 +196,7 @@ static enum tide_err read_filters(struct tide_yaml *yaml, const struct yaml_node
     tide_buf_str(&query, "&filters=");
     tide_buf_query_escaped(&query, tide_buf_view(&text));
     *copy = tide_arena_copy(yaml->arena, tide_buf_view(&query));
-    if (err == TIDE_OK && (text.failed || query.failed || copy->ptr == NULL))
+    if (text.failed || query.failed || copy->ptr == NULL)
         err = TIDE_ERR_NO_MEMORY;
     tide_buf_deinit(&text);
     tide_buf_deinit(&query);

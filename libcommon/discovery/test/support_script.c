@@ -133,7 +133,10 @@ enum tide_err script_run(struct script *script)
     struct tide_slice rest = script->refreshes;
 
     script->failure = (struct tide_diag){""};
-    if (err != TIDE_OK || tide__discovery_provider(script->discovery, 0) == NULL)
+    /* The next run must start all providers in their order, or the sections would go to others. */
+    while (err != TIDE_OK && tide__discovery_provider(script->discovery, 0) != NULL)
+        tide_discovery_prune(script->discovery);
+    if (tide__discovery_provider(script->discovery, 0) == NULL)
         return err;
     for (size_t turn = 0; rest.len > 0; turn++) {
         struct tide__provider *p;

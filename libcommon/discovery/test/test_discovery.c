@@ -63,7 +63,7 @@ static struct tide_buf script_read(const char *name)
 struct listing {
     const struct example *example;
     char text[512];
-    uint64_t hash; /* Of all labels. */
+    uint64_t hash; /* Of all labels, in any order of the targets. */
 };
 
 static void listing_add(struct listing *listing, struct tide_slice value, const char *separator)
@@ -84,7 +84,7 @@ static enum tide_err list_target(void *context, struct tide_labels target, struc
     for (size_t i = 0; i < 4 && names[i] != NULL; i++)
         listing_add(listing, tide_labels_get(target, tide_slice_str(names[i])),
                     i == 3 || names[i + 1] == NULL ? "\n" : " ");
-    listing->hash = tide_labels_fingerprint(target, listing->hash);
+    listing->hash += tide_labels_fingerprint(target, 1);
     return TIDE_OK;
 }
 

@@ -106,6 +106,8 @@ static enum tide_err list(struct watch *w, struct tide_diag *diag)
         if (err != TIDE_OK)
             return err;
         keep_version(w, page);
+        if (w->version.failed)
+            return TIDE_ERR_NO_MEMORY;
         if (w->version.len == 0)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "the response is not a list of Kubernetes");
