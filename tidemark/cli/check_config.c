@@ -1,6 +1,6 @@
 /* tidemark check-config and tidemark config-reference. */
 #include "cli.h"
-#include "config.h"
+#include "tide/config/config.h"
 
 #include "tide/auth/auth.h"
 #include "tide/base/file.h"
@@ -125,7 +125,7 @@ static int check_rule_files(char **paths, int count, const struct check *options
     return code;
 }
 
-static void print_valid(const struct config *config, size_t rule_count, size_t job_count)
+static void print_valid(const struct tide_config *config, size_t rule_count, size_t job_count)
 {
     const struct tide_ruler_config_source *files = &config->ruler;
 
@@ -135,13 +135,13 @@ static void print_valid(const struct config *config, size_t rule_count, size_t j
     printf("%zu rule%s found\n", rule_count, rule_count == 1 ? "" : "s");
 }
 
-static enum tide_err check_file(const struct config_flags *flags, struct check *check,
+static enum tide_err check_file(const struct tide_config_flags *flags, struct check *check,
                                 struct tide_diag *diag)
 {
     struct tide_ruler_settings *settings = NULL;
     struct tide_scrape_config *jobs = NULL;
-    struct config config;
-    enum tide_err err = config_load(flags, &config, diag);
+    struct tide_config config;
+    enum tide_err err = tide_config_load(flags, &config, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -159,13 +159,13 @@ static enum tide_err check_file(const struct config_flags *flags, struct check *
     else if (err == TIDE_OK && check->problems == 0)
         print_valid(&config, check->rule_count, tide_scrape_config_job_count(jobs));
     tide_scrape_config_unref(jobs);
-    config_deinit(&config);
+    tide_config_deinit(&config);
     return err;
 }
 
 int check_config_cli(int argc, char **argv)
 {
-    struct config_flags flags = {0};
+    struct tide_config_flags flags = {0};
     struct check check = {0};
     const struct tide_option_row rows[] = {
         {"--relabel SERIES", TIDE_OPTION_TEXT, &check.series,
@@ -180,10 +180,11 @@ int check_config_cli(int argc, char **argv)
     int file_count = 0;
     bool has_config, has_rules = false;
 
-    if (config_flags_read(&flags, TIDE_OPTIONS(check_usage, rows), argc, argv, &file_count,
-                          &diag) != TIDE_OK)
+    if (tide_config_flags_read(&flags, TIDE_OPTIONS(check_usage, rows), argc, argv, &file_count,
+                               &diag) != TIDE_OK)
         return tide_options_failure(argv[0], diag.text);
-    has_config = flags.config_path != NULL || *config_flag(&flags, "scraper.config_file") != NULL;
+    has_config =
+        flags.config_path != NULL || *tide_config_flag(&flags, "scraper.config_file") != NULL;
     for (int i = 1; i <= file_count && !has_rules; i++)
         has_rules = ruler_key_of(argv[i], &check) != NULL;
     if (has_rules && !has_config && check.series == NULL)
@@ -208,9 +209,9 @@ int config_reference_cli(int argc, char **argv)
     if (tide_options_read(TIDE_OPTIONS(reference_usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
         return tide_options_failure(argv[0], diag.text);
     if (schema)
-        config_write_schema(&text);
+        tide_config_write_schema(&text);
     else
-        config_write_reference(&text);
+        tide_config_write_reference(&text);
     written = tide_buf_ok(&text) == TIDE_OK && fwrite(text.ptr, 1, text.len, stdout) == text.len;
     tide_buf_deinit(&text);
     return written ? 0 : 1;

@@ -1,7 +1,6 @@
 #include "cli.h"
 
 #include "cluster_set.h"
-#include "config.h"
 #include "tide/admin/cluster_recover.h"
 #include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
@@ -9,6 +8,7 @@
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/command/options.h"
+#include "tide/config/config.h"
 #include "tide/shardrpc/client.h"
 
 #include "cluster.pb-c.h"
@@ -36,7 +36,7 @@ struct command {
 
 struct cli {
     struct command command;
-    struct config config;
+    struct tide_config config;
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
     int64_t timeout_ms;
@@ -404,7 +404,7 @@ static int run_digest(struct cli *cli)
 /* ---- Command line ---- */
 
 static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
-                                    struct config_flags *flags, struct config_tls *tls,
+                                    struct tide_config_flags *flags, struct tide_config_tls *tls,
                                     struct tide_diag *diag)
 {
     const struct tide_option_row rows[] = {
@@ -433,7 +433,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
         {"digest [SHARD...]", TIDE_OPTION_COMMAND, &(struct command){run_digest},
          "Compare hashes of all replicas. Exits with 3 if they differ."},
         TIDE_OPTION_SECTION("Options"),
-        {"--address HOST:PORT[,...]", TIDE_OPTION_TEXT, config_flag(flags, "cluster.seeds"),
+        {"--address HOST:PORT[,...]", TIDE_OPTION_TEXT, tide_config_flag(flags, "cluster.seeds"),
          "RPC addresses of one or more ingesters."},
         {"--config.file FILE", TIDE_OPTION_TEXT, &flags->config_path,
          "Read cluster.seeds and cluster.tls from this file."},
@@ -467,7 +467,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
     command = cli->arg_count == 0 ? NULL : tide_options_command(TIDE_OPTIONS(usage, rows), argv[1]);
     if (command == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "expected a command, such as status");
-    if (*config_flag(flags, "cluster.seeds") == NULL && flags->config_path == NULL)
+    if (*tide_config_flag(flags, "cluster.seeds") == NULL && flags->config_path == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--address or --config.file is required");
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -482,15 +482,15 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
 
 static int configure(int argc, char **argv, struct cli *cli)
 {
-    struct config_flags flags = {0};
-    struct config_tls tls = {0};
+    struct tide_config_flags flags = {0};
+    struct tide_config_tls tls = {0};
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
     if (read_arguments(argc, argv, cli, &flags, &tls, &diag) != TIDE_OK)
         return tide_options_failure("cluster", diag.text);
-    *config_flag(&flags, "target") = "querier"; /* The file may be an ingester's. */
-    err = config_load(&flags, &cli->config, &diag);
+    *tide_config_flag(&flags, "target") = "querier"; /* The file may be an ingester's. */
+    err = tide_config_load(&flags, &cli->config, &diag);
     if (err != TIDE_OK)
         return failure(err, &diag);
     if (tls.ca != NULL)
@@ -500,8 +500,8 @@ static int configure(int argc, char **argv, struct cli *cli)
 
 static enum tide_err reach(struct cli *cli, struct tide_diag *diag)
 {
-    const struct config *c = &cli->config;
-    const struct tide_rpc_options rpc = config_rpc(c);
+    const struct tide_config *c = &cli->config;
+    const struct tide_rpc_options rpc = tide_config_rpc(c);
     struct tide_cluster_view_options view = {.seeds = c->seeds.items,
                                              .seed_count = (uint32_t)c->seeds.count};
     enum tide_err err = tide_rpc_env_new(&rpc, &cli->env, diag);
@@ -530,6 +530,6 @@ int cluster_cli(int argc, char **argv)
     }
     tide_cluster_view_free(cli.view);
     tide_rpc_env_free(cli.env);
-    config_deinit(&cli.config);
+    tide_config_deinit(&cli.config);
     return status;
 }

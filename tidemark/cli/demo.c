@@ -249,18 +249,18 @@ static void stop(void *context)
 
 static enum tide_err serve(struct demo *d)
 {
-    struct config_flags flags = {.config_path = d->config_path};
+    struct tide_config_flags flags = {.config_path = d->config_path};
     struct tide_diag diag = {{0}};
-    struct config config;
+    struct tide_config config;
     enum tide_err err = save_files(d);
 
-    *config_flag(&flags, "http.listen") = d->listen;
+    *tide_config_flag(&flags, "http.listen") = d->listen;
     if (err == TIDE_OK)
-        err = config_load(&flags, &config, &d->diag);
+        err = tide_config_load(&flags, &config, &d->diag);
     if (err != TIDE_OK)
         return err;
     err = run(&flags, &config, &(struct run_companion){start, stop, d}, &diag);
-    config_deinit(&config);
+    tide_config_deinit(&config);
     if (err != TIDE_OK)
         d->diag = diag;
     return err != TIDE_OK ? err : d->err;

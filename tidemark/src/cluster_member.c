@@ -25,7 +25,7 @@
 #define LEVEL_LOG_MS 5000
 
 struct member {
-    const struct config *config;
+    const struct tide_config *config;
     struct cluster_settings *cluster_settings;
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
@@ -108,7 +108,7 @@ void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTE
 static enum tide_err open_view(struct member *member, struct tide_diag *diag)
 {
     char address[TIDE_CLUSTER_ADDRESS_BYTES];
-    const struct config *c = member->config;
+    const struct tide_config *c = member->config;
     const struct tide_cluster_view_options view = {.env = member->env,
                                                    .seeds = c->seeds.items,
                                                    .seed_count = (uint32_t)c->seeds.count,
@@ -130,11 +130,11 @@ static enum tide_err open_view(struct member *member, struct tide_diag *diag)
 /* Opens the block store on the disks of the ingesters. */
 static enum tide_err open_blocks(struct member *member, struct tide_diag *diag)
 {
-    const struct config *c = member->config;
+    const struct tide_config *c = member->config;
     char folder[4096];
     const struct tide_peerstore_options options = {
         .view = member->view,
-        .folder = (c->roles & CONFIG_ROLE_INGESTER) != 0 ? folder : NULL,
+        .folder = (c->roles & TIDE_CONFIG_ROLE_INGESTER) != 0 ? folder : NULL,
         .disk_free_bytes_min = c->disk_free_bytes_min};
     enum tide_err err;
 
@@ -152,7 +152,7 @@ static bool is_local(const char *listen)
            strncmp(listen, "[::1]:", 6) == 0;
 }
 
-static bool requires_authentication(const struct config *c)
+static bool requires_authentication(const struct tide_config *c)
 {
     return (c->tls.ca != NULL && c->tls.mode == TIDE_RPC_TLS_REQUIRE) ||
            (c->join_tokens != NULL && !c->join_token_optional);
@@ -280,26 +280,27 @@ static enum tide_err open_remote(struct member *member)
     /* Queriers backfill rules, and restore metadata and exemplars. Ingesters write span metrics.
      * Each process may write its own metrics. */
     if ((member->config->roles &
-         (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER |
-          CONFIG_ROLE_SCRAPER)) != 0 ||
+         (TIDE_CONFIG_ROLE_DISTRIBUTOR | TIDE_CONFIG_ROLE_RULER | TIDE_CONFIG_ROLE_QUERIER |
+          TIDE_CONFIG_ROLE_INGESTER | TIDE_CONFIG_ROLE_SCRAPER)) != 0 ||
         member->config->self_scrape_interval_ms > 0 || member->config->tracing_store)
         err = tide_push_client_new(&sink, &member->sink);
-    if (err == TIDE_OK &&
-        ((member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0 || member->config->tracing_store))
+    if (err == TIDE_OK && ((member->config->roles & TIDE_CONFIG_ROLE_DISTRIBUTOR) != 0 ||
+                           member->config->tracing_store))
         err = tide_push_client_new(&sink, &member->bulk_sink);
     /* Ingesters look for the span metrics of Collectors. */
     if (err == TIDE_OK &&
-        (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER | CONFIG_ROLE_INGESTER |
-                                  CONFIG_ROLE_SCRAPER)) != 0)
+        (member->config->roles & (TIDE_CONFIG_ROLE_QUERIER | TIDE_CONFIG_ROLE_RULER |
+                                  TIDE_CONFIG_ROLE_INGESTER | TIDE_CONFIG_ROLE_SCRAPER)) != 0)
         err = tide_cluster_source_new(&source, &member->source);
     return err;
 }
 
-enum tide_err member_open(const struct config *config, struct cluster_settings *cluster_settings,
-                          const _Atomic bool *stop, struct member **out, struct tide_diag *diag)
+enum tide_err member_open(const struct tide_config *config,
+                          struct cluster_settings *cluster_settings, const _Atomic bool *stop,
+                          struct member **out, struct tide_diag *diag)
 {
-    const bool is_ingester = (config->roles & CONFIG_ROLE_INGESTER) != 0;
-    const struct tide_rpc_options rpc = config_rpc(config);
+    const bool is_ingester = (config->roles & TIDE_CONFIG_ROLE_INGESTER) != 0;
+    const struct tide_rpc_options rpc = tide_config_rpc(config);
     struct member *member = tide_mem_new(sizeof(*member));
     enum tide_err err;
 
@@ -436,9 +437,10 @@ static enum tide_err leaders_ready(const struct member *member, struct tide_diag
     tide_cluster_view_release(member->view, map);
     if (missing == 0)
         return TIDE_OK;
-    is_ready = (missing < shards ||
-                (member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER)) == 0) &&
-               tide_cluster_view_connected(member->view);
+    is_ready =
+        (missing < shards ||
+         (member->config->roles & (TIDE_CONFIG_ROLE_DISTRIBUTOR | TIDE_CONFIG_ROLE_RULER)) == 0) &&
+        tide_cluster_view_connected(member->view);
     tide_diag_set(diag, "%s %u of %u shards have no known leader, the first is shard %u",
                   is_ready ? "is ready, but" : "is not ready:", missing, shards, first);
     return is_ready ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
@@ -447,7 +449,7 @@ static enum tide_err leaders_ready(const struct member *member, struct tide_diag
 enum tide_err member_ready(const struct member *member, struct tide_diag *diag)
 {
     const uint32_t needs_leaders =
-        CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER;
+        TIDE_CONFIG_ROLE_DISTRIBUTOR | TIDE_CONFIG_ROLE_QUERIER | TIDE_CONFIG_ROLE_RULER;
     struct node *node = member->node;
     enum tide_err err = node != NULL ? node_ready(node, diag) : TIDE_OK;
 

@@ -16,7 +16,7 @@ struct member;
 
 /* Opens the member. Waits until there is a map and, for an ingester, until it has joined the
  * cluster and opened its shards. Returns TIDE_ERR_CANCELED once *stop is set. Errors with diag. */
-TIDE_CHECK_RESULT enum tide_err member_open(const struct config *config,
+TIDE_CHECK_RESULT enum tide_err member_open(const struct tide_config *config,
                                             struct cluster_settings *cluster_settings,
                                             const _Atomic bool *stop, struct member **out,
                                             struct tide_diag *diag);

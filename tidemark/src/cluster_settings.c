@@ -23,7 +23,7 @@ TIDE_GAUGE(differing, "tide_cluster_settings_mismatched", "",
 #define CACHE_MARGIN_BYTES_MAX (UINT64_C(2) << 30)
 
 struct cluster_settings {
-    const struct config *own; /* The configuration at the start of the process. */
+    const struct tide_config *own; /* The configuration at the start of the process. */
     struct tide_objects *objects;
     struct tide_limits *limits;
 
@@ -31,11 +31,11 @@ struct cluster_settings {
     struct store_locations locations;
     uint64_t changes; /* The number of migrations so far. */
 
-    pthread_mutex_t lock;  /* Guards the rest. The ingester's and the store's are taken under it. */
-    struct config now;     /* Its shared settings apply. */
-    int64_t now_since_ms;  /* By tide_clock_mono_ms(). */
-    bool owned;            /* now is ours to free; else it is own. */
-    struct tide_buf given; /* The shared settings that the configuration gives, as last read. */
+    pthread_mutex_t lock; /* Guards the rest. The ingester's and the store's are taken under it. */
+    struct tide_config now;   /* Its shared settings apply. */
+    int64_t now_since_ms;     /* By tide_clock_mono_ms(). */
+    bool owned;               /* now is ours to free; else it is own. */
+    struct tide_buf given;    /* The shared settings that the configuration gives, as last read. */
     struct tide_buf settings; /* The cluster's settings. */
     uint8_t cluster_id[16];
     uint64_t version;             /* Version of the cluster map that the settings are from. */
@@ -63,7 +63,7 @@ static bool same_options(const struct tide_objects_options *a, const struct tide
            same_text(a->storage_class, b->storage_class);
 }
 
-static bool same_store(const struct config *a, const struct config *b)
+static bool same_store(const struct tide_config *a, const struct tide_config *b)
 {
     return same_text(a->blocks_store, b->blocks_store) && same_options(&a->s3, &b->s3);
 }
@@ -73,7 +73,7 @@ static uint64_t larger(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-static enum tide_err cache_open(struct tide_objects *objects, const struct config *c)
+static enum tide_err cache_open(struct tide_objects *objects, const struct tide_config *c)
 {
     const uint64_t reserve_bytes =
         larger(c->disk_free_bytes_min,
@@ -96,24 +96,25 @@ static enum tide_err cache_open(struct tide_objects *objects, const struct confi
 
 /* Uses the store of c, and the previous store in the settings previous_store; previous_store_mark
  * is 0 if there is none. own may have the credentials of both. */
-static enum tide_err store_set(struct cluster_settings *cluster_settings, const struct config *own,
-                               const struct config *c, struct tide_slice previous_store,
-                               uint64_t previous_store_mark, struct tide_diag *diag)
+static enum tide_err store_set(struct cluster_settings *cluster_settings,
+                               const struct tide_config *own, const struct tide_config *c,
+                               struct tide_slice previous_store, uint64_t previous_store_mark,
+                               struct tide_diag *diag)
 {
-    const struct tide_objects_options newest = config_store(c);
+    const struct tide_objects_options newest = tide_config_store(c);
     struct tide_objects_options previous = {.url = NULL};
-    struct config before;
+    struct tide_config before;
     enum tide_err err;
 
     if (previous_store_mark == 0)
         return tide_objects_migration_set(cluster_settings->objects, &newest, &previous, 0);
-    err = config_with_settings(own, previous_store, &before, diag);
+    err = tide_config_with_settings(own, previous_store, &before, diag);
     if (err != TIDE_OK)
         return err;
-    previous = config_store(&before);
+    previous = tide_config_store(&before);
     err = tide_objects_migration_set(cluster_settings->objects, &newest, &previous,
                                      previous_store_mark);
-    config_deinit(&before);
+    tide_config_deinit(&before);
     return err;
 }
 
@@ -122,23 +123,23 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings, const 
 /* Opens the stores in locations. Their marks are equal, since no other process can write to the
  * previous one, so a counter identifies each migration. */
 static enum tide_err locations_open_locked(struct cluster_settings *cluster_settings,
-                                           const struct config *config, struct tide_diag *diag)
+                                           const struct tide_config *config, struct tide_diag *diag)
 {
     const struct tide_slice previous = tide_buf_view(&cluster_settings->locations.previous);
     const struct tide_objects_options none = {.url = NULL};
-    struct config there;
+    struct tide_config there;
     enum tide_err err;
 
     if (cluster_settings->locations.store.len == 0)
         return tide_objects_migration_set(cluster_settings->objects, &none, &none, 0);
-    err = config_with_settings(config, tide_buf_view(&cluster_settings->locations.store), &there,
-                               diag);
+    err = tide_config_with_settings(config, tide_buf_view(&cluster_settings->locations.store),
+                                    &there, diag);
     if (err != TIDE_OK)
         return err;
     cluster_settings->changes += previous.len > 0;
     err = store_set(cluster_settings, config, &there, previous,
                     previous.len > 0 ? cluster_settings->changes : 0, diag);
-    config_deinit(&there);
+    tide_config_deinit(&there);
     return err;
 }
 
@@ -150,8 +151,8 @@ static bool same_locations(const struct store_locations *a, const struct store_l
 
 /* Follows the store in config. If it cannot be used, the last one stays in use. reopen: the stores
  * are set even if their addresses have not changed. */
-static void locations_update(struct cluster_settings *cluster_settings, const struct config *config,
-                             bool reopen)
+static void locations_update(struct cluster_settings *cluster_settings,
+                             const struct tide_config *config, bool reopen)
 {
     struct store_locations next = {{0}, {0}};
     struct tide_diag diag = {{0}};
@@ -264,7 +265,7 @@ static void log_mismatches_locked(struct cluster_settings *cluster_settings)
 static void log_ignored(struct tide_slice settings)
 {
     struct tide_buf keys = {0};
-    const size_t count = config_settings_ignored(settings, &keys);
+    const size_t count = tide_config_settings_ignored(settings, &keys);
 
     if (count > 0)
         tide_log(TIDE_LOG_WARN, "tidemark",
@@ -276,7 +277,8 @@ static void log_ignored(struct tide_slice settings)
 /* ---- Applying ---- */
 
 /* Applies the retention and limits of next and takes ownership of it. */
-static enum tide_err take_locked(struct cluster_settings *cluster_settings, struct config *next)
+static enum tide_err take_locked(struct cluster_settings *cluster_settings,
+                                 struct tide_config *next)
 {
     const struct tide_ingester_options options = process_ingester_options(next, NULL);
     enum tide_err err = tide_limits_set(cluster_settings->limits, &next->limits);
@@ -286,11 +288,11 @@ static enum tide_err take_locked(struct cluster_settings *cluster_settings, stru
     if (err == TIDE_OK && cluster_settings->ingester != NULL)
         err = tide_ingester_settings_set(cluster_settings->ingester, &options);
     if (err != TIDE_OK) {
-        config_deinit(next);
+        tide_config_deinit(next);
         return err;
     }
     if (cluster_settings->owned)
-        config_deinit(&cluster_settings->now);
+        tide_config_deinit(&cluster_settings->now);
     cluster_settings->now = *next;
     cluster_settings->now_since_ms = tide_clock_mono_ms();
     cluster_settings->owned = true;
@@ -301,20 +303,21 @@ static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
                                    const struct tide_cluster_map *map, struct tide_diag *diag)
 {
     struct tide_buf settings = {0};
-    struct config next;
+    struct tide_config next;
     enum tide_err err;
 
     tide_buf_slice(&settings, tide_buf_view(&map->settings));
     err = tide_buf_ok(&settings);
     if (err == TIDE_OK)
-        err = config_with_settings(cluster_settings->own, tide_buf_view(&settings), &next, diag);
+        err =
+            tide_config_with_settings(cluster_settings->own, tide_buf_view(&settings), &next, diag);
     if (err == TIDE_OK && (!cluster_settings->owned ||
                            cluster_settings->previous_store_mark != map->previous_store_mark ||
                            !same_store(&cluster_settings->now, &next))) {
         err = store_set(cluster_settings, cluster_settings->own, &next,
                         tide_buf_view(&map->previous_store), map->previous_store_mark, diag);
         if (err != TIDE_OK)
-            config_deinit(&next);
+            tide_config_deinit(&next);
     }
     if (err == TIDE_OK)
         err = take_locked(cluster_settings, &next);
@@ -390,7 +393,7 @@ void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
 }
 
 enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
-                                      struct config *next)
+                                      struct tide_config *next)
 {
     enum tide_err err = TIDE_OK;
     bool other_store = false;
@@ -401,7 +404,7 @@ enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
     next->cluster_settings_given = (struct tide_buf){0};
     if (cluster_settings->own->in_cluster) {
         log_mismatches_locked(cluster_settings);
-        config_deinit(next);
+        tide_config_deinit(next);
     } else {
         other_store = !same_store(&cluster_settings->now, next);
         err = take_locked(cluster_settings, next);
@@ -451,7 +454,7 @@ struct tide_write_window cluster_settings_write_window(void *context, struct tid
                                                        enum tide_signal_id signal)
 {
     struct cluster_settings *cluster_settings = context;
-    const struct config *now = &cluster_settings->now;
+    const struct tide_config *now = &cluster_settings->now;
     struct tide_write_window window;
 
     pthread_mutex_lock(&cluster_settings->lock);
@@ -494,17 +497,17 @@ bool cluster_settings_downsamples(void *context)
     return downsamples;
 }
 
-enum tide_err cluster_settings_config(struct cluster_settings *cluster_settings, struct config *out,
-                                      struct tide_diag *diag)
+enum tide_err cluster_settings_config(struct cluster_settings *cluster_settings,
+                                      struct tide_config *out, struct tide_diag *diag)
 {
     enum tide_err err;
 
     pthread_mutex_lock(&cluster_settings->lock);
-    err = config_with_settings(cluster_settings->own,
-                               tide_buf_view(cluster_settings->owned
-                                                 ? &cluster_settings->settings
-                                                 : &cluster_settings->own->cluster_settings),
-                               out, diag);
+    err = tide_config_with_settings(cluster_settings->own,
+                                    tide_buf_view(cluster_settings->owned
+                                                      ? &cluster_settings->settings
+                                                      : &cluster_settings->own->cluster_settings),
+                                    out, diag);
     pthread_mutex_unlock(&cluster_settings->lock);
     return err;
 }
@@ -521,7 +524,7 @@ uint32_t cluster_settings_mismatches(struct cluster_settings *cluster_settings)
 
 /* ---- Lifecycle ---- */
 
-enum tide_err cluster_settings_new(const struct config *own, struct cluster_settings **out)
+enum tide_err cluster_settings_new(const struct tide_config *own, struct cluster_settings **out)
 {
     struct cluster_settings *cluster_settings = tide_mem_new(sizeof(*cluster_settings));
     enum tide_err err = cluster_settings == NULL
@@ -564,7 +567,7 @@ void cluster_settings_free(struct cluster_settings *cluster_settings)
     if (cluster_settings == NULL)
         return;
     if (cluster_settings->owned)
-        config_deinit(&cluster_settings->now);
+        tide_config_deinit(&cluster_settings->now);
     tide_buf_deinit(&cluster_settings->given);
     tide_buf_deinit(&cluster_settings->settings);
     store_locations_deinit(&cluster_settings->locations);

@@ -4,7 +4,7 @@
 #ifndef TIDE_TIDEMARK_CLUSTER_SETTINGS_H
 #define TIDE_TIDEMARK_CLUSTER_SETTINGS_H
 
-#include "config.h"
+#include "tide/config/config.h"
 
 #include "tide/cluster/map.h"
 #include "tide/object/object.h"
@@ -13,7 +13,7 @@ struct cluster_settings;
 
 /* own is borrowed until free. Without a cluster its settings apply from now on; in a cluster none
  * apply before cluster_settings_apply_map(). Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err cluster_settings_new(const struct config *own,
+TIDE_CHECK_RESULT enum tide_err cluster_settings_new(const struct tide_config *own,
                                                      struct cluster_settings **out);
 void cluster_settings_free(struct cluster_settings *cluster_settings); /* NULL is allowed. */
 
@@ -29,7 +29,7 @@ void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
  * limits and block store apply from now on. In a cluster the cluster's still apply, and the
  * differences are logged again. Errors: TIDE_ERR_NO_MEMORY, nothing has changed. */
 TIDE_CHECK_RESULT enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
-                                                        struct config *next);
+                                                        struct tide_config *next);
 
 /* Implements tide_ingester_options.store_copied; context is the cluster_settings. */
 void cluster_settings_store_migrated(void *context, uint64_t mark);
@@ -51,10 +51,11 @@ int64_t cluster_settings_oldest_visible_exemplar(void *context, struct tide_slic
 /* Implements tide_distributor_options.window. */
 struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
                                                        enum tide_signal_id signal);
-/* Returns own with the settings that apply now; the caller calls config_deinit(). Errors with diag:
- * those of config_with_settings(). */
+/* Returns own with the settings that apply now; the caller calls tide_config_deinit(). Errors with
+ * diag: those of tide_config_with_settings(). */
 TIDE_CHECK_RESULT enum tide_err cluster_settings_config(struct cluster_settings *cluster_settings,
-                                                        struct config *out, struct tide_diag *diag);
+                                                        struct tide_config *out,
+                                                        struct tide_diag *diag);
 /* Returns how many settings of the configuration differ from the cluster's. */
 uint32_t cluster_settings_mismatches(struct cluster_settings *cluster_settings);
 

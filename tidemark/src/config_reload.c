@@ -21,7 +21,7 @@ void process_reload_metrics_register(void)
 }
 
 /* Applies the keys that are marked CONFIG_RELOADS. */
-static void apply(struct process *process, const struct config *config)
+static void apply(struct process *process, const struct tide_config *config)
 {
     const struct tide_write_limits write = process_write_limits(config);
     const struct tide_querier_limits query = process_query_limits(config);
@@ -40,10 +40,10 @@ static void apply(struct process *process, const struct config *config)
 }
 
 /* Reports the keys that have changed since the start and need a restart. */
-static void report(const struct process *process, const struct config *config)
+static void report(const struct process *process, const struct tide_config *config)
 {
     struct tide_buf keys = {0};
-    const size_t count = config_restart_keys(process->config, config, &keys);
+    const size_t count = tide_config_restart_keys(process->config, config, &keys);
 
     tide_metric_set(&restart_keys, (int64_t)count);
     if (count > 0 && tide_buf_ok(&keys) == TIDE_OK)
@@ -55,11 +55,11 @@ static void report(const struct process *process, const struct config *config)
 enum tide_err process_reload(struct process *process, struct tide_diag *diag)
 {
     struct tide_scrape_config *jobs = NULL;
-    struct config config;
+    struct tide_config config;
     enum tide_err err;
 
     pthread_mutex_lock(&process->reload_lock);
-    err = config_load(process->flags, &config, diag);
+    err = tide_config_load(process->flags, &config, diag);
     if (err == TIDE_OK) {
         config.roles = process->config->roles; /* These need a restart. */
         config.ruler.prometheus_tenant = process->config->scraper_tenant;
@@ -72,7 +72,7 @@ enum tide_err process_reload(struct process *process, struct tide_diag *diag)
             err = tide_scraper_apply(process->scraper, jobs);
         tide_scrape_config_unref(jobs);
         if (err != TIDE_OK)
-            config_deinit(&config);
+            tide_config_deinit(&config);
     }
     if (err == TIDE_OK) {
         apply(process, &config);

@@ -7,7 +7,7 @@
 /* Reads the configuration file again and applies what may change while the process runs. Keys that
  * differ from the file at the start and need a restart are named in the log. An invalid file
  * changes nothing. The outcome is logged. Threads: any; one reload at a time. Errors with diag:
- * those of config_load(). */
+ * those of tide_config_load(). */
 TIDE_CHECK_RESULT enum tide_err process_reload(struct process *process, struct tide_diag *diag);
 /* Exposes whether the last reload worked. */
 void process_reload_metrics_register(void);

@@ -226,7 +226,7 @@ static void handle_blocks_of_all(void *context, struct tide_http_exchange *x)
  * and which calls are allowed. */
 static void handle_flags(void *context, struct tide_http_exchange *x)
 {
-    const struct config *c = ((const struct process *)context)->config;
+    const struct tide_config *c = ((const struct process *)context)->config;
     const struct tide_diag diag = {{0}};
     struct tide_buf body = {0};
     char retention[65];
@@ -368,7 +368,7 @@ static const char *other_calls(const struct process *process)
 
 enum tide_err process_start_server(struct process *process, struct tide_diag *diag)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     struct tide_http_route routes[ROUTES_MAX + TIDE_WEB_FILES_MAX];
     size_t count = add_admin_routes(process, routes);
     uint32_t cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);

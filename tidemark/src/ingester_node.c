@@ -44,7 +44,7 @@
 #define STATUS_RETRY_MS 1500
 
 struct node {
-    const struct config *config;
+    const struct tide_config *config;
     struct cluster_settings *cluster_settings;
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
@@ -241,7 +241,7 @@ static enum tide_err settle(void *context, const struct tide_cluster_map *map,
     const struct node *self = context;
     struct tide_buf settled = {0};
     const enum tide_err err =
-        config_settings_normalize(tide_buf_view(&next->settings), &settled, diag);
+        tide_config_settings_normalize(tide_buf_view(&next->settings), &settled, diag);
 
     tide_buf_deinit(&next->settings);
     next->settings = settled;
@@ -260,7 +260,7 @@ static void answered(void *context)
 
 static enum tide_err make_control(struct node *self, struct tide_diag *diag)
 {
-    const struct config *c = self->config;
+    const struct tide_config *c = self->config;
     const struct tide_control_options options = {.view = self->view,
                                                  .env = self->env,
                                                  .data_dir = c->data_dir,
@@ -358,7 +358,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
         .led = led,
         .answered = answered};
     struct tide_ingester_options options;
-    struct config config;
+    struct tide_config config;
     enum tide_err err;
 
     pushdown_identity_seed_set(self->pushdown, self->identity.seed);
@@ -372,7 +372,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
         options.cluster = &cluster;
         options.shard_count = map->shard_count;
         err = tide_ingester_open(&options, &self->ingester, diag);
-        config_deinit(&config);
+        tide_config_deinit(&config);
     }
     tide_cluster_view_release(self->view, map);
     if (err != TIDE_OK)
@@ -428,7 +428,7 @@ static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
     return TIDE_OK;
 }
 
-enum tide_err node_open(const struct config *config, struct cluster_settings *cluster_settings,
+enum tide_err node_open(const struct tide_config *config, struct cluster_settings *cluster_settings,
                         struct tide_rpc_env *env, struct tide_cluster_view *view,
                         struct tide_peerstore *blocks, const _Atomic bool *stop, struct node **out,
                         struct tide_diag *diag)

@@ -16,7 +16,7 @@ struct tide_peerstore;
 
 /* Starts the RPC server, joins the cluster and opens the shards. Blocks; returns TIDE_ERR_CANCELED
  * once *stop is set. env, view and blocks are borrowed until close. Errors with diag. */
-TIDE_CHECK_RESULT enum tide_err node_open(const struct config *config,
+TIDE_CHECK_RESULT enum tide_err node_open(const struct tide_config *config,
                                           struct cluster_settings *cluster_settings,
                                           struct tide_rpc_env *env, struct tide_cluster_view *view,
                                           struct tide_peerstore *blocks, const _Atomic bool *stop,

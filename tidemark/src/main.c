@@ -1,11 +1,11 @@
 /* The entry point: selects a command. */
 #include "build_info.h"
 #include "cli.h"
-#include "config.h"
 #include "memory_management.h"
 #include "run.h"
 #include "tide/capacity/commands.h"
 #include "tide/command/options.h"
+#include "tide/config/config.h"
 #include "tide/loadtest/command.h"
 
 #include <fcntl.h>
@@ -21,18 +21,18 @@ static const char run_usage[] =
 
 static int run_cli(int argc, char **argv)
 {
-    struct config_flags flags = {0};
+    struct tide_config_flags flags = {0};
     struct tide_diag diag = {{0}};
-    struct config config;
+    struct tide_config config;
     enum tide_err err;
 
-    if (config_flags_read(&flags, &(struct tide_options){.usage = run_usage}, argc, argv, NULL,
-                          &diag) != TIDE_OK)
+    if (tide_config_flags_read(&flags, &(struct tide_options){.usage = run_usage}, argc, argv, NULL,
+                               &diag) != TIDE_OK)
         return tide_options_failure(argv[0], diag.text);
-    err = config_load(&flags, &config, &diag);
+    err = tide_config_load(&flags, &config, &diag);
     if (err == TIDE_OK) {
         err = run(&flags, &config, NULL, &diag);
-        config_deinit(&config);
+        tide_config_deinit(&config);
     }
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark: %s\n", diag.text[0] != '\0' ? diag.text : tide_err_text(err));

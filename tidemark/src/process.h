@@ -5,8 +5,8 @@
 
 #include "cluster_member.h"
 #include "cluster_settings.h"
-#include "config.h"
 #include "exemplar_traces.h"
+#include "tide/config/config.h"
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
@@ -26,11 +26,11 @@
 #include <pthread.h>
 
 struct process {
-    const struct config *config;      /* The configuration at the start. */
-    const struct config_flags *flags; /* For reading the configuration again. */
-    pthread_mutex_t reload_lock;      /* One reload at a time. */
-    const _Atomic bool *stop;         /* Set by the first signal. */
-    int lock;                         /* File descriptor of the data directory's lock; -1: none. */
+    const struct tide_config *config;      /* The configuration at the start. */
+    const struct tide_config_flags *flags; /* For reading the configuration again. */
+    pthread_mutex_t reload_lock;           /* One reload at a time. */
+    const _Atomic bool *stop;              /* Set by the first signal. */
+    int lock; /* File descriptor of the data directory's lock; -1: none. */
     struct cluster_settings
         *cluster_settings;          /* The settings that a cluster shares, and the block store. */
     struct member *member;          /* NULL: there is no cluster. */
@@ -75,13 +75,13 @@ struct process {
 };
 
 /* Return the limits of writes and of queries in a configuration. */
-struct tide_write_limits process_write_limits(const struct config *config);
-struct tide_querier_limits process_query_limits(const struct config *config);
+struct tide_write_limits process_write_limits(const struct tide_config *config);
+struct tide_querier_limits process_query_limits(const struct tide_config *config);
 /* Returns the options of an ingester, with or without a cluster. */
-struct tide_ingester_options process_ingester_options(const struct config *config,
+struct tide_ingester_options process_ingester_options(const struct tide_config *config,
                                                       struct tide_objects *objects);
 /* Returns the options shared by all compactors of the process. */
-struct tide_compactor_options process_compactor_options(const struct config *config,
+struct tide_compactor_options process_compactor_options(const struct tide_config *config,
                                                         struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed);
 /* Returns the result of tide_compactor_options.placement_version. */
@@ -89,7 +89,7 @@ uint32_t process_placement_version(struct cluster_settings *cluster_settings,
                                    struct tide_cluster_view *view);
 /* Returns the options of a source over heads and blocks, without its heads. Queriers and ingesters
  * have one each; if a process has both roles, they share the memory for blocks. */
-struct tide_storage_options process_source_options(const struct config *config,
+struct tide_storage_options process_source_options(const struct tide_config *config,
                                                    struct cluster_settings *cluster_settings);
 /* Frees the results cache of an engine. For memory_reclaimer_add(); the context is the engine. */
 void process_drop_results_cache(void *engine);
@@ -123,13 +123,14 @@ void process_span_metrics_stop(struct process *process);
 /* Starts the ruler with the rules of the configuration file. */
 TIDE_CHECK_RESULT enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag);
 /* Reads the rules again. After an error the old ones stay in force. */
-TIDE_CHECK_RESULT enum tide_err
-process_reload_rules(struct process *process, const struct config *config, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err process_reload_rules(struct process *process,
+                                                     const struct tide_config *config,
+                                                     struct tide_diag *diag);
 
 /* ---- scraper_setup.c ---- */
 
 /* Reads the jobs that a process with this configuration runs. */
-TIDE_CHECK_RESULT enum tide_err process_load_jobs(const struct config *config,
+TIDE_CHECK_RESULT enum tide_err process_load_jobs(const struct tide_config *config,
                                                   struct tide_scrape_config **out,
                                                   struct tide_diag *diag);
 /* Call it while `source` has only the heads. */

@@ -25,7 +25,7 @@ static uint32_t loop_threads(uint32_t cores)
     return cores < 8 ? (cores + 1) / 2 : 4;
 }
 
-struct tide_ingester_options process_ingester_options(const struct config *config,
+struct tide_ingester_options process_ingester_options(const struct tide_config *config,
                                                       struct tide_objects *objects)
 {
     return (struct tide_ingester_options){
@@ -57,7 +57,7 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
         .memory_room = memory_available};
 }
 
-struct tide_compactor_options process_compactor_options(const struct config *config,
+struct tide_compactor_options process_compactor_options(const struct tide_config *config,
                                                         struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed)
 {
@@ -74,10 +74,10 @@ struct tide_compactor_options process_compactor_options(const struct config *con
                                            .context = cluster_settings};
 }
 
-struct tide_storage_options process_source_options(const struct config *config,
+struct tide_storage_options process_source_options(const struct tide_config *config,
                                                    struct cluster_settings *cluster_settings)
 {
-    const uint32_t both = CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER;
+    const uint32_t both = TIDE_CONFIG_ROLE_QUERIER | TIDE_CONFIG_ROLE_INGESTER;
     const uint64_t share = config->in_cluster && (config->roles & both) == both ? 2 : 1;
 
     return (struct tide_storage_options){.objects = cluster_settings_objects(cluster_settings),
@@ -125,9 +125,9 @@ static enum tide_err open_member(struct process *process, struct tide_diag *diag
  * the server refuses access, the configuration is wrong and the process does not start. If the
  * server cannot be reached the process starts all the same, because writes and recent queries need
  * no blocks. */
-static enum tide_err try_store(const struct config *c, struct tide_diag *diag)
+static enum tide_err try_store(const struct tide_config *c, struct tide_diag *diag)
 {
-    const struct tide_objects_options options = config_store(c);
+    const struct tide_objects_options options = tide_config_store(c);
     struct tide_objects *objects;
     struct tide_diag cause = {{0}};
     enum tide_err err;
@@ -148,7 +148,7 @@ static enum tide_err try_store(const struct config *c, struct tide_diag *diag)
 
 enum tide_err process_open_store(struct process *process, struct tide_diag *diag)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     enum tide_err err = tide_file_mkdirs(c->data_dir, diag);
 
     tide_disk_reserve_set(process->config->disk_free_bytes_min);
@@ -176,7 +176,7 @@ static enum tide_err admit(void *context, struct tide_diag *diag)
     return err;
 }
 
-struct tide_write_limits process_write_limits(const struct config *config)
+struct tide_write_limits process_write_limits(const struct tide_config *config)
 {
     struct tide_write_limits limits = tide_write_limits_default;
 
@@ -187,7 +187,7 @@ struct tide_write_limits process_write_limits(const struct config *config)
     return limits;
 }
 
-struct tide_querier_limits process_query_limits(const struct config *config)
+struct tide_querier_limits process_query_limits(const struct tide_config *config)
 {
     return (struct tide_querier_limits){.timeout_ms = config->query_timeout_ms,
                                         .lookback_ms = config->query_lookback_ms,
@@ -225,7 +225,7 @@ static enum tide_err make_distributor(struct process *process, uint32_t cache_se
 
 static enum tide_err make_jaeger_agent(struct process *process, struct tide_diag *diag)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     const struct tide_jaeger_agent_options options = {
         .distributor = process->distributor,
         .tenant = c->jaeger_tenant,
@@ -260,7 +260,7 @@ static bool skips_compaction(void *context)
 {
     const struct process *process = context;
 
-    return process->member != NULL && (process->config->roles & CONFIG_ROLE_INGESTER) != 0 &&
+    return process->member != NULL && (process->config->roles & TIDE_CONFIG_ROLE_INGESTER) != 0 &&
            tide_objects_is_peerstore(cluster_settings_objects(process->cluster_settings));
 }
 
@@ -289,11 +289,11 @@ static uint32_t placement_version(void *context)
 
 static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     struct tide_admin_options options = {
         .ingester = process->ingester,
         .view = process->member == NULL ? NULL : member_view(process->member),
-        .compacts = (c->roles & CONFIG_ROLE_COMPACTOR) != 0,
+        .compacts = (c->roles & TIDE_CONFIG_ROLE_COMPACTOR) != 0,
         .data_dir = c->data_dir,
         .compactor =
             process_compactor_options(c, process->cluster_settings, process->identity_seed)};
@@ -328,7 +328,7 @@ static void make_kv(struct process *process)
 
 static enum tide_err make_engine(struct process *process)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     const struct tide_engine_options options = {.threads = c->query_threads,
                                                 .lookback_ms = c->query_lookback_ms,
                                                 .uses_pushdown = c->in_cluster,
@@ -370,7 +370,7 @@ static enum tide_err make_traces_engine(struct process *process)
 
 static enum tide_err make_querier(struct process *process)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     const struct tide_querier_options options = {
         .engine = process->engine,
         .source = process->source,
@@ -437,29 +437,30 @@ enum tide_err process_make_roles(struct process *process, struct tide_diag *diag
     enum tide_err err = TIDE_OK;
 
     make_kv(process);
-    if ((process->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
+    if ((process->config->roles & TIDE_CONFIG_ROLE_DISTRIBUTOR) != 0)
         err = make_distributor(process, CACHE_SERIES_MAX, &process->distributor);
     process->writer = process->distributor;
     if (err == TIDE_OK && process->distributor == NULL &&
-        (process->config->roles & CONFIG_ROLE_SCRAPER) != 0)
+        (process->config->roles & TIDE_CONFIG_ROLE_SCRAPER) != 0)
         err = make_distributor(process, CACHE_SERIES_MAX, &process->writer);
     if (err == TIDE_OK &&
-        (process->config->roles & (CONFIG_ROLE_SCRAPER | CONFIG_ROLE_QUERIER)) != 0)
+        (process->config->roles & (TIDE_CONFIG_ROLE_SCRAPER | TIDE_CONFIG_ROLE_QUERIER)) != 0)
         err = process_make_scraper(process);
     if (err == TIDE_OK && process->config->tracing_store) /* Processes of all roles have spans. */
         err = make_distributor(process, 1, &process->own_spans);
     if (err == TIDE_OK)
         err = make_jaeger_agent(process, diag);
     if (err == TIDE_OK &&
-        (process->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_COMPACTOR)) != 0)
+        (process->config->roles & (TIDE_CONFIG_ROLE_QUERIER | TIDE_CONFIG_ROLE_COMPACTOR)) != 0)
         err = make_admin(process, diag);
-    if (err == TIDE_OK && (process->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
+    if (err == TIDE_OK &&
+        (process->config->roles & (TIDE_CONFIG_ROLE_QUERIER | TIDE_CONFIG_ROLE_RULER)) != 0)
         err = make_reader(process, diag);
-    if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
+    if (err == TIDE_OK && (process->config->roles & TIDE_CONFIG_ROLE_QUERIER) != 0)
         err = make_traces_engine(process);
-    if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
+    if (err == TIDE_OK && (process->config->roles & TIDE_CONFIG_ROLE_QUERIER) != 0)
         err = make_querier(process);
-    if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
+    if (err == TIDE_OK && (process->config->roles & TIDE_CONFIG_ROLE_QUERIER) != 0)
         err = make_backup(process);
     return err;
 }

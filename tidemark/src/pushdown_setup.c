@@ -14,7 +14,8 @@ struct pushdown {
     struct tide_pushdown *parts;
 };
 
-enum tide_err pushdown_open(const struct config *config, struct cluster_settings *cluster_settings,
+enum tide_err pushdown_open(const struct tide_config *config,
+                            struct cluster_settings *cluster_settings,
                             const struct tide_source *heads, struct pushdown **out)
 {
     const struct tide_engine_options engine = {.threads = config->query_threads,

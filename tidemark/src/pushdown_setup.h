@@ -4,13 +4,13 @@
 #define TIDE_TIDEMARK_PUSHDOWN_SETUP_H
 
 #include "cluster_settings.h"
-#include "config.h"
+#include "tide/config/config.h"
 
 #include "tide/promql/engine.h"
 
 struct pushdown;
 /* heads: borrowed until close. */
-TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct config *config,
+TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct tide_config *config,
                                               struct cluster_settings *cluster_settings,
                                               const struct tide_source *heads,
                                               struct pushdown **out);

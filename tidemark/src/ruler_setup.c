@@ -19,7 +19,7 @@ static bool write_outage(void *member, int64_t *start_ms, int64_t *end_ms)
 
 enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     const bool is_shared = process->member != NULL;
     const bool has_tls = process->auth != NULL && tide_auth_has_tls(process->auth);
     char address[TIDE_CLUSTER_ADDRESS_BYTES], crash_path[4200], cache_path[4200];
@@ -34,16 +34,16 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .kv = &process->kv,
         .rules_kv = &process->kv,
         .stale_rules_kv = is_shared ? &process->stale_kv : NULL,
-        .cache_path = is_shared && (c->roles & CONFIG_ROLE_RULER) != 0 ? cache_path : NULL,
+        .cache_path = is_shared && (c->roles & TIDE_CONFIG_ROLE_RULER) != 0 ? cache_path : NULL,
         .cluster = is_shared ? member_view(process->member) : NULL,
         .is_shared = is_shared,
-        .evaluates = (c->roles & CONFIG_ROLE_RULER) != 0,
+        .evaluates = (c->roles & TIDE_CONFIG_ROLE_RULER) != 0,
         /* In a cluster, evaluations mostly wait for others. One more is kept for other tenants. */
         .threads = c->query_threads * (is_shared ? 4 : 1) + 1,
         .query_timeout_ms = c->query_timeout_ms,
         .query_memory_bytes_max = c->query_memory_bytes_max,
         .tenant_memory_bytes_max = c->memory_bytes_max / TENANT_MEMORY_PART,
-        .crash_path = (c->roles & CONFIG_ROLE_RULER) != 0 ? crash_path : NULL,
+        .crash_path = (c->roles & TIDE_CONFIG_ROLE_RULER) != 0 ? crash_path : NULL,
         .tenant = tide_tenant_of,
         .report_rules = is_shared ? report_rules : NULL,
         .write_outage = is_shared ? write_outage : NULL,
@@ -68,7 +68,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     return err;
 }
 
-enum tide_err process_reload_rules(struct process *process, const struct config *config,
+enum tide_err process_reload_rules(struct process *process, const struct tide_config *config,
                                    struct tide_diag *diag)
 {
     struct tide_ruler_settings *settings = NULL;

@@ -227,7 +227,7 @@ static void stop_all(struct process *process)
         tide_file_unlock(process->lock);
 }
 
-enum tide_err run(const struct config_flags *flags, const struct config *config,
+enum tide_err run(const struct tide_config_flags *flags, const struct tide_config *config,
                   const struct run_companion *companion, struct tide_diag *diag)
 {
     struct process process = {.config = config,

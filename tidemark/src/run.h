@@ -2,7 +2,7 @@
 #ifndef TIDEMARK_RUN_H
 #define TIDEMARK_RUN_H
 
-#include "config.h"
+#include "tide/config/config.h"
 
 /* Work that goes on while the process serves requests. The main thread calls both functions. */
 struct run_companion {
@@ -15,7 +15,8 @@ struct run_companion {
  * A second signal ends at once. SIGHUP reads the configuration again by flags. Errors, before
  * anything was served: with diag, such as TIDE_ERR_BUSY when the directory or the address is in
  * use. companion may be NULL. */
-TIDE_CHECK_RESULT enum tide_err run(const struct config_flags *flags, const struct config *config,
+TIDE_CHECK_RESULT enum tide_err run(const struct tide_config_flags *flags,
+                                    const struct tide_config *config,
                                     const struct run_companion *companion, struct tide_diag *diag);
 
 #endif

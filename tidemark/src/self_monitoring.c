@@ -41,7 +41,7 @@ static void instance_write(const struct process *process, char *out, size_t size
 
 enum tide_err process_start_telemetry(struct process *process)
 {
-    const struct config *c = process->config;
+    const struct tide_config *c = process->config;
     char instance[300];
     const struct tide_self_scrape_options metrics = {.sink = process->sink,
                                                      .identity_seed = process->identity_seed,

@@ -15,10 +15,10 @@ struct block_store {
 };
 
 /* Opens the store in the cluster's settings. */
-static enum tide_err store_open(const struct config *shared, struct block_store *out,
+static enum tide_err store_open(const struct tide_config *shared, struct block_store *out,
                                 struct tide_diag *diag)
 {
-    struct tide_objects_options options = config_store(shared);
+    struct tide_objects_options options = tide_config_store(shared);
     char path[4200];
 
     if (options.url == NULL)
@@ -37,21 +37,22 @@ static enum tide_err store_open(const struct config *shared, struct block_store 
 }
 
 /* Checks that the cluster will find all blocks. */
-static enum tide_err store_check(const struct config *config,
+static enum tide_err store_check(const struct tide_config *config,
                                  const struct tide_objects_owner *owner, struct block_store *out,
                                  struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
-    struct config shared;
+    struct tide_config shared;
     uint64_t found;
     enum tide_err err = store_standalone_check_settled(config->data_dir, diag);
 
     if (err == TIDE_OK)
-        err = config_with_settings(config, tide_buf_view(&config->cluster_settings), &shared, diag);
+        err = tide_config_with_settings(config, tide_buf_view(&config->cluster_settings), &shared,
+                                        diag);
     if (err != TIDE_OK)
         return err;
     err = store_open(&shared, out, diag);
-    config_deinit(&shared);
+    tide_config_deinit(&shared);
     if (err != TIDE_OK)
         return err;
     err = tide_objects_check_owner(out->objects, owner, &found, &cause);
@@ -61,7 +62,7 @@ static enum tide_err store_check(const struct config *config,
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
-static enum tide_err convert(const struct config *c, const struct tide_standalone_dir *dir,
+static enum tide_err convert(const struct tide_config *c, const struct tide_standalone_dir *dir,
                              struct tide_rpc_env *env, const _Atomic bool *stop,
                              struct tide_diag *diag)
 {
@@ -100,7 +101,7 @@ static enum tide_err convert(const struct config *c, const struct tide_standalon
     return err;
 }
 
-enum tide_err standalone_convert(const struct config *config, struct tide_rpc_env *env,
+enum tide_err standalone_convert(const struct tide_config *config, struct tide_rpc_env *env,
                                  const _Atomic bool *stop, struct tide_diag *diag)
 {
     struct tide_standalone_dir dir;

@@ -2,7 +2,7 @@
 #ifndef TIDE_TIDEMARK_STANDALONE_CONVERSION_H
 #define TIDE_TIDEMARK_STANDALONE_CONVERSION_H
 
-#include "config.h"
+#include "tide/config/config.h"
 
 #include "tide/rpc/rpc.h"
 
@@ -10,7 +10,7 @@
  * it before the cluster hears of this process. Blocks until the other seeds run. After a crash it
  * goes on where it was. Errors with diag: TIDE_ERR_INVALID, the directory cannot be converted, and
  * is unchanged; TIDE_ERR_CANCELED, *stop is set; those of files and of the block store. */
-TIDE_CHECK_RESULT enum tide_err standalone_convert(const struct config *config,
+TIDE_CHECK_RESULT enum tide_err standalone_convert(const struct tide_config *config,
                                                    struct tide_rpc_env *env,
                                                    const _Atomic bool *stop,
                                                    struct tide_diag *diag);

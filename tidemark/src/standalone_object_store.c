@@ -90,7 +90,7 @@ static enum tide_err load(const char *data_dir, struct store_locations *out, str
 
 /* Writes the settings of the store in the configuration. The default folder is not named, because
  * the data directory may be moved. */
-static void settings_of(const struct config *config, struct tide_buf *out)
+static void settings_of(const struct tide_config *config, struct tide_buf *out)
 {
     const bool is_s3 = config->blocks_store != NULL && strstr(config->blocks_store, "://") != NULL;
 
@@ -110,8 +110,9 @@ static bool same(const struct tide_buf *a, const struct tide_buf *b)
     return tide_slice_eq(tide_buf_view(a), tide_buf_view(b));
 }
 
-enum tide_err store_standalone_select(const struct config *config, uint64_t identity, uint64_t mark,
-                                      struct store_locations *out, struct tide_diag *diag)
+enum tide_err store_standalone_select(const struct tide_config *config, uint64_t identity,
+                                      uint64_t mark, struct store_locations *out,
+                                      struct tide_diag *diag)
 {
     const struct tide_objects_owner owner = {identity, mark};
     struct tide_buf wanted = {0}, unused = {0};

@@ -3,11 +3,11 @@
 #ifndef TIDE_TIDEMARK_STANDALONE_OBJECT_STORE_H
 #define TIDE_TIDEMARK_STANDALONE_OBJECT_STORE_H
 
-#include "config.h"
+#include "tide/config/config.h"
 
 #include "tide/base/slice.h"
 
-/* Both are settings for config_with_settings(). */
+/* Both are settings for tide_config_with_settings(). */
 struct store_locations {
     struct tide_buf store;    /* Empty: there is no store. */
     struct tide_buf previous; /* The source of a migration. Empty: there is none. */
@@ -18,7 +18,7 @@ void store_locations_deinit(struct store_locations *locations);
  * in use; mark is 0 if there is none. If the store of config cannot be used, this returns an error
  * with diag, and *out has the stores that were used before. The caller frees *out in any case.
  * Blocks for some seconds if a new store does not respond. */
-TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct config *config,
+TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct tide_config *config,
                                                         uint64_t identity, uint64_t mark,
                                                         struct store_locations *out,
                                                         struct tide_diag *diag);

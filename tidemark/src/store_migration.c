@@ -30,8 +30,8 @@ static struct tide_slice store_of(struct tide_slice settings)
 
 /* Checks that the folder for blocks of a cluster's own store is not another store, such as the old
  * one: ingesters remove blocks from it that others have. */
-static enum tide_err check_folder(const struct config *own, const struct tide_objects_owner *owner,
-                                  struct tide_diag *diag)
+static enum tide_err check_folder(const struct tide_config *own,
+                                  const struct tide_objects_owner *owner, struct tide_diag *diag)
 {
     char path[4200];
     const struct tide_objects_options options = {.url = path, .skip_check = true};
@@ -52,21 +52,21 @@ static enum tide_err check_folder(const struct config *own, const struct tide_ob
                                                      path);
 }
 
-enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
+enum tide_err store_prepare(const struct tide_config *own, struct tide_slice settings,
                             const struct tide_objects_owner *owner, struct tide_diag *diag)
 {
     const struct tide_objects_owner anybody = {.identity = owner->identity};
     struct tide_objects_options options;
     struct tide_objects *objects = NULL;
     struct tide_diag cause = {{0}};
-    struct config config;
+    struct tide_config config;
     uint64_t found;
     char path[4200];
-    enum tide_err err = config_with_settings(own, settings, &config, diag);
+    enum tide_err err = tide_config_with_settings(own, settings, &config, diag);
 
     if (err != TIDE_OK)
         return err;
-    options = config_store(&config);
+    options = tide_config_store(&config);
     options.deadline_ms = REQUEST_MS;
     err = tide_objects_lazy(&objects);
     if (err == TIDE_OK)
@@ -85,7 +85,7 @@ enum tide_err store_prepare(const struct config *own, struct tide_slice settings
         err = tide_objects_claim(objects, owner, path, &cause);
     }
     tide_objects_close(objects);
-    config_deinit(&config);
+    tide_config_deinit(&config);
     return err == TIDE_OK ? TIDE_OK
                           : tide_diag_err(diag, err, "blocks.store: not changed: %s",
                                           cause.text[0] != '\0' ? cause.text : tide_err_text(err));
@@ -120,9 +120,9 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
     return tide_buf_ok(&next->previous_store);
 }
 
-enum tide_err store_migration_plan(const struct config *own, const struct tide_cluster_map *map,
-                                   bool force, struct tide_cluster_map *next,
-                                   struct tide_diag *diag)
+enum tide_err store_migration_plan(const struct tide_config *own,
+                                   const struct tide_cluster_map *map, bool force,
+                                   struct tide_cluster_map *next, struct tide_diag *diag)
 {
     const struct tide_slice store = store_of(tide_buf_view(&next->settings));
     const bool copied = map->store_mark != 0 && !force; /* A store without a mark has no blocks. */

@@ -4,7 +4,7 @@
 #ifndef TIDE_TIDEMARK_STORE_MIGRATION_H
 #define TIDE_TIDEMARK_STORE_MIGRATION_H
 
-#include "config.h"
+#include "tide/config/config.h"
 
 #include "tide/cluster/map.h"
 #include "tide/object/owner.h"
@@ -15,7 +15,7 @@
  * process, which may have the credentials of the store. Errors with diag: TIDE_ERR_INVALID, there
  * are blocks and no new store for them, the last change is not complete, or the new store cannot be
  * used or belongs to another Tidemark. Blocks for some seconds if the store does not respond. */
-TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct config *own,
+TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct tide_config *own,
                                                      const struct tide_cluster_map *map, bool force,
                                                      struct tide_cluster_map *next,
                                                      struct tide_diag *diag);
@@ -23,7 +23,8 @@ TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct config *own,
  * there, unless that is 0: then the store need not be available. own may have the credentials of
  * the store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of
  * the store. Blocks for some seconds if the store does not respond. */
-TIDE_CHECK_RESULT enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
+TIDE_CHECK_RESULT enum tide_err store_prepare(const struct tide_config *own,
+                                              struct tide_slice settings,
                                               const struct tide_objects_owner *owner,
                                               struct tide_diag *diag);
 

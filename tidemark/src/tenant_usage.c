@@ -182,9 +182,9 @@ static void print_limits(void *context, const struct tide_tenant_usage *of)
     const struct printing *p = context;
     const struct tide_tenant_limits own =
         tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant);
-    struct config_limit limit;
+    struct tide_config_limit limit;
 
-    for (size_t i = 0; config_limit_next(&own, &i, &limit);)
+    for (size_t i = 0; tide_config_limit_next(&own, &i, &limit);)
         if (limit.value != 0)
             print_sample(p->out, "tide_tenant_limit", of->tenant, limit.name, (double)limit.value);
 }
@@ -302,7 +302,7 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
         tide_limits_get(cluster_settings_limits(process->cluster_settings), tenant);
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Usage usage;
-    struct config_limit limit;
+    struct tide_config_limit limit;
     uint64_t series = 0;
     bool in_force = false;
     enum tide_err err =
@@ -311,7 +311,7 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
     if (err == TIDE_OK)
         err = count_series(process, tenant, own.series_max, arena, &series, &in_force, diag);
     tide_json_array_begin(json);
-    for (size_t i = 0; err == TIDE_OK && config_limit_next(&own, &i, &limit);) {
+    for (size_t i = 0; err == TIDE_OK && tide_config_limit_next(&own, &i, &limit);) {
         tide_json_object_begin(json);
         tide_json_field_str(json, "limit", limit.name);
         if (limit.is_number)

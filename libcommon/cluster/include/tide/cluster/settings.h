@@ -1,6 +1,6 @@
 /* The settings that all processes of a cluster share: text in the cluster map, lines of KEY=VALUE
  * in ascending order of their keys, each key once. This library only keeps and merges them; the
- * program knows the keys and checks the values (tidemark/config/settings.c). All functions are
+ * program knows the keys and checks the values (tidemark/config/src/settings.c). All functions are
  * pure. */
 #ifndef TIDE_CLUSTER_SETTINGS_H
 #define TIDE_CLUSTER_SETTINGS_H

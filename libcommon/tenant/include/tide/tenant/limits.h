@@ -21,7 +21,7 @@ struct tide_tenant_limits {
     uint64_t query_memory_bytes_max, query_samples_max, query_series_max;
     int64_t query_range_max_ms; /* Longest time range that a query may read. 0: no limit. */
 
-    /* Limits on logs. tidemark/config/keys.c says what 0 means for each. */
+    /* Limits on logs. tidemark/config/src/keys.c says what 0 means for each. */
     uint64_t logs_bytes_per_s_max, logs_burst_bytes_max; /* Uncompressed, over all distributors. */
     uint64_t logs_entry_bytes_max;                       /* Of a line and its metadata. */
     uint32_t logs_streams_max;                           /* Active ones, in each distributor. */

@@ -1,8 +1,8 @@
-/* The table of configuration keys. To add a key, add a row here and a member to struct config; for
- * a per-tenant limit, to struct tide_tenant_limits. Then run scripts/config_reference.py.
+/* The table of configuration keys. To add a key, add a row here and a member to struct tide_config;
+ * for a per-tenant limit, to struct tide_tenant_limits. Then run scripts/config_reference.py.
  *
  * A row begins with name, type, member, default and properties. */
-#include "keys.h"
+#include "keys_private.h"
 
 #include "tide/cluster/map.h"
 #include "tide/compactor/compactor.h"
@@ -11,10 +11,10 @@
 #include <stddef.h>
 
 #define IN(type, member) offsetof(struct type, member), sizeof(((struct type *)NULL)->member)
-#define AT(member) IN(config, member)
+#define AT(member) IN(tide_config, member)
 #define LIMIT(member) AT(defaults.limits.member)
 #define RETENTION(signal, member) AT(defaults.retention.of[TIDE_SIGNAL_##signal].member)
-#define LIST(member) offsetof(struct config, member), sizeof(void *)
+#define LIST(member) offsetof(struct tide_config, member), sizeof(void *)
 #define NO_MEMBER 0, 0
 #define CHOICES(...) ((const char *const[]){__VA_ARGS__, NULL})
 #define COUNT(keys) (sizeof(keys) / sizeof((keys)[0]))
@@ -379,7 +379,7 @@ static const struct config_key keys[] = {
     /* When one tenant changes, all of them are written to the Raft log of every shard. */
     {"limits.tenants", CONFIG_LIST, LIST(tenant_overrides), NULL, SHARED,
      .help = "Per-tenant overrides.",
-     .items = &config_tenant_table, .max = 10000, .also_known_as = "overrides"},
+     .items = &tide__config_tenant_table, .max = 10000, .also_known_as = "overrides"},
 
     /* ---- logs: ingestion ---- */
 
@@ -804,8 +804,9 @@ static const struct config_key keys[] = {
 
 /* clang-format on */
 
-const struct config_table config_root_table = {keys, COUNT(keys), false};
-const struct config_table config_tenant_table = {keys, COUNT(keys), true};
+const struct config_table tide__config_root_table = {keys, COUNT(keys), false};
+const struct config_table tide__config_tenant_table = {keys, COUNT(keys), true};
 
-_Static_assert(COUNT(keys) <= CONFIG_KEYS_MAX, "struct config_flags has a value for each row");
-_Static_assert(offsetof(struct config, defaults) == 0, "tenants use the offsets of struct config");
+_Static_assert(COUNT(keys) <= TIDE_CONFIG_KEYS_MAX, "struct config_flags has a value for each row");
+_Static_assert(offsetof(struct tide_config, defaults) == 0,
+               "tenants use the offsets of struct config");

@@ -1,12 +1,13 @@
 /* Generates the reference document and the JSON Schema from the table. */
-#include "values.h"
+#include "values_private.h"
 
 #include <inttypes.h>
 
 static const char introduction[] =
     "# Configuration reference\n"
     "\n"
-    "<!-- Generated from tidemark/config/keys.c by scripts/config_reference.py. Do not edit. -->\n"
+    "<!-- Generated from tidemark/config/src/keys.c by scripts/config_reference.py. Do not edit. "
+    "-->\n"
     "\n"
     "Every key is optional, and so is the file. `query.timeout` is the key `timeout` in the "
     "section\n"
@@ -70,7 +71,7 @@ static void write_type(const struct config_key *key, struct tide_buf *out)
         tide_buf_printf(out, "%s`%s`", i > 0 ? ", " : "", key->choices[i]);
     if (key->min > 0) {
         tide_buf_str(out, ", at least ");
-        config_number_write(key->type, key->min, out);
+        tide__config_number_write(key->type, key->min, out);
     }
     if (key->max > 0 && key->type != CONFIG_STRING)
         tide_buf_printf(out, ", at most %" PRIu64, key->max);
@@ -118,9 +119,9 @@ static void write_header(bool with_change, struct tide_buf *out)
                     with_change ? " Change |" : "", with_change ? "---|" : "");
 }
 
-void config_write_reference(struct tide_buf *out)
+void tide_config_write_reference(struct tide_buf *out)
 {
-    const struct config_table *root = &config_root_table;
+    const struct config_table *root = &tide__config_root_table;
     const struct config_key *const end = root->keys + root->count;
     struct tide_slice section = {NULL, 0};
 
@@ -174,7 +175,7 @@ static void write_schema_of(const struct config_key *key, int depth, struct tide
         tide_buf_printf(out,
                         "{\"type\": [\"integer\", \"string\"], \"pattern\": \"^[0-9]+$\", "
                         "\"minimum\": %" PRIu64 ", \"maximum\": %" PRIu64 "}",
-                        key->min, config_key_max(key));
+                        key->min, tide__config_key_max(key));
         break;
     case CONFIG_FRACTION:
         tide_buf_str(out, "{\"type\": [\"number\", \"string\"], \"minimum\": 0, \"maximum\": 1}");
@@ -193,7 +194,7 @@ static void write_schema_of(const struct config_key *key, int depth, struct tide
     case CONFIG_STRINGS:
     case CONFIG_LIST:
         tide_buf_printf(out, "{\"type\": [\"array\", \"null\"], \"maxItems\": %" PRIu64,
-                        config_key_max(key));
+                        tide__config_key_max(key));
         tide_buf_str(out, ", \"items\": ");
         if (key->items != NULL)
             write_object(key->items, TIDE_SLICE(""), depth, out);
@@ -251,8 +252,8 @@ static void write_object(const struct config_table *table, struct tide_slice sec
     tide_buf_printf(out, "%s}", separator);
 }
 
-void config_write_schema(struct tide_buf *out)
+void tide_config_write_schema(struct tide_buf *out)
 {
-    write_object(&config_root_table, TIDE_SLICE(""), 0, out);
+    write_object(&tide__config_root_table, TIDE_SLICE(""), 0, out);
     tide_buf_byte(out, '\n');
 }

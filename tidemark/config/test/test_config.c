@@ -1,5 +1,5 @@
 /* The table of keys, and the conversion to cluster settings and back. */
-#include "values.h"
+#include "values_private.h"
 
 #include "tide/cluster/settings.h"
 
@@ -10,14 +10,14 @@
 
 #include <cmocka.h>
 
-static void load(const char *const *assignments, struct config *out)
+static void load(const char *const *assignments, struct tide_config *out)
 {
-    struct config_flags flags = {0};
+    struct tide_config_flags flags = {0};
     struct tide_diag diag = {{0}};
 
     for (; *assignments != NULL; assignments++)
         flags.assignments.items[flags.assignments.count++] = *assignments;
-    if (config_load(&flags, out, &diag) != TIDE_OK)
+    if (tide_config_load(&flags, out, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
 }
 #define LOAD(out, ...) load((const char *const[]){__VA_ARGS__, NULL}, out)
@@ -30,14 +30,14 @@ static bool member_fits(const struct config_key *key)
     case CONFIG_ENUM:
         return key->size == sizeof(uint32_t) && key->choices != NULL;
     case CONFIG_INTEGER:
-        return key->size == 8 || (key->size == 4 && config_key_max(key) <= UINT32_MAX);
+        return key->size == 8 || (key->size == 4 && tide__config_key_max(key) <= UINT32_MAX);
     case CONFIG_FRACTION:
     case CONFIG_SIZE:
     case CONFIG_DURATION:
     case CONFIG_RETENTION:
         return key->size == 8;
     case CONFIG_STRINGS:
-        return key->size == sizeof(struct config_strings);
+        return key->size == sizeof(struct tide_config_strings);
     default:
         return key->size == sizeof(void *) && key->type != CONFIG_YAML;
     }
@@ -47,21 +47,22 @@ static void check_table(const struct config_table *table)
 {
     for (const struct config_key *key = table->keys; key < table->keys + table->count; key++) {
         const char *name = config_key_name(table, key);
-        struct config_value value = {.key = key, .text = key->fallback};
+        struct tide_config_value value = {.key = key, .text = key->fallback};
 
         if (name == NULL)
             continue;
-        assert_ptr_equal(config_key_find(table, tide_slice_str(name)), key);
-        assert_false(config_is_section(table, tide_slice_str(name)));
+        assert_ptr_equal(tide__config_key_find(table, tide_slice_str(name)), key);
+        assert_false(tide__config_is_section(table, tide_slice_str(name)));
         assert_true(tide_slice_ends(tide_slice_str(key->help), TIDE_SLICE(".")));
-        assert_true(key->fallback == NULL || config_scalar_parse(&value, NULL) == TIDE_OK);
+        assert_true(key->fallback == NULL || tide__config_scalar_parse(&value, NULL) == TIDE_OK);
         if (key->items != NULL)
             check_table(key->items);
         if ((key->properties & CONFIG_RULER) != 0)
             continue;
         if (!member_fits(key))
             fail_msg("the member of %s has the wrong type", name);
-        assert_true(!table->of_tenant || key->offset + key->size <= sizeof(struct config_tenant));
+        assert_true(!table->of_tenant ||
+                    key->offset + key->size <= sizeof(struct tide_config_tenant));
         assert_false((key->properties & CONFIG_SECRET) && (key->properties & CONFIG_CLUSTER_WIDE));
         for (const struct config_key *other = table->keys; other < key; other++)
             assert_true(other->size == 0 || other->offset != key->offset);
@@ -71,12 +72,12 @@ static void check_table(const struct config_table *table)
 static void test_every_row_is_consistent(void **state)
 {
     (void)state;
-    check_table(&config_root_table);
+    check_table(&tide__config_root_table);
 }
 
 static void assert_suggests(const struct config_table *table, const char *name, const char *meant)
 {
-    const struct tide_slice found = config_key_suggest(table, tide_slice_str(name));
+    const struct tide_slice found = tide__config_key_suggest(table, tide_slice_str(name));
 
     if (!tide_slice_eq(found, tide_slice_str(meant)))
         fail_msg("%s leads to \"%.*s\"", name, TIDE_SLICE_ARGS(found));
@@ -85,21 +86,22 @@ static void assert_suggests(const struct config_table *table, const char *name, 
 static void test_unknown_names_lead_to_the_nearest_key(void **state)
 {
     (void)state;
-    assert_suggests(&config_root_table, "query.timeot", "query.timeout");
-    assert_suggests(&config_root_table, "log.levle", "log.level");
-    assert_suggests(&config_root_table, "qeury", "query");
-    assert_suggests(&config_root_table, "rule_files", "ruler.rule_files");
-    assert_suggests(&config_root_table, "query.memory_bytes_max", "query.max_memory_per_query");
-    assert_suggests(&config_root_table, "storage.memory_bytes_max", "storage.memory_limit");
-    assert_suggests(&config_root_table, "metrics", "self_scrape.interval");
-    assert_suggests(&config_tenant_table, "series_max", "max_global_series_per_user");
-    assert_suggests(&config_root_table, "giraffe", "");
+    assert_suggests(&tide__config_root_table, "query.timeot", "query.timeout");
+    assert_suggests(&tide__config_root_table, "log.levle", "log.level");
+    assert_suggests(&tide__config_root_table, "qeury", "query");
+    assert_suggests(&tide__config_root_table, "rule_files", "ruler.rule_files");
+    assert_suggests(&tide__config_root_table, "query.memory_bytes_max",
+                    "query.max_memory_per_query");
+    assert_suggests(&tide__config_root_table, "storage.memory_bytes_max", "storage.memory_limit");
+    assert_suggests(&tide__config_root_table, "metrics", "self_scrape.interval");
+    assert_suggests(&tide__config_tenant_table, "series_max", "max_global_series_per_user");
+    assert_suggests(&tide__config_root_table, "giraffe", "");
 }
 
 static void test_tenants_inherit_and_override(void **state)
 {
     const struct tide_tenant_limits *a;
-    struct config c;
+    struct tide_config c;
 
     (void)state;
     LOAD(&c, "limits.ingestion_rate=7", "limits.max_global_series_per_user=9", "http.threads=0",
@@ -114,7 +116,7 @@ static void test_tenants_inherit_and_override(void **state)
     assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("_tidemark"))->series_max, 0);
     assert_int_equal(c.http_threads, 1);
     assert_true(c.tracing_sampling_fraction == 0.01);
-    config_deinit(&c);
+    tide_config_deinit(&c);
 }
 
 static void assert_sampling(struct tide_selectors selectors, int64_t after_ms, const char *policy)
@@ -127,7 +129,7 @@ static void assert_sampling(struct tide_selectors selectors, int64_t after_ms, c
 
 static void test_tiered_retention_becomes_a_selector_of_each_tenant(void **state)
 {
-    struct config own, blank, c;
+    struct tide_config own, blank, c;
 
     (void)state;
     LOAD(&own, "traces.sample_after=2h", "traces.keep_fraction=0.5",
@@ -135,17 +137,17 @@ static void test_tiered_retention_becomes_a_selector_of_each_tenant(void **state
          "limits.tenants.c.ingestion_rate=1", "limits.tenants.d.traces_keep_fraction=0");
     LOAD(&blank, "cluster.seeds=a:1", "target=querier");
     assert_int_equal(blank.selectors.count, 0);
-    assert_int_equal(config_with_settings(&blank, tide_buf_view(&own.cluster_settings), &c, NULL),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_config_with_settings(&blank, tide_buf_view(&own.cluster_settings), &c, NULL), TIDE_OK);
     assert_sampling(c.selectors, 7200000, "1000,2147483648");
     /* The first tenant is Tidemark's own. */
     assert_sampling(c.tenants[1].selectors, 7200000, "3000,2147483648");
     assert_int_equal(c.tenants[2].selectors.count, 0);
     assert_sampling(c.tenants[3].selectors, 7200000, "1000,2147483648");
     assert_sampling(c.tenants[4].selectors, 7200000, "1000,0");
-    config_deinit(&c);
-    config_deinit(&blank);
-    config_deinit(&own);
+    tide_config_deinit(&c);
+    tide_config_deinit(&blank);
+    tide_config_deinit(&own);
 }
 
 /* Names with dots interleave when the settings are sorted. The model is the number in each value.
@@ -156,7 +158,7 @@ static void test_settings_carry_the_limits_of_every_tenant(void **state)
     enum { COUNT = sizeof(names) / sizeof(names[0]) };
     char texts[2 * COUNT][96];
     const char *assignments[2 * COUNT + 1] = {NULL};
-    struct config own, blank, c;
+    struct tide_config own, blank, c;
     struct tide_buf again = {0};
 
     (void)state;
@@ -168,8 +170,8 @@ static void test_settings_carry_the_limits_of_every_tenant(void **state)
     load(assignments, &own);
     LOAD(&blank, "cluster.seeds=a:1", "target=querier", "retention=1d", "blocks.cache_size=3MiB");
     assert_true(tide_settings_valid(tide_buf_view(&own.cluster_settings)));
-    assert_int_equal(config_with_settings(&blank, tide_buf_view(&own.cluster_settings), &c, NULL),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_config_with_settings(&blank, tide_buf_view(&own.cluster_settings), &c, NULL), TIDE_OK);
     assert_int_equal(c.limits.count, COUNT + 1);
     for (size_t i = 0; i < COUNT; i++) {
         const struct tide_tenant_limits *of = tide_limits_find(&c.limits, tide_slice_str(names[i]));
@@ -180,13 +182,14 @@ static void test_settings_carry_the_limits_of_every_tenant(void **state)
     assert_int_equal(c.retention.of[TIDE_SIGNAL_METRICS].time_ms,
                      0);                                 /* The cluster's value applies, */
     assert_int_equal(c.blocks_cache_bytes_max, 3 << 20); /* but only to cluster-wide keys. */
-    assert_int_equal(config_settings_normalize(tide_buf_view(&own.cluster_settings), &again, NULL),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_config_settings_normalize(tide_buf_view(&own.cluster_settings), &again, NULL),
+        TIDE_OK);
     assert_true(tide_slice_eq(tide_buf_view(&again), tide_buf_view(&own.cluster_settings)));
     tide_buf_deinit(&again);
-    config_deinit(&c);
-    config_deinit(&blank);
-    config_deinit(&own);
+    tide_config_deinit(&c);
+    tide_config_deinit(&blank);
+    tide_config_deinit(&own);
 }
 
 static void test_only_cluster_wide_keys_are_settings(void **state)
@@ -198,61 +201,62 @@ static void test_only_cluster_wide_keys_are_settings(void **state)
                                         "limits.tenants.a.ha.replica_label=x\n",
                                         "shards=3\n",
                                         "of_a_newer_version=1\n"};
-    struct config own, c;
+    struct tide_config own, c;
     struct tide_buf out = {0};
 
     (void)state;
     LOAD(&own, "shards=2");
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
-        assert_int_equal(config_settings_normalize(tide_slice_str(lines[i]), &out, NULL),
+        assert_int_equal(tide_config_settings_normalize(tide_slice_str(lines[i]), &out, NULL),
                          TIDE_ERR_INVALID);
-        assert_int_equal(config_with_settings(&own, tide_slice_str(lines[i]), &c, NULL), TIDE_OK);
+        assert_int_equal(tide_config_with_settings(&own, tide_slice_str(lines[i]), &c, NULL),
+                         TIDE_OK);
         assert_int_equal(c.shards, 2);
         assert_int_equal(c.limits.count, 1);
-        config_deinit(&c);
-        assert_int_equal(config_settings_ignored(tide_slice_str(lines[i]), &out), 1);
+        tide_config_deinit(&c);
+        assert_int_equal(tide_config_settings_ignored(tide_slice_str(lines[i]), &out), 1);
     }
     tide_buf_reset(&out);
-    assert_int_equal(config_settings_ignored(tide_buf_view(&own.cluster_settings), &out), 0);
+    assert_int_equal(tide_config_settings_ignored(tide_buf_view(&own.cluster_settings), &out), 0);
     assert_int_equal(
-        config_settings_ignored(
+        tide_config_settings_ignored(
             TIDE_SLICE("blocks.after=1h\nlimits.tenants.a.series_max=1\nretention=1d\n"), &out),
         2);
     assert_true(
         tide_slice_eq(tide_buf_view(&out), TIDE_SLICE("blocks.after,limits.tenants.a.series_max")));
     tide_buf_deinit(&out);
-    config_deinit(&own);
+    tide_config_deinit(&own);
 }
 
 static void test_a_derived_configuration_only_borrows_the_join_token(void **state)
 {
-    struct config own, c;
+    struct tide_config own, c;
 
     (void)state;
     assert_int_equal(setenv("TIDEMARK_JOIN_TOKEN", "0123456789abcdef", 1), 0);
     LOAD(&own, "cluster.seeds=[::1]:1,b:2", "target=querier");
     assert_int_equal(unsetenv("TIDEMARK_JOIN_TOKEN"), 0);
     assert_int_equal(own.seeds.count, 2);
-    assert_int_equal(config_with_settings(&own, TIDE_SLICE(""), &c, NULL), TIDE_OK);
-    config_deinit(&c);
+    assert_int_equal(tide_config_with_settings(&own, TIDE_SLICE(""), &c, NULL), TIDE_OK);
+    tide_config_deinit(&c);
     assert_string_equal(own.join_tokens, "0123456789abcdef");
-    config_deinit(&own);
+    tide_config_deinit(&own);
 }
 
 static void test_restart_keys_compare_values_not_spellings(void **state)
 {
-    struct config a, b;
+    struct tide_config a, b;
     struct tide_buf keys = {0};
 
     (void)state;
     LOAD(&a, "http.idle_timeout=300s", "blocks.cache_size=1024MiB");
     LOAD(&b, "blocks.cache_size=1GiB", "http.threads=2", "query.timeout=1s", "retention=1d",
          "blocks.flush_delay=2h");
-    assert_int_equal(config_restart_keys(&a, &b, &keys), 2);
+    assert_int_equal(tide_config_restart_keys(&a, &b, &keys), 2);
     assert_true(tide_slice_eq(tide_buf_view(&keys), TIDE_SLICE("http.threads,blocks.flush_delay")));
     tide_buf_deinit(&keys);
-    config_deinit(&a);
-    config_deinit(&b);
+    tide_config_deinit(&a);
+    tide_config_deinit(&b);
 }
 
 int main(void)

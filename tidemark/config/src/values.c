@@ -1,41 +1,43 @@
-#include "values.h"
+#include "values_private.h"
 
 #include "tide/base/assert.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
-struct config_values *config_values_new(struct tide_arena *arena)
+struct tide_config_values *tide__config_values_new(struct tide_arena *arena)
 {
-    struct config_values *values = tide_arena_new_array(arena, 1, sizeof(*values));
+    struct tide_config_values *values = tide_arena_new_array(arena, 1, sizeof(*values));
 
     if (values != NULL)
-        *values = (struct config_values){.table = &config_root_table, .arena = arena, .prefix = ""};
+        *values = (struct tide_config_values){
+            .table = &tide__config_root_table, .arena = arena, .prefix = ""};
     return values;
 }
 
-struct config_value *config_value_of(const struct config_values *values,
-                                     const struct config_key *key)
+struct tide_config_value *tide__config_value_of(const struct tide_config_values *values,
+                                                const struct config_key *key)
 {
-    struct config_value *value = values->first;
+    struct tide_config_value *value = values->first;
 
     while (value != NULL && value->key != key)
         value = value->next;
     return value;
 }
 
-const struct config_value *config_given(const struct config_values *values, const char *name)
+const struct tide_config_value *tide__config_given(const struct tide_config_values *values,
+                                                   const char *name)
 {
-    const struct config_key *key = config_key_find(values->table, tide_slice_str(name));
+    const struct config_key *key = tide__config_key_find(values->table, tide_slice_str(name));
 
     TIDE_ASSERT(key != NULL);
-    return config_value_of(values, key);
+    return tide__config_value_of(values, key);
 }
 
-struct config_value *config_value_add(struct config_values *values, const struct config_key *key,
-                                      const char *origin)
+struct tide_config_value *tide__config_value_add(struct tide_config_values *values,
+                                                 const struct config_key *key, const char *origin)
 {
-    struct config_value *value = config_value_of(values, key);
+    struct tide_config_value *value = tide__config_value_of(values, key);
 
     if (value == NULL) {
         value = tide_arena_new_array(values->arena, 1, sizeof(*value));
@@ -44,17 +46,18 @@ struct config_value *config_value_add(struct config_values *values, const struct
         value->next = values->first;
         values->first = value;
     }
-    *value = (struct config_value){.key = key, .next = value->next, .origin = origin};
+    *value = (struct tide_config_value){.key = key, .next = value->next, .origin = origin};
     return value;
 }
 
 /* Returns the origin of a key; for a section, that of its first key. */
-static const char *origin_of(const struct config_values *values, const char *name)
+static const char *origin_of(const struct tide_config_values *values, const char *name)
 {
     const size_t len = strlen(name);
     const char *origin = values->origin;
 
-    for (const struct config_value *value = values->first; value != NULL; value = value->next) {
+    for (const struct tide_config_value *value = values->first; value != NULL;
+         value = value->next) {
         const char *other = config_key_name(values->table, value->key);
 
         if (strncmp(other, name, len) == 0 && (other[len] == '\0' || other[len] == '.'))
@@ -63,8 +66,8 @@ static const char *origin_of(const struct config_values *values, const char *nam
     return origin;
 }
 
-enum tide_err config_fail(const struct config_values *values, const char *name,
-                          struct tide_diag *diag, const char *format, ...)
+enum tide_err tide__config_fail(const struct tide_config_values *values, const char *name,
+                                struct tide_diag *diag, const char *format, ...)
 {
     const char *origin = origin_of(values, name);
     char message[sizeof(diag->text)];
@@ -80,7 +83,7 @@ enum tide_err config_fail(const struct config_values *values, const char *name,
 
 /* ---- Storing ---- */
 
-static void store(const struct config_value *value, void *member)
+static void store(const struct tide_config_value *value, void *member)
 {
     const struct config_key *key = value->key;
     uint64_t number = value->number;
@@ -97,7 +100,7 @@ static void store(const struct config_value *value, void *member)
         memcpy(member, &value->strings, sizeof(value->strings));
         break;
     case CONFIG_LIST:
-        *(const struct config_value **)member = value;
+        *(const struct tide_config_value **)member = value;
         break;
     case CONFIG_BOOL:
         *(bool *)member = number != 0;
@@ -111,31 +114,32 @@ static void store(const struct config_value *value, void *member)
 }
 
 /* Returns the default of a key in *room, or NULL if it has none. */
-static const struct config_value *default_of(const struct config_key *key,
-                                             struct config_value *room)
+static const struct tide_config_value *default_of(const struct config_key *key,
+                                                  struct tide_config_value *room)
 {
     enum tide_err err;
 
     if (key->fallback == NULL)
         return NULL;
-    *room = (struct config_value){.key = key, .text = key->fallback};
-    err = config_scalar_parse(room, NULL);
+    *room = (struct tide_config_value){.key = key, .text = key->fallback};
+    err = tide__config_scalar_parse(room, NULL);
     TIDE_ASSERT(err == TIDE_OK);
     return room;
 }
 
-void config_values_store(const struct config_values *values, unsigned properties, void *out)
+void tide__config_values_store(const struct tide_config_values *values, unsigned properties,
+                               void *out)
 {
     const struct config_table *table = values->table;
 
     for (const struct config_key *key = table->keys; key < table->keys + table->count; key++) {
-        const struct config_value *value;
-        struct config_value room;
+        const struct tide_config_value *value;
+        struct tide_config_value room;
 
         if (config_key_name(table, key) == NULL || (key->properties & CONFIG_RULER) != 0 ||
             (key->properties & properties) != properties)
             continue;
-        value = config_value_of(values, key);
+        value = tide__config_value_of(values, key);
         if (value != NULL && value->number == 0 && (key->properties & CONFIG_ZERO_IS_DEFAULT) != 0)
             value = NULL;
         if (value == NULL && !table->of_tenant)
@@ -147,7 +151,7 @@ void config_values_store(const struct config_values *values, unsigned properties
 
 /* ---- Writing ---- */
 
-void config_write_quoted(const char *text, struct tide_buf *out)
+void tide__config_write_quoted(const char *text, struct tide_buf *out)
 {
     tide_buf_byte(out, '"');
     for (const uint8_t *c = (const uint8_t *)text; *c != 0; c++) {
@@ -162,31 +166,31 @@ void config_write_quoted(const char *text, struct tide_buf *out)
 }
 
 /* Appends an item of a list as a YAML flow mapping. Booleans that are false are left out. */
-static void write_item(const struct config_values *item, struct tide_buf *out)
+static void write_item(const struct tide_config_values *item, struct tide_buf *out)
 {
     const struct config_table *table = item->table;
     const char *separator = "";
 
     tide_buf_byte(out, '{');
     for (const struct config_key *key = table->keys; key < table->keys + table->count; key++) {
-        const struct config_value *value = config_value_of(item, key);
+        const struct tide_config_value *value = tide__config_value_of(item, key);
 
         if (value == NULL || (key->type == CONFIG_BOOL && value->number == 0))
             continue;
         tide_buf_printf(out, "%s%s: ", separator, config_key_name(table, key));
         if (value->text != NULL && key->type != CONFIG_BOOL)
-            config_write_quoted(value->text, out);
+            tide__config_write_quoted(value->text, out);
         else
-            config_value_write(key, value, out);
+            tide__config_value_write(key, value, out);
         separator = ", ";
     }
     tide_buf_byte(out, '}');
 }
 
-void config_value_write(const struct config_key *key, const struct config_value *value,
-                        struct tide_buf *out)
+void tide__config_value_write(const struct config_key *key, const struct tide_config_value *value,
+                              struct tide_buf *out)
 {
-    struct config_value room;
+    struct tide_config_value room;
 
     if (value == NULL)
         value = default_of(key, &room);
@@ -197,14 +201,14 @@ void config_value_write(const struct config_key *key, const struct config_value 
     case CONFIG_SIZE:
     case CONFIG_DURATION:
     case CONFIG_RETENTION:
-        config_number_write(key->type, value->number, out);
+        tide__config_number_write(key->type, value->number, out);
         break;
     case CONFIG_STRINGS:
     case CONFIG_LIST:
         tide_buf_byte(out, '[');
         for (size_t i = 0; i < value->strings.count; i++) {
             tide_buf_str(out, i > 0 ? ", " : "");
-            config_write_quoted(value->strings.items[i], out);
+            tide__config_write_quoted(value->strings.items[i], out);
         }
         for (size_t i = 0; i < value->count; i++) {
             tide_buf_str(out, i > 0 ? ", " : "");

@@ -1,9 +1,9 @@
 /* The table of configuration keys. Parsing, defaults, ranges, flags, reloading, cluster settings,
  * the reference document and the chart's schema all follow from it. */
-#ifndef TIDEMARK_CONFIG_KEYS_H
-#define TIDEMARK_CONFIG_KEYS_H
+#ifndef TIDE_CONFIG_KEYS_PRIVATE_H
+#define TIDE_CONFIG_KEYS_PRIVATE_H
 
-#include "config.h"
+#include "tide/config/config.h"
 
 /* The name of the list of per-tenant overrides. */
 #define CONFIG_TENANTS "limits.tenants"
@@ -22,8 +22,8 @@ enum config_type {
     CONFIG_SIZE,      /* uint64_t, in bytes. */
     CONFIG_DURATION,  /* int64_t, in milliseconds. */
     CONFIG_RETENTION, /* The same, but "13m" is rejected, because months are probably meant. */
-    CONFIG_STRINGS,   /* struct config_strings */
-    CONFIG_LIST,      /* const struct config_value *: mappings with the keys of `items`. */
+    CONFIG_STRINGS,   /* struct tide_config_strings */
+    CONFIG_LIST,      /* const struct tide_config_value *: mappings with the keys of `items`. */
     CONFIG_YAML       /* Any value. Only with CONFIG_RULER. */
 };
 
@@ -69,7 +69,7 @@ struct config_table {
     bool of_tenant; /* Keys go by config_key.tenant. */
 };
 
-extern const struct config_table config_root_table, config_tenant_table;
+extern const struct config_table tide__config_root_table, tide__config_tenant_table;
 
 /* The items of lists. */
 struct config_selector_item {
@@ -81,7 +81,7 @@ struct config_blocked_item {
     bool regex;
 };
 struct config_relabel_item {
-    struct config_strings source_labels;
+    struct tide_config_strings source_labels;
     struct tide_relabel_rule rule; /* Without its source labels. */
 };
 
@@ -94,10 +94,12 @@ static inline const char *config_key_name(const struct config_table *table,
 
 /* ---- lookup.c ---- */
 
-const struct config_key *config_key_find(const struct config_table *table, struct tide_slice name);
+const struct config_key *tide__config_key_find(const struct config_table *table,
+                                               struct tide_slice name);
 /* Returns whether some key is in this section, such as "blocks.s3". */
-bool config_is_section(const struct config_table *table, struct tide_slice name);
+bool tide__config_is_section(const struct config_table *table, struct tide_slice name);
 /* Returns the key or section that an unknown name probably means, or an empty slice. */
-struct tide_slice config_key_suggest(const struct config_table *table, struct tide_slice name);
+struct tide_slice tide__config_key_suggest(const struct config_table *table,
+                                           struct tide_slice name);
 
 #endif

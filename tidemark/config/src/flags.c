@@ -1,5 +1,5 @@
 /* The configuration flags of `run` and `check-config`. */
-#include "resolve.h"
+#include "resolve_private.h"
 
 #include "tide/base/assert.h"
 
@@ -55,12 +55,13 @@ static const struct {
     {"metrics-interval", "use --self-scrape.interval"},
 };
 
-const char **config_flag(struct config_flags *flags, const char *key)
+const char **tide_config_flag(struct tide_config_flags *flags, const char *key)
 {
-    const struct config_key *row = config_key_find(&config_root_table, tide_slice_str(key));
+    const struct config_key *row =
+        tide__config_key_find(&tide__config_root_table, tide_slice_str(key));
 
     TIDE_ASSERT(row != NULL);
-    return &flags->values[row - config_root_table.keys];
+    return &flags->values[row - tide__config_root_table.keys];
 }
 
 /* Replaces the error about an unknown option if there is a better hint. */
@@ -69,7 +70,7 @@ static void explain_unknown(const char *argument, struct tide_diag *diag)
     const char *bare = argument + strspn(argument, "-");
     const int len = (int)strcspn(argument, "=");
     const struct tide_slice name = {(const uint8_t *)bare, strcspn(bare, "=")};
-    const struct config_key *key = config_key_find(&config_root_table, name);
+    const struct config_key *key = tide__config_key_find(&tide__config_root_table, name);
     const char *hint = NULL;
 
     for (size_t i = 0; i < sizeof(foreign_flags) / sizeof(foreign_flags[0]); i++)
@@ -112,8 +113,9 @@ static void describe(const struct config_key *key, struct flag_texts *out)
         (void)snprintf(out->help, sizeof(out->help), "%s", key->help);
 }
 
-enum tide_err config_flags_read(struct config_flags *flags, const struct tide_options *own,
-                                int argc, char **argv, int *rest_count, struct tide_diag *diag)
+enum tide_err tide_config_flags_read(struct tide_config_flags *flags,
+                                     const struct tide_options *own, int argc, char **argv,
+                                     int *rest_count, struct tide_diag *diag)
 {
     const struct tide_option_row general[] = {
         {"--config.file FILE", TIDE_OPTION_TEXT, &flags->config_path,
@@ -134,11 +136,11 @@ enum tide_err config_flags_read(struct config_flags *flags, const struct tide_op
         rows[all.count++] = own->rows[i];
     for (size_t i = 0; i < sizeof(general) / sizeof(general[0]); i++)
         rows[all.count++] = general[i];
-    for (size_t i = 0, n = 0; i < config_root_table.count; i++) {
-        if (config_root_table.keys[i].flag == NULL)
+    for (size_t i = 0, n = 0; i < tide__config_root_table.count; i++) {
+        if (tide__config_root_table.keys[i].flag == NULL)
             continue;
         TIDE_ASSERT(n < FLAGS_MAX);
-        describe(&config_root_table.keys[i], &texts[n]);
+        describe(&tide__config_root_table.keys[i], &texts[n]);
         rows[all.count++] = (struct tide_option_row){texts[n].name, TIDE_OPTION_TEXT,
                                                      &flags->values[i], texts[n].help};
         n++;
@@ -150,7 +152,7 @@ enum tide_err config_flags_read(struct config_flags *flags, const struct tide_op
     return TIDE_ERR_INVALID;
 }
 
-static enum tide_err assign(const char *assignment, struct config_values *root,
+static enum tide_err assign(const char *assignment, struct tide_config_values *root,
                             struct tide_diag *diag)
 {
     const size_t len = strcspn(assignment, "=: ");
@@ -160,27 +162,28 @@ static enum tide_err assign(const char *assignment, struct config_values *root,
     if (assignment[len] != '=')
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--set %.*s: expected KEY=VALUE", (int)len,
                              assignment);
-    if (config_path_parse((struct tide_slice){(const uint8_t *)assignment, len}, &path, &cause) !=
-        TIDE_OK)
+    if (tide__config_path_parse((struct tide_slice){(const uint8_t *)assignment, len}, &path,
+                                &cause) != TIDE_OK)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--set: %s", cause.text);
     if ((path.key->properties & CONFIG_SECRET) != 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--set: %s is a secret, and other users can read the command line; "
                              "use the configuration file or the environment",
                              path.key->name);
-    return config_set_path(root, path, tide_slice_str(assignment + len + 1), "--set", false, diag);
+    return tide__config_set_path(root, path, tide_slice_str(assignment + len + 1), "--set", false,
+                                 diag);
 }
 
-enum tide_err config_flags_apply(const struct config_flags *flags, struct config_values *root,
-                                 struct tide_diag *diag)
+enum tide_err tide__config_flags_apply(const struct tide_config_flags *flags,
+                                       struct tide_config_values *root, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < config_root_table.count; i++) {
-        const struct config_key *key = &config_root_table.keys[i];
+    for (size_t i = 0; err == TIDE_OK && i < tide__config_root_table.count; i++) {
+        const struct config_key *key = &tide__config_root_table.keys[i];
 
         if (flags->values[i] != NULL)
-            err = config_set(root, key, tide_slice_str(flags->values[i]), key->flag, diag);
+            err = tide__config_set(root, key, tide_slice_str(flags->values[i]), key->flag, diag);
     }
     for (size_t i = 0; err == TIDE_OK && i < flags->assignments.count; i++)
         err = assign(flags->assignments.items[i], root, diag);

@@ -1,5 +1,5 @@
 /* Loads a configuration, and compares two of them. */
-#include "resolve.h"
+#include "resolve_private.h"
 
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
@@ -32,11 +32,12 @@ static uint32_t compaction_cores(void)
 }
 
 /* Sets the defaults that depend on the machine, or on whether there is a cluster. */
-static void set_computed_defaults(struct config *c)
+static void set_computed_defaults(struct tide_config *c)
 {
     const uint64_t memory = tide_memory_limit("");
 
-    for (const struct config_value *value = c->values->first; value != NULL; value = value->next)
+    for (const struct tide_config_value *value = c->values->first; value != NULL;
+         value = value->next)
         if (tide_slice_starts(tide_slice_str(value->key->name), TIDE_SLICE("cluster.")))
             c->in_cluster = true;
     c->shards = c->in_cluster ? 1 : 4;
@@ -54,23 +55,23 @@ static void set_computed_defaults(struct config *c)
     c->blocks_compaction_concurrency = compaction_cores();
 }
 
-static enum tide_err resolve_otlp(struct config *c, struct tide_diag *diag)
+static enum tide_err resolve_otlp(struct tide_config *c, struct tide_diag *diag)
 {
-    const struct config_strings *attributes =
+    const struct tide_config_strings *attributes =
         c->otlp.promote_all ? &c->otlp_ignored : &c->otlp_promoted;
 
     if (c->otlp.promote_all && c->otlp_promoted.count > 0)
-        return config_fail(c->values, "otlp.promote_resource_attributes", diag,
-                           "cannot be combined with otlp.promote_all_resource_attributes");
+        return tide__config_fail(c->values, "otlp.promote_resource_attributes", diag,
+                                 "cannot be combined with otlp.promote_all_resource_attributes");
     if (!c->otlp.promote_all && c->otlp_ignored.count > 0)
-        return config_fail(c->values, "otlp.ignore_resource_attributes", diag,
-                           "requires otlp.promote_all_resource_attributes: true");
+        return tide__config_fail(c->values, "otlp.ignore_resource_attributes", diag,
+                                 "requires otlp.promote_all_resource_attributes: true");
     c->otlp.attributes = attributes->items;
     c->otlp.attribute_count = attributes->count;
     return TIDE_OK;
 }
 
-static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
+static enum tide_err resolve_server(struct tide_config *c, struct tide_diag *diag)
 {
     const char *resolution = c->query_max_source_resolution, *endpoint = c->tracing_endpoint;
     const struct tide_slice tenant = tide_slice_str(c->jaeger_tenant);
@@ -78,50 +79,53 @@ static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
     struct tide_diag why = {""};
 
     if (c->http_cors_origins != NULL && !tide_http_origins_ok(c->http_cors_origins))
-        return config_fail(c->values, "http.cors_origins", diag,
-                           "\"%s\" is neither * nor a comma-separated list of SCHEME://HOST:PORT "
-                           "without a path",
-                           c->http_cors_origins);
+        return tide__config_fail(
+            c->values, "http.cors_origins", diag,
+            "\"%s\" is neither * nor a comma-separated list of SCHEME://HOST:PORT "
+            "without a path",
+            c->http_cors_origins);
     if (strcmp(resolution, "auto") == 0)
         c->query_source_resolution_ms_max = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
     else if (!tide_duration_parse_months(tide_slice_str(resolution),
                                          &c->query_source_resolution_ms_max))
-        return config_fail(c->values, "query.max_source_resolution", diag,
-                           "\"%s\" is not a duration, such as 5m or 1h, or auto", resolution);
+        return tide__config_fail(c->values, "query.max_source_resolution", diag,
+                                 "\"%s\" is not a duration, such as 5m or 1h, or auto", resolution);
     if (c->self_scrape_interval_ms > 0 && c->self_scrape_interval_ms < SELF_SCRAPE_MS_MIN)
-        return config_fail(c->values, "self_scrape.interval", diag,
-                           "\"%s\" is neither 0s nor at least 1s",
-                           config_given(c->values, "self_scrape.interval")->text);
+        return tide__config_fail(c->values, "self_scrape.interval", diag,
+                                 "\"%s\" is neither 0s nor at least 1s",
+                                 tide__config_given(c->values, "self_scrape.interval")->text);
     if (endpoint != NULL && strncmp(endpoint, "http://", 7) != 0 &&
         strncmp(endpoint, "https://", 8) != 0)
-        return config_fail(c->values, "tracing.endpoint", diag,
-                           "\"%s\" is not a URL such as http://HOST:4318", tide_log_url(endpoint));
+        return tide__config_fail(c->values, "tracing.endpoint", diag,
+                                 "\"%s\" is not a URL such as http://HOST:4318",
+                                 tide_log_url(endpoint));
     if (tide_tenant_check("the name", tenant, &why) != TIDE_OK ||
         tide_tenant_writable(tenant, &why) != TIDE_OK)
-        return config_fail(c->values, "jaeger.tenant", diag, "%s", why.text);
+        return tide__config_fail(c->values, "jaeger.tenant", diag, "%s", why.text);
     if (tide_tenant_check("the name", scraped, &why) != TIDE_OK ||
         tide_tenant_writable(scraped, &why) != TIDE_OK)
-        return config_fail(c->values, "scraper.tenant", diag, "%s", why.text);
+        return tide__config_fail(c->values, "scraper.tenant", diag, "%s", why.text);
     if (tide_tenant_check("the name", tide_slice_str(c->dashboards_tenant), &why) != TIDE_OK)
-        return config_fail(c->values, "dashboards.tenant", diag, "%s", why.text);
+        return tide__config_fail(c->values, "dashboards.tenant", diag, "%s", why.text);
     return resolve_otlp(c, diag);
 }
 
 /* Collects the keys of `ruler` that the command line gives. Those in the file are not among the
  * values. */
-static enum tide_err resolve_ruler(struct config *c)
+static enum tide_err resolve_ruler(struct tide_config *c)
 {
     struct tide_buf yaml = {0};
     enum tide_err err;
 
-    for (const struct config_value *value = c->values->first; value != NULL; value = value->next) {
+    for (const struct tide_config_value *value = c->values->first; value != NULL;
+         value = value->next) {
         if ((value->key->properties & CONFIG_RULER) == 0)
             continue;
         tide_buf_printf(&yaml, "%s: ", strchr(value->key->name, '.') + 1);
         if (value->key->type == CONFIG_STRING)
-            config_write_quoted(value->text, &yaml);
+            tide__config_write_quoted(value->text, &yaml);
         else
-            config_value_write(value->key, value, &yaml);
+            tide__config_value_write(value->key, value, &yaml);
         tide_buf_byte(&yaml, '\n');
     }
     c->ruler.prometheus_tenant = c->scraper_tenant;
@@ -131,62 +135,63 @@ static enum tide_err resolve_ruler(struct config *c)
     return err;
 }
 
-static enum tide_err resolve(struct config *c, struct tide_diag *diag)
+static enum tide_err resolve(struct tide_config *c, struct tide_diag *diag)
 {
     enum tide_err err;
 
     set_computed_defaults(c);
-    config_values_store(c->values, 0, c);
+    tide__config_values_store(c->values, 0, c);
     c->logs_share.cache_bytes_max = c->blocks_cache_bytes_max / 4;
     c->traces_share.cache_bytes_max = c->logs_share.cache_bytes_max;
-    c->blocks_disk_cache_is_default = config_given(c->values, "blocks.disk_cache_size") == NULL;
-    err = config_resolve_cluster(c, diag);
+    c->blocks_disk_cache_is_default =
+        tide__config_given(c->values, "blocks.disk_cache_size") == NULL;
+    err = tide__config_resolve_cluster(c, diag);
     if (err == TIDE_OK)
         err = resolve_server(c, diag);
     if (err == TIDE_OK)
-        err = config_resolve_shared(c, diag);
+        err = tide__config_resolve_shared(c, diag);
     if (err == TIDE_OK)
-        err = config_resolve_relabeling(c, diag);
+        err = tide__config_resolve_relabeling(c, diag);
     if (err == TIDE_OK)
-        err = config_settings_write(c->values, false, &c->cluster_settings_given);
+        err = tide__config_settings_write(c->values, false, &c->cluster_settings_given);
     if (err == TIDE_OK)
-        err = config_settings_write(c->values, true, &c->cluster_settings);
+        err = tide__config_settings_write(c->values, true, &c->cluster_settings);
     return err == TIDE_OK ? resolve_ruler(c) : err;
 }
 
-enum tide_err config_load(const struct config_flags *flags, struct config *out,
-                          struct tide_diag *diag)
+enum tide_err tide_config_load(const struct tide_config_flags *flags, struct tide_config *out,
+                               struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct config_values *root = arena == NULL ? NULL : config_values_new(arena);
+    struct tide_config_values *root = arena == NULL ? NULL : tide__config_values_new(arena);
     enum tide_err err = root == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    *out = (struct config){.arena = arena, .values = root};
+    *out = (struct tide_config){.arena = arena, .values = root};
     out->ruler.path = flags->config_path;
     out->ruler.expand_env = flags->expand_env;
     if (err == TIDE_OK && flags->config_path != NULL)
-        err = config_read_file(root, flags->config_path, flags->expand_env, diag);
+        err = tide__config_read_file(root, flags->config_path, flags->expand_env, diag);
     if (err == TIDE_OK)
-        err = config_flags_apply(flags, root, diag);
+        err = tide__config_flags_apply(flags, root, diag);
     if (err == TIDE_OK)
         err = resolve(out, diag);
     if (err != TIDE_OK)
-        config_deinit(out);
+        tide_config_deinit(out);
     return err;
 }
 
-void config_deinit(struct config *config)
+void tide_config_deinit(struct tide_config *config)
 {
     tide_tenant_relabel_unref(config->tenant_relabel);
-    config_selectors_release(config->parsed_selectors);
+    tide__config_selectors_release(config->parsed_selectors);
     tide_buf_deinit(&config->cluster_settings_given);
     tide_buf_deinit(&config->cluster_settings);
     tide_arena_free(config->arena);
-    *config = (struct config){.arena = NULL};
+    *config = (struct tide_config){.arena = NULL};
 }
 
-size_t config_restart_keys(const struct config *running, const struct config *next,
-                           struct tide_buf *out)
+size_t tide_config_restart_keys(const struct tide_config *running, const struct tide_config *next,
+                                struct tide_buf *out)
 {
     /* A cluster-wide key does not wait for a restart either: the cluster's value applies. */
     const unsigned applied =
@@ -194,15 +199,15 @@ size_t config_restart_keys(const struct config *running, const struct config *ne
     struct tide_buf before = {0}, after = {0};
     size_t count = 0;
 
-    for (size_t i = 0; i < config_root_table.count; i++) {
-        const struct config_key *key = &config_root_table.keys[i];
+    for (size_t i = 0; i < tide__config_root_table.count; i++) {
+        const struct config_key *key = &tide__config_root_table.keys[i];
 
         if (key->name == NULL || (key->properties & applied) != 0)
             continue;
         tide_buf_reset(&before);
         tide_buf_reset(&after);
-        config_value_write(key, config_value_of(running->values, key), &before);
-        config_value_write(key, config_value_of(next->values, key), &after);
+        tide__config_value_write(key, tide__config_value_of(running->values, key), &before);
+        tide__config_value_write(key, tide__config_value_of(next->values, key), &after);
         if (!tide_slice_eq(tide_buf_view(&before), tide_buf_view(&after)))
             tide_buf_printf(out, "%s%s", count++ > 0 ? "," : "", key->name);
     }

@@ -1,6 +1,6 @@
 /* Authentication and authorization between the processes of a cluster: the join token, mutual TLS,
  * and what the holder of a certificate may call. */
-#include "resolve.h"
+#include "resolve_private.h"
 
 #include "tide/base/file.h"
 #include "tide/rpc/rpc.h"
@@ -12,30 +12,31 @@
 /* A shorter token could be guessed. */
 #define TOKEN_BYTES_MIN 16u
 
-static enum tide_err check_tokens(const struct config *c, struct tide_diag *diag)
+static enum tide_err check_tokens(const struct tide_config *c, struct tide_diag *diag)
 {
     const char *text = c->join_tokens;
 
     if (*text == '\0')
-        return config_fail(c->values, TOKEN_KEY, diag, "there is no token");
+        return tide__config_fail(c->values, TOKEN_KEY, diag, "there is no token");
     while (*text != '\0') {
         const size_t len = strcspn(text, "\n");
 
         for (size_t i = 0; i < len; i++)
             if (text[i] <= ' ' || text[i] > '~')
-                return config_fail(c->values, TOKEN_KEY, diag,
-                                   "a token contains a blank or another character that is not "
-                                   "allowed");
+                return tide__config_fail(
+                    c->values, TOKEN_KEY, diag,
+                    "a token contains a blank or another character that is not "
+                    "allowed");
         if (len < TOKEN_BYTES_MIN)
-            return config_fail(c->values, TOKEN_KEY, diag, "a token has less than %u characters",
-                               TOKEN_BYTES_MIN);
+            return tide__config_fail(c->values, TOKEN_KEY, diag,
+                                     "a token has less than %u characters", TOKEN_BYTES_MIN);
         text += len + (text[len] == '\n');
     }
     return TIDE_OK;
 }
 
 /* Reads the tokens from their file, or from the environment. */
-static enum tide_err read_tokens(struct config *c, struct tide_diag *diag)
+static enum tide_err read_tokens(struct tide_config *c, struct tide_diag *diag)
 {
     const char *variable = getenv("TIDEMARK_JOIN_TOKEN");
     struct tide_diag cause = {{0}};
@@ -56,7 +57,7 @@ static enum tide_err read_tokens(struct config *c, struct tide_diag *diag)
         trimmed.len == 0 ? "" : tide_arena_printf(c->arena, "%.*s", TIDE_SLICE_ARGS(trimmed));
     tide_buf_deinit(&text);
     if (err != TIDE_OK)
-        return config_fail(c->values, TOKEN_KEY, diag, "%s", cause.text);
+        return tide__config_fail(c->values, TOKEN_KEY, diag, "%s", cause.text);
     return c->join_tokens == NULL ? TIDE_ERR_NO_MEMORY : check_tokens(c, diag);
 }
 
@@ -65,7 +66,7 @@ static struct tide_slice slice_or_null(const char *text)
     return text != NULL ? tide_slice_str(text) : (struct tide_slice){0};
 }
 
-static struct tide_tls_config tls_config_of(const struct config_tls *tls)
+static struct tide_tls_config tls_config_of(const struct tide_config_tls *tls)
 {
     return (struct tide_tls_config){.ca.path = slice_or_null(tls->ca),
                                     .cert.path = slice_or_null(tls->cert),
@@ -73,34 +74,35 @@ static struct tide_tls_config tls_config_of(const struct config_tls *tls)
                                     .server_name = slice_or_null(tls->server_name)};
 }
 
-enum tide_err config_resolve_auth(struct config *c, struct tide_diag *diag)
+enum tide_err tide__config_resolve_auth(struct tide_config *c, struct tide_diag *diag)
 {
-    const struct config_tls *tls = &c->tls;
+    const struct tide_config_tls *tls = &c->tls;
     const struct tide_tls_config files = tls_config_of(tls);
     struct tide_diag cause = {{0}};
 
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
-        return config_fail(c->values, "cluster.tls", diag,
-                           "ca_file, cert_file and key_file must be set together");
+        return tide__config_fail(c->values, "cluster.tls", diag,
+                                 "ca_file, cert_file and key_file must be set together");
     if (tls->server_name != NULL && tls->ca == NULL)
-        return config_fail(c->values, "cluster.tls.server_name", diag,
-                           "requires ca_file, cert_file and key_file");
+        return tide__config_fail(c->values, "cluster.tls.server_name", diag,
+                                 "requires ca_file, cert_file and key_file");
     if (tls->mode != TIDE_RPC_TLS_REQUIRE && tls->ca == NULL)
-        return config_fail(c->values, "cluster.tls.mode", diag,
-                           "requires ca_file, cert_file and key_file");
+        return tide__config_fail(c->values, "cluster.tls.mode", diag,
+                                 "requires ca_file, cert_file and key_file");
     if (tls->ingesters.count + tls->operators.count + tls->distributors.count + tls->rulers.count +
                 tls->others.count >
             0 &&
         (tls->ca == NULL || tls->ingesters.count == 0))
-        return config_fail(c->values, "cluster.tls.client_names", diag,
-                           "requires ca_file, cert_file and key_file, and the names of ingesters");
+        return tide__config_fail(
+            c->values, "cluster.tls.client_names", diag,
+            "requires ca_file, cert_file and key_file, and the names of ingesters");
     if (tls->ca != NULL && tide_rpc_tls_check(&files, &cause) != TIDE_OK)
-        return config_fail(c->values, "cluster.tls", diag, "%s", cause.text);
+        return tide__config_fail(c->values, "cluster.tls", diag, "%s", cause.text);
     return read_tokens(c, diag);
 }
 
 /* Returns whether one of the names, each followed by a NUL, is in a list. */
-static bool is_in(struct tide_slice names, const struct config_strings *list)
+static bool is_in(struct tide_slice names, const struct tide_config_strings *list)
 {
     while (names.len > 0) {
         const size_t len = strlen((const char *)names.ptr);
@@ -153,8 +155,8 @@ static enum role role_for(const char *method)
 /* Implements tide_rpc_options.admits. */
 static bool admits(void *context, const char *method, struct tide_slice names)
 {
-    const struct config_tls *tls = context;
-    const struct config_strings *const lists[ROLES] = {
+    const struct tide_config_tls *tls = context;
+    const struct tide_config_strings *const lists[ROLES] = {
         &tls->distributors, &tls->rulers, &tls->others, &tls->operators, &tls->ingesters};
 
     for (size_t role = role_for(method); role < ROLES; role++)
@@ -163,17 +165,17 @@ static bool admits(void *context, const char *method, struct tide_slice names)
     return false;
 }
 
-struct tide_rpc_options config_rpc(const struct config *config)
+struct tide_rpc_options tide_config_rpc(const struct tide_config *config)
 {
-    const struct config_tls *tls = &config->tls;
+    const struct tide_config_tls *tls = &config->tls;
 
-    return (struct tide_rpc_options){.tls = tls_config_of(tls),
-                                     .tls_mode = (enum tide_rpc_tls_mode)tls->mode,
-                                     .tcp_port = (uint16_t)config->tcp_port,
-                                     .tcp_port_optional =
-                                         config_given(config->values, "cluster.tcp_port") == NULL,
-                                     .tokens = config->join_tokens,
-                                     .token_optional = config->join_token_optional,
-                                     .admits = tls->ingesters.count > 0 ? admits : NULL,
-                                     .admits_context = (void *)(uintptr_t)tls};
+    return (struct tide_rpc_options){
+        .tls = tls_config_of(tls),
+        .tls_mode = (enum tide_rpc_tls_mode)tls->mode,
+        .tcp_port = (uint16_t)config->tcp_port,
+        .tcp_port_optional = tide__config_given(config->values, "cluster.tcp_port") == NULL,
+        .tokens = config->join_tokens,
+        .token_optional = config->join_token_optional,
+        .admits = tls->ingesters.count > 0 ? admits : NULL,
+        .admits_context = (void *)(uintptr_t)tls};
 }

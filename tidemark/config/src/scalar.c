@@ -1,5 +1,5 @@
 /* Parses and formats scalar values. */
-#include "values.h"
+#include "values_private.h"
 
 #include "tide/base/number.h"
 #include "tide/cluster/map.h"
@@ -13,7 +13,7 @@
 static const char *const size_units[] = {"", "KiB", "MiB", "GiB", "TiB"};
 #define SIZE_UNITS (sizeof(size_units) / sizeof(size_units[0]))
 
-uint64_t config_key_max(const struct config_key *key)
+uint64_t tide__config_key_max(const struct config_key *key)
 {
     if (key->max != 0)
         return key->max;
@@ -43,7 +43,7 @@ static bool is_host(const char *text, size_t len)
     return strpbrk(host, ":[]/%") == NULL;
 }
 
-bool config_is_address(const char *text, bool need_host)
+bool tide__config_is_address(const char *text, bool need_host)
 {
     const char *colon = strrchr(text, ':');
     int64_t port;
@@ -85,7 +85,7 @@ static bool parse_size(const char *text, uint64_t *out)
     return false;
 }
 
-void config_number_write(enum config_type type, uint64_t number, struct tide_buf *out)
+void tide__config_number_write(enum config_type type, uint64_t number, struct tide_buf *out)
 {
     size_t unit = 0;
 
@@ -105,7 +105,7 @@ void config_number_write(enum config_type type, uint64_t number, struct tide_buf
 }
 
 /* Reports a value that is not a `what`, or is below the minimum. */
-static enum tide_err fail_quantity(const struct config_value *value, const char *what,
+static enum tide_err fail_quantity(const struct tide_config_value *value, const char *what,
                                    const char *examples, struct tide_diag *diag)
 {
     struct tide_buf bound = {0};
@@ -113,7 +113,7 @@ static enum tide_err fail_quantity(const struct config_value *value, const char 
     tide_buf_str(&bound, what);
     if (value->key->min > 0) {
         tide_buf_str(&bound, " of at least ");
-        config_number_write(value->key->type, value->key->min, &bound);
+        tide__config_number_write(value->key->type, value->key->min, &bound);
     }
     tide_diag_set(diag, "\"%s\" is not a %.*s, such as %s", value->text,
                   TIDE_SLICE_ARGS(tide_buf_view(&bound)), examples);
@@ -121,7 +121,7 @@ static enum tide_err fail_quantity(const struct config_value *value, const char 
     return TIDE_ERR_INVALID;
 }
 
-static enum tide_err parse_duration(struct config_value *value, struct tide_diag *diag)
+static enum tide_err parse_duration(struct tide_config_value *value, struct tide_diag *diag)
 {
     const char *text = value->text;
     int64_t ms;
@@ -136,7 +136,7 @@ static enum tide_err parse_duration(struct config_value *value, struct tide_diag
     return TIDE_OK;
 }
 
-static enum tide_err parse_fraction(struct config_value *value, struct tide_diag *diag)
+static enum tide_err parse_fraction(struct tide_config_value *value, struct tide_diag *diag)
 {
     double fraction;
 
@@ -150,7 +150,7 @@ static enum tide_err parse_fraction(struct config_value *value, struct tide_diag
 
 /* ---- Words ---- */
 
-static enum tide_err parse_choice(struct config_value *value, const char *const *choices,
+static enum tide_err parse_choice(struct tide_config_value *value, const char *const *choices,
                                   struct tide_diag *diag)
 {
     struct tide_buf all = {0};
@@ -167,13 +167,13 @@ static enum tide_err parse_choice(struct config_value *value, const char *const 
 }
 
 /* The messages do not quote the string, which may be a secret. */
-static enum tide_err check_string(const struct config_value *value, struct tide_diag *diag)
+static enum tide_err check_string(const struct tide_config_value *value, struct tide_diag *diag)
 {
     const struct config_key *key = value->key;
 
-    if (strlen(value->text) > config_key_max(key))
+    if (strlen(value->text) > tide__config_key_max(key))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the value is longer than %" PRIu64 " bytes",
-                             config_key_max(key));
+                             tide__config_key_max(key));
     /* A cluster setting is one line of text. */
     for (const char *c = value->text; (key->properties & CONFIG_CLUSTER_WIDE) != 0 && *c != 0; c++)
         if ((uint8_t)*c < ' ' || *c == 0x7f)
@@ -181,7 +181,7 @@ static enum tide_err check_string(const struct config_value *value, struct tide_
     return TIDE_OK;
 }
 
-enum tide_err config_scalar_parse(struct config_value *value, struct tide_diag *diag)
+enum tide_err tide__config_scalar_parse(struct tide_config_value *value, struct tide_diag *diag)
 {
     static const char *const booleans[] = {"false", "true", NULL};
     const struct config_key *key = value->key;
@@ -192,7 +192,7 @@ enum tide_err config_scalar_parse(struct config_value *value, struct tide_diag *
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the value is missing");
     switch (key->type) {
     case CONFIG_ADDRESS:
-        if (config_is_address(value->text, false))
+        if (tide__config_is_address(value->text, false))
             return TIDE_OK;
         return tide_diag_err(diag, TIDE_ERR_INVALID, "\"%s\" is not HOST:PORT or :PORT",
                              value->text);
@@ -203,11 +203,11 @@ enum tide_err config_scalar_parse(struct config_value *value, struct tide_diag *
     case CONFIG_INTEGER:
         rest = parse_digits(value->text, &value->number);
         if (rest != NULL && *rest == '\0' && value->number >= key->min &&
-            value->number <= config_key_max(key))
+            value->number <= tide__config_key_max(key))
             return TIDE_OK;
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "\"%s\" is not a number from %" PRIu64 " to %" PRIu64, value->text,
-                             key->min, config_key_max(key));
+                             key->min, tide__config_key_max(key));
     case CONFIG_FRACTION:
         return parse_fraction(value, diag);
     case CONFIG_SIZE:

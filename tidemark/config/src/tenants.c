@@ -1,6 +1,6 @@
 /* Builds the per-tenant tables of retention, limits and relabeling from the global keys and the
  * overrides in limits.tenants. */
-#include "resolve.h"
+#include "resolve_private.h"
 
 #include "tide/base/regex.h"
 #include "tide/tenant/tenant.h"
@@ -17,21 +17,22 @@
 /* The default retention of Tidemark's own metrics. */
 #define SELF_RETENTION_MS (15 * DAY_MS)
 
-static size_t override_count(const struct config *c)
+static size_t override_count(const struct tide_config *c)
 {
     return c->tenant_overrides == NULL ? 0 : c->tenant_overrides->count;
 }
 
 /* If the file of a cluster's process names no store, the cluster settings do. */
-static bool has_blocks(const struct config *c)
+static bool has_blocks(const struct tide_config *c)
 {
-    return c->blocks_store != NULL || config_given(c->values, "blocks.store") == NULL;
+    return c->blocks_store != NULL || tide__config_given(c->values, "blocks.store") == NULL;
 }
 
 /* ---- Retention ---- */
 
 /* values are those of the root or of a tenant. */
-static enum tide_err check_retention(const struct config *c, const struct config_values *values,
+static enum tide_err check_retention(const struct tide_config *c,
+                                     const struct tide_config_values *values,
                                      struct tide_retention *retention, struct tide_diag *diag)
 {
     static const char *const names[TIDE_RESOLUTIONS] = {"blocks.retention_5m",
@@ -39,50 +40,52 @@ static enum tide_err check_retention(const struct config *c, const struct config
     struct tide_signal_retention *metrics = &retention->of[TIDE_SIGNAL_METRICS];
 
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
-        const struct config_key *key = config_key_find(c->values->table, tide_slice_str(names[i]));
+        const struct config_key *key =
+            tide__config_key_find(c->values->table, tide_slice_str(names[i]));
 
         if (metrics->time_ms == 0 || metrics->time_ms >= DOWNSAMPLING_RETENTION_MS_MIN ||
             metrics->rows_ms[i] <= metrics->time_ms)
             continue;
-        if (config_value_of(values, key) != NULL)
-            return config_fail(values, "retention", diag,
-                               "must be 30d at least if %s is longer, because samples are "
-                               "downsampled when they are some weeks old",
-                               config_key_name(values->table, key));
+        if (tide__config_value_of(values, key) != NULL)
+            return tide__config_fail(values, "retention", diag,
+                                     "must be 30d at least if %s is longer, because samples are "
+                                     "downsampled when they are some weeks old",
+                                     config_key_name(values->table, key));
         metrics->rows_ms[i] = 0; /* The inherited value is meant for longer retentions. */
     }
     if (metrics->bytes_max > 0 && !has_blocks(c))
-        return config_fail(values, "retention_size", diag,
-                           "limits the size of blocks, but blocks.store is none");
+        return tide__config_fail(values, "retention_size", diag,
+                                 "limits the size of blocks, but blocks.store is none");
     if (retention->of[TIDE_SIGNAL_LOGS].bytes_max > 0 && !has_blocks(c))
-        return config_fail(values,
-                           values == c->values ? "logs.retention_size" : "logs_retention_size",
-                           diag, "limits the size of blocks, but blocks.store is none");
+        return tide__config_fail(
+            values, values == c->values ? "logs.retention_size" : "logs_retention_size", diag,
+            "limits the size of blocks, but blocks.store is none");
     if (retention->of[TIDE_SIGNAL_TRACES].bytes_max > 0 && !has_blocks(c))
-        return config_fail(values,
-                           values == c->values ? "traces.retention_size" : "traces_retention_size",
-                           diag, "limits the size of blocks, but blocks.store is none");
+        return tide__config_fail(
+            values, values == c->values ? "traces.retention_size" : "traces_retention_size", diag,
+            "limits the size of blocks, but blocks.store is none");
     return TIDE_OK;
 }
 
-static enum tide_err resolve_list(struct config *c, const struct config_values *owner,
+static enum tide_err resolve_list(struct tide_config *c, const struct tide_config_values *owner,
                                   const char *key, enum tide_signal_id signal,
                                   struct tide_retention *retention, struct tide_selectors *out,
                                   struct tide_diag *diag)
 {
-    const struct config_value *list = config_given(owner, key);
+    const struct tide_config_value *list = tide__config_given(owner, key);
 
     *out = (struct tide_selectors){NULL, 0};
     if (list == NULL || list->count == 0)
         return TIDE_OK;
     if (!has_blocks(c))
-        return config_fail(owner, key, diag,
-                           "samples are deleted when blocks are compacted, but blocks.store is "
-                           "none");
-    return config_resolve_selectors(c, owner, key, signal, &retention->of[signal], out, diag);
+        return tide__config_fail(
+            owner, key, diag,
+            "samples are deleted when blocks are compacted, but blocks.store is "
+            "none");
+    return tide__config_resolve_selectors(c, owner, key, signal, &retention->of[signal], out, diag);
 }
 
-static enum tide_err selectors_append(struct config *c, struct tide_selectors more,
+static enum tide_err selectors_append(struct tide_config *c, struct tide_selectors more,
                                       struct tide_selectors *to)
 {
     struct tide_selector_retention *both;
@@ -99,8 +102,9 @@ static enum tide_err selectors_append(struct config *c, struct tide_selectors mo
 }
 
 /* Appends the selector of tiered retention, if the root or a tenant has that. */
-static enum tide_err resolve_sampling(struct config *c, const struct config_values *values,
-                                      const struct config_tenant *tenant,
+static enum tide_err resolve_sampling(struct tide_config *c,
+                                      const struct tide_config_values *values,
+                                      const struct tide_config_tenant *tenant,
                                       struct tide_selectors *out, struct tide_diag *diag)
 {
     const struct tide_traces_sampling sampling = {tenant->trace_sampling.slow_ms,
@@ -111,7 +115,7 @@ static enum tide_err resolve_sampling(struct config *c, const struct config_valu
     if (selector.time_ms == 0)
         return TIDE_OK;
     if (!has_blocks(c))
-        return config_fail(
+        return tide__config_fail(
             values, values == c->values ? "traces.sample_after" : "traces_sample_after", diag,
             "traces are sampled when blocks are compacted, but blocks.store is none");
     selector.matchers = tide_traces_sampling_matcher(sampling, c->arena);
@@ -122,8 +126,9 @@ static enum tide_err resolve_sampling(struct config *c, const struct config_valu
 
 /* Resolves the selectors of metrics and of logs into one list. Each comes from the root or from a
  * tenant. */
-static enum tide_err resolve_selectors(struct config *c, const struct config_values *of_metrics,
-                                       const struct config_values *of_logs,
+static enum tide_err resolve_selectors(struct tide_config *c,
+                                       const struct tide_config_values *of_metrics,
+                                       const struct tide_config_values *of_logs,
                                        struct tide_retention *retention, struct tide_selectors *out,
                                        struct tide_diag *diag)
 {
@@ -148,15 +153,16 @@ static bool same_times(const struct tide_retention *a, const struct tide_retenti
            a->of[TIDE_SIGNAL_LOGS].time_ms == b->of[TIDE_SIGNAL_LOGS].time_ms;
 }
 
-static bool same_sampling(const struct config_tenant *a, const struct config_tenant *b)
+static bool same_sampling(const struct tide_config_tenant *a, const struct tide_config_tenant *b)
 {
     return a->trace_sampling.after_ms == b->trace_sampling.after_ms &&
            a->trace_sampling.slow_ms == b->trace_sampling.slow_ms &&
            a->trace_sampling.fraction == b->trace_sampling.fraction;
 }
 
-static enum tide_err resolve_retention(struct config *c, const struct config_values *values,
-                                       const struct config_tenant *tenant,
+static enum tide_err resolve_retention(struct tide_config *c,
+                                       const struct tide_config_values *values,
+                                       const struct tide_config_tenant *tenant,
                                        struct tide_tenant_retention *out, struct tide_diag *diag)
 {
     enum tide_err err;
@@ -181,7 +187,7 @@ static enum tide_err resolve_retention(struct config *c, const struct config_val
 }
 
 /* Returns the retention of Tidemark's own metrics, if limits.tenants does not have their tenant. */
-static struct tide_tenant_retention self_retention(const struct config *c)
+static struct tide_tenant_retention self_retention(const struct tide_config *c)
 {
     struct tide_tenant_retention self = {.tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL),
                                          .retention = c->retention};
@@ -198,7 +204,8 @@ static struct tide_tenant_retention self_retention(const struct config *c)
 /* ---- Limits ---- */
 
 /* *out is left unchanged if there is no list. */
-static enum tide_err resolve_blocked(const struct config *c, const struct config_value *list,
+static enum tide_err resolve_blocked(const struct tide_config *c,
+                                     const struct tide_config_value *list,
                                      struct tide_blocked_queries *out, struct tide_diag *diag)
 {
     struct tide_blocked_query *queries;
@@ -213,13 +220,13 @@ static enum tide_err resolve_blocked(const struct config *c, const struct config
         struct tide_diag cause = {{0}};
         struct tide_regex *regex;
 
-        config_values_store(&list->items[i], 0, &item);
+        tide__config_values_store(&list->items[i], 0, &item);
         queries[i].pattern = tide_slice_str(item.pattern);
         queries[i].is_regex = item.regex;
         if (!item.regex)
             continue;
         if (tide_regex_new_search(queries[i].pattern, &regex, &cause) != TIDE_OK)
-            return config_fail(&list->items[i], "pattern", diag, "%s", cause.text);
+            return tide__config_fail(&list->items[i], "pattern", diag, "%s", cause.text);
         tide_regex_free(regex);
     }
     *out = (struct tide_blocked_queries){queries, list->count};
@@ -227,9 +234,10 @@ static enum tide_err resolve_blocked(const struct config *c, const struct config
 }
 
 /* name is that of the key in `values`. */
-static enum tide_err resolve_dimensions(struct config *c, const struct config_values *values,
-                                        const char *name, struct config_strings keys,
-                                        struct tide_slice *out, struct tide_diag *diag)
+static enum tide_err resolve_dimensions(struct tide_config *c,
+                                        const struct tide_config_values *values, const char *name,
+                                        struct tide_config_strings keys, struct tide_slice *out,
+                                        struct tide_diag *diag)
 {
     struct tide_span_dimensions dimensions;
     struct tide_diag cause = {{0}};
@@ -242,13 +250,13 @@ static enum tide_err resolve_dimensions(struct config *c, const struct config_va
     err = out->ptr == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&packed);
     tide_buf_deinit(&packed);
     if (err == TIDE_OK && !tide_span_dimensions_read(*out, &dimensions, &cause))
-        return config_fail(values, name, diag, "%s", cause.text);
+        return tide__config_fail(values, name, diag, "%s", cause.text);
     return err;
 }
 
 /* Tidemark's own metrics are exempt from the global series limits: no client writes to their
  * tenant, and alerts would be silent without some of them. */
-static struct tide_tenant_limits inherited_limits(const struct config *c, const char *tenant)
+static struct tide_tenant_limits inherited_limits(const struct tide_config *c, const char *tenant)
 {
     struct tide_tenant_limits limits = c->defaults.limits;
 
@@ -257,17 +265,17 @@ static struct tide_tenant_limits inherited_limits(const struct config *c, const 
     return limits;
 }
 
-bool config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
-                       struct config_limit *out)
+bool tide_config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
+                            struct tide_config_limit *out)
 {
-    const size_t start = offsetof(struct config_tenant, limits);
+    const size_t start = offsetof(struct tide_config_tenant, limits);
 
-    while (*cursor < config_tenant_table.count) {
-        const struct config_key *key = &config_tenant_table.keys[(*cursor)++];
+    while (*cursor < tide__config_tenant_table.count) {
+        const struct config_key *key = &tide__config_tenant_table.keys[(*cursor)++];
         uint32_t small;
 
-        *out = (struct config_limit){.name = key->tenant};
-        if (key->offset == offsetof(struct config_tenant, blocked_queries))
+        *out = (struct tide_config_limit){.name = key->tenant};
+        if (key->offset == offsetof(struct tide_config_tenant, blocked_queries))
             return true;
         if (key->tenant == NULL || key->offset < start || key->offset >= start + sizeof(*limits))
             continue;
@@ -287,21 +295,22 @@ bool config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
 
 /* ---- All tenants ---- */
 
-static enum tide_err resolve_tenant(struct config *c, const struct config_values *values,
+static enum tide_err resolve_tenant(struct tide_config *c, const struct tide_config_values *values,
                                     struct tide_tenant_retention *retention,
                                     struct tide_limits_override *limits, struct tide_diag *diag)
 {
-    const char *name = config_given(values, "name")->text;
-    struct config_tenant tenant = {.limits = inherited_limits(c, name),
-                                   .retention = c->defaults.retention,
-                                   .trace_sampling = c->defaults.trace_sampling,
-                                   .span_metrics_dimensions = c->defaults.span_metrics_dimensions};
+    const char *name = tide__config_given(values, "name")->text;
+    struct tide_config_tenant tenant = {.limits = inherited_limits(c, name),
+                                        .retention = c->defaults.retention,
+                                        .trace_sampling = c->defaults.trace_sampling,
+                                        .span_metrics_dimensions =
+                                            c->defaults.span_metrics_dimensions};
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
     if (tide_tenant_check("invalid", tide_slice_str(name), &cause) != TIDE_OK)
-        return config_fail(values, "name", diag, "%s", cause.text);
-    config_values_store(values, 0, &tenant);
+        return tide__config_fail(values, "name", diag, "%s", cause.text);
+    tide__config_values_store(values, 0, &tenant);
     *limits = (struct tide_limits_override){
         .tenant = tide_slice_str(name), .limits = tenant.limits, .blocked = c->limits.blocked};
     err = resolve_blocked(c, tenant.blocked_queries, &limits->blocked, diag);
@@ -320,7 +329,7 @@ static int by_tenant(const void *a, const void *b)
     return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
 }
 
-enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
+enum tide_err tide__config_resolve_tenants(struct tide_config *c, struct tide_diag *diag)
 {
     /* Without them, errors in staging and in production would be one number. */
     static const char *environment_keys[] = {"deployment.environment.name",
@@ -344,9 +353,9 @@ enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
         err = resolve_sampling(c, c->values, &c->defaults, &c->selectors, diag);
     if (err == TIDE_OK)
         err = resolve_blocked(c, c->defaults.blocked_queries, &c->limits.blocked, diag);
-    if (config_given(c->values, "span_metrics.dimensions") == NULL)
+    if (tide__config_given(c->values, "span_metrics.dimensions") == NULL)
         c->defaults.span_metrics_dimensions =
-            (struct config_strings){.items = environment_keys, .count = 2};
+            (struct tide_config_strings){.items = environment_keys, .count = 2};
     if (err == TIDE_OK)
         err = resolve_dimensions(c, c->values, "span_metrics.dimensions",
                                  c->defaults.span_metrics_dimensions, &c->limits.dimensions, diag);
@@ -368,33 +377,34 @@ enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
     c->tenant_count = c->limits.count = count;
     for (size_t i = 1; i < count; i++)
         if (tide_slice_eq(limits[i - 1].tenant, limits[i].tenant))
-            return config_fail(c->values, CONFIG_TENANTS, diag, "\"%.*s\" occurs twice",
-                               TIDE_SLICE_ARGS(limits[i].tenant));
+            return tide__config_fail(c->values, CONFIG_TENANTS, diag, "\"%.*s\" occurs twice",
+                                     TIDE_SLICE_ARGS(limits[i].tenant));
     return TIDE_OK;
 }
 
 /* ---- Relabeling ---- */
 
 /* values are those of the root or of a tenant. A tenant inherits nothing here. */
-static enum tide_err relabeling_of(const struct config *c, const struct config_values *values,
-                                   const struct config_tenant *tenant,
+static enum tide_err relabeling_of(const struct tide_config *c,
+                                   const struct tide_config_values *values,
+                                   const struct tide_config_tenant *tenant,
                                    struct tide_tenant_relabel_config *out, struct tide_diag *diag)
 {
-    const struct config_value *list = tenant->relabel_configs;
+    const struct tide_config_value *list = tenant->relabel_configs;
     const size_t count = list == NULL ? 0 : list->count;
     struct tide_relabel_rule *rules = tide_arena_new_array(c->arena, count + 1, sizeof(*rules));
 
     if (rules == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (tenant->ha_cluster_label != NULL && tenant->ha_replica_label == NULL)
-        return config_fail(values, "ha.cluster_label", diag, "requires ha.replica_label");
+        return tide__config_fail(values, "ha.cluster_label", diag, "requires ha.replica_label");
     if (tenant->ha_replica_label != NULL &&
         strcmp(tenant->ha_replica_label, TIDE_LABEL_METRIC) == 0)
-        return config_fail(values, "ha.replica_label", diag, "cannot be " TIDE_LABEL_METRIC);
+        return tide__config_fail(values, "ha.replica_label", diag, "cannot be " TIDE_LABEL_METRIC);
     for (size_t i = 0; i < count; i++) {
         struct config_relabel_item item = {.rule = {.regex = NULL}};
 
-        config_values_store(&list->items[i], 0, &item);
+        tide__config_values_store(&list->items[i], 0, &item);
         rules[i] = item.rule;
         rules[i].source_labels = (char **)(uintptr_t)item.source_labels.items; /* Only read. */
         rules[i].source_labels_count = (unsigned)item.source_labels.count;
@@ -407,7 +417,7 @@ static enum tide_err relabeling_of(const struct config *c, const struct config_v
     return TIDE_OK;
 }
 
-enum tide_err config_resolve_relabeling(struct config *c, struct tide_diag *diag)
+enum tide_err tide__config_resolve_relabeling(struct tide_config *c, struct tide_diag *diag)
 {
     const size_t count = override_count(c);
     struct tide_tenant_relabel_config all;
@@ -418,10 +428,10 @@ enum tide_err config_resolve_relabeling(struct config *c, struct tide_diag *diag
                                         : relabeling_of(c, c->values, &c->defaults, &all, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        const struct config_values *values = &c->tenant_overrides->items[i];
-        struct config_tenant tenant = {.name = NULL};
+        const struct tide_config_values *values = &c->tenant_overrides->items[i];
+        struct tide_config_tenant tenant = {.name = NULL};
 
-        config_values_store(values, 0, &tenant);
+        tide__config_values_store(values, 0, &tenant);
         err = relabeling_of(c, values, &tenant, &tenants[i], diag);
     }
     if (err != TIDE_OK)
@@ -429,5 +439,5 @@ enum tide_err config_resolve_relabeling(struct config *c, struct tide_diag *diag
     err = tide_tenant_relabel_new(&all, tenants, count, &c->tenant_relabel, &cause);
     if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
         return err;
-    return config_fail(c->values, "write_relabel_configs", diag, "%s", cause.text);
+    return tide__config_fail(c->values, "write_relabel_configs", diag, "%s", cause.text);
 }

@@ -1,5 +1,5 @@
 /* Converts the cluster-wide keys to cluster settings (tide/cluster/settings.h) and back. */
-#include "resolve.h"
+#include "resolve_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/cluster/settings.h"
@@ -11,7 +11,7 @@
 
 /* ---- The block store ---- */
 
-struct tide_objects_options config_store(const struct config *config)
+struct tide_objects_options tide_config_store(const struct tide_config *config)
 {
     struct tide_objects_options options = config->s3;
 
@@ -30,7 +30,7 @@ static struct tide_slice without_slashes(const char *path)
 
 /* The store need not be reachable yet: a directory may be mounted later. In a cluster the
  * credentials may be missing, because not every process needs them. */
-static enum tide_err check_location(const struct config *c, const char *key,
+static enum tide_err check_location(const struct tide_config *c, const char *key,
                                     struct tide_objects_options options, struct tide_diag *diag)
 {
     const char *url = options.url;
@@ -38,9 +38,9 @@ static enum tide_err check_location(const struct config *c, const char *key,
     enum tide_err err;
 
     if (tide_slice_eq(without_slashes(url), without_slashes(c->data_dir)))
-        return config_fail(c->values, key, diag,
-                           "%s is the data directory; use a subdirectory, such as %s/blocks", url,
-                           url);
+        return tide__config_fail(c->values, key, diag,
+                                 "%s is the data directory; use a subdirectory, such as %s/blocks",
+                                 url, url);
     if (strstr(url, "://") == NULL)
         return TIDE_OK;
     if (c->in_cluster)
@@ -48,7 +48,7 @@ static enum tide_err check_location(const struct config *c, const char *key,
     err = tide_objects_check(&options, &cause);
     if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
         return err;
-    return config_fail(c->values, key, diag, "%s", cause.text);
+    return tide__config_fail(c->values, key, diag, "%s", cause.text);
 }
 
 static bool is_relative(const char *url)
@@ -56,25 +56,26 @@ static bool is_relative(const char *url)
     return url[0] != '/' && strstr(url, "://") == NULL;
 }
 
-static enum tide_err check_store(const struct config *c, struct tide_diag *diag)
+static enum tide_err check_store(const struct tide_config *c, struct tide_diag *diag)
 {
     const char *url = c->blocks_store;
 
     if (strcmp(url, TIDE_OBJECTS_CLUSTER) == 0)
-        return c->in_cluster ? TIDE_OK
-                             : config_fail(c->values, STORE, diag,
-                                           "\"cluster\" is only for processes of a cluster; omit "
-                                           "the key to keep blocks in the data directory");
+        return c->in_cluster
+                   ? TIDE_OK
+                   : tide__config_fail(c->values, STORE, diag,
+                                       "\"cluster\" is only for processes of a cluster; omit "
+                                       "the key to keep blocks in the data directory");
     if (c->in_cluster && is_relative(url))
-        return config_fail(c->values, STORE, diag,
-                           "\"%s\" is not cluster, none, an absolute path or the URL of a bucket",
-                           url);
-    return check_location(c, STORE, config_store(c), diag);
+        return tide__config_fail(
+            c->values, STORE, diag,
+            "\"%s\" is not cluster, none, an absolute path or the URL of a bucket", url);
+    return check_location(c, STORE, tide_config_store(c), diag);
 }
 
 /* The defaults are not in the table of keys, because they would become settings of every cluster,
  * also of one without a cold store. */
-static enum tide_err resolve_tiering(struct config *c, struct tide_diag *diag)
+static enum tide_err resolve_tiering(struct tide_config *c, struct tide_diag *diag)
 {
     const char *url = c->cold_store.url;
 
@@ -87,16 +88,16 @@ static enum tide_err resolve_tiering(struct config *c, struct tide_diag *diag)
     if (c->tiering.interval_ms == 0)
         c->tiering.interval_ms = TIERING_INTERVAL_MS;
     if (is_relative(url))
-        return config_fail(c->values, COLD_STORE, diag,
-                           "\"%s\" is not an absolute path or the URL of a bucket", url);
+        return tide__config_fail(c->values, COLD_STORE, diag,
+                                 "\"%s\" is not an absolute path or the URL of a bucket", url);
     if (c->blocks_store != NULL &&
         tide_slice_eq(without_slashes(url), without_slashes(c->blocks_store)))
-        return config_fail(c->values, COLD_STORE, diag,
-                           "%s is also " STORE "; use another bucket or prefix", url);
+        return tide__config_fail(c->values, COLD_STORE, diag,
+                                 "%s is also " STORE "; use another bucket or prefix", url);
     return check_location(c, COLD_STORE, c->cold_store, diag);
 }
 
-enum tide_err config_resolve_shared(struct config *c, struct tide_diag *diag)
+enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -112,25 +113,26 @@ enum tide_err config_resolve_shared(struct config *c, struct tide_diag *diag)
         err = check_store(c, diag);
     if (err == TIDE_OK)
         err = resolve_tiering(c, diag);
-    return err == TIDE_OK ? config_resolve_tenants(c, diag) : err;
+    return err == TIDE_OK ? tide__config_resolve_tenants(c, diag) : err;
 }
 
 /* Returns whether a key is among the settings of a cluster map. */
 static bool is_setting(const struct config_key *key)
 {
     return (key->properties & (CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD)) == CONFIG_CLUSTER_WIDE &&
-           key->items != &config_tenant_table;
+           key->items != &tide__config_tenant_table;
 }
 
 /* ---- Writing ---- */
 
 /* Appends the lines of the root or of a tenant, unsorted. */
-static void write_lines(const struct config_values *values, bool complete, struct tide_buf *out)
+static void write_lines(const struct tide_config_values *values, bool complete,
+                        struct tide_buf *out)
 {
     const struct config_table *table = values->table;
 
     for (const struct config_key *key = table->keys; key < table->keys + table->count; key++) {
-        const struct config_value *value = config_value_of(values, key);
+        const struct tide_config_value *value = tide__config_value_of(values, key);
         const char *name = config_key_name(table, key);
 
         if (name == NULL ||
@@ -143,9 +145,9 @@ static void write_lines(const struct config_values *values, bool complete, struc
         if (value == NULL && (!complete || table->of_tenant || key->fallback == NULL))
             continue;
         if (table->of_tenant)
-            tide_buf_printf(out, CONFIG_TENANTS ".%s.", config_given(values, "name")->text);
+            tide_buf_printf(out, CONFIG_TENANTS ".%s.", tide__config_given(values, "name")->text);
         tide_buf_printf(out, "%s=", name);
-        config_value_write(key, value, out);
+        tide__config_value_write(key, value, out);
         tide_buf_byte(out, '\n');
     }
 }
@@ -157,10 +159,10 @@ static int by_key(const void *a, const void *b)
     return tide_slice_cmp(x->key, y->key);
 }
 
-enum tide_err config_settings_write(const struct config_values *root, bool complete,
-                                    struct tide_buf *out)
+enum tide_err tide__config_settings_write(const struct tide_config_values *root, bool complete,
+                                          struct tide_buf *out)
 {
-    const struct config_value *tenants = config_given(root, CONFIG_TENANTS);
+    const struct tide_config_value *tenants = tide__config_given(root, CONFIG_TENANTS);
     struct tide_setting *list = NULL, setting;
     struct tide_buf lines = {0};
     struct tide_slice rest;
@@ -168,7 +170,7 @@ enum tide_err config_settings_write(const struct config_values *root, bool compl
     enum tide_err err;
 
     write_lines(root, complete, &lines);
-    if (complete && config_given(root, STORE) == NULL)
+    if (complete && tide__config_given(root, STORE) == NULL)
         tide_buf_str(&lines, STORE "=" TIDE_OBJECTS_CLUSTER "\n");
     for (size_t i = 0; tenants != NULL && i < tenants->count; i++)
         write_lines(&tenants->items[i], complete, &lines);
@@ -194,7 +196,7 @@ enum tide_err config_settings_write(const struct config_values *root, bool compl
 
 /* Unless it is strict, it skips the keys that are not settings. */
 static enum tide_err read_settings(struct tide_slice settings, bool strict,
-                                   struct config_values *root, struct tide_diag *diag)
+                                   struct tide_config_values *root, struct tide_diag *diag)
 {
     struct tide_setting setting;
     enum tide_err err = TIDE_OK;
@@ -202,10 +204,10 @@ static enum tide_err read_settings(struct tide_slice settings, bool strict,
     while (err == TIDE_OK && tide_settings_next(&settings, &setting)) {
         struct config_path path;
 
-        if (config_path_parse(setting.key, &path, strict ? diag : NULL) != TIDE_OK)
+        if (tide__config_path_parse(setting.key, &path, strict ? diag : NULL) != TIDE_OK)
             err = strict ? TIDE_ERR_INVALID : TIDE_OK;
         else if (is_setting(path.key))
-            err = config_set_path(root, path, setting.value, NULL, true, diag);
+            err = tide__config_set_path(root, path, setting.value, NULL, true, diag);
         else if (strict)
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "%.*s: this is not a cluster setting; set it in the configuration "
@@ -215,11 +217,11 @@ static enum tide_err read_settings(struct tide_slice settings, bool strict,
     return err;
 }
 
-static enum tide_err with_settings(const struct config *own, struct tide_slice settings,
-                                   bool strict, struct config *out, struct tide_diag *diag)
+static enum tide_err with_settings(const struct tide_config *own, struct tide_slice settings,
+                                   bool strict, struct tide_config *out, struct tide_diag *diag)
 {
-    struct config c = *own;
-    struct config_values *root;
+    struct tide_config c = *own;
+    struct tide_config_values *root;
     enum tide_err err;
 
     /* The copy owns none of what own has. */
@@ -227,55 +229,55 @@ static enum tide_err with_settings(const struct config *own, struct tide_slice s
     c.parsed_selectors = NULL;
     c.cluster_settings = c.cluster_settings_given = (struct tide_buf){0};
     c.arena = tide_arena_new(0);
-    c.values = root = c.arena == NULL ? NULL : config_values_new(c.arena);
+    c.values = root = c.arena == NULL ? NULL : tide__config_values_new(c.arena);
     err = root == NULL ? TIDE_ERR_NO_MEMORY : read_settings(settings, strict, root, diag);
     if (err == TIDE_OK) {
-        for (size_t i = 0; i < config_root_table.count; i++) {
-            const struct config_key *key = &config_root_table.keys[i];
+        for (size_t i = 0; i < tide__config_root_table.count; i++) {
+            const struct config_key *key = &tide__config_root_table.keys[i];
 
             if ((key->properties & CONFIG_CLUSTER_WIDE) != 0)
                 memset((char *)&c + key->offset, 0, key->size);
         }
-        config_values_store(root, CONFIG_CLUSTER_WIDE, &c);
+        tide__config_values_store(root, CONFIG_CLUSTER_WIDE, &c);
         c.shards = own->shards;
         c.replication = own->replication;
-        err = config_resolve_shared(&c, diag);
+        err = tide__config_resolve_shared(&c, diag);
     }
     if (err == TIDE_OK)
         *out = c;
     else
-        config_deinit(&c);
+        tide_config_deinit(&c);
     return err;
 }
 
-enum tide_err config_with_settings(const struct config *own, struct tide_slice settings,
-                                   struct config *out, struct tide_diag *diag)
+enum tide_err tide_config_with_settings(const struct tide_config *own, struct tide_slice settings,
+                                        struct tide_config *out, struct tide_diag *diag)
 {
     return with_settings(own, settings, false, out, diag);
 }
 
-size_t config_settings_ignored(struct tide_slice settings, struct tide_buf *out)
+size_t tide_config_settings_ignored(struct tide_slice settings, struct tide_buf *out)
 {
     struct tide_setting setting;
     struct config_path path;
     size_t count = 0;
 
     while (tide_settings_next(&settings, &setting))
-        if (config_path_parse(setting.key, &path, NULL) != TIDE_OK || !is_setting(path.key))
+        if (tide__config_path_parse(setting.key, &path, NULL) != TIDE_OK || !is_setting(path.key))
             tide_buf_printf(out, "%s%.*s", count++ > 0 ? "," : "", TIDE_SLICE_ARGS(setting.key));
     return count;
 }
 
-enum tide_err config_settings_normalize(struct tide_slice settings, struct tide_buf *out,
-                                        struct tide_diag *diag)
+enum tide_err tide_config_settings_normalize(struct tide_slice settings, struct tide_buf *out,
+                                             struct tide_diag *diag)
 {
-    static const struct config blank = {.in_cluster = true, .data_dir = ""};
-    struct config config;
+    static const struct tide_config blank = {.in_cluster = true, .data_dir = ""};
+    struct tide_config config;
     enum tide_err err = with_settings(&blank, settings, true, &config, diag);
 
     if (err != TIDE_OK)
         return err;
-    err = config_settings_write(config.values, true, out);
-    config_deinit(&config);
+    err = tide__config_settings_write(config.values, true, out);
+    tide_config_deinit(&config);
     return err;
 }

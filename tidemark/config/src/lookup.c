@@ -1,5 +1,5 @@
 /* Finds keys by name, and guesses what a misspelled name means. */
-#include "keys.h"
+#include "keys_private.h"
 
 /* Returns the part of a dotted name after its last dot. */
 static struct tide_slice leaf_of(struct tide_slice name)
@@ -11,7 +11,8 @@ static struct tide_slice leaf_of(struct tide_slice name)
     return start == 0 ? name : (struct tide_slice){name.ptr + start, name.len - start};
 }
 
-const struct config_key *config_key_find(const struct config_table *table, struct tide_slice name)
+const struct config_key *tide__config_key_find(const struct config_table *table,
+                                               struct tide_slice name)
 {
     for (size_t i = 0; i < table->count; i++) {
         const char *other = config_key_name(table, &table->keys[i]);
@@ -22,7 +23,7 @@ const struct config_key *config_key_find(const struct config_table *table, struc
     return NULL;
 }
 
-bool config_is_section(const struct config_table *table, struct tide_slice name)
+bool tide__config_is_section(const struct config_table *table, struct tide_slice name)
 {
     for (size_t i = 0; i < table->count; i++) {
         const char *other = config_key_name(table, &table->keys[i]);
@@ -46,7 +47,7 @@ static bool is_known_as(const struct config_key *key, struct tide_slice leaf)
     return false;
 }
 
-struct tide_slice config_key_suggest(const struct config_table *table, struct tide_slice name)
+struct tide_slice tide__config_key_suggest(const struct config_table *table, struct tide_slice name)
 {
     /* The lowest cost wins. A former name in the same section costs 0, each typo 2, and the right
      * name in another section 3. */

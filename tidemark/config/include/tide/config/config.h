@@ -1,7 +1,7 @@
 /* The configuration: defaults, overridden by a YAML file, overridden by the command line. The table
  * in keys.c defines every key. */
-#ifndef TIDEMARK_CONFIG_H
-#define TIDEMARK_CONFIG_H
+#ifndef TIDE_CONFIG_CONFIG_H
+#define TIDE_CONFIG_CONFIG_H
 
 #include "tide/command/options.h"
 
@@ -15,41 +15,42 @@
 #include <stdint.h>
 
 /* An upper bound on the number of rows in the table. */
-#define CONFIG_KEYS_MAX 256
+#define TIDE_CONFIG_KEYS_MAX 256
 
 /* The command line of a command that loads a configuration. All strings are borrowed. */
-struct config_flags {
+struct tide_config_flags {
     const char *config_path; /* NULL: no file. */
     bool expand_env;
-    const char *values[CONFIG_KEYS_MAX];  /* By row of the table. NULL: the flag was not given. */
+    const char
+        *values[TIDE_CONFIG_KEYS_MAX];    /* By row of the table. NULL: the flag was not given. */
     struct tide_option_texts assignments; /* The KEY=VALUE arguments of --set. */
 };
 
-enum config_role {
-    CONFIG_ROLE_INGESTER = 1,
-    CONFIG_ROLE_DISTRIBUTOR = 2,
-    CONFIG_ROLE_QUERIER = 4,
-    CONFIG_ROLE_COMPACTOR = 8,
-    CONFIG_ROLE_RULER = 16,
-    CONFIG_ROLE_SCRAPER = 32,
-    CONFIG_ROLES_ALL = 63
+enum tide_config_role {
+    TIDE_CONFIG_ROLE_INGESTER = 1,
+    TIDE_CONFIG_ROLE_DISTRIBUTOR = 2,
+    TIDE_CONFIG_ROLE_QUERIER = 4,
+    TIDE_CONFIG_ROLE_COMPACTOR = 8,
+    TIDE_CONFIG_ROLE_RULER = 16,
+    TIDE_CONFIG_ROLE_SCRAPER = 32,
+    TIDE_CONFIG_ROLES_ALL = 63
 };
 
-struct config_strings {
+struct tide_config_strings {
     const char **items;
     size_t count;
 };
 
-struct config_tls {
+struct tide_config_tls {
     const char *ca, *cert, *key; /* Paths: all three, or none. */
     const char *server_name;
     int mode; /* An enum tide_rpc_tls_mode. */
     /* Names in client certificates, by what their holders may do. */
-    struct config_strings ingesters, operators, distributors, rulers, others;
+    struct tide_config_strings ingesters, operators, distributors, rulers, others;
 };
 
 /* The keys that limits.tenants can override. */
-struct config_tenant {
+struct tide_config_tenant {
     const char *name;
     struct tide_tenant_limits limits;
     struct tide_retention retention;
@@ -57,16 +58,16 @@ struct config_tenant {
         int64_t after_ms, slow_ms;
         double fraction;
     } trace_sampling;
-    const struct config_value *retention_selectors, *logs_retention_selectors, *blocked_queries,
-        *relabel_configs;
+    const struct tide_config_value *retention_selectors, *logs_retention_selectors,
+        *blocked_queries, *relabel_configs;
     const char *ha_replica_label, *ha_cluster_label;
-    struct config_strings span_metrics_dimensions;
+    struct tide_config_strings span_metrics_dimensions;
 };
 
 /* A validated configuration. keys.c says what each member means; an unset string is NULL. */
-struct config {
-    struct config_tenant defaults; /* Must be first: a row has one offset for both structs. */
-    const struct config_value *tenant_overrides;
+struct tide_config {
+    struct tide_config_tenant defaults; /* Must be first: a row has one offset for both structs. */
+    const struct tide_config_value *tenant_overrides;
 
     const char *data_dir;
     const char *role_names;
@@ -86,7 +87,7 @@ struct config {
     uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
 
     struct tide_otlp_options otlp;
-    struct config_strings otlp_promoted, otlp_ignored, logs_promoted;
+    struct tide_config_strings otlp_promoted, otlp_ignored, logs_promoted;
     const char *otlp_grpc_listen;
     const char *jaeger_compact_listen, *jaeger_binary_listen, *jaeger_tenant;
 
@@ -126,16 +127,16 @@ struct config {
     struct tide_tiering tiering;
 
     /* These are only meaningful if in_cluster is set. */
-    struct config_strings seeds;
+    struct tide_config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
     uint32_t replication, tcp_port, moves_max, node_moves_max, split_series;
     bool join_token_optional, bootstrap;
     int64_t dead_after_ms;
-    struct config_tls tls;
+    struct tide_config_tls tls;
 
     /* ---- Derived from the keys ---- */
 
-    uint32_t roles; /* Bits of enum config_role. */
+    uint32_t roles; /* Bits of enum tide_config_role. */
     bool in_cluster;
     bool blocks_store_is_default;           /* blocks_store is the default directory in data_dir. */
     int64_t query_source_resolution_ms_max; /* query_max_source_resolution as a duration. */
@@ -153,68 +154,71 @@ struct config {
     const char *dashboards_directory, *dashboards_tenant;
     struct tide_ruler_config_source ruler; /* The ruler reads its section by itself. */
 
-    struct tide_arena *arena;                 /* Owns all strings and lists. */
-    const struct config_values *values;       /* The keys that were given. */
-    struct config_selector *parsed_selectors; /* Their regular expressions must be released. */
+    struct tide_arena *arena;                      /* Owns all strings and lists. */
+    const struct tide_config_values *values;       /* The keys that were given. */
+    struct tide_config_selector *parsed_selectors; /* Their regular expressions must be released. */
 };
 
 /* Reads the file, applies the flags and defaults, and validates the result. On success the caller
- * calls config_deinit(). Errors: TIDE_ERR_INVALID, with the file and line or the flag, and the key,
- * in diag; TIDE_ERR_NOT_FOUND; TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err config_load(const struct config_flags *flags, struct config *out,
-                                            struct tide_diag *diag);
-void config_deinit(struct config *config);
+ * calls tide_config_deinit(). Errors: TIDE_ERR_INVALID, with the file and line or the flag, and the
+ * key, in diag; TIDE_ERR_NOT_FOUND; TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_config_load(const struct tide_config_flags *flags,
+                                                 struct tide_config *out, struct tide_diag *diag);
+void tide_config_deinit(struct tide_config *config);
 
 /* Returns the options of the block store. They borrow from config. */
-struct tide_objects_options config_store(const struct config *config);
+struct tide_objects_options tide_config_store(const struct tide_config *config);
 /* Returns the options for RPC between the processes of a cluster. They borrow from config. */
-struct tide_rpc_options config_rpc(const struct config *config);
+struct tide_rpc_options tide_config_rpc(const struct tide_config *config);
 /* Appends the keys that differ between two loaded configurations and that a reload does not apply,
  * separated by commas. Returns their number. */
-size_t config_restart_keys(const struct config *running, const struct config *next,
-                           struct tide_buf *out);
+size_t tide_config_restart_keys(const struct tide_config *running, const struct tide_config *next,
+                                struct tide_buf *out);
 
 /* A per-tenant limit, as the API and the metrics report it. */
-struct config_limit {
+struct tide_config_limit {
     const char *name; /* Its key in limits.tenants. */
     bool is_number;
     uint64_t value; /* 0: no limit of the tenant's own. Durations are in seconds. */
 };
 /* Iterates over all per-tenant limits. *cursor starts at 0. Returns false at the end. */
-bool config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
-                       struct config_limit *out);
+bool tide_config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
+                            struct tide_config_limit *out);
 
 /* ---- Cluster settings ---- */
 
 /* Returns own with its cluster-wide keys replaced by settings. Unknown keys are ignored, because a
  * newer version may have set them. out borrows from own; on success the caller calls
- * config_deinit(). Errors with diag: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err config_with_settings(const struct config *own,
-                                                     struct tide_slice settings, struct config *out,
-                                                     struct tide_diag *diag);
-/* Appends the keys that config_with_settings() ignores, separated by commas. Returns how many. */
-size_t config_settings_ignored(struct tide_slice settings, struct tide_buf *out);
+ * tide_config_deinit(). Errors with diag: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_config_with_settings(const struct tide_config *own,
+                                                          struct tide_slice settings,
+                                                          struct tide_config *out,
+                                                          struct tide_diag *diag);
+/* Appends the keys that tide_config_with_settings() ignores, separated by commas. Returns how many.
+ */
+size_t tide_config_settings_ignored(struct tide_slice settings, struct tide_buf *out);
 /* Validates settings and appends them in canonical form, with defaults. Rejects unknown keys.
- * Errors: those of config_with_settings(). */
-TIDE_CHECK_RESULT enum tide_err
-config_settings_normalize(struct tide_slice settings, struct tide_buf *out, struct tide_diag *diag);
+ * Errors: those of tide_config_with_settings(). */
+TIDE_CHECK_RESULT enum tide_err tide_config_settings_normalize(struct tide_slice settings,
+                                                               struct tide_buf *out,
+                                                               struct tide_diag *diag);
 
 /* ---- Flags ---- */
 
 /* Parses the configuration flags and a command's own options, like tide_options_read(). For a flag
  * of Prometheus or VictoriaMetrics, or a key used as a flag, the error says what to use instead. */
-TIDE_CHECK_RESULT enum tide_err config_flags_read(struct config_flags *flags,
-                                                  const struct tide_options *own, int argc,
-                                                  char **argv, int *rest_count,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_config_flags_read(struct tide_config_flags *flags,
+                                                       const struct tide_options *own, int argc,
+                                                       char **argv, int *rest_count,
+                                                       struct tide_diag *diag);
 /* Returns where flags holds the value of a key, which must exist. */
-const char **config_flag(struct config_flags *flags, const char *key);
+const char **tide_config_flag(struct tide_config_flags *flags, const char *key);
 
 /* ---- Generated documentation ---- */
 
 /* Appends docs/configuration-reference.md. */
-void config_write_reference(struct tide_buf *out);
+void tide_config_write_reference(struct tide_buf *out);
 /* Appends a JSON Schema (draft 7) of the configuration file. */
-void config_write_schema(struct tide_buf *out);
+void tide_config_write_schema(struct tide_buf *out);
 
 #endif

@@ -2,7 +2,7 @@
  * rest of their tenant. A longer time for some series therefore becomes a shorter one for all
  * others: the tenant gets the longest retention, and selectors for the series that match none of
  * the longer ones. */
-#include "resolve.h"
+#include "resolve_private.h"
 
 #include "tide/promql/parse.h"
 
@@ -10,16 +10,16 @@
  * way to choose a label from each longer selector. */
 #define OTHERS_MAX 64u
 
-struct config_selector {
-    struct config_selector *next;
+struct tide_config_selector {
+    struct tide_config_selector *next;
     struct tide_promql query;
     struct tide_matcher *inverse; /* The negation of each matcher. */
     int64_t time_ms;              /* 0: forever. */
 };
 
-void config_selectors_release(struct config_selector *first)
+void tide__config_selectors_release(struct tide_config_selector *first)
 {
-    for (struct config_selector *p = first; p != NULL; p = p->next) {
+    for (struct tide_config_selector *p = first; p != NULL; p = p->next) {
         if (p->inverse != NULL)
             tide_matchers_release(p->inverse, p->query.root->u.selector.matcher_count);
         tide_promql_release(&p->query);
@@ -27,21 +27,22 @@ void config_selectors_release(struct config_selector *first)
 }
 
 /* Adds a selector to the front of c->parsed_selectors. */
-static enum tide_err parse(struct config *c, const struct config_values *values,
+static enum tide_err parse(struct tide_config *c, const struct tide_config_values *values,
                            struct tide_diag *diag)
 {
-    struct config_selector *p = tide_arena_new_array(c->arena, 1, sizeof(*p));
+    struct tide_config_selector *p = tide_arena_new_array(c->arena, 1, sizeof(*p));
     struct config_selector_item item = {NULL, 0};
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
     if (p == NULL)
         return TIDE_ERR_NO_MEMORY;
-    config_values_store(values, 0, &item);
+    tide__config_values_store(values, 0, &item);
     err = tide_promql_parse_selector(tide_slice_str(item.match), c->arena, &p->query, &cause);
     if (err != TIDE_OK)
-        return err == TIDE_ERR_NO_MEMORY ? err
-                                         : config_fail(values, "match", diag, "%s", cause.text);
+        return err == TIDE_ERR_NO_MEMORY
+                   ? err
+                   : tide__config_fail(values, "match", diag, "%s", cause.text);
     p->time_ms = item.retention_ms;
     p->next = c->parsed_selectors;
     c->parsed_selectors = p;
@@ -53,7 +54,7 @@ static bool is_longer(int64_t time_ms, int64_t than_ms)
     return than_ms != 0 && (time_ms == 0 || time_ms > than_ms);
 }
 
-static enum tide_err invert(struct tide_arena *arena, struct config_selector *p)
+static enum tide_err invert(struct tide_arena *arena, struct tide_config_selector *p)
 {
     static const enum tide_match_op inverse[] = {[TIDE_MATCH_EQ] = TIDE_MATCH_NE,
                                                  [TIDE_MATCH_NE] = TIDE_MATCH_EQ,
@@ -77,8 +78,9 @@ static enum tide_err invert(struct tide_arena *arena, struct config_selector *p)
 
 /* Adds selectors for the series that match none of the longer ones. Each of them takes one inverse
  * matcher of each longer selector, and together they take all combinations. */
-static enum tide_err add_others(struct tide_arena *arena, struct config_selector *const *longer,
-                                size_t longer_count, int64_t time_ms, enum tide_signal_id signal,
+static enum tide_err add_others(struct tide_arena *arena,
+                                struct tide_config_selector *const *longer, size_t longer_count,
+                                int64_t time_ms, enum tide_signal_id signal,
                                 struct tide_selector_retention *list, size_t *count)
 {
     size_t combinations = 1;
@@ -107,21 +109,22 @@ static enum tide_err add_others(struct tide_arena *arena, struct config_selector
     return TIDE_OK;
 }
 
-enum tide_err config_resolve_selectors(struct config *c, const struct config_values *owner,
-                                       const char *key, enum tide_signal_id signal,
-                                       struct tide_signal_retention *retention,
-                                       struct tide_selectors *out, struct tide_diag *diag)
+enum tide_err tide__config_resolve_selectors(struct tide_config *c,
+                                             const struct tide_config_values *owner,
+                                             const char *key, enum tide_signal_id signal,
+                                             struct tide_signal_retention *retention,
+                                             struct tide_selectors *out, struct tide_diag *diag)
 {
-    const struct config_value *given = config_given(owner, key);
+    const struct tide_config_value *given = tide__config_given(owner, key);
     struct tide_selector_retention *list =
         tide_arena_new_array(c->arena, given->count + OTHERS_MAX, sizeof(*list));
-    struct config_selector *longer[CONFIG_SELECTORS_MAX];
+    struct tide_config_selector *longer[CONFIG_SELECTORS_MAX];
     const int64_t time_ms = retention->time_ms;
     size_t count = 0, longer_count = 0;
     enum tide_err err = list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < given->count; i++) {
-        struct config_selector *p;
+        struct tide_config_selector *p;
 
         err = parse(c, &given->items[i], diag);
         if (err != TIDE_OK)
@@ -141,15 +144,17 @@ enum tide_err config_resolve_selectors(struct config *c, const struct config_val
     /* Downsampled data that outlives the samples of its series would need selectors of its own. */
     for (size_t i = 0; err == TIDE_OK && longer_count > 0 && i < TIDE_RESOLUTIONS; i++)
         if (retention->rows_ms[i] > time_ms)
-            return config_fail(owner, key, diag,
-                               "a selector cannot extend the retention if downsampled data is kept "
-                               "longer than samples");
+            return tide__config_fail(
+                owner, key, diag,
+                "a selector cannot extend the retention if downsampled data is kept "
+                "longer than samples");
     if (err == TIDE_OK && longer_count > 0)
         err = add_others(c->arena, longer, longer_count, time_ms, signal, list, &count);
     if (err == TIDE_ERR_LIMIT)
-        return config_fail(owner, key, diag,
-                           "too many selectors with several labels extend the retention; use one "
-                           "label in each");
+        return tide__config_fail(
+            owner, key, diag,
+            "too many selectors with several labels extend the retention; use one "
+            "label in each");
     *out = (struct tide_selectors){list, count};
     return err;
 }
