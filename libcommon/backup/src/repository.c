@@ -5,6 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 #include "tide/object/backend.h"
+#include "tide/object/owner.h"
 #include "tide/proto/proto.h"
 
 #include "backup.pb-c.h"
@@ -15,8 +16,6 @@
 #include <time.h>
 #include <unistd.h>
 
-/* No tenant's folder has a file with such a name, because its blocks are in folders. */
-#define PREFIX "backups/"
 /* Begins each manifest of a backup. A later version of Tidemark may have another number. */
 #define HEADER "tidemark-backup "
 #define VERSION "1\n"
@@ -75,8 +74,7 @@ enum tide_err tide_repository_open(const struct tide_repository_options *options
             tide_objects_list(repository->objects, "store/identity-", found_owner, &is_owned, diag);
     if (err == TIDE_OK && is_owned)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                            "%s is the block store of a Tidemark, which would delete a backup "
-                            "in it: choose another location",
+                            "%s is the block store of a Tidemark: choose another location",
                             options->url);
     if (err == TIDE_OK)
         err = choose_temp(repository, options->writes, diag);
@@ -146,13 +144,13 @@ const struct tide_repository_object *tide_repository_find(const struct tide_repo
 
 bool tide_is_manifest(const struct tide_repository_object *object)
 {
-    return strncmp(object->name, PREFIX, strlen(PREFIX)) == 0 &&
-           strchr(object->name + strlen(PREFIX), '/') == NULL;
+    return strncmp(object->name, TIDE_OBJECTS_BACKUPS, strlen(TIDE_OBJECTS_BACKUPS)) == 0 &&
+           strchr(object->name + strlen(TIDE_OBJECTS_BACKUPS), '/') == NULL;
 }
 
 const char *tide_manifest_title(const char *name)
 {
-    return name + strlen(PREFIX);
+    return name + strlen(TIDE_OBJECTS_BACKUPS);
 }
 
 /* Checks a manifest, and sets *message to the part that is a Backup. */
@@ -215,7 +213,7 @@ enum tide_err tide_manifest_write(struct tide_repository *repository,
 
     if (gmtime_r(&seconds, &parts) != NULL)
         strftime(when, sizeof(when), "%Y-%m-%dT%H%M%S", &parts);
-    snprintf(name, TIDE_OBJECT_NAME_BYTES_MAX + 1, PREFIX "%s.%03dZ-%08" PRIx32, when,
+    snprintf(name, TIDE_OBJECT_NAME_BYTES_MAX + 1, TIDE_OBJECTS_BACKUPS "%s.%03dZ-%08" PRIx32, when,
              (int)(manifest->taken_ms % 1000), random);
     tide_buf_str(&bytes, HEADER VERSION);
     tide_proto_write(manifest, &bytes);

@@ -8,6 +8,7 @@
 #include "tide/signal/block_name.h"
 
 #include <pthread.h>
+#include <stdio.h>
 
 /* After a failure, opening is tried again only after this time, because it may take long to
  * fail. */
@@ -97,6 +98,16 @@ static enum tide_err use(struct tide_objects *objects, struct tide_objects **out
     return err == TIDE_OK || err == TIDE_ERR_CANCELED ? err : TIDE_ERR_IO;
 }
 
+/* Does the same for a call that changes the store. */
+static enum tide_err use_writable(struct tide_objects *objects, struct tide_objects **out,
+                                  struct tide_diag *diag)
+{
+    if (tide_objects_is_read_only(objects))
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "the object store is read-only (blocks.read_only)");
+    return use(objects, out, diag);
+}
+
 /* Gets the name of the object that holds `name` in the actual store. Returns whether they differ.
  */
 static bool resolve(struct tide_objects *store, const char *name, struct tide_block_name *target)
@@ -110,7 +121,7 @@ static enum tide_err lazy_put(struct tide_objects *objects, const char *name, co
 {
     struct tide_objects *store = NULL;
     struct tide_block_name target;
-    const enum tide_err err = use(objects, &store, diag);
+    const enum tide_err err = use_writable(objects, &store, diag);
 
     if (store == NULL)
         return err;
@@ -122,7 +133,7 @@ static enum tide_err lazy_copy(struct tide_objects *objects, const char *from, c
 {
     struct tide_objects *store = NULL;
     struct tide_block_name target;
-    const enum tide_err err = use(objects, &store, diag);
+    const enum tide_err err = use_writable(objects, &store, diag);
 
     if (store == NULL)
         return err;
@@ -152,7 +163,7 @@ static enum tide_err lazy_remove(struct tide_objects *objects, const char *name,
                                  struct tide_diag *diag)
 {
     struct tide_objects *store = NULL;
-    const enum tide_err err = use(objects, &store, diag);
+    const enum tide_err err = use_writable(objects, &store, diag);
 
     return store != NULL ? store->kind->remove(store, name, diag) : err;
 }
@@ -294,4 +305,33 @@ void tide_objects_lazy_set_peerstore(struct tide_objects *objects, struct tide_o
     pthread_mutex_lock(&lazy->lock);
     lazy->cluster = cluster;
     pthread_mutex_unlock(&lazy->lock);
+}
+
+bool tide_objects_is_read_only(struct tide_objects *objects)
+{
+    struct lazy *lazy = lazy_of(objects);
+    bool is_read_only;
+
+    if (objects->kind != &lazy_kind)
+        return false;
+    pthread_mutex_lock(&lazy->lock);
+    is_read_only = lazy->options.is_read_only;
+    pthread_mutex_unlock(&lazy->lock);
+    return is_read_only;
+}
+
+bool tide_objects_folder(struct tide_objects *objects, char out[TIDE_OBJECT_PATH_BYTES])
+{
+    struct lazy *lazy = lazy_of(objects);
+    bool is_folder;
+
+    if (objects->kind != &lazy_kind)
+        return false;
+    pthread_mutex_lock(&lazy->lock);
+    is_folder = lazy->options.url != NULL && !is_cluster_locked(lazy) &&
+                strstr(lazy->options.url, "://") == NULL;
+    if (is_folder)
+        snprintf(out, TIDE_OBJECT_PATH_BYTES, "%s", lazy->options.url);
+    pthread_mutex_unlock(&lazy->lock);
+    return is_folder;
 }

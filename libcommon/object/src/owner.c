@@ -65,6 +65,27 @@ static enum tide_err belongs_to_another(struct tide_objects *objects, const stru
     return TIDE_ERR_EXISTS;
 }
 
+static bool note_any(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    (void)name, (void)size, (void)modified_ms;
+    *(bool *)context = true;
+    return false;
+}
+
+/* A store without an identity may be a repository of backups, whose blocks look like ours. */
+static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag *diag)
+{
+    bool has_backups = false;
+    const enum tide_err err =
+        tide_objects_list(objects, TIDE_OBJECTS_BACKUPS, note_any, &has_backups, diag);
+
+    if (err == TIDE_OK && has_backups)
+        return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                             "the object store holds backups: choose another location for blocks, "
+                             "and fill it with `tidemark restore`");
+    return err;
+}
+
 enum tide_err tide_objects_check_owner(struct tide_objects *objects,
                                        const struct tide_objects_owner *owner, uint64_t *mark,
                                        struct tide_diag *diag)
@@ -82,6 +103,8 @@ enum tide_err tide_objects_check_owner(struct tide_objects *objects,
         return err;
     if (marks.another[0] != '\0')
         return belongs_to_another(objects, &marks, diag);
+    if (marks.found == 0 && (err = check_unused(objects, diag)) != TIDE_OK)
+        return err;
     if (owner->mark != 0 && marks.found != owner->mark)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "the object store is not the one that was used before: it lacks "

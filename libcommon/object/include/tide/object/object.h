@@ -12,6 +12,8 @@
  * TIDE_ERR_INVALID for other names. */
 #define TIDE_OBJECT_NAME_BYTES_MAX 400u
 #define TIDE_OBJECT_COMPONENT_BYTES_MAX 255u
+/* Room for the path of a folder store, with its NUL. */
+#define TIDE_OBJECT_PATH_BYTES 4096u
 
 struct tide_objects; /* An open store. Threads: any number may use it at once; only one may close
                         it. */
@@ -43,6 +45,8 @@ struct tide_objects_options {
     /* Open the store without contacting the server or creating the folder, so that a process can
      * start while the store is unavailable. */
     bool skip_check;
+    /* Only for tide_objects_lazy_set(): put, copy and remove return TIDE_ERR_FORBIDDEN. */
+    bool is_read_only;
     /* Limit for one request including its retries, plus a second for each 128 KiB sent. A large
      * object takes several requests. Default: 60,000. */
     int64_t deadline_ms;
@@ -91,6 +95,10 @@ bool tide_objects_is_configured(struct tide_objects *objects);
 bool tide_objects_is_peerstore(struct tide_objects *objects);
 /* Returns whether calls may wait for a network, so that several should be made at once. */
 bool tide_objects_is_remote(struct tide_objects *objects);
+/* Returns whether a store from tide_objects_lazy() has the option is_read_only. */
+bool tide_objects_is_read_only(struct tide_objects *objects);
+/* Returns whether a store from tide_objects_lazy() is a folder, and then gets its address. */
+bool tide_objects_folder(struct tide_objects *objects, char out[TIDE_OBJECT_PATH_BYTES]);
 
 /* Makes all slow calls, current and future ones, fail with TIDE_ERR_CANCELED. For a quick
  * shutdown. */

@@ -1,15 +1,18 @@
 /* Checks that a store belongs to this process or cluster, and that it is the same store as before.
  * The first user of a store puts an object there whose name contains its identity and a random
  * mark, and remembers the mark elsewhere. If there is an object of another owner, the store must
- * not be used: two owners would delete each other's blocks, because each deletes what its own log
- * does not list. If the remembered mark is missing, this is not the store that was used before, but
- * perhaps the empty folder where it should be mounted. A cluster's own store
- * (tide_objects_is_peerstore()) contains no such object. It always belongs to its owner, and has
- * whichever mark is remembered. */
+ * not be used: their manifests have the same names, and their series different hashes. If the
+ * remembered mark is missing, this is not the store that was used before, but perhaps the empty
+ * folder where it should be mounted. A cluster's own store (tide_objects_is_peerstore()) contains
+ * no such object. It always belongs to its owner, and has whichever mark is remembered. */
 #ifndef TIDE_OBJECT_OWNER_H
 #define TIDE_OBJECT_OWNER_H
 
 #include "tide/object/object.h"
+
+/* The folder that a repository of backups has, and a store of blocks has not. No tenant's folder
+ * has a file with such a name, because its blocks are in folders. */
+#define TIDE_OBJECTS_BACKUPS "backups/"
 
 struct tide_objects_owner {
     uint64_t identity; /* Identity seed of the process or cluster that owns the store. */
@@ -18,7 +21,8 @@ struct tide_objects_owner {
 
 /* Returns TIDE_OK if the store belongs to owner and has the mark. If owner->mark is 0, *mark is set
  * to the one found. Errors, with an explanation in diag: TIDE_ERR_EXISTS, the store belongs to
- * another owner; TIDE_ERR_NOT_FOUND, the store has no mark, or another one; those of the store. */
+ * another owner, or holds backups; TIDE_ERR_NOT_FOUND, the store has no mark, or another one; those
+ * of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_check_owner(struct tide_objects *objects,
                                                          const struct tide_objects_owner *owner,
                                                          uint64_t *mark, struct tide_diag *diag);
