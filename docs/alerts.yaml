@@ -100,6 +100,19 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations: {summary: "Old blocks cannot be moved to the cold store, so disk usage grows", runbook: "docs/alerts.md#tidemarktieringfailing"}
+      - alert: TidemarkManifestsFailing
+        expr: increase(tide_ingester_manifest_failures_total[15m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "Manifests cannot be written, so the object store alone lacks the newest blocks", runbook: "docs/alerts.md#tidemarkmanifestsfailing"}
+      - alert: TidemarkShardsFenced
+        expr: tide_ingester_fenced_shards > 0
+        labels: {severity: critical}
+        annotations: {summary: "Another copy of this installation writes to the object store, so this one flushes nothing", runbook: "docs/alerts.md#tidemarkshardsfenced"}
+      - alert: TidemarkRetentionWillDelete
+        expr: tide_ingester_retention_grace_samples > 0
+        labels: {severity: critical}
+        annotations: {summary: "A changed retention will delete data within an hour", runbook: "docs/alerts.md#tidemarkretentionwilldelete"}
       - alert: TidemarkCompactionsFailing
         expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}

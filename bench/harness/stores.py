@@ -15,7 +15,6 @@ import tidemark
 from harness import PROGRAM, ROOT, Failed
 from harness.client import Client
 from harness.probe import Probe
-from moving import hours_pass
 from waiting import wait_until
 
 # For figures that Tidemark's own metrics would distort.
@@ -173,9 +172,8 @@ class Tidemark(Store):
         """Compacts, and waits until the disks have only the blocks of the catalog."""
 
         def removed():
-            for node in self.nodes:
-                hours_pass(node.data_dir + "/blocks")
             self.compact()
+            self.reader.post("/api/v1/admin/blocks/purge?force=true")
             names = {
                 path.name for node in self.nodes for path in pathlib.Path(node.data_dir).glob("blocks/*/*/*.block")
             }

@@ -14,7 +14,6 @@ import years
 from harness import DAY_S
 from harness.bench import Size
 from harness.stores import NO_SELF_SCRAPE, Tidemark, TidemarkCluster, s3_bucket
-from moving import hours_pass
 from waiting import wait_until
 
 STORES, SUPPORTS = "tidemark", (Tidemark,)
@@ -57,9 +56,7 @@ def await_moved(store):
 
     def removed():
         folders = [node.data_dir + "/blocks" for node in store.nodes]
-        for folder in folders:
-            hours_pass(folder)
-        store.flush()
+        store.reader.post("/api/v1/admin/blocks/purge?force=true")
         names = {path.name for folder in folders for path in pathlib.Path(folder).glob("*/*/*.block")}
         return len(names) <= blocks()["blocks"] - blocks()["coldBlocks"]
 

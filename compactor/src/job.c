@@ -26,6 +26,7 @@ struct run {
     struct tide_arena *arena;
     struct tide_compaction compaction;
     uint64_t duplicates;
+    bool erases; /* The new blocks lack data of the sources. */
     struct tide__job_result *result;
 };
 
@@ -208,15 +209,16 @@ static enum tide_err verify_blocks(const struct run *run, struct tide_diag *diag
 /* Checks that the new blocks do not have more items than the sources. They must have exactly as
  * many, but for duplicates, if nothing was deleted and the sources neither overlap nor are shared.
  */
-static enum tide_err verify_count(const struct run *run, struct tide_diag *diag)
+static enum tide_err verify_count(struct run *run, struct tide_diag *diag)
 {
     const struct tide_block_input *input = &run->compaction.input;
     uint64_t before = 0, after = 0;
-    bool exact = input->tombstone_count == 0;
+    bool exact = input->tombstone_count == 0, is_shared = false;
 
     for (size_t i = 0; i < input->count; i++) {
         before += input->entries[i].samples;
-        exact = exact && input->entries[i].share == 0 &&
+        is_shared = is_shared || input->entries[i].share != 0;
+        exact = exact && !is_shared &&
                 (i == 0 || input->entries[i].min_ms > input->entries[i - 1].max_ms);
     }
     for (size_t i = 0; i < run->result->count; i++)
@@ -226,6 +228,8 @@ static enum tide_err verify_count(const struct run *run, struct tide_diag *diag)
                              "compaction of %llu samples resulted in %llu samples; keeping the "
                              "source blocks",
                              (unsigned long long)before, (unsigned long long)after);
+    /* What a shared block has for other shards is left out, too, but is not lost. */
+    run->erases = after + run->duplicates < before && (input->tombstone_count > 0 || !is_shared);
     return TIDE_OK;
 }
 
@@ -240,6 +244,7 @@ static enum tide_err replace(struct run *run, const struct tide_block_entry *wit
 
     TIDE_ASSERT(!run->result->from_catalog); /* A job changes the catalog at most once. */
     change.seen = run->planner->index;
+    change.erases = run->erases;
     change.n_names = input->count;
     change.names = tide_arena_new_array(run->arena, change.n_names, sizeof(*change.names));
     change.n_with = with_count;
@@ -300,7 +305,7 @@ static enum tide_err publish(struct run *run, struct tide_diag *diag)
         const enum tide_err removed =
             tide_objects_remove(run->env->objects, result->blocks[i].name.text, NULL);
 
-        (void)removed; /* If this fails, the shard's leader removes the object later. */
+        (void)removed; /* If this fails, the object is reported as unreferenced. */
     }
     return err;
 }

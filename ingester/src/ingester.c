@@ -244,6 +244,7 @@ static void destroy(struct tide_ingester *ingester)
     tide_worker_free(ingester->size_worker); /* Appliers wake it. */
     tide_map_clear(&ingester->tenant_sizes, tide_mem_free);
     tide__throttle_free(ingester);
+    tide__history_free(ingester);
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
     tide__quotas_free(ingester);
@@ -254,11 +255,26 @@ static void destroy(struct tide_ingester *ingester)
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
     pthread_mutex_destroy(&ingester->settings_lock);
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        pthread_mutex_destroy(&ingester->ownership_locks[tier]);
 
     tide_arena_free(ingester->settings_memory);
     tide__selector_retention_unref(ingester->selector_set);
     tide_mem_free(ingester->data_dir);
     tide_mem_free(ingester);
+}
+
+/* Makes a shard of an attached directory wait for its manifest, unless it has adopted one. There is
+ * no other replica, so this needs no item in the log. */
+static void begin_attaching(struct tide_shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    pthread_rwlock_rdlock(&state->lock);
+    if (state->manifests[TIER_HOT].id.number == 0 && state->manifests[TIER_COLD].id.number == 0)
+        atomic_store(&state->is_attaching, true);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
 }
 
 /* The shards of a store of one process. */
@@ -272,6 +288,8 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->options.shard_count; i++) {
         if (tide__shard_settings_differ(ingester->shards[i]))
             tide__shard_settings_propose(ingester->shards[i]);
+        if (ingester->is_attached)
+            begin_attaching(ingester->shards[i]);
     }
     return err;
 }
@@ -308,6 +326,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     if (err == TIDE_OK)
         err = tide__quotas_start(ingester);
     if (err == TIDE_OK)
+        err = tide__history_new(ingester);
+    if (err == TIDE_OK)
         err = tide_raft_node_open(&raft_options, &ingester->node, diag);
     if (err == TIDE_OK)
         err = ingester->replicas != NULL ? tide__replicas_start(ingester)
@@ -321,6 +341,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     err = tide_worker_new(maintain_shards, ingester, 1, &ingester->background);
     if (err == TIDE_OK)
         err = tide__flusher_start(ingester, diag);
+    if (err == TIDE_OK)
+        err = tide__history_start(ingester);
     if (err == TIDE_OK)
         err = tide__migration_start(ingester);
     if (err == TIDE_OK)
@@ -349,6 +371,8 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     pthread_mutex_init(&ingester->drained_lock, NULL);
     pthread_cond_init(&ingester->drained, NULL);
     pthread_mutex_init(&ingester->settings_lock, NULL);
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        pthread_mutex_init(&ingester->ownership_locks[tier], NULL);
 
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);
@@ -375,6 +399,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
         tide__migration_stop(ingester);
         tide__repair_stop(ingester);
         tide__flusher_stop(ingester);
+        tide__history_stop(ingester);
         tide_worker_stop(ingester->background);
         tide__replicas_stop(ingester);
         destroy(ingester);
@@ -399,6 +424,7 @@ void tide_ingester_close(struct tide_ingester *ingester)
     tide__migration_stop(ingester);
     tide__repair_stop(ingester);
     tide__flusher_stop(ingester);
+    tide__history_stop(ingester);
     tide_worker_stop(ingester->background);
     tide__replicas_stop(ingester);
     /* Without this checkpoint the next start replays the log instead: nothing is lost. */
@@ -439,6 +465,24 @@ uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester)
         if (shard == NULL)
             continue;
         count += tide__shard_has_stopped(shard);
+        tide__shard_release(shard);
+    }
+    return count;
+}
+
+uint32_t tide_ingester_attaching_shards(struct tide_ingester *ingester)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < ingester->shard_count; i++) {
+        struct tide_shard *shard = tide__shard_use(ingester, i);
+        struct shard_state *state;
+
+        if (shard == NULL)
+            continue;
+        state = tide__shard_state(shard);
+        count += atomic_load(&state->is_attaching);
+        tide__state_unref(state);
         tide__shard_release(shard);
     }
     return count;

@@ -155,7 +155,7 @@ static void test_disk_forecast__the_list_adds_up_its_blocks(void **state)
     (void)state;
     assert_true(blocks.bytes == 30 * GIB);
     add(&blocks, "b", 20029, 1, 0, 7 * GIB);
-    tide__catalog_replace(&blocks, TIDE_SLICE("b/0/020029-1-0.block"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("b/0/020029-1-0.block"), MARK_COMPACTED);
     assert_true(blocks.bytes == 30 * GIB);
     tide__catalog_expire(&blocks, &settings, &expiry);
     assert_true(blocks.bytes == 10 * GIB);

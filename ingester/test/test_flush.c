@@ -9,6 +9,7 @@
 #include "support_flush.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/block/block.h"
 
@@ -101,29 +102,23 @@ static void test_flush__moves_everything_into_blocks(void **state)
     assert_int_equal(count_blocks(a).blocks, STORE_SHARDS);
 }
 
-/* The clock of the store is behind, so a new block looks like an old orphan. */
-static void test_flush__no_orphan_is_removed_during_a_publication(void **state)
+static void test_flush__an_unreferenced_block_is_removed_only_on_request(void **state)
 {
     struct flush_store *a = *state;
-    struct candidate block = {.name = "t/0/1-2-0-0123456789abcdef.block", .modified_ms = 1};
-    const struct candidates found = {.list = &block, .count = 1, .before_ms = 2};
+    const char *name = "t/0/1-2-0-0123456789abcdef.block";
     struct tide_blob blob;
     char path[128];
-    FILE *file;
 
     fill(a, "x", flush_now_ms - 3 * HOUR_MS);
     snprintf(path, sizeof(path), "%s/new-block", a->store.dir);
-    file = fopen(path, "w");
-    assert_non_null(file);
-    assert_true(fputs("block", file) >= 0 && fclose(file) == 0);
-    pthread_rwlock_rdlock(&a->store.ingester->publish_lock);
-    assert_int_equal(tide_objects_put(a->objects, block.name, path, NULL), TIDE_OK);
-    (void)tide__gc_shard(a->store.ingester, 0, &found);
-    assert_int_equal(tide_objects_get(a->objects, block.name, &blob, NULL), TIDE_OK);
+    assert_int_equal(tide_file_save(path, TIDE_SLICE("block"), NULL), TIDE_OK);
+    assert_int_equal(tide_objects_put(a->objects, name, path, NULL), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    assert_int_equal(tide_objects_get(a->objects, name, &blob, NULL), TIDE_OK);
     tide_blob_close(&blob);
-    pthread_rwlock_unlock(&a->store.ingester->publish_lock);
-    (void)tide__gc_shard(a->store.ingester, 0, &found);
-    assert_int_equal(tide_objects_get(a->objects, block.name, &blob, NULL), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(tide__remove_unreferenced(a->store.ingester, 1, name, NULL), TIDE_ERR_INVALID);
+    assert_int_equal(tide__remove_unreferenced(a->store.ingester, 0, name, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_get(a->objects, name, &blob, NULL), TIDE_ERR_NOT_FOUND);
 }
 
 /* Any thread may have made them, and may not get work for this shard again. */
@@ -516,16 +511,17 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
     assert_int_equal(replace(a, seen, tide_slice_str(old), &with[0], 1), TIDE_OK);
     names.count = 0;
     assert_int_equal(source->select(source->context, &select, NULL, &after, NULL), TIDE_OK);
-    tide__replaced_gc(a->store.ingester);
+    assert_int_equal(tide__history_sync(a->store.ingester, 0, NULL), TIDE_OK);
     assert_true(has_object(a, old));
     before->ops->free(before);
-    tide__replaced_gc(a->store.ingester);
+    assert_int_equal(tide__history_sync(a->store.ingester, 0, NULL), TIDE_OK);
     assert_false(has_object(a, old));
     after->ops->free(after);
-    /* No query reads the next one, so it is removed at once. */
+    /* No query reads the next one, so the next visit of the shard removes it. */
     names.count = 0;
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, NULL), TIDE_OK);
     assert_int_equal(replace(a, seen, with[0].name, &with[1], 1), TIDE_OK);
+    assert_int_equal(tide__history_sync(a->store.ingester, 0, NULL), TIDE_OK);
     assert_false(has_object(a, "t/0/merged-1.block"));
     assert_true(has_object(a, "t/0/merged-2.block"));
 }
@@ -906,27 +902,12 @@ static void test_flush__long_deletions_wait_for_a_merge(void **state)
     tide_arena_free(arena);
 }
 
-static void test_flush__replaced_blocks_wait_for_the_queries_of_other_nodes(void **state)
-{
-    struct replaced_use use = {
-        .in_cluster = true, .in_peerstore = true, .query_timeout_ms = 600000};
-
-    (void)state;
-    assert_int_equal(tide__replaced_wait_ms(&use), 600000);
-    use.takes_much_space = true;
-    assert_int_equal(tide__replaced_wait_ms(&use), 10000);
-    use.in_peerstore = false;
-    assert_int_equal(tide__replaced_wait_ms(&use), 600000);
-    use.in_cluster = false;
-    assert_int_equal(tide__replaced_wait_ms(&use), 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_flush__no_orphan_is_removed_during_a_publication,
-                                        flush_setup, flush_teardown),
-        cmocka_unit_test(test_flush__replaced_blocks_wait_for_the_queries_of_other_nodes),
+        cmocka_unit_test_setup_teardown(
+            test_flush__an_unreferenced_block_is_removed_only_on_request, flush_setup,
+            flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__moves_everything_into_blocks, flush_setup,
                                         flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__samples_far_apart_share_slices, flush_setup,

@@ -477,11 +477,11 @@ static void test_settings__rows_go_with_samples_that_are_replaced(void **state)
     (void)state;
     add_with_rows(&blocks);
     tide__catalog_reindex(&blocks, TIDE_SLICE("t/0/0"), 20);
-    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/3"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/3"), MARK_COMPACTED);
     assert_string_equal(there(&blocks, "t"), "012");
-    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/1"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/1"), MARK_COMPACTED);
     assert_string_equal(there(&blocks, "t"), "02");
-    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/0"));
+    tide__catalog_replace(&blocks, TIDE_SLICE("t/0/0"), MARK_COMPACTED);
     assert_string_equal(there(&blocks, "t"), "");
     tide__catalog_deinit(&blocks);
 }

@@ -32,16 +32,20 @@ static struct {
     _Atomic enum tide_err err;
     _Atomic uint32_t epoch;
     const char *_Atomic link; /* NULL: it has no block. */
+    _Atomic bool is_marked;   /* The link has a deletion mark that is not due. */
 } child_catalog;
 
 static enum tide_err list_child(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
-                                uint32_t *epoch, struct tide_diag *diag)
+                                const struct tide_catalog_sink *marks, uint32_t *epoch,
+                                struct tide_diag *diag)
 {
     const char *link = child_catalog.link;
 
     (void)context, (void)diag;
     *epoch = shard == CHILD ? child_catalog.epoch : 0;
-    if (shard == CHILD && link != NULL)
+    if (child_catalog.is_marked)
+        sink = marks;
+    if (shard == CHILD && link != NULL && sink != NULL)
         sink->block(sink->context, &(struct tide_block_entry){.name = tide_slice_str(link)});
     return child_catalog.err;
 }
@@ -273,20 +277,20 @@ static void test_split__a_compaction_is_rejected_only_if_it_was_not_made(void **
 
 /* ---- Links ---- */
 
-static bool may_be_linked(uint32_t parent_epoch)
+static enum link_use use_of_target(uint32_t parent_epoch)
 {
     const _Atomic bool stop = false;
     struct links *links = tide__links_new(ingester_of(1), &stop);
-    const bool may = tide__links_may_exist(links, PARENT, parent_epoch, "a/0/x.block");
+    const enum link_use use = tide__links_find(links, PARENT, parent_epoch, "a/0/x.block");
 
     tide__links_free(links);
-    return may;
+    return use;
 }
 
 static bool is_unlinked(struct cluster *unused, void *context)
 {
     (void)unused, (void)context;
-    return !may_be_linked(CHILD);
+    return use_of_target(CHILD) == LINK_UNUSED;
 }
 
 static void test_split__a_target_stays_unless_it_surely_has_no_link(void **unused)
@@ -295,20 +299,22 @@ static void test_split__a_target_stays_unless_it_surely_has_no_link(void **unuse
 
     (void)unused;
     split();
-    assert_true(may_be_linked(CHILD)); /* The split is not complete. */
+    assert_int_equal(use_of_target(CHILD), LINK_PENDING); /* The split is not complete. */
     c->map.is_splitting = false;
     cluster_map_next(c);
     cluster_wait(c, is_unlinked, NULL, "the block may be deleted");
-    assert_true(may_be_linked(CHILD + 1));
+    assert_int_equal(use_of_target(CHILD + 1), LINK_PENDING);
     child_catalog.err = TIDE_ERR_UNAVAILABLE;
-    assert_true(may_be_linked(CHILD));
+    assert_int_equal(use_of_target(CHILD), LINK_PENDING);
     child_catalog.err = TIDE_OK;
     child_catalog.epoch = CHILD + 1;
-    assert_true(may_be_linked(CHILD));
+    assert_int_equal(use_of_target(CHILD), LINK_PENDING);
     child_catalog.epoch = 0;
     assert_true(tide_block_name_link(TIDE_SLICE("a/1/0@x.block"), CHILD, &link));
     child_catalog.link = link.text;
-    assert_true(may_be_linked(CHILD));
+    assert_int_equal(use_of_target(CHILD), LINK_LIVE);
+    child_catalog.is_marked = true;
+    assert_int_equal(use_of_target(CHILD), LINK_PENDING);
     assert_int_equal(tide_block_name_tenant_hash("%2Ea%40/0/x.block"),
                      tide_tenant_hash(TIDE_SLICE(".a@")));
 }

@@ -1,5 +1,4 @@
 """Old samples move to blocks. Queries, deletions and restarts work as before."""
-import glob
 import os
 import random
 import shutil
@@ -196,31 +195,23 @@ class Blocks(unittest.TestCase):
             total = tide.query("sum(count_over_time(http_requests_total[60h]))", self.now / 1000)
             self.assertEqual(total[0]["value"][1], str(20000 * 150))
 
-    def test_only_the_owner_of_a_store_removes_what_nobody_names(self):
+    def test_a_store_with_another_owner_is_not_used(self):
         fill(self.tide, self.old)
         self.post("compact?wait=true")
         store = os.path.join(self.tide.data_dir, "blocks")
         named = sorted(map(os.path.basename, self.tide.block_files()))
-        self.tide.kill()  # It removes what it finds once it has run for a second.
-        orphan = os.path.join(store, "anonymous", "0", "1-2-0-0123456789abcdef.block")
-        os.makedirs(os.path.dirname(orphan), exist_ok=True)
-        with open(orphan, "w") as file:
-            file.write("left by a crash")
-        for path in glob.glob(store + "/*/*/*"):  # They are as old as they have to be.
-            os.utime(path, (time.time() - 7200,) * 2)
-        with Tidemark(config="blocks:\n  store: %s\n" % store) as other:
-            fill(other, self.old, 3)
+        hours_pass(store)
+        with Tidemark() as other:  # With an empty data directory it would attach.
+            self.assertEqual(other.stop(), 0)
+            shutil.rmtree(other.data_dir + "/blocks", ignore_errors=True)
+            os.symlink(store, other.data_dir + "/blocks")
+            fill(other.start(), self.old, 3)
             wait_until(lambda: other.metrics()["tide_ingester_object_store_foreign"] == 1)
-            self.assertEqual(other.metrics()["tide_ingester_object_store_foreign"], 1)
             response = other.request("POST", "/api/v1/admin/compact?wait=true")
             self.assertEqual(response.status, 422, response)
-            self.assertIn(store.encode(), response.body)
+            self.assertIn(b"belongs to another Tidemark", response.body)
             self.assertEqual(other.query("count(c offset 46h)", self.now / 1000)[0]["value"][1], "3")
             self.assertEqual(other.stop(), 0)
-        self.assertTrue(os.path.exists(orphan))
-        self.tide.start()
-        wait_until(lambda: not os.path.exists(orphan))
-        self.assertFalse(os.path.exists(orphan))
         self.assertEqual(sorted(self.objects()), named)
         self.assertEqual(self.value("count(c offset 46h)"), 40)
 
@@ -271,7 +262,6 @@ class Retention(unittest.TestCase):
             kept = blocks()
             self.assertEqual(kept["other"]["samples"], 3 * 30 * 300)
             self.assertEqual(kept["small"]["samples"], 30 * 300)
-            # Unlisted objects are removed after an hour. Set their times back.
             folder = os.path.join(tide.data_dir, "blocks")
             files = [
                 os.path.join(top, name)
@@ -280,9 +270,8 @@ class Retention(unittest.TestCase):
                 if name.endswith(".block")
             ]
             self.assertGreater(len(files), sum(t["blocks"] for t in kept.values()))
-            hours_pass(folder)
             tide.stop()
-            tide.start()
+            self.assertEqual(tide.start().request("POST", "/api/v1/admin/blocks/purge").status, 200)
             wait_until(lambda: sum(map(os.path.exists, files)) <= sum(t["blocks"] for t in kept.values()))
             self.assertEqual(
                 sum(os.path.getsize(file) for file in files if os.path.exists(file)),

@@ -5,10 +5,10 @@ import unittest
 
 from clocks import PASSED_TIME, Clock
 from kept import ALL, Kept
-from moving import hours_pass
+from moving import collect_garbage
 from tidemark import Tidemark
 
-CONFIG = "retention: 30d\nshards: 2\n"
+CONFIG = "retention: 30d\nshards: 2\nblocks: {deletion_delay: 0s}\n"
 SELECTORS = "retention_selectors: [{match: '{__name__=~\"debug_.*\"}', retention: 3d}, {match: '{env=\"dev\"}', retention: 10d}]\n"
 
 
@@ -40,12 +40,11 @@ class Selectors(unittest.TestCase):
         self.clock.pass_grace_period(self.tide)
         self.kept.check(self.tide, left)
         self.tide.kill()
-        # The kill may interrupt a merge. Its orphans are removed only when they are old.
-        hours_pass(self.tide.data_dir + "/blocks")
         self.tide.start()
         self.kept.check(self.tide, left)
         self.merge()
         self.kept.check(self.tide, left)
+        collect_garbage(self.tide, self.tide.data_dir + "/blocks")  # The kill may have interrupted a merge.
         self.kept.check_files(self.tide.data_dir, left)
         self.configure("")
         self.kept.check(self.tide, left, exemplars=ALL)

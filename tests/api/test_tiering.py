@@ -89,7 +89,8 @@ class Tiering(unittest.TestCase):
         before = names(cold)
         hours_pass(cold)
         backups.run("backup", tide, backup)
-        with Tidemark(config=ONE_SHARD + tiers.config(cold)) as restored:
+        with Tidemark(config=ONE_SHARD + tiers.SETTINGS) as restored:
+            self.reload(restored, tiers.config(cold))  # With this at its first start, it would attach.
             backups.run("restore", restored, backup)
             restored.wait_for_log("belongs to another Tidemark")
             self.assertEqual((counts(restored), names(cold)), (ALL, before))
@@ -112,39 +113,23 @@ class Tiering(unittest.TestCase):
         admin(tide, "blocks/forget?block=" + lost)
         self.assertEqual(sorted(counts(tide)), [0, COUNT, COUNT])
 
-    def test_an_old_copy_of_the_data_directory_deletes_nothing(self):
+    def test_an_old_copy_of_the_data_directory_adopts_the_cold_blocks(self):
         cold, copy = self.folder(), self.folder() + "/data"
         tide, _ = self.start()
         tide.stop()
         shutil.copytree(tide.data_dir, copy)
         tide.start()
-        for i in range(30):
-            write(tide, OLD_MS + 5000 * i, "b")
+        write(tide, OLD_MS, "b")
         admin(tide, "compact?wait=true")
         self.reload(tide, tiers.config(cold))
         await_cold(tide), await_cold(tide, "b")
+        wait_until(lambda: not names(tide.data_dir + "/blocks"))
         tide.stop()
         before = names(cold)
-        hours_pass(cold)
         with Tidemark(data_dir=copy, config=ONE_SHARD + tiers.config(cold)) as old:
-            for _ in range(2):  # The second time, its log is the longer one.
-                flush(old)
-                wait_until(lambda: old.metrics()["tide_ingester_tiering_failures_total"] or before - names(cold))
-                self.assertEqual(before - names(cold), set())
-                old.wait_for_log("two copies of a data directory")
-                for i in range(60):
-                    write(old, NOW_MS + i, "c")
-                old.stop()
-                old.start()
-
-        for path in glob.glob(cold + "/store/log-*"):
-            os.remove(path)
-        tide.start()
-        write(tide, OLD_MS, "c")
-        flush(tide)
-        await_cold(tide, "c")
-        self.assertEqual([counts(tide, tenant=tenant) for tenant in "abc"], [ALL] * 3)
-        wait_until(lambda: len(glob.glob(cold + "/store/log-*")) == 1)
+            sweep_until(old, [], lambda: not names(copy + "/blocks"))
+            self.assertEqual([counts(old, tenant=tenant) for tenant in "ab"], [ALL] * 2)
+            self.assertEqual(names(cold), before)
 
     def test_a_foreign_store_that_is_set_during_a_check_is_not_changed(self):
         proxy, config = self.bucket()
@@ -211,10 +196,6 @@ class Tiering(unittest.TestCase):
         self.assertEqual(len(os.listdir(tide.data_dir + "/cache")), 3)
         admin(tide, "tsdb/delete_series?match[]=m")
         admin(tide, "compact?wait=true")
-        # The bucket's clock cannot be moved, so its listing makes the objects old.
-        proxy.always["GET"] = object_store.change_answer(
-            lambda status, headers, body: (status, headers, body.replace(b"<LastModified>20", b"<LastModified>19"))
-        )
         sweep_until(tide, [], lambda: any("cold-" in each.path for each in proxy.seen("DELETE")))
 
         def erased():

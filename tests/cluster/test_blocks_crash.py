@@ -10,7 +10,7 @@ import time
 import unittest
 
 from long_mode import amount
-from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
+from moving import AT, TIMES, Refusing, compacting, deleting, tidy
 from seed import SEED
 from steps import Load, Watcher
 from tidemark import PROGRAM, Tidemark, no_room_for_chunks, v1_series
@@ -56,7 +56,6 @@ class Crash(unittest.TestCase):
                         wait_for(os.path.join(tide.data_dir, MOMENTS[moment]))
                     tide.kill()
                     kills += 1
-                    hours_pass(tide.data_dir + "/blocks")
                     tide.start()
                 load.wait_for_progress()
                 for thread in (*helpers, watcher):  # Merges end first: deletions that go on do not keep them from it.

@@ -11,7 +11,7 @@ import unittest
 from cluster import Cluster
 from faults import wait_ready
 from long_mode import amount
-from moving import AT, TIERING, TIMES, Refusing, compacting, deleting, hours_pass, tidy, tiered
+from moving import AT, TIERING, TIMES, Refusing, collect_garbage, compacting, deleting, tidy, tiered
 from seed import SEED
 from steps import Load, Watcher
 from waiting import TIMEOUT_S
@@ -105,8 +105,7 @@ class Faults(unittest.TestCase):
                     name = self.rng.choice(sorted(faults))
                     happened[name] = happened.get(name, 0) + 1
                     faults[name]()
-                    hours_pass(self.store.name, but_last=20)
-                    hours_pass(self.cold)  # No age protects these objects from a wrong sweep.
+                    collect_garbage(querier)
                     time.sleep(self.rng.uniform(0, 1.5))
                 load.wait_for_progress()
                 for thread in (*reversed(helpers), watcher):  # Deletions first: merges begin again after each of them.

@@ -169,6 +169,9 @@ class Selection(Base):
             self.assertEqual((reply.status, b"dry_run" in reply.body), (400, True), path)
 
 
+SHORT_DELAY = "blocks: {deletion_delay: 20m}\n"
+
+
 class Erasure(Base):
     def check_erasure(self, nodes, pass_time):
         """pass_time(check) returns when the check passes."""
@@ -221,16 +224,16 @@ class Erasure(Base):
         eventually(step)
 
     def test_time_alone_erases_everything(self):
-        self.check_erasure([self.start("shards: 1\n", env=self.clock.env)], self.pass_time)
+        self.check_erasure([self.start("shards: 1\n" + SHORT_DELAY, env=self.clock.env)], self.pass_time)
 
     def test_all_replicas_erase_even_one_that_has_missed_the_compaction(self):
-        cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1)
+        cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=SHORT_DELAY)
         nodes = list(cluster.nodes.values())
 
         def crash_and_pass_time(check):
             nodes[2].kill()
             eventually(lambda: admin(nodes[0], "compact?wait=true"))
-            for node in nodes[:2]:  # The leader forgets which blocks it has replaced.
+            for node in nodes[:2]:  # The marks must survive this.
                 node.kill()
             cluster.start()
             self.pass_time(check)

@@ -16,9 +16,10 @@ import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
 from long_mode import amount
-from moving import AT, TIERING, TIMES, compacting, deleting, hours_pass, tiered, until_answered
+from moving import AT, TIERING, TIMES, collect_garbage, compacting, deleting, tiered, until_answered
 from seed import SEED
 from steps import Load, Watcher
+from tiers import names
 from waiting import TIMEOUT_S, wait_until
 
 SECONDS = amount("OWN_DISKS_SECONDS", short=15, long=300)
@@ -117,9 +118,7 @@ class Faults(unittest.TestCase):
             fault()
             self.cluster.wait_settled()
             copies.wait_complete(self.cluster, only_missing=True)
-            for node in self.cluster.ingesters:
-                hours_pass(copies.folder(node), but_last=20)
-            hours_pass(self.cold)
+            collect_garbage(self.cluster.queriers[0])
         return happened
 
     # ---- The test ----
@@ -171,8 +170,15 @@ class Faults(unittest.TestCase):
                 lambda: self.cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true", timeout=300)
             )
             self.assertEqual(reply.status, 204, reply)
-            for node in self.cluster.ingesters:
-                hours_pass(copies.folder(node))
+        querier = self.cluster.queriers[0]
+
+        def collected():
+            collect_garbage(querier, *map(copies.folder, self.cluster.ingesters))
+            blocks = querier.get("/api/v1/admin/blocks").json()["data"]
+            stored = set().union(*(names(copies.folder(node)) for node in self.cluster.ingesters))
+            return len(stored) <= blocks["blocks"] - blocks.get("coldBlocks", 0)
+
+        wait_until(collected)
         copies.wait_complete(self.cluster)
 
     def check_each_disk(self, load):

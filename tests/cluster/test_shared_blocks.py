@@ -2,7 +2,6 @@
 import contextlib
 import glob
 import os
-import re
 import subprocess
 import tempfile
 import time
@@ -14,6 +13,7 @@ import logs
 import object_store
 import traces
 from cluster import ONLY_LOAD_OF_TEST, Cluster
+from moving import collect_garbage, hours_pass
 from tidemark import PROGRAM, Tidemark, histogram, v1_series
 from traces import MS, Span
 from waiting import answered, eventually, wait_until
@@ -75,14 +75,18 @@ class SharedBlocks(unittest.TestCase):
             return names(place)
 
     def sweep(self, store):
-        """Makes all objects old, and waits until two sweeps of shard 0 have begun."""
-        for _ in range(2):
-            orphan = store + "/a/0/0-0-0-0000000000000000.block"
-            open(orphan, "w").close()
-            for name in names(store):
-                with contextlib.suppress(FileNotFoundError):
-                    os.utime(os.path.join(store, name), (1, 1))
-            wait_until(lambda: not os.path.exists(orphan) or not self.backup())
+        """Has all marked blocks deleted, and waits until two sweeps of shard 0 are complete."""
+
+        def counted(count):
+            collect_garbage(self.querier)
+            return count == sum(node.metrics()["tide_ingester_blocks_unreferenced"] for node in self.cluster.ingesters)
+
+        stray = store + "/a/0/0-0-0-0000000000000000.block"
+        open(stray, "w").close()
+        hours_pass(store)
+        wait_until(lambda: counted(1))
+        os.remove(stray)
+        wait_until(lambda: counted(0))
 
     def migrate(self, store):
         self.cluster.cli("set", "blocks.store=" + store)
@@ -104,8 +108,9 @@ class SharedBlocks(unittest.TestCase):
         self.migrate(second)
         self.assertEqual(names(second), before)
         self.compact()
-        self.sweep(second)
-        self.assertEqual(names(second) & before, self.backup() & before)
+        listed = self.backup()
+        wait_until(lambda: collect_garbage(self.querier) or names(second) & before <= listed)
+        self.assertEqual(names(second) & before, listed & before)
         self.assertLess(names(second) & before, before)
         self.check()
 
@@ -118,13 +123,7 @@ class SharedBlocks(unittest.TestCase):
             paths = {request.path.removeprefix("/blocks/") for request in proxy.seen(method)}
             return {path for path in paths if path.endswith(".block")}
 
-        def age(status, headers, body):
-            for name in before:
-                body = re.sub(b"(%s</Key>.*?<LastModified>)20" % name.encode(), rb"\g<1>19", body)
-            return status, headers, body
-
         before = objects("PUT")
-        proxy.always["GET"] = object_store.change_answer(age)  # Only links protect them from the sweep.
         for shard in (0, 1):
             self.split(shard)
         for tenant in self.tenants:
@@ -139,7 +138,7 @@ class SharedBlocks(unittest.TestCase):
         self.compact()
         listed = self.backup()
         self.assertEqual({name.count(".") for name in listed & before}, {2})  # Only logs and traces.
-        wait_until(lambda: before - listed <= objects("DELETE") or not self.backup())
+        wait_until(lambda: before - listed <= objects("DELETE") or collect_garbage(self.querier))
         self.assertEqual(objects("DELETE") & listed, set())
         self.check(COUNT - 10)
 

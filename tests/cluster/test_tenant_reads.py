@@ -16,7 +16,7 @@ LEFT = {"keep": (1, 5, 20), "debug_a": (1,), "devs": (1, 5)}
 class Reading(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(distributors=1, queriers=1, shards=4, more=SELECTORS)
+        cls.cluster = Cluster(distributors=1, queriers=1, shards=4, more=SELECTORS + "\nblocks: {deletion_delay: 0s}")
         try:
             cls.cluster.start()
             cls.cluster.wait_settled()

@@ -6,6 +6,7 @@ import unittest
 import backups
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
+from moving import collect_garbage, hours_pass
 from tiers import ALL, OLD_MS, admin, await_cold, counts, flush, names, sweep_until, write
 from waiting import eventually, wait_until
 
@@ -16,6 +17,9 @@ class Tiering(unittest.TestCase):
     def check(self):
         for tenant in TENANTS:
             eventually(lambda: self.assertEqual(counts(self.node, tenant=tenant), ALL))
+
+    def unreferenced(self):
+        return sum(node.metrics().get("tide_ingester_blocks_unreferenced", 0) for node in self.cluster.nodes.values())
 
     def split(self, shard):
         wait_until(lambda: self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
@@ -42,12 +46,14 @@ class Tiering(unittest.TestCase):
         before = names(cold)
         for shard in 0, 1:
             self.split(shard)
-        for _ in range(2):  # When the second sweep begins, the first is complete.
-            orphans = ["%s/a/%d/cold-0000000000000000-0.block" % (cold, shard) for shard in (0, 1)]
-            for path in orphans:
-                os.makedirs(os.path.dirname(path), exist_ok=True)
-                open(path, "w").close()
-            sweep_until(self.node, [cold], lambda: not any(map(os.path.exists, orphans)))
+        for n in range(2):  # When the second sweep has counted, the first is complete.
+            stray = "%s/a/0/cold-0000000000000000-%d.block" % (cold, n)
+            os.makedirs(os.path.dirname(stray), exist_ok=True)
+            open(stray, "w").close()
+            hours_pass(cold)
+            sweep_until(self.node, [cold], lambda: self.unreferenced() == 1)
+            wait_until(lambda: collect_garbage(self.node, cold) or not os.path.exists(stray))
+            sweep_until(self.node, [cold], lambda: self.unreferenced() == 0)
         self.assertEqual(names(cold), before)
         backups.run("backup", self.node, backup)
         self.assertEqual(len(names(backup)), len(before))

@@ -71,7 +71,7 @@ class Kept:
 
     def check_files(self, data_dir, expected):
         """Compares the samples in all blocks below a data directory with the days of each metric that are left. Waits,
-        because replaced blocks and orphans are removed in the background."""
+        because replaced blocks are removed in the background."""
         eventually(lambda: self.check_files_now(data_dir, expected))
 
     def check_files_now(self, data_dir, expected):

@@ -7,6 +7,7 @@ import os
 import shutil
 import threading
 import time
+import urllib.parse
 
 from tidemark import block_paths, v1_series
 from waiting import TIMEOUT_S, wait_until
@@ -32,8 +33,8 @@ REFUSED = b"/in progress"
 
 
 def hours_pass(store, but_last=0):
-    """Makes the files in the store (a directory) look hours old, except those of the last seconds. Unlisted files may
-    then be removed."""
+    """Makes the files in the store (a directory) look hours old, except those of the last seconds. Unlisted files then
+    count as unreferenced."""
     now = time.time()
     for path in glob.glob(store + "/*/*/*.block"):
         try:
@@ -41,6 +42,17 @@ def hours_pass(store, but_last=0):
                 os.utime(path, (now - 7200, now - 7200))
         except FileNotFoundError:
             pass
+
+
+def collect_garbage(node, *stores):
+    """Asks for the deletion of all marked blocks, and removes the unreferenced ones in some directories, which killed
+    processes leave. A request may fail, so callers repeat this until they see what they expect."""
+    node.request("POST", "/api/v1/admin/blocks/purge?force=true")
+    for store in stores:
+        hours_pass(store)
+    reply = node.get("/api/v1/admin/blocks/unreferenced")
+    for each in reply.json()["data"] if stores and reply.status == 200 else ():
+        node.request("POST", "/api/v1/admin/blocks/remove?block=" + urllib.parse.quote(each["block"]))
 
 
 class Refusing:
@@ -114,13 +126,13 @@ def tidy(node, store, left_max, timeout=TIMEOUT_S):
         assert (
             until_answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true", timeout=300)).status == 204
         )
-        hours_pass(store)
     deadline, left = time.monotonic() + timeout, []
     while time.monotonic() < deadline:
+        collect_garbage(node, store)
         left = block_paths(store)
         if len(left) <= left_max:
             return len(left)
-        time.sleep(0.1)
+        time.sleep(0.3)
     raise AssertionError("%d blocks are left in the store: %s" % (len(left), left[:5]))
 
 

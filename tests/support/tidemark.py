@@ -387,7 +387,8 @@ class Tidemark(Client):
 
     def block_files(self):
         """Returns the paths of the test's blocks in the catalog, after a compaction. Waits for the removal of those
-        that it has replaced."""
+        that it has replaced, without the delay for deleted data."""
+        self.request("POST", "/api/v1/admin/blocks/purge")
 
         def files():
             return sorted(glob.glob(self.data_dir + "/blocks/*/*/*.block"))

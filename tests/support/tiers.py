@@ -4,7 +4,7 @@ import time
 
 import logs
 import traces
-from moving import hours_pass
+from moving import collect_garbage
 from tidemark import block_paths, v1_series
 from traces import MS, Span
 from waiting import answered, wait_until
@@ -70,12 +70,11 @@ def names(store):
 
 
 def sweep_until(node, stores, condition):
-    """Makes the objects of some directories old, and has them swept."""
+    """Has all marked blocks deleted. They must not become unreferenced instead, so those stay. `stores` are directories
+    for the message of a failure."""
 
     def swept():
-        for store in stores:
-            hours_pass(store)
-        flush(node)
+        collect_garbage(node)
         return condition()
 
     wait_until(swept, lambda: str([names(store) for store in stores]))

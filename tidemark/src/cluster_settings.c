@@ -60,12 +60,13 @@ static bool same_options(const struct tide_objects_options *a, const struct tide
            same_text(a->region, b->region) && a->path_style == b->path_style &&
            same_text(a->access_key, b->access_key) && same_text(a->secret_key, b->secret_key) &&
            same_text(a->sse, b->sse) && same_text(a->sse_kms_key_id, b->sse_kms_key_id) &&
-           same_text(a->storage_class, b->storage_class);
+           same_text(a->storage_class, b->storage_class) && a->is_read_only == b->is_read_only;
 }
 
 static bool same_store(const struct tide_config *a, const struct tide_config *b)
 {
-    return same_text(a->blocks_store, b->blocks_store) && same_options(&a->s3, &b->s3);
+    return same_text(a->blocks_store, b->blocks_store) && same_options(&a->s3, &b->s3) &&
+           a->blocks_read_only == b->blocks_read_only;
 }
 
 static uint64_t larger(uint64_t a, uint64_t b)
@@ -112,6 +113,7 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings,
     if (err != TIDE_OK)
         return err;
     previous = tide_config_store(&before);
+    previous.is_read_only = newest.is_read_only;
     err = tide_objects_migration_set(cluster_settings->objects, &newest, &previous,
                                      previous_store_mark);
     tide_config_deinit(&before);
@@ -136,6 +138,7 @@ static enum tide_err locations_open_locked(struct cluster_settings *cluster_sett
                                     &there, diag);
     if (err != TIDE_OK)
         return err;
+    there.blocks_read_only = config->blocks_read_only; /* The locations do not have this key. */
     cluster_settings->changes += previous.len > 0;
     err = store_set(cluster_settings, config, &there, previous,
                     previous.len > 0 ? cluster_settings->changes : 0, diag);
@@ -377,6 +380,12 @@ void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
 {
     pthread_mutex_lock(&cluster_settings->lock);
     cluster_settings->ingester = ingester;
+    if (ingester != NULL && !cluster_settings->own->in_cluster) {
+        const struct tide_push_sink *sink = tide_ingester_sink(ingester);
+
+        /* An attached store has its own number of shards. */
+        cluster_settings->routing = sink->routing(sink->context);
+    }
     if (ingester != NULL && cluster_settings->owned) {
         /* The settings may have changed while the ingester was opened. */
         const struct tide_ingester_options options =

@@ -15,7 +15,7 @@
 
 #define ROUTES_MAX                                                                                 \
     (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
-     TIDE_LOST_BLOCKS_ROUTES_MAX + TIDE_SCRAPER_ROUTES_MAX + TIDE_DASHBOARDS_ROUTES_MAX +          \
+     TIDE_BLOCKS_API_ROUTES_MAX + TIDE_SCRAPER_ROUTES_MAX + TIDE_DASHBOARDS_ROUTES_MAX +           \
      TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX +                         \
      TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + 48)
 /* The longest body of a request that needs none. Some clients send one with each request. */
@@ -425,8 +425,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         count += tide_scraper_routes(process->scraper, &routes[count]);
     if (process->backup != NULL)
         count += tide_backup_api_routes(process->backup, &routes[count]);
-    if (process->lost_blocks.client != NULL)
-        count += tide_lost_blocks_routes(&process->lost_blocks, &routes[count]);
+    if (process->blocks_api.client != NULL)
+        count += tide_blocks_api_routes(&process->blocks_api, &routes[count]);
     if (process->ruler != NULL)
         count += tide_ruler_routes(process->ruler, &routes[count]);
     if (process->distributor != NULL)

@@ -1,5 +1,6 @@
 #include "ingester_node.h"
 
+#include "attach.h"
 #include "exemplar_traces.h"
 #include "memory_management.h"
 #include "process.h"
@@ -154,14 +155,15 @@ static uint32_t leader(void *context, uint32_t shard)
 }
 
 static enum tide_err list_blocks(void *context, uint32_t shard,
-                                 const struct tide_catalog_sink *sink, uint32_t *routing_epoch,
+                                 const struct tide_catalog_sink *sink,
+                                 const struct tide_catalog_sink *marks, uint32_t *routing_epoch,
                                  struct tide_diag *diag)
 {
     const struct node *self = context;
     const struct tide_cluster_catalog from = {.view = self->view};
     uint64_t index;
 
-    return tide_cluster_catalog_list(&from, shard, sink, &index, routing_epoch, diag);
+    return tide_cluster_catalog_list(&from, shard, sink, marks, &index, routing_epoch, diag);
 }
 
 static enum tide_err quotas(void *context, uint32_t node, bool more,
@@ -248,6 +250,15 @@ static enum tide_err settle(void *context, const struct tide_cluster_map *map,
     return err == TIDE_OK ? store_migration_plan(self->config, map, order->force, next, diag) : err;
 }
 
+/* Implements tide_control_options.describe_store. */
+static enum tide_err describe_store(void *context, struct tide_store_description *out,
+                                    struct tide_diag *diag)
+{
+    const struct node *self = context;
+
+    return attach_describe(self->config, out, diag);
+}
+
 /* Implements tide_ingester_cluster.answered. */
 static void answered(void *context)
 {
@@ -271,6 +282,7 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
                                                  .shard_count = c->shards,
                                                  .replication = c->replication,
                                                  .settings = tide_buf_view(&c->cluster_settings),
+                                                 .describe_store = describe_store,
                                                  .validate_settings = settle,
                                                  .placement = {.moves_max = c->moves_max,
                                                                .node_moves_max = c->node_moves_max,
@@ -577,6 +589,9 @@ static enum tide_err blocks_ready(struct node *self, const struct tide_cluster_m
 
     if (atomic_load(&self->was_complete))
         return TIDE_OK;
+    if (tide_ingester_attaching_shards(self->ingester) > 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "is not ready: it is attaching to the object store");
     err = tide_blocks_ready(map, self->identity.node, here, &is_complete, diag);
     if (err == TIDE_OK && may_be_replacement(self, map, here))
         err = replication_ready(self, &all_placed, diag);

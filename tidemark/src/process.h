@@ -10,7 +10,7 @@
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
-#include "tide/admin/lost_blocks.h"
+#include "tide/admin/blocks_api.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/distributor/traces.h"
 #include "tide/ingester/ingester.h"
@@ -60,7 +60,7 @@ struct process {
     struct tide_kv_failover *kv_failover; /* NULL without a cluster. */
     struct tide_metric_usage *usage;
     struct tide_ruler *ruler; /* NULL: this process has no rules. */
-    struct tide_lost_blocks lost_blocks;
+    struct tide_blocks_api blocks_api;
     struct tide_backup_api *backup;    /* NULL without the role of a querier. */
     struct tide_dashboards dashboards; /* Used with the role of a querier. */
     struct tide_auth *auth;            /* NULL: connections are plain, and there are no users. */

@@ -1,5 +1,6 @@
 #include "process.h"
 
+#include "attach.h"
 #include "build_info.h"
 #include "memory_management.h"
 #include "supported_signals.h"
@@ -28,6 +29,8 @@ static uint32_t loop_threads(uint32_t cores)
 struct tide_ingester_options process_ingester_options(const struct tide_config *config,
                                                       struct tide_objects *objects)
 {
+    static const char *const durable_keys[] = {TIDE_RULER_MANAGED_KEYS, TIDE_DASHBOARDS_KEYS, NULL};
+
     return (struct tide_ingester_options){
         .data_dir = config->data_dir,
         .shard_count = config->shards,
@@ -38,6 +41,8 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .selectors = config->selectors,
         .downsamples = config->blocks_downsample && config->blocks_store != NULL,
         .tiering = config->tiering,
+        .deletion_delay_ms = config->blocks_deletion_delay_ms,
+        .durable_keys = durable_keys,
         .checkpoint_log_bytes = config->checkpoint_log_bytes,
         .disk_free_bytes_min = config->disk_free_bytes_min,
         .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
@@ -95,8 +100,9 @@ static enum tide_err open_standalone(struct process *process, struct tide_diag *
 
     options.store_copied = cluster_settings_store_migrated;
     options.store_context = process->cluster_settings;
-    err = tide_ingester_open(&options, &process->ingester, diag);
-
+    err = attach_standalone(process->config, &options.shard_count, diag);
+    if (err == TIDE_OK)
+        err = tide_ingester_open(&options, &process->ingester, diag);
     if (err != TIDE_OK)
         return err;
     cluster_settings_ingester_set(process->cluster_settings, process->ingester);
@@ -414,7 +420,7 @@ static enum tide_err make_backup(struct process *process)
                                           : member_source(process->member),
         .sink = process->sink};
 
-    process->lost_blocks = (struct tide_lost_blocks){options.store.client, options.store.objects};
+    process->blocks_api = (struct tide_blocks_api){options.store.client, options.store.objects};
     return tide_backup_api_new(&options, &process->backup);
 }
 
@@ -483,6 +489,9 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
         return tide_diag_err(diag, TIDE_ERR_NEWER,
                              "is not ready: the logs of %u shards need a newer version of Tidemark",
                              stopped);
+    if (err == TIDE_OK && tide_ingester_attaching_shards(process->ingester) > 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "is not ready: it is attaching to the object store");
     return err;
 }
 

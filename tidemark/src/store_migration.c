@@ -68,6 +68,7 @@ enum tide_err store_prepare(const struct tide_config *own, struct tide_slice set
         return err;
     options = tide_config_store(&config);
     options.deadline_ms = REQUEST_MS;
+    options.is_read_only = options.is_read_only || (!own->in_cluster && own->blocks_read_only);
     err = tide_objects_lazy(&objects);
     if (err == TIDE_OK)
         err = tide_objects_lazy_set(objects, &options);

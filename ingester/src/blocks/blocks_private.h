@@ -1,9 +1,9 @@
-/* What the leader of a shard does about its blocks: it flushes heads, publishes compactions,
- * removes unused objects, and migrates blocks to another object store. */
+/* What the leader of a shard does about its blocks: it flushes heads, publishes compactions, and
+ * migrates blocks to another object store. */
 #ifndef TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 #define TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 
-#include "replica/replica_private.h"
+#include "history/history_private.h"
 
 /* ---- flush.c ---- */
 
@@ -82,10 +82,19 @@ struct flush_job {
 /* Makes the blocks of a shard, and puts them into the object store. Errors: those of
  * tide_objects_put() and tide_signal.flush. */
 TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag);
+/* Deletes the uploaded blocks of a flush that has surely not been published. */
+void tide__flush_discard(const struct flush_job *job);
 
 /* ---- compactor_catalog.c ---- */
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
+/* Lists a shard as tide_catalog.list does, but also if it may not be compacted. pending, unless it
+ * is NULL, gets the marked blocks whose objects the shard still needs. */
+TIDE_CHECK_RESULT enum tide_err tide__catalog_list_led(struct tide_ingester *ingester,
+                                                       uint32_t shard,
+                                                       const struct tide_catalog_sink *sink,
+                                                       const struct tide_catalog_sink *pending,
+                                                       uint64_t *index, struct tide_diag *diag);
 
 /* ---- forget.c ---- */
 
@@ -94,108 +103,6 @@ struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
  * the shard does not list it; TIDE_ERR_NOT_LEADER; those of the store and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t shard,
                                                    const char *name, struct tide_diag *diag);
-
-/* ---- gc_links.c ---- */
-
-/* What one sweep has learned about the links of other shards. Threads: one at a time. */
-struct links;
-/* Returns NULL without a cluster, or if there is no memory. The functions below allow that. */
-struct links *tide__links_new(struct tide_ingester *ingester, const _Atomic bool *stop);
-void tide__links_free(struct links *links);
-/* Returns false only if no shard has a link to a block, which its own shard did not list in this
- * routing epoch. May send requests to other shards. */
-bool tide__links_may_exist(struct links *links, uint32_t shard, uint32_t routing_epoch,
-                           const char *name);
-
-/* ---- cold_fence.c ---- */
-
-/* The permission for one sweep of the cold store. */
-struct cold_fence {
-    struct tide_ingester *ingester;
-    struct tide_objects *store;
-    uint64_t generation;
-    struct fence_marker *markers;
-    size_t count, capacity;
-    enum tide_err err;     /* Why no further shard passes. */
-    enum tide_err put_err; /* A marker is not stored. Shards pass, because the store may be full. */
-    struct tide_diag *diag; /* Explains these. */
-};
-
-/* Checks that the store is ours, and reads its markers. Call tide__fence_deinit() also after an
- * error. Errors: TIDE_ERR_IO, copies have diverged; those of tide__ownership_check_cold(). */
-TIDE_CHECK_RESULT enum tide_err
-tide__fence_init(struct cold_fence *fence, struct tide_ingester *ingester, struct tide_diag *diag);
-void tide__fence_deinit(struct cold_fence *fence);
-/* Returns whether the shard may be swept, and renews its marker. Call it after listing the store.
- */
-bool tide__fence_pass(struct cold_fence *fence, uint32_t shard);
-
-/* ---- gc.c ---- */
-
-/* Age at which an object that no log names is removed. Until then a node may be about to publish
- * it; publishing gives up after half of this time. */
-#define TIDE__ORPHAN_MS (2 * TIDE_BLOCK_PUBLISH_MS)
-
-struct candidate {
-    uint32_t shard;
-    int64_t modified_ms;
-    uint64_t bytes;          /* Only of replaced blocks, like epoch. */
-    uint64_t epoch;          /* Queries that began later do not read it (struct readers). */
-    bool is_dropped;         /* The catalog has listed it, and no longer does. That is final. */
-    uint32_t unshared_epoch; /* A routing epoch of the shard in which it had no links, or 0. */
-    char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
-};
-
-struct candidates {
-    struct candidate *list;
-    size_t count, capacity;
-    int64_t before_ms;   /* Objects that are younger are never removed. */
-    bool whole;          /* The list has all objects of the store. */
-    bool is_cold;        /* The store is the cold one. */
-    bool again;          /* They were removed before. */
-    struct links *links; /* NULL: blocks that may have links stay. */
-};
-
-/* Removes those of the objects that belong to the shard and that its catalog does not list. Returns
- * how many of the shard's blocks are missing from the store, if the list is complete. */
-uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c);
-/* Removes unused objects, and counts blocks missing from the hot or the cold store, for the shards
- * that this node leads. `cold` is NULL for the hot store, which must be ours. */
-void tide__gc(struct tide_ingester *ingester, struct cold_fence *cold, const _Atomic bool *stop);
-
-/* ---- gc_compacted_blocks.c ---- */
-
-TIDE_CHECK_RESULT enum tide_err tide__replaced_new(struct replaced **out);
-void tide__replaced_free(struct replaced *replaced); /* NULL is allowed. */
-/* Adds the blocks that the change will replace to out. */
-void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
-                         struct candidates *out);
-/* Adds one block, without its downsampled blocks. */
-void tide__replaced_find_one(struct tide_shard *shard, const char *name, struct candidates *out);
-/* Takes over these blocks after the change. */
-void tide__replaced_add(struct tide_shard *shard, struct candidates *found);
-struct replaced_use {
-    bool in_cluster, in_peerstore;
-    bool is_read_here;     /* A query on this node may read the block. */
-    bool takes_much_space; /* Together with the other replaced blocks. */
-    int64_t query_timeout_ms;
-};
-/* Returns how long a block stays after it was replaced. Pure. */
-int64_t tide__replaced_wait_ms(const struct replaced_use *use);
-/* Removes those that no query reads any more, or that have waited for long. */
-void tide__replaced_gc(struct tide_ingester *ingester);
-
-/* ---- object_store_ownership.c ---- */
-
-/* Checks that the object store is ours and the one that was used before. A store that was never
- * used becomes ours. Errors with diag: TIDE_ERR_EXISTS: it belongs to another Tidemark;
- * TIDE_ERR_IO: it is another store than before; errors of the store itself. */
-TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester *ingester,
-                                                      struct tide_diag *diag);
-/* Does the same for the cold store. The leader of shard 0 makes it ours, unless a shard has cold
- * blocks. Further error: TIDE_ERR_NOT_LEADER, that leader may not have done so yet. */
-TIDE_CHECK_RESULT enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester,
-                                                           struct tide_diag *diag);
 
 /* ---- block_copy.c ---- */
 
@@ -226,12 +133,10 @@ tide__block_copy(struct copier *copier, const struct block_copy *copy, struct ti
 struct tiering {
     struct tide_map due; /* The blocks to move, by name. Free them with tide_mem_free(). */
     int64_t scanned_ms, retry_ms;
-    uint64_t sweeps;   /* That of the ingester at the last sweep of the cold store. */
     uint32_t failures; /* Consecutive ones. */
 };
 
-/* Moves one block to the cold store, or sweeps that. Returns the milliseconds until the next step.
- */
+/* Moves one block to the cold store. Returns the milliseconds until the next step. */
 int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier);
 
 /* ---- object_store_migration.c ---- */

@@ -13,12 +13,12 @@ static uint32_t catalog_shard_count(void *context)
     return atomic_load(&ingester->shard_count);
 }
 
-static enum tide_err catalog_list(void *context, uint32_t shard_id,
-                                  const struct tide_catalog_sink *sink, uint64_t *index,
-                                  struct tide_diag *diag)
+enum tide_err tide__catalog_list_led(struct tide_ingester *ingester, uint32_t shard_id,
+                                     const struct tide_catalog_sink *sink,
+                                     const struct tide_catalog_sink *pending, uint64_t *index,
+                                     struct tide_diag *diag)
 {
     const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
-    struct tide_ingester *ingester = context;
     struct tide_selector_set *selector_set;
     struct tide_pinned pinned;
     enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &pinned, diag);
@@ -32,12 +32,25 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
         tide__selector_retention_list(
             selector_set, pinned.pins[i].state,
             &(struct catalog_filter){.signal = TIDE_SIGNALS, .min_ms = INT64_MIN}, sink);
+        if (pending != NULL)
+            tide__gc_list_pending(pinned.pins[i].state, pending);
         *index = pinned.pins[i].state->blocks.last + 1;
         pthread_rwlock_unlock(&pinned.pins[i].state->lock);
     }
     tide__selector_retention_unref(selector_set);
     tide_pinned_release(&pinned);
     return TIDE_OK;
+}
+
+static enum tide_err catalog_list(void *context, uint32_t shard_id,
+                                  const struct tide_catalog_sink *sink, uint64_t *index,
+                                  struct tide_diag *diag)
+{
+    if (tide__history_is_blocked(context, shard_id))
+        return tide_diag_err(diag, TIDE_ERR_NOT_LEADER,
+                             "shard %u is not compacted here: it does not write to its store",
+                             shard_id);
+    return tide__catalog_list_led(context, shard_id, sink, NULL, index, diag);
 }
 
 /* Called if a new block is not in the store. Returns TIDE_OK if the shard no longer has all old
@@ -63,7 +76,7 @@ static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_i
 }
 
 /* Checks that the new blocks are valid and in the newest store. A compactor that was suspended for
- * long may come back after the sweep has removed its objects, or after the store was changed. */
+ * long may come back after an operator has removed its objects, or after the store was changed. */
 static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id,
                                const Store__Replace *change, struct tide_diag *diag)
 {
@@ -89,31 +102,48 @@ static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id
     return err == TIDE_ERR_NOT_FOUND ? check_made(ingester, shard_id, change, diag) : err;
 }
 
+/* Deletes the sources of a compaction on a local disk now if they take much space, so that the next
+ * compaction has it. */
+static void free_space(struct tide_shard *shard)
+{
+    struct tide_ingester *ingester = shard->ingester;
+    struct shard_state *state = tide__shard_state(shard);
+
+    if (ingester->replicas == NULL &&
+        !tide_objects_is_remote(tide_objects_current(ingester->options.objects)) &&
+        tide__gc_is_urgent(state))
+        (void)!tide__history_sync(ingester, shard->id, NULL); /* It has logged what is wrong. */
+    tide__state_unref(state);
+}
+
 static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Store__Replace *change,
                                      struct tide_diag *diag)
 {
     struct tide_shard *shard = tide__shard_use(context, shard_id);
-    struct candidates replaced = {.count = 0};
     struct tide_buf item = {0};
     enum tide_err err;
 
     if (shard == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is not on this node", shard_id);
+    err = tide__history_check_writer(context, TIER_HOT, shard_id, diag);
+    if (err ==
+        TIDE_ERR_EXISTS) /* It is fenced, and the compactor may delete what it has uploaded. */
+        err = check_made(context, shard_id, change, diag) == TIDE_ERR_CONFLICT ? TIDE_ERR_CONFLICT
+                                                                               : err;
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
-    err = check_new(context, shard_id, change, diag);
+    if (err == TIDE_OK)
+        err = check_new(context, shard_id, change, diag);
     if (err != TIDE_OK) {
         pthread_rwlock_unlock(&shard->ingester->publish_lock);
         tide__shard_release(shard);
         return err == TIDE_ERR_CONFLICT ? err : TIDE_ERR_UNAVAILABLE;
     }
-    tide__replaced_find(shard, change, &replaced);
     tide__item_write(TIDE__ITEM_REPLACE, change, &item);
     err = tide__shard_propose_wait(shard, &item, NULL);
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
-    tide__replaced_add(shard, &replaced);
+    if (err == TIDE_OK)
+        free_space(shard);
     tide__shard_release(shard);
-    if (err == TIDE_OK) /* Now, so that the next compaction has their space. */
-        tide__replaced_gc(context);
     if (err == TIDE_ERR_NOT_LEADER)
         err = TIDE_ERR_UNAVAILABLE;
     return err == TIDE_OK ? TIDE_OK

@@ -1,4 +1,4 @@
-/* Flushes heads to blocks, for the shards that this node leads, and runs garbage collection. One
+/* Flushes heads to blocks, for the shards that this node leads. One
  * worker does it, one shard after another; requests and bulk signals flush several at once. It
  * costs a few percent of the CPU time that ingesting the samples has cost. */
 #include "blocks_private.h"
@@ -24,10 +24,6 @@
 /* Pause after a failure, doubled each time. Until then the heads keep all samples. */
 #define RETRY_MS_MIN 2000
 #define RETRY_MS_MAX 20000
-#define SWEEP_MS 600000
-/* How often the object store is looked at while nothing is due, and while it cannot be used. */
-#define LOOK_MS 60000
-#define LOOK_AGAIN_MS 5000
 /* Most shards that are flushed at a time on request. Each takes a core, and memory for its series.
  */
 #define REQUESTS_MAX 4u
@@ -35,11 +31,6 @@
 TIDE_COUNTER(
     failures, "tide_ingester_flush_failures_total", "",
     "Failed flushes of heads to blocks. The samples stay in memory until a retry succeeds.");
-TIDE_GAUGE(foreign, "tide_ingester_object_store_foreign", "",
-           "1 if the object store belongs to another Tidemark installation and is not used.");
-TIDE_GAUGE(unusable, "tide_ingester_object_store_unavailable", "",
-           "1 if the object store is unreachable, has no identity, or belongs to another "
-           "installation. Flushing is paused.");
 TIDE_HISTOGRAM_SECONDS(flush_seconds, "tide_ingester_flush_duration_seconds", "",
                        "Duration of flushing the heads of one shard to blocks.");
 
@@ -58,52 +49,14 @@ struct flusher {
      * at its shard's number modulo REQUESTS_MAX. */
     pthread_rwlock_t lock;
     pthread_mutex_t requests[REQUESTS_MAX];
-    pthread_mutex_t store_lock; /* Held while the store is checked, which may mark it. */
-    _Atomic bool stop;          /* Relaxed: it orders nothing. */
+    _Atomic bool stop; /* Relaxed: it orders nothing. */
     struct tide_worker *worker;
 
     /* Guarded by the lock. */
     uint32_t next, next_bulk[TIDE_SIGNALS]; /* The shard that is looked at next. */
     struct dirty_tracker dirty;
     struct retry retry, bulk_retry[TIDE_SIGNALS];
-
-    /* The same for sweeping, and for looking at the store. Requests change them, too. */
-    _Atomic int64_t sweep_ms, look_ms;
 };
-
-/* Logs when flushing pauses and when it continues. */
-static void report_object_store(struct flusher *flusher, enum tide_err err,
-                                const struct tide_diag *cause)
-{
-    const uint32_t before = atomic_exchange_explicit(&flusher->ingester->store_err, (uint32_t)err,
-                                                     memory_order_relaxed);
-
-    tide_metric_set(&foreign, err == TIDE_ERR_EXISTS);
-    tide_metric_set(&unusable, err != TIDE_OK);
-    if (err != TIDE_OK && before != (uint32_t)err)
-        tide_log(TIDE_LOG_ERROR, "ingester",
-                 "object store is unavailable; flushing is paused and samples stay in memory",
-                 "error=%s", cause->text[0] != '\0' ? cause->text : tide_err_text(err));
-    if (err == TIDE_OK && before != TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "ingester", "object store is available again; flushing resumes",
-                 "paused_by=%s", tide_err_name((enum tide_err)before));
-}
-
-/* Checks the object store. Called before blocks are made, before they are published, before each
- * sweep, and once a minute, since a folder may be mounted or unmounted at any time. */
-static enum tide_err check_object_store(struct flusher *flusher, struct tide_diag *diag)
-{
-    struct tide_diag cause = {{0}};
-    enum tide_err err;
-
-    pthread_mutex_lock(&flusher->store_lock);
-    err = tide__ownership_check(flusher->ingester, &cause);
-    flusher->look_ms = tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS);
-    if (err != TIDE_ERR_CANCELED)
-        report_object_store(flusher, err, &cause);
-    pthread_mutex_unlock(&flusher->store_lock);
-    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
-}
 
 /* ---- One shard ---- */
 
@@ -119,14 +72,11 @@ static enum tide_err propose_seal(struct tide_shard *shard, enum tide_signal_id 
     return tide__shard_propose_wait(shard, &item, index);
 }
 
-static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, int64_t started_ms,
-                                     struct tide_diag *diag)
+static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
     struct tide_buf item = {0};
 
-    if (tide_clock_mono_ms() - started_ms > TIDE_BLOCK_PUBLISH_MS)
-        return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
     publish.evicts = m->evicts;
@@ -146,8 +96,9 @@ static void end_seal(struct tide_shard *shard)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to abort a flush", "shard=%u", shard->id);
 }
 
-/* Moves the items before m.cut_ms from the heads of a shard into blocks. After a failure, the sweep
- * removes blocks that were put into the store but not published. */
+/* Moves the items before m.cut_ms from the heads of a shard into blocks. The store is checked
+ * before they are made and before they are published, since a folder may be unmounted at any time.
+ */
 static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
                                  struct tide_diag *diag)
 {
@@ -155,10 +106,13 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     const struct tide_signal *signal = m.signal;
     const int64_t start_ns = tide_clock_mono_ns();
     uint64_t seal;
-    enum tide_err err = check_object_store(flusher, diag);
+    bool may_be_published = false;
+    enum tide_err err = tide__history_check_store(shard->ingester, diag);
 
     m.dir = flusher->dir;
     m.stop = &flusher->stop;
+    if (err == TIDE_OK)
+        err = tide__history_check_writer(shard->ingester, TIER_HOT, shard->id, diag);
     if (err == TIDE_OK)
         err = propose_seal(shard, signal->id, m.cut_ms, &seal);
     if (err != TIDE_OK)
@@ -168,14 +122,20 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = tide__flush_upload(&m, diag);
     if (err == TIDE_OK && m.count > 0)
-        err = check_object_store(flusher, diag);
-    if (err == TIDE_OK)
-        err = propose_publish(&m, seal, start_ns / 1000000, diag);
+        err = tide__history_check_store(shard->ingester, diag);
+    if (err == TIDE_OK && (tide_clock_mono_ns() - start_ns) / 1000000 > TIDE_BLOCK_PUBLISH_MS)
+        err = tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
+    if (err == TIDE_OK) {
+        err = propose_publish(&m, seal);
+        may_be_published = err != TIDE_ERR_CONFLICT;
+    }
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     if (err == TIDE_OK)
         shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
     else
         end_seal(shard);
+    if (!may_be_published)
+        tide__flush_discard(&m);
     tide__state_unref(m.state);
     tide_buf_deinit(&m.blocks);
     tide_metric_observe(&flush_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
@@ -321,18 +281,6 @@ static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signa
 
 /* ---- The thread ---- */
 
-static void sweep(struct flusher *flusher)
-{
-    struct tide_diag diag = {{0}};
-    const enum tide_err err = check_object_store(flusher, &diag);
-
-    if (err == TIDE_OK)
-        tide__gc(flusher->ingester, NULL, &flusher->stop);
-    else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
-        tide_log(TIDE_LOG_WARN, "ingester", "failed to delete unused objects from the object store",
-                 "error=%s", diag.text);
-}
-
 static void retry_update(struct retry *retry, enum tide_err err)
 {
     if (err == TIDE_OK)
@@ -349,7 +297,8 @@ static bool run_locked(struct flusher *flusher)
     const int64_t now_ms = tide_clock_mono_ms();
     bool flushed = false;
 
-    if (!tide_objects_is_configured(flusher->objects))
+    if (!tide_objects_is_configured(flusher->objects) ||
+        tide__stores_are_read_only(flusher->ingester))
         return false;
     if (now_ms >= flusher->retry.at_ms)
         retry_update(&flusher->retry, flush_due(flusher, &flushed));
@@ -359,14 +308,6 @@ static bool run_locked(struct flusher *flusher)
         if (signal != NULL && tide__is_bulk(signal) && now_ms >= flusher->bulk_retry[id].at_ms)
             retry_update(&flusher->bulk_retry[id], flush_bulk(flusher, signal, &flushed));
     }
-    tide__replaced_gc(flusher->ingester);
-    if (now_ms >= flusher->sweep_ms) {
-        flusher->sweep_ms = now_ms + SWEEP_MS;
-        sweep(flusher);
-        atomic_fetch_add(&flusher->ingester->sweeps, 1);
-    }
-    if (now_ms >= flusher->look_ms)
-        (void)!check_object_store(flusher, NULL); /* It has logged what is wrong. */
     return flushed;
 }
 
@@ -410,16 +351,11 @@ enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_di
     ingester->flusher = flusher;
     flusher->ingester = ingester;
     flusher->objects = ingester->options.objects;
-    /* The store may be starting too, so the first check comes a little later. */
-    flusher->sweep_ms = flusher->look_ms = tide_clock_mono_ms() + POLL_MS;
     pthread_rwlock_init(&flusher->lock, NULL);
     for (size_t i = 0; i < REQUESTS_MAX; i++)
         pthread_mutex_init(&flusher->requests[i], NULL);
-    pthread_mutex_init(&flusher->store_lock, NULL);
     snprintf(flusher->dir, sizeof(flusher->dir), "%s/archive", ingester->data_dir);
-    err = tide__replaced_new(&ingester->replaced);
-    if (err == TIDE_OK)
-        err = tide_file_mkdirs(flusher->dir, diag);
+    err = tide_file_mkdirs(flusher->dir, diag);
     if (err == TIDE_OK)
         remove_unfinished(flusher->dir);
     if (err == TIDE_OK)
@@ -441,12 +377,9 @@ void tide__flusher_stop(struct tide_ingester *ingester)
         return;
     atomic_store_explicit(&flusher->stop, true, memory_order_relaxed);
     tide_worker_free(flusher->worker);
-    tide__replaced_free(ingester->replaced);
-    ingester->replaced = NULL;
     pthread_rwlock_destroy(&flusher->lock);
     for (size_t i = 0; i < REQUESTS_MAX; i++)
         pthread_mutex_destroy(&flusher->requests[i]);
-    pthread_mutex_destroy(&flusher->store_lock);
     tide_mem_free(flusher);
     ingester->flusher = NULL;
 }
@@ -514,9 +447,11 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     if (err == TIDE_ERR_CONFLICT && tide__state_is_retired(state)) /* The sender tries again. */
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "a split has ended the flush");
     tide__state_unref(state);
-    ingester->flusher->sweep_ms = 0; /* The next turn also removes unused objects. */
     pthread_mutex_unlock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     pthread_rwlock_unlock(&ingester->flusher->lock);
     tide__shard_release(shard);
+    if (err == TIDE_OK) /* Whoever asks for a flush relies on the store alone afterwards. */
+        err = tide__history_sync(ingester, id, diag);
+    tide__history_sweep_soon(ingester);
     return err;
 }

@@ -14,8 +14,7 @@ static enum tide_err check_lost(struct tide_ingester *ingester, const char *name
 
     if (ingester->options.objects == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "there is no store for blocks (blocks.store)");
-    err = tide_block_name_is_cold(tide_slice_str(name)) ? tide__ownership_check_cold(ingester, &why)
-                                                        : tide__ownership_check(ingester, &why);
+    err = tide__ownership_check(ingester, tide__tier_of(tide_slice_str(name)), &why);
     if (err == TIDE_OK) {
         err = tide_objects_get(ingester->options.objects, name, &blob, &why);
         if (err == TIDE_ERR_NOT_FOUND)

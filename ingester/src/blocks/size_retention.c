@@ -124,7 +124,6 @@ static enum listing list_shard(struct round *round, uint32_t shard)
 {
     const struct tide_catalog_sink sink = {round, add_block, skip_tombstone};
     const struct replicas *replicas = round->ingester->replicas;
-    const struct tide_catalog *local = &round->ingester->catalog;
     struct tide_diag diag = {{0}};
     uint64_t index;
     uint32_t epoch;
@@ -132,9 +131,10 @@ static enum listing list_shard(struct round *round, uint32_t shard)
 
     if (tide_worker_stopping(round->ingester->size_worker))
         return LISTING_FAILED;
-    err = replicas == NULL ? local->list(local->context, shard, &sink, &index, &diag)
-                           : replicas->cluster.list_blocks(replicas->cluster.context, shard, &sink,
-                                                           &epoch, &diag);
+    err = replicas == NULL
+              ? tide__catalog_list_led(round->ingester, shard, &sink, NULL, &index, &diag)
+              : replicas->cluster.list_blocks(replicas->cluster.context, shard, &sink, NULL, &epoch,
+                                              &diag);
     if (err == TIDE_OK)
         return LISTED;
     tide_log(TIDE_LOG_WARN, "ingester",

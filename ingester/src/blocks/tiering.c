@@ -1,10 +1,7 @@
 /* Moves the old blocks of the shards that this node leads to the cold store (docs/tiering.md). A
  * block is copied under a new name and read back. Then the shard's log renames it, and the hot
- * copies are deleted like the sources of a compaction.
- *
- * No sweep deletes an object that is published later. Each attempt has its own name, and only the
- * leader that uploaded it publishes it, in the same term. That leader sweeps on this thread, and
- * any other one proves a later term after it has listed the store. */
+ * copies are deleted like the sources of a compaction. Each attempt has its own name, so an attempt
+ * that fails can delete what it has uploaded. */
 #include "blocks_private.h"
 
 #include "tide/base/backoff.h"
@@ -136,23 +133,23 @@ static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *
     return term;
 }
 
-static enum tide_err publish(struct tide_ingester *ingester, const struct block_copy *copy)
+/* Errors: TIDE_ERR_CONFLICT, it surely was not published; after others it may have been. */
+static enum tide_err publish(struct tide_ingester *ingester, const struct block_copy *copy,
+                             struct tide_diag *diag)
 {
-    struct tide_shard *shard = tide__shard_use(ingester, copy->shard);
     Store__Move move = STORE__MOVE__INIT;
-    struct candidates replaced = {.count = 0};
-    struct tide_buf item = {0};
+    bool exists = false;
     enum tide_err err;
 
-    if (shard == NULL)
-        return TIDE_ERR_NOT_LEADER;
     move.name = tide_proto_bytes(tide_slice_str(copy->name));
     move.cold_name = tide_proto_bytes(tide_slice_str(copy->new_name));
-    tide__replaced_find_one(shard, copy->name, &replaced);
-    tide__item_write(TIDE__ITEM_MOVE, &move, &item);
-    err = tide__shard_propose_wait(shard, &item, NULL);
-    tide__replaced_add(shard, &replaced); /* It stays if the catalog still lists it. */
-    tide__shard_release(shard);
+    pthread_rwlock_rdlock(&ingester->publish_lock);
+    /* Until now it was an unreferenced object, which an operator may have removed. */
+    err = tide__block_exists(ingester, tide_slice_str(copy->new_name), &exists, diag);
+    if (err == TIDE_OK)
+        err = exists ? tide__history_propose(ingester, copy->shard, TIDE__ITEM_MOVE, &move)
+                     : TIDE_ERR_CONFLICT;
+    pthread_rwlock_unlock(&ingester->publish_lock);
     return err;
 }
 
@@ -173,7 +170,11 @@ static enum tide_err move(struct copier *copier, const struct due_block *block,
     if (term == NO_TERM || is_splitting(ingester->replicas, block->shard))
         return TIDE_ERR_CONFLICT;
     snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->node.key));
-    err = tide__ownership_check_cold(ingester, diag);
+    err = tide__ownership_check(ingester, TIER_COLD, diag);
+    if (err == TIDE_OK)
+        err = tide__history_check_writer(ingester, TIER_COLD, block->shard, diag);
+    if (err == TIDE_OK && term != term_of(ingester, block)) /* A manifest has it already. */
+        err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
         err = tide_block_name_cold(name.text, &cold_name, diag);
     if (err != TIDE_OK)
@@ -181,9 +182,13 @@ static enum tide_err move(struct copier *copier, const struct due_block *block,
     err = tide__block_copy(copier, &copy, diag);
     if (term != term_of(ingester, block) || generation != tide_objects_generation(objects))
         err = TIDE_ERR_CONFLICT;
-    if (err == TIDE_OK) /* After an error the entry may still be committed, so the copy stays. */
-        return publish(ingester, &copy);
-    if (err != TIDE_ERR_UNAVAILABLE) /* The sweep deletes what is left. */
+    if (err == TIDE_OK) {
+        err = publish(ingester, &copy, diag);
+        if (err != TIDE_ERR_CONFLICT)
+            return err;
+    }
+    /* If the store is unavailable, what is left of the upload stays as an unreferenced object. */
+    if (err != TIDE_ERR_UNAVAILABLE)
         (void)!tide_objects_remove(objects, cold_name.text, NULL);
     return err;
 }
@@ -219,24 +224,6 @@ static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
 
 /* ---- Steps ---- */
 
-static enum tide_err sweep(struct tiering *tiering, struct copier *copier, struct tide_diag *diag)
-{
-    const uint64_t sweeps = copier->ingester->sweeps;
-    struct cold_fence fence;
-    enum tide_err err = tide__fence_init(&fence, copier->ingester, diag);
-
-    if (err == TIDE_OK) {
-        tide__gc(copier->ingester, &fence, &copier->stop);
-        err = fence.err;
-    }
-    if (err == TIDE_OK) {
-        tiering->sweeps = sweeps;
-        err = fence.put_err;
-    }
-    tide__fence_deinit(&fence);
-    return err;
-}
-
 static void back_off(struct tiering *tiering, enum tide_err err, const struct tide_diag *diag)
 {
     tiering->retry_ms =
@@ -255,7 +242,7 @@ int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier)
     struct tide_ingester *ingester = copier->ingester;
     struct tide_diag diag = {{0}};
     struct tide_tiering settings;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     pthread_mutex_lock(&ingester->settings_lock);
     settings = ingester->options.tiering;
@@ -267,10 +254,9 @@ int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier)
         return TIDE_WORKER_IDLE;
     if (tide_clock_mono_ms() < tiering->retry_ms)
         return settings.interval_ms;
-    if (tiering->sweeps != ingester->sweeps)
-        err = sweep(tiering, copier, &diag);
-    if (err == TIDE_OK)
-        err = move_next(tiering, copier, &diag);
+    if (tide__stores_are_read_only(ingester))
+        return settings.interval_ms;
+    err = move_next(tiering, copier, &diag);
     if (err == TIDE_OK || err == TIDE_END)
         tiering->failures = 0;
     else

@@ -26,7 +26,8 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
     struct leftovers *left = context;
     uint32_t shard;
 
-    left->is_store = left->is_store || strncmp(name, "store/", 6) == 0;
+    left->is_store =
+        left->is_store || tide_slice_starts(tide_slice_str(name), TIDE_SLICE("store/identity-"));
     return modified_ms >= left->before_ms || !tide_block_name_shard(name, &shard) ||
            tide__files_add(&left->files, tide_slice_str(name), size, shard) == TIDE_OK;
 }
@@ -120,7 +121,7 @@ void tide__repair_cleanup(struct repair *repair)
 {
     struct tide_objects *store = tide_objects_current(repair->ingester->options.objects);
     /* The cluster may just have begun to use the folder again: then its new files must stay. */
-    struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS};
+    struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS};
     size_t count = 0;
 
     /* A folder with a mark is the store that is in use, or belongs to another owner. */

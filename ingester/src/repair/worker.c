@@ -53,7 +53,7 @@ static bool is_abandoned(struct repair *repair, const char *name, uint32_t shard
     bool is_current;
 
     if (shard != repair->map->shard_count || repair->map->planned_split != 0 ||
-        modified_ms >= tide_clock_wall_ms() - TIDE__ORPHAN_MS ||
+        modified_ms >= tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS ||
         !tide_block_name_target(tide_slice_str(name), &target))
         return false;
     newer = tide__map_newer(repair->ingester, repair->map);

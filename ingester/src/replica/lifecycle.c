@@ -63,7 +63,8 @@ static enum work work_of(const struct slot *slot, bool stale, uint64_t *replica)
         /* This is the usual case at a start. If the log has another replica, opening this one fails
          * and says so. */
         return slot->wanted_count == 1 && !stale && !slot->awaits_split &&
-                       slot->first_state == NULL && slot->states[0] == TIDE_REPLICA_INITIAL
+                       slot->first_state == NULL && slot->attach_routing == 0 &&
+                       slot->states[0] == TIDE_REPLICA_INITIAL
                    ? WORK_OPEN
                    : WORK_CHECK;
     }
@@ -122,6 +123,28 @@ static enum tide_err first_state_save(struct tide_shard *shard, struct shard_sta
     return tide_buf_ok(out);
 }
 
+/* Does the same for a shard that begins from its manifests. All its initial replicas make the same
+ * state. */
+static enum tide_err attaching_state_save(struct tide_shard *shard, const struct slot *slot,
+                                          struct tide_buf *out, struct tide_diag *diag)
+{
+    /* The ids of replicas are never used twice. The factor, 2^64 divided by the golden ratio,
+     * spreads them over all 64 bits. */
+    const uint64_t incarnation = slot->initial[0] * UINT64_C(0x9e3779b97f4a7c15);
+    struct tide_routing routing = tide_ingester_routing(shard->ingester);
+    struct shard_state *state;
+    enum tide_err err;
+
+    TIDE_ASSERT(shard->id < slot->attach_routing);
+    routing.shard_count = slot->attach_routing;
+    err = tide__state_new_attaching(shard->ingester, &routing, shard->id, incarnation, &state);
+    if (err != TIDE_OK)
+        return err;
+    err = first_state_save(shard, state, out, diag);
+    tide__state_unref(state);
+    return err;
+}
+
 static enum tide_err group_open(struct tide_shard *shard, const struct slot *slot,
                                 struct tide_diag *diag)
 {
@@ -132,7 +155,9 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
 
     options.app.fetch = tide__shard_fetch;
     options.app.leadership = tide__shard_leadership;
-    if (slot->first_state != NULL && slot->held == 0) {
+    if (slot->attach_routing != 0 && slot->held == 0 && is_initial(slot, shard->replica)) {
+        err = attaching_state_save(shard, slot, &manifest, diag);
+    } else if (slot->first_state != NULL && slot->held == 0) {
         /* A recovery has repeated a complete split. No other replica builds this state. */
         if (slot->initial_count == 1 && shard->id < shard->ingester->complete_count)
             tide__state_invalidate_refs(slot->first_state);

@@ -49,6 +49,7 @@ static void slot_set(struct slot *slot, const struct tide_cluster_shard *shard, 
         }
     }
     slot->initial_count = shard->initial_count;
+    slot->attach_routing = shard->attach_routing;
     memcpy(slot->initial, shard->initial, sizeof(slot->initial));
     slot->retry_ms = 0;
     slot->next_replica = next_replica;
@@ -62,7 +63,7 @@ static bool is_pending(const struct tide_cluster_map *map, uint32_t id)
 
     return id >= tide_cluster_map_settled_count(map) ||
            (id >= map->shard_count - map->split_count && shard->replica_count == 1 &&
-            shard->replicas[0].state == TIDE_REPLICA_INITIAL);
+            shard->replicas[0].state == TIDE_REPLICA_INITIAL && shard->attach_routing == 0);
 }
 
 static void pending_set_locked(struct tide_ingester *ingester, const struct tide_cluster_map *map)
@@ -74,9 +75,9 @@ static void pending_set_locked(struct tide_ingester *ingester, const struct tide
         const uint32_t parent = map->shards[i].split.parent;
 
         slot->is_pending = is_pending(map, i);
-        slot->awaits_split =
-            slot->is_pending && tide_cluster_shard_replica_on(
-                                    &map->shards[parent], ingester->replicas->cluster.node) != NULL;
+        slot->awaits_split = slot->is_pending && map->shards[i].attach_routing == 0 &&
+                             tide_cluster_shard_replica_on(
+                                 &map->shards[parent], ingester->replicas->cluster.node) != NULL;
         if (slot->is_pending)
             children[parent] = (uint16_t)i;
         ingester->pending_children[i] = children[i];
@@ -218,6 +219,7 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
         atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
     replicas->cluster.led(replicas->cluster.context, shard->id, term, leads);
     if (leads) {
+        tide__history_note_change(shard);
         tide_worker_wake(replicas->reconciler);
         tide_worker_wake(replicas->splits.proposer);
     }

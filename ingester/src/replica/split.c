@@ -14,7 +14,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
+#include "tide/object/migration.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -115,6 +117,35 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
     return err;
 }
 
+static bool may_change_routing(const struct tide_shard *shard, const struct shard_state *state)
+{
+    return !atomic_load(&state->is_attaching) && !shard->ingester->is_fenced[TIER_HOT][shard->id] &&
+           !shard->ingester->is_fenced[TIER_COLD][shard->id];
+}
+
+static bool note_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    (void)name, (void)size, (void)modified_ms;
+    *(bool *)context = true;
+    return false;
+}
+
+/* Returns whether the store is known to have manifests of a shard that does not exist yet. Then
+ * this cluster was rolled back to before a split, and the number belongs to other keys. */
+static bool has_manifests(const struct tide_ingester *ingester, uint32_t child)
+{
+    struct tide_objects *objects = ingester->options.objects;
+    bool found = false;
+    char prefix[64];
+
+    if (objects != NULL && tide_objects_is_peerstore(objects))
+        objects = tide_objects_cold(objects);
+    snprintf(prefix, sizeof(prefix), TIDE__MANIFEST_PREFIX "%u/", child);
+    if (objects != NULL && tide_format() >= TIDE_FORMAT_MANIFESTS)
+        (void)!tide_objects_list(objects, prefix, note_object, &found, NULL);
+    return found;
+}
+
 /* Links the blocks for a split, and proposes it unless it is only planned. Returns false after a
  * failure, which is logged. Otherwise it may still have to be repeated. */
 static bool advance(struct tide_shard *shard, uint32_t child, uint64_t position, uint64_t planned)
@@ -123,13 +154,19 @@ static bool advance(struct tide_shard *shard, uint32_t child, uint64_t position,
     Store__Split split = STORE__SPLIT__INIT;
     struct tide_diag diag = {{0}};
     struct tide_buf item = {0};
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     split.shard = child;
     split.position = position;
     split.links = true;
+    /* The new shard would write manifests that the routing of the original does not have. */
+    if (planned != 0 &&
+        (!may_change_routing(shard, state) || has_manifests(shard->ingester, child)))
+        err = tide_diag_err(&diag, TIDE_ERR_UNAVAILABLE,
+                            "another copy of this cluster has used the object store");
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
-    err = copy_blocks(shard, state, &split, &diag);
+    if (err == TIDE_OK)
+        err = copy_blocks(shard, state, &split, &diag);
     if (err == TIDE_OK && planned != 0) {
         shard->prepared_split = planned;
     } else if (err == TIDE_OK) {

@@ -51,7 +51,9 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
         struct shard_state *state = tide__shard_state(shard);
 
         pthread_rwlock_rdlock(&state->lock);
-        err = tide__kv_list(&state->kv, prefix, after, arena, out, count);
+        err = atomic_load(&state->is_attaching)
+                  ? TIDE_ERR_UNAVAILABLE
+                  : tide__kv_list(&state->kv, prefix, after, arena, out, count);
         pthread_rwlock_unlock(&state->lock);
         tide__state_unref(state);
     }

@@ -51,24 +51,60 @@ static enum tide_err handle_delete(struct tide_ingester *ingester, const Shard__
                             : tide_tombstone_from_message(request->tombstone, arena, &tombstone);
 
     if (err == TIDE_OK) {
-        err = tide_ingester_delete(ingester, request->shard, &tombstone, diag);
+        err = tide__history_check_current(ingester, request->shard, diag);
+        if (err == TIDE_OK)
+            err = tide_ingester_delete(ingester, request->shard, &tombstone, diag);
         tide_tombstone_release(&tombstone);
     }
+    if (err == TIDE_OK) /* The data must stay deleted if all disks are lost right now. */
+        tide__history_await(ingester, request->shard);
     tide_arena_free(arena);
     return err;
 }
 
-/* list gets the catalog's bytes, which the response borrows. */
-static enum tide_err handle_catalog(struct tide_ingester *ingester, uint32_t shard,
+/* list gets the bytes of the catalog and of the marks, which the response borrows. */
+static enum tide_err handle_catalog(struct tide_ingester *ingester, const Shard__Request *request,
                                     struct tide_buf *list, Shard__Response *response,
                                     struct tide_diag *diag)
 {
-    const struct tide_catalog *catalog = &ingester->catalog;
+    struct tide_buf marks = {0};
     const struct tide_catalog_sink sink = tide_catalog_encoder(list);
-    enum tide_err err = catalog->list(catalog->context, shard, &sink, &response->index, diag);
+    const struct tide_catalog_sink marks_sink = tide_catalog_encoder(&marks);
+    const enum tide_err err =
+        tide__catalog_list_led(ingester, request->shard, &sink,
+                               request->wants_marks ? &marks_sink : NULL, &response->index, diag);
+    const size_t catalog_bytes = list->len;
 
-    response->catalog = tide_proto_bytes(tide_buf_view(list));
+    tide_buf_slice(list, tide_buf_view(&marks));
+    list->failed = list->failed || marks.failed;
+    if (!list->failed && list->len > 0) {
+        response->catalog = tide_proto_bytes((struct tide_slice){list->ptr, catalog_bytes});
+        response->marks =
+            tide_proto_bytes((struct tide_slice){list->ptr + catalog_bytes, marks.len});
+    }
+    tide_buf_deinit(&marks);
     return err == TIDE_OK ? tide_buf_ok(list) : err;
+}
+
+static enum tide_err handle_undelete(struct tide_ingester *ingester, const Shard__Request *request,
+                                     Shard__Response *response, struct tide_diag *diag)
+{
+    const struct undelete undelete = {.tenant = tide_proto_slice(request->tenant),
+                                      .of_deletions = request->of_deletions,
+                                      .within_ms = request->within_ms,
+                                      .is_dry_run = request->is_dry_run};
+    struct undelete_result result = {.blocks = 0};
+    const enum tide_err err =
+        request->ask == SHARD__REQUEST__METHOD__PURGE
+            ? tide__purge(ingester, request->shard, undelete.tenant, request->force, &result, diag)
+            : tide__undelete(ingester, request->shard, &undelete, &result, diag);
+
+    response->blocks = result.blocks;
+    response->bytes = result.bytes;
+    response->tombstones = result.tombstones;
+    response->expired_blocks = result.expired_blocks;
+    response->missing_blocks = result.missing_blocks;
+    return err;
 }
 
 /* claims gets a byte for each block, which the response borrows. */
@@ -127,7 +163,7 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the delete request has no tombstone");
         return handle_delete(ingester, request, diag);
     case SHARD__REQUEST__METHOD__CATALOG:
-        return handle_catalog(ingester, request->shard, list, response, diag);
+        return handle_catalog(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__REPLACE:
         if (request->replace == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the replace request has no blocks");
@@ -136,6 +172,13 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         if (request->n_files != 1)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the forget request must name one block");
         return tide__block_forget(ingester, request->shard, request->files[0]->name, diag);
+    case SHARD__REQUEST__METHOD__REMOVE_UNREFERENCED:
+        if (request->n_files != 1)
+            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the remove request must name one block");
+        return tide__remove_unreferenced(ingester, request->shard, request->files[0]->name, diag);
+    case SHARD__REQUEST__METHOD__UNDELETE:
+    case SHARD__REQUEST__METHOD__PURGE:
+        return handle_undelete(ingester, request, response, diag);
     case SHARD__REQUEST__METHOD__BLOCKS_STATUS:
         return handle_held(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__KV_PUT:
@@ -169,6 +212,8 @@ static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Requ
     if (request->ask != SHARD__REQUEST__METHOD__FLUSH &&
         request->ask != SHARD__REQUEST__METHOD__DELETE &&
         request->ask != SHARD__REQUEST__METHOD__CATALOG &&
+        request->ask != SHARD__REQUEST__METHOD__UNDELETE &&
+        request->ask != SHARD__REQUEST__METHOD__PURGE &&
         request->ask != SHARD__REQUEST__METHOD__COMPACT)
         return TIDE_OK;
     shard = tide__shard_use(ingester, request->shard);
@@ -344,7 +389,8 @@ static enum tide_err serve(struct tide_shard_service *service, const struct tide
             tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the ingester has not opened its shards yet");
     else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__CATALOG &&
              request->compactor != 0 &&
-             !is_assigned_to(service, request->shard, request->compactor))
+             (!is_assigned_to(service, request->shard, request->compactor) ||
+              tide__history_is_blocked(ingester, request->shard)))
         err = TIDE_ERR_BUSY;
     else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__COMPACT)
         err = handle_compact(service, request, response, diag);

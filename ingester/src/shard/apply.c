@@ -159,7 +159,8 @@ static void shard_recovery_item(void *context, struct tide_buf *item)
     tide__item_write(TIDE__ITEM_RECOVERY, &(Store__Recovery)STORE__RECOVERY__INIT, item);
 }
 
-/* Implements tide_raft_app.uses_reserve. Retention and compaction relieve a full disk. */
+/* Implements tide_raft_app.uses_reserve. Retention, compaction and tiering relieve a full disk, and
+ * their blocks are deleted only after a manifest. */
 static bool shard_uses_reserve(struct tide_slice item)
 {
     switch (item.len == 0 ? 0 : item.ptr[0]) {
@@ -168,6 +169,9 @@ static bool shard_uses_reserve(struct tide_slice item)
     case TIDE__ITEM_SETTINGS_TOTAL:
     case TIDE__ITEM_EXPIRE:
     case TIDE__ITEM_REPLACE:
+    case TIDE__ITEM_MOVE:
+    case TIDE__ITEM_LAST_MANIFEST:
+    case TIDE__ITEM_EDIT:
         return true;
     default:
         return false;

@@ -1,6 +1,7 @@
 /* Applies commands: the items of a shard's Raft log that are not pushes. */
 #include "shard_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 
 /* ---- Settings ---- */
@@ -50,6 +51,7 @@ static enum tide_err apply_settings(struct tide_shard *shard, const Store__Setti
 
     if (err == TIDE_OK)
         err = tide__grace_settings_set(shard, &settings);
+    tide__history_note_change(shard);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
 
@@ -89,6 +91,10 @@ static enum tide_err apply_clock(struct tide_shard *shard, const Store__Clock *c
 
     tide__time_update(&state->time, clock->clock_ms, clock->passed_ms);
     atomic_store_explicit(&state->now_ms, state->time.now_ms, memory_order_relaxed);
+    pthread_rwlock_wrlock(&state->lock);
+    state->blocks.uptime_ms +=
+        tide_max_i64(0, tide_min_i64(clock->passed_ms, TIDE__TIME_STEP_MS_MAX));
+    pthread_rwlock_unlock(&state->lock);
     tide__published_begin(state);
     tide__grace_advance(shard);
     tide__selector_retention_advance(shard);
@@ -144,6 +150,18 @@ static enum tide_err apply_move(struct tide_shard *shard, const Store__Move *mov
     return TIDE_OK;
 }
 
+/* The lost replicas may have given out series references, and written manifests. */
+static void apply_recovery(struct tide_shard *shard, uint64_t index)
+{
+    struct shard_state *state = shard->state;
+
+    tide__state_invalidate_refs(state);
+    pthread_rwlock_wrlock(&state->lock);
+    state->incarnation += index;
+    pthread_rwlock_unlock(&state->lock);
+    tide__history_note_change(shard);
+}
+
 static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uint8_t kind,
                                    const void *message, enum tide_err *outcome)
 {
@@ -176,8 +194,12 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_MOVE:
         return apply_move(shard, message, outcome);
     case TIDE__ITEM_RECOVERY:
-        tide__state_invalidate_refs(shard->state);
+        apply_recovery(shard, index);
         return TIDE_OK;
+    case TIDE__ITEM_LAST_MANIFEST:
+        return tide__apply_last_manifest(shard, index, message, outcome);
+    case TIDE__ITEM_EDIT:
+        return tide__apply_edit(shard, message, outcome);
     case TIDE__ITEM_PUT:
         return tide__apply_put(shard, index, message, outcome);
     default:

@@ -2,6 +2,7 @@
 #include "catalog_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
@@ -10,18 +11,8 @@
 
 /* Size of an encoded matcher without its texts. */
 #define MATCHER_BYTES 16u
-
-/* The strings of the entry follow it. */
-struct block {
-    struct tide_block_entry entry;
-    bool expired; /* For tide__catalog_expire(). */
-};
-
-struct tombstone {
-    struct tide_tombstone tombstone;
-    struct tide_arena *arena; /* Holds its tenant and matchers. */
-    size_t bytes;             /* Size of its matchers. */
-};
+/* Marked blocks may have so many times the tombstones that live ones may have. */
+#define RETAINED_FACTOR 4u
 
 static bool is_downsampled_block(const struct tide_block_entry *entry)
 {
@@ -82,12 +73,19 @@ const struct tide_block_entry *tide__catalog_at(const struct catalog *blocks, si
     return &blocks->list[i]->entry;
 }
 
-const struct tide_block_entry *tide__catalog_find(const struct catalog *blocks,
-                                                  struct tide_slice name)
+struct block *tide__catalog_block(const struct catalog *blocks, struct tide_slice name)
 {
     const size_t at = place_of(blocks, name);
 
-    return is_at(blocks, at, name) ? &blocks->list[at]->entry : NULL;
+    return is_at(blocks, at, name) ? blocks->list[at] : NULL;
+}
+
+const struct tide_block_entry *tide__catalog_find(const struct catalog *blocks,
+                                                  struct tide_slice name)
+{
+    const struct block *block = tide__catalog_block(blocks, name);
+
+    return block == NULL ? NULL : &block->entry;
 }
 
 bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name)
@@ -124,55 +122,66 @@ uint64_t tide__block_hot_bytes(const struct tide_block_entry *entry)
     return tide_block_name_is_cold(entry->name) ? 0 : tide_block_part(entry, entry->bytes);
 }
 
+bool tide__block_is_shared(const struct tide_block_entry *entry)
+{
+    struct tide_block_name target;
+
+    return entry->share > 0 || tide_block_name_target(entry->name, &target);
+}
+
+bool tide__blocks_overlap(const struct tide_block_entry *a, const struct tide_block_entry *b)
+{
+    return a->signal == b->signal && a->min_ms <= b->max_ms && a->max_ms >= b->min_ms &&
+           tide_slice_eq(a->tenant, b->tenant);
+}
+
 uint64_t tide__catalog_next_index(struct catalog *blocks)
 {
     TIDE_ASSERT(blocks->last % 2 == 0); /* Odd indexes are for compactions. */
     return blocks->last += 2;
 }
 
-enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_entry *entry)
+/* Count a block that has entered the list, and one that leaves it. */
+static void block_enter(struct catalog *blocks, const struct tide_block_entry *entry)
 {
-    const size_t place = place_of(blocks, entry->name);
-    struct block *block;
-    uint8_t *text;
-    enum tide_err err;
+    blocks->bytes += tide_block_part(entry, entry->bytes);
+    blocks->hot_bytes += tide__block_hot_bytes(entry);
+    note_block(blocks, entry, false);
+}
 
-    TIDE_ASSERT(entry->name.len > 0);
-    TIDE_ASSERT(entry->signal < TIDE_SIGNALS);
-    if (is_at(blocks, place, entry->name))
-        return TIDE_ERR_EXISTS;
-    err = tide_mem_grow((void **)&blocks->list, &blocks->capacity, blocks->count + 1,
-                        sizeof(struct block *));
-    if (err != TIDE_OK)
-        return err;
-    block = tide_mem_alloc(sizeof(*block) + entry->tenant.len + entry->name.len);
+static void block_leave(struct catalog *blocks, const struct tide_block_entry *entry)
+{
+    blocks->bytes -= tide_block_part(entry, entry->bytes);
+    blocks->hot_bytes -= tide__block_hot_bytes(entry);
+    note_block(blocks, entry, true);
+}
+
+static struct block *block_new(const struct catalog *blocks, const struct tide_block_entry *entry,
+                               struct mark mark)
+{
+    struct block *block = tide_mem_new(sizeof(*block) + entry->tenant.len + entry->name.len);
+    uint8_t *text;
+
     if (block == NULL)
-        return TIDE_ERR_NO_MEMORY;
+        return NULL;
     text = (uint8_t *)(block + 1);
     block->entry = *entry;
-    block->expired = false;
+    block->mark = mark;
     tide_copy(text, entry->tenant.ptr, entry->tenant.len);
     memcpy(text + entry->tenant.len, entry->name.ptr, entry->name.len);
     block->entry.tenant.ptr = text;
     block->entry.name.ptr = text + entry->tenant.len;
-    memmove(&blocks->list[place + 1], &blocks->list[place],
-            (blocks->count - place) * sizeof(struct block *));
-    blocks->list[place] = block;
-    blocks->count++;
-    blocks->bytes += tide_block_part(entry, entry->bytes);
-    blocks->hot_bytes += tide__block_hot_bytes(entry);
-    note_block(blocks, entry, false);
-    return TIDE_OK;
+    if (blocks->readers_epoch != NULL) {
+        block->seen_ms = tide_clock_mono_ms();
+        block->readers_epoch = atomic_load(blocks->readers_epoch);
+    }
+    return block;
 }
 
-/* Frees a block that is no longer in the list. NULL is allowed. */
+/* Frees a block that is no longer in the list. */
 static void block_free(struct catalog *blocks, struct block *block)
 {
-    if (block == NULL)
-        return;
-    blocks->bytes -= tide_block_part(&block->entry, block->entry.bytes);
-    blocks->hot_bytes -= tide__block_hot_bytes(&block->entry);
-    note_block(blocks, &block->entry, true);
+    block_leave(blocks, &block->entry);
     tide_mem_free(block);
 }
 
@@ -189,6 +198,65 @@ bool tide__catalog_remove(struct catalog *blocks, struct tide_slice name)
     return true;
 }
 
+enum tide_err tide__catalog_put(struct catalog *blocks, const struct tide_block_entry *entry,
+                                struct mark mark)
+{
+    const size_t place = place_of(blocks, entry->name);
+    struct block *block;
+    const enum tide_err err = tide_mem_grow((void **)&blocks->list, &blocks->capacity,
+                                            blocks->count + 1, sizeof(struct block *));
+
+    TIDE_ASSERT(entry->name.len > 0);
+    TIDE_ASSERT(entry->signal < TIDE_SIGNALS);
+    if (err != TIDE_OK)
+        return err;
+    block = block_new(blocks, entry, mark);
+    if (block == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (is_at(blocks, place, block->entry.name)) {
+        /* No query has begun to read it since it was first marked. */
+        block->seen_ms = blocks->list[place]->seen_ms;
+        block->readers_epoch = blocks->list[place]->readers_epoch;
+        block_free(blocks, blocks->list[place]);
+    } else {
+        memmove(&blocks->list[place + 1], &blocks->list[place],
+                (blocks->count - place) * sizeof(struct block *));
+        blocks->count++;
+    }
+    blocks->list[place] = block;
+    block_enter(blocks, &block->entry);
+    if (blocks->marked != NULL) /* A live block must never have a mark. */
+        (void)tide__catalog_remove(blocks->marked, block->entry.name);
+    return TIDE_OK;
+}
+
+enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_entry *entry)
+{
+    if (tide__catalog_has(blocks, entry->name))
+        return TIDE_ERR_EXISTS;
+    return tide__catalog_put(blocks, entry, (struct mark){.state = MARK_NONE});
+}
+
+/* Marks a block that leaves the list. Without room for the mark, its object is never deleted. */
+static void mark_block(const struct catalog *blocks, const struct block *block,
+                       enum mark_reason reason)
+{
+    const bool loses_data = reason == MARK_RETENTION || reason == MARK_ERASED;
+    const struct mark mark = {loses_data ? MARK_RESTORABLE : MARK_FINAL, reason, blocks->uptime_ms};
+
+    if (blocks->marked != NULL && blocks->marked->count < TIDE__MARKS_MAX)
+        (void)!tide__catalog_put(blocks->marked, &block->entry, mark);
+}
+
+void tide__catalog_retire(struct catalog *blocks, struct tide_slice name, enum mark_reason reason)
+{
+    const struct block *block = tide__catalog_block(blocks, name);
+
+    TIDE_ASSERT(block != NULL);
+    mark_block(blocks, block, reason);
+    (void)tide__catalog_remove(blocks, name);
+}
+
 /* ---- Downsampled blocks in place of raw blocks ---- */
 
 /* Returns whether the first block has the downsampled data of the second. */
@@ -199,21 +267,7 @@ static bool is_made_of(const struct tide_block_entry *rows, const struct tide_bl
            tide_slice_eq(rows->tenant, block->tenant);
 }
 
-void tide__catalog_list_replaced(const struct catalog *blocks, struct tide_slice name,
-                                 const struct tide_catalog_sink *sink)
-{
-    const size_t at = place_of(blocks, name);
-    size_t first, end;
-
-    if (!is_at(blocks, at, name))
-        return;
-    tenant_places(blocks, blocks->list[at]->entry.tenant, at, &first, &end);
-    for (size_t i = first; i < end; i++)
-        if (i == at || is_made_of(&blocks->list[i]->entry, &blocks->list[at]->entry))
-            sink->block(sink->context, &blocks->list[i]->entry);
-}
-
-void tide__catalog_replace(struct catalog *blocks, struct tide_slice name)
+void tide__catalog_replace(struct catalog *blocks, struct tide_slice name, enum mark_reason reason)
 {
     const size_t at = place_of(blocks, name);
     struct block *gone;
@@ -226,15 +280,18 @@ void tide__catalog_replace(struct catalog *blocks, struct tide_slice name)
     for (size_t i = kept; i < end; i++) {
         if (i == at)
             continue;
-        if (is_made_of(&blocks->list[i]->entry, &gone->entry))
+        if (is_made_of(&blocks->list[i]->entry, &gone->entry)) {
+            mark_block(blocks, blocks->list[i], reason);
             block_free(blocks, blocks->list[i]);
-        else
+        } else {
             blocks->list[kept++] = blocks->list[i];
+        }
     }
     memmove(&blocks->list[kept], &blocks->list[end],
             (blocks->count - end) * sizeof(struct block *));
     TIDE_ASSERT(kept < end); /* At least the block itself is gone. */
     blocks->count -= end - kept;
+    mark_block(blocks, gone, reason);
     block_free(blocks, gone);
 }
 
@@ -505,8 +562,8 @@ static void gone_add(struct expired_blocks *gone, const struct tide_block_entry 
     gone->bytes += tide_block_part(entry, entry->bytes);
 }
 
-/* Marks the blocks of one tenant that are not kept, and reports them. */
-static void mark_expired(const struct policy *p, const struct policy *previous,
+/* Flags the blocks of one tenant that are not kept, and reports them. */
+static void flag_expired(const struct policy *p, const struct policy *previous,
                          const struct expiry *expiry)
 {
     struct expired_blocks gone[2] = {{.signal = p->group.signal}, {.signal = p->group.signal}};
@@ -542,13 +599,15 @@ void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *s
         previous = expiry->previous == NULL
                        ? p
                        : policy_of(&group, expiry->previous, settings->size_factor, expiry);
-        mark_expired(&p, &previous, expiry);
+        flag_expired(&p, &previous, expiry);
     }
     for (size_t i = 0; i < blocks->count; i++) {
-        if (blocks->list[i]->expired)
+        if (blocks->list[i]->expired) {
+            mark_block(blocks, blocks->list[i], MARK_RETENTION);
             block_free(blocks, blocks->list[i]);
-        else
+        } else {
             blocks->list[kept++] = blocks->list[i];
+        }
     }
     blocks->count = kept;
     tide__tombstones_expire(blocks);
@@ -602,20 +661,61 @@ static void tombstone_free(struct tombstone *tombstone)
     tide_mem_free(tombstone);
 }
 
+bool tide__tombstone_hides(const struct tide_tombstone *tombstone,
+                           const struct tide_block_entry *entry)
+{
+    return entry->index < tombstone->index && entry->signal == tombstone->signal &&
+           entry->min_ms <= tombstone->max_ms && entry->max_ms >= tombstone->min_ms &&
+           tide_slice_eq(entry->tenant, tombstone->tenant);
+}
+
 /* Returns whether one of the blocks from first up to, but not including, end may have samples that
  * the tombstone hides. */
 static bool hides_some(const struct tide_tombstone *tombstone, const struct catalog *blocks,
                        size_t first, size_t end)
 {
-    for (size_t i = first; i < end; i++) {
-        const struct tide_block_entry *entry = &blocks->list[i]->entry;
-
-        if (entry->index < tombstone->index && entry->signal == tombstone->signal &&
-            entry->min_ms <= tombstone->max_ms && entry->max_ms >= tombstone->min_ms &&
-            tide_slice_eq(entry->tenant, tombstone->tenant))
+    for (size_t i = first; i < end; i++)
+        if (tide__tombstone_hides(tombstone, &blocks->list[i]->entry) &&
+            blocks->list[i]->mark.state != MARK_DELETED)
             return true;
-    }
     return false;
+}
+
+/* Ends the undelete of the marked blocks that need a tombstone which cannot be kept. */
+static void finalize_hidden(struct catalog *marked, const struct tide_tombstone *tombstone)
+{
+    for (size_t i = 0; i < marked->count; i++) {
+        struct block *block = marked->list[i];
+
+        if (block->mark.state == MARK_RESTORABLE && tide__tombstone_hides(tombstone, &block->entry))
+            block->mark.state = MARK_FINAL;
+    }
+}
+
+static bool has_room_to_retain(const struct catalog *marked)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < marked->tombstone_count; i++)
+        bytes += marked->tombstones[i]->bytes;
+    return marked->tombstone_count < (size_t)RETAINED_FACTOR * TIDE__TOMBSTONES_MAX &&
+           bytes < TIDE__TOMBSTONES_BYTES_MAX;
+}
+
+/* Takes over a tombstone that no live block needs. It stays if a marked block does, so that an
+ * undelete brings back no data that was deleted on purpose. marked may be NULL. */
+static void retain(struct catalog *marked, struct tombstone *stone)
+{
+    if (marked == NULL || !hides_some(&stone->tombstone, marked, 0, marked->count)) {
+        tombstone_free(stone);
+    } else if (has_room_to_retain(marked) &&
+               tide_mem_grow((void **)&marked->tombstones, &marked->tombstone_capacity,
+                             marked->tombstone_count + 1, sizeof(struct tombstone *)) == TIDE_OK) {
+        marked->tombstones[marked->tombstone_count++] = stone;
+    } else {
+        finalize_hidden(marked, &stone->tombstone);
+        tombstone_free(stone);
+    }
 }
 
 bool tide__tombstone_needed(const struct catalog *blocks, const struct tide_tombstone *tombstone)
@@ -686,7 +786,7 @@ void tide__tombstones_expire(struct catalog *blocks)
                          : is_needed(blocks, runs, run_count, t))
             blocks->tombstones[kept++] = blocks->tombstones[i];
         else
-            tombstone_free(blocks->tombstones[i]);
+            retain(blocks->marked, blocks->tombstones[i]);
     }
     blocks->tombstone_count = kept;
     tide_mem_free(runs);
@@ -711,37 +811,140 @@ bool tide__tombstones_accept(const struct catalog *blocks, struct tide_slice ten
            bytes < TIDE__TOMBSTONES_TENANT_BYTES_MAX / part;
 }
 
-enum tide_err tide__tombstones_add(struct catalog *blocks, const Store__Tombstone *message,
-                                   uint32_t shard, uint64_t index)
+static uint64_t hash_number(uint64_t hash, uint64_t number)
+{
+    uint8_t bytes[sizeof(number)];
+
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(number >> (8 * i));
+    return tide_hash64((struct tide_slice){bytes, sizeof(bytes)}, hash);
+}
+
+/* Edits and manifests name tombstones by this hash, so it must never change. */
+static uint64_t tombstone_id(const struct tide_tombstone *t)
+{
+    uint64_t hash = tide_hash64(t->tenant, t->index);
+
+    hash = hash_number(hash, t->signal);
+    hash = hash_number(hash, (uint64_t)t->min_ms);
+    hash = hash_number(hash, (uint64_t)t->max_ms);
+    hash = hash_number(hash, (uint64_t)t->step_ms);
+    for (size_t i = 0; i < t->matcher_count; i++) {
+        hash = hash_number(hash, t->matchers[i].op);
+        hash = tide_hash64(t->matchers[i].name, hash);
+        hash = tide_hash64(t->matchers[i].value, hash);
+    }
+    for (size_t i = 0; i < t->line_filter_count; i++)
+        hash = tide_hash64(t->line_filters[i].text, hash_number(hash, t->line_filters[i].op));
+    return tide_hash64(t->item_ids, hash);
+}
+
+static enum tide_err tombstone_new(const Store__Tombstone *message, uint32_t shard, uint64_t index,
+                                   struct tombstone **out)
 {
     struct tombstone *stone = tide_mem_new(sizeof(*stone));
-    enum tide_err err = stone == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct tide_tombstone *t;
+    enum tide_err err;
 
-    if (err == TIDE_OK)
-        err = tide_mem_grow((void **)&blocks->tombstones, &blocks->tombstone_capacity,
-                            blocks->tombstone_count + 1, sizeof(struct tombstone *));
-    if (err == TIDE_OK) {
-        stone->arena = tide_arena_new(0);
-        err = stone->arena == NULL
-                  ? TIDE_ERR_NO_MEMORY
-                  : tide_tombstone_from_message(message, stone->arena, &stone->tombstone);
-        stone->tombstone.shard = shard;
-        stone->tombstone.index = index;
-        stone->bytes = stone->tombstone.item_ids.len;
-        for (size_t i = 0; i < stone->tombstone.matcher_count; i++)
-            stone->bytes += stone->tombstone.matchers[i].name.len +
-                            stone->tombstone.matchers[i].value.len + MATCHER_BYTES;
-        for (size_t i = 0; i < stone->tombstone.line_filter_count; i++)
-            stone->bytes += stone->tombstone.line_filters[i].text.len + MATCHER_BYTES;
-    }
+    if (stone == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    t = &stone->tombstone;
+    stone->arena = tide_arena_new(0);
+    err = stone->arena == NULL ? TIDE_ERR_NO_MEMORY
+                               : tide_tombstone_from_message(message, stone->arena, t);
     if (err != TIDE_OK) {
         tombstone_free(stone);
         return err;
     }
+    t->shard = shard;
+    t->index = index;
+    stone->id = tombstone_id(t);
+    stone->bytes = t->item_ids.len;
+    for (size_t i = 0; i < t->matcher_count; i++)
+        stone->bytes += t->matchers[i].name.len + t->matchers[i].value.len + MATCHER_BYTES;
+    for (size_t i = 0; i < t->line_filter_count; i++)
+        stone->bytes += t->line_filters[i].text.len + MATCHER_BYTES;
+    *out = stone;
+    return TIDE_OK;
+}
+
+enum tide_err tide__tombstones_add_at(struct catalog *blocks, const Store__Tombstone *message,
+                                      uint32_t shard, uint64_t index, int64_t added_ms)
+{
+    struct tombstone *stone;
+    enum tide_err err = tide_mem_grow((void **)&blocks->tombstones, &blocks->tombstone_capacity,
+                                      blocks->tombstone_count + 1, sizeof(struct tombstone *));
+
+    if (err == TIDE_OK)
+        err = tombstone_new(message, shard, index, &stone);
+    if (err != TIDE_OK)
+        return err;
+    stone->added_ms = added_ms;
     blocks->tombstones[blocks->tombstone_count++] = stone;
     blocks->overwrites += stone->tombstone.step_ms > 0;
     note_tombstone(blocks, &stone->tombstone);
     return TIDE_OK;
+}
+
+enum tide_err tide__tombstones_add(struct catalog *blocks, const Store__Tombstone *message,
+                                   uint32_t shard, uint64_t index)
+{
+    return tide__tombstones_add_at(blocks, message, shard, index, blocks->uptime_ms);
+}
+
+enum tide_err tide__tombstones_copy(struct catalog *blocks, const struct tombstone *stone,
+                                    uint64_t index)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const Store__Tombstone *message =
+        arena == NULL ? NULL : tide_tombstone_to_message(&stone->tombstone, arena);
+    const enum tide_err err = message == NULL
+                                  ? TIDE_ERR_NO_MEMORY
+                                  : tide__tombstones_add_at(blocks, message, stone->tombstone.shard,
+                                                            index, stone->added_ms);
+
+    tide_arena_free(arena);
+    return err;
+}
+
+void tide__tombstones_add_for_marked(struct catalog *blocks, const Store__Tombstone *message,
+                                     uint32_t shard)
+{
+    /* The next flush gets this index, so the tombstone applies to all blocks so far, and no other.
+     */
+    const struct tide_tombstone range = {.signal = (enum tide_signal_id)message->signal,
+                                         .index = blocks->last + 2,
+                                         .tenant = tide_proto_slice(message->tenant),
+                                         .min_ms = message->min_ms,
+                                         .max_ms = message->max_ms};
+    struct tombstone *stone;
+
+    if (blocks->marked == NULL || !tide__tombstone_needed(blocks->marked, &range))
+        return;
+    if (tombstone_new(message, shard, range.index, &stone) != TIDE_OK) {
+        finalize_hidden(blocks->marked, &range);
+        return;
+    }
+    stone->added_ms = blocks->uptime_ms;
+    retain(blocks->marked, stone);
+}
+
+bool tide__tombstones_have(const struct catalog *blocks, uint64_t id)
+{
+    for (size_t i = 0; i < blocks->tombstone_count; i++)
+        if (blocks->tombstones[i]->id == id)
+            return true;
+    return false;
+}
+
+void tide__tombstones_remove(struct catalog *blocks, size_t i)
+{
+    TIDE_ASSERT(i < blocks->tombstone_count);
+    note_tombstone(blocks, &blocks->tombstones[i]->tombstone);
+    tombstone_free(blocks->tombstones[i]);
+    blocks->tombstone_count--;
+    memmove(&blocks->tombstones[i], &blocks->tombstones[i + 1],
+            (blocks->tombstone_count - i) * sizeof(struct tombstone *));
 }
 
 /* ---- All of them ---- */
@@ -757,12 +960,12 @@ void tide__catalog_deinit(struct catalog *blocks)
     *blocks = (struct catalog){0};
 }
 
-void tide__catalog_clear_blocks(struct catalog *blocks, uint32_t shard)
+void tide__catalog_clear(struct catalog *blocks)
 {
     while (blocks->count > 0)
         block_free(blocks, blocks->list[--blocks->count]);
-    for (size_t i = 0; i < blocks->tombstone_count; i++)
-        blocks->tombstones[i]->tombstone.shard = shard;
+    while (blocks->tombstone_count > 0)
+        tombstone_free(blocks->tombstones[--blocks->tombstone_count]);
 }
 
 bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_signal_id signal,

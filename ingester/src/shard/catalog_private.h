@@ -4,7 +4,9 @@
 
 #include "settings_private.h"
 
-#include "tide/signal/catalog.h"
+#include "tide/signal/block_name.h"
+
+#include <stdatomic.h>
 
 /* Most blocks of one shard, of all tenants together: enough for ten years of daily blocks and
  * blocks of late samples. More are rejected; then the blocks that they would replace stay. */
@@ -16,10 +18,47 @@
 #define TIDE__TOMBSTONES_BYTES_MAX (32u << 20)
 #define TIDE__TOMBSTONES_TENANT_BYTES_MAX (8u << 20)
 
-struct block;
-struct tombstone;
+/* Most deletion marks of one shard. A block that gets none becomes an unreferenced object. */
+#define TIDE__MARKS_MAX 200000u
 
-/* All zeros but the callback is an empty list. Guarded by shard_state.lock. */
+/* The object stores of an installation. These numbers are stored, like those of the next two. */
+enum tier { TIER_HOT, TIER_COLD, TIERS };
+/* proto/history.proto explains the states and the reasons. */
+enum mark_state { MARK_NONE, MARK_RESTORABLE, MARK_FINAL, MARK_DELETED };
+enum mark_reason { MARK_COMPACTED, MARK_MOVED, MARK_SPLIT, MARK_RETENTION, MARK_ERASED };
+
+/* The deletion mark of a block that has left the catalog. */
+struct mark {
+    enum mark_state state;
+    enum mark_reason reason;
+    int64_t marked_ms; /* The uptime of the catalog at that time. */
+};
+
+/* The strings of the entry follow it in memory. */
+struct block {
+    struct tide_block_entry entry;
+    struct mark mark;
+    bool expired; /* For tide__catalog_expire(). */
+
+    /* The rest is only for marked blocks, and is not replicated. Readers of the list may set the
+     * atomic fields. */
+    _Atomic bool is_published[TIERS]; /* A manifest there has it as a final mark. */
+    _Atomic bool is_due;              /* This shard does not need its object any more. */
+    _Atomic bool is_purged; /* An operator wants it deleted without waiting for its readers. */
+    int64_t seen_ms;        /* When it was added to the list, by tide_clock_mono_ms(). */
+    uint64_t readers_epoch; /* Queries that began in a later epoch do not read it. */
+};
+
+struct tombstone {
+    struct tide_tombstone tombstone;
+    uint64_t id;              /* A hash of its index and content, the same in all shards. */
+    int64_t added_ms;         /* The uptime of the catalog at that time. */
+    struct tide_arena *arena; /* Holds its tenant and matchers. */
+    size_t bytes;             /* Size of its matchers. */
+};
+
+/* All zeros but the callback is an empty list. Guarded by shard_state.lock. A shard has two: that
+ * of its live blocks, and that of the marked ones with the tombstones that only these need. */
 struct catalog {
     struct block **list; /* By rising name. */
     size_t count, capacity;
@@ -33,7 +72,12 @@ struct catalog {
     /* The last index that a seal, a tombstone or a change of blocks got. It is even. The odd index
      * after it is for the blocks of compactions that read the list now: see catalog_replace.c. */
     uint64_t last;
-    uint64_t split_index; /* The index that the last split got; 0: there was none. */
+    /* The index that the last split or edit got; 0: there was none. Compactions that read the list
+     * before it are rejected. */
+    uint64_t split_index;
+    int64_t uptime_ms;      /* For how long the shard has had a leader, by monotonic clocks. */
+    struct catalog *marked; /* Gets the blocks and tombstones that leave this list. May be NULL. */
+    const _Atomic uint64_t *readers_epoch; /* See struct readers. May be NULL. */
     /* The numbers of tombstones of replaced results and of compactions since the start. */
     uint64_t overwrites, compactions;
     /* Called when blocks or tombstones change what can be read of a tenant between these times. */
@@ -43,12 +87,16 @@ struct catalog {
 };
 void tide__catalog_deinit(struct catalog *blocks);
 
-/* Removes all blocks but no tombstone, and gives the tombstones to a shard. For a state that nobody
- * reads yet. */
-void tide__catalog_clear_blocks(struct catalog *blocks, uint32_t shard);
+/* Removes all blocks and tombstones, without marks. For a state that nobody reads yet. */
+void tide__catalog_clear(struct catalog *blocks);
 
 /* Returns what a block adds to catalog.hot_bytes. */
 uint64_t tide__block_hot_bytes(const struct tide_block_entry *entry);
+
+/* Returns whether a split has left the object of a block in other shards, too. */
+bool tide__block_is_shared(const struct tide_block_entry *entry);
+/* Returns whether two blocks of one tenant and signal have a time in common. */
+bool tide__blocks_overlap(const struct tide_block_entry *a, const struct tide_block_entry *b);
 
 /* Returns the index for the next change, which is higher than all before. */
 uint64_t tide__catalog_next_index(struct catalog *blocks);
@@ -56,9 +104,14 @@ uint64_t tide__catalog_next_index(struct catalog *blocks);
  * name. */
 TIDE_CHECK_RESULT enum tide_err tide__catalog_add(struct catalog *blocks,
                                                   const struct tide_block_entry *entry);
+/* Does the same with a mark, and replaces a block with this name. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide__catalog_put(struct catalog *blocks, const struct tide_block_entry *entry, struct mark mark);
+/* Returns the block with this name, or NULL. */
+struct block *tide__catalog_block(const struct catalog *blocks, struct tide_slice name);
 /* Returns the block at index i, below blocks->count. */
 const struct tide_block_entry *tide__catalog_at(const struct catalog *blocks, size_t i);
-/* Returns the block with this name, or NULL. */
+/* Returns the entry with this name, or NULL. */
 const struct tide_block_entry *tide__catalog_find(const struct catalog *blocks,
                                                   struct tide_slice name);
 bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name);
@@ -66,13 +119,12 @@ bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name);
  * tenant could have. */
 bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice tenant,
                              struct tide_slice name, uint64_t index);
-/* Removes only this block. Returns whether it was there. */
+/* Removes only this block, without a mark. Returns whether it was there. */
 bool tide__catalog_remove(struct catalog *blocks, struct tide_slice name);
-/* Removes a block that is being replaced, and its downsampled blocks. */
-void tide__catalog_replace(struct catalog *blocks, struct tide_slice name);
-/* Gives sink the blocks that tide__catalog_replace() would remove. */
-void tide__catalog_list_replaced(const struct catalog *blocks, struct tide_slice name,
-                                 const struct tide_catalog_sink *sink);
+/* Removes only this block, which exists, and marks it. */
+void tide__catalog_retire(struct catalog *blocks, struct tide_slice name, enum mark_reason reason);
+/* Removes and marks a block that is being replaced, and its downsampled blocks. */
+void tide__catalog_replace(struct catalog *blocks, struct tide_slice name, enum mark_reason reason);
 /* Gives an unchanged block and its downsampled blocks a new index, so that they count as newer than
  * earlier tombstones. */
 void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint64_t index);
@@ -100,10 +152,10 @@ struct expiry {
     void *context;
 };
 
-/* Removes the blocks that the settings no longer keep: those whose samples are all too old, and the
- * oldest ones of tenants that exceed their size limit. Then removes the tombstones that no block
- * needs any more. Downsampled blocks may be kept longer than raw blocks; then raw blocks stay until
- * they are downsampled. */
+/* Removes and marks the blocks that the settings no longer keep: those whose samples are all too
+ * old, and the oldest ones of tenants that exceed their size limit. Then removes the tombstones
+ * that no block needs any more. Downsampled blocks may be kept longer than raw blocks; then raw
+ * blocks stay until they are downsampled. */
 void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *settings,
                           const struct expiry *expiry);
 /* Sets the times of a cut from its signal and limit. `blocks` are those of its tenant in all
@@ -114,7 +166,11 @@ void tide__catalog_find_cut(const struct catalog *blocks, int64_t newest_ms, Sto
  * and those in which new selectors may erase samples. For the applier. */
 void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard_settings *settings,
                                 const struct expiry *expiry);
-/* Removes tombstones for which there is no older block. */
+/* Returns whether a tombstone applies to a block. */
+bool tide__tombstone_hides(const struct tide_tombstone *tombstone,
+                           const struct tide_block_entry *entry);
+/* Removes tombstones for which there is no older block. Those that marked blocks need go to their
+ * list. */
 void tide__tombstones_expire(struct catalog *blocks);
 /* Returns whether a block that exists or is being built may have samples that the tombstone
  * deletes. */
@@ -127,6 +183,22 @@ bool tide__tombstones_accept(const struct catalog *blocks, struct tide_slice ten
 TIDE_CHECK_RESULT enum tide_err tide__tombstones_add(struct catalog *blocks,
                                                      const Store__Tombstone *message,
                                                      uint32_t shard, uint64_t index);
+
+/* Does the same for a tombstone that was added at an earlier uptime. */
+TIDE_CHECK_RESULT enum tide_err tide__tombstones_add_at(struct catalog *blocks,
+                                                        const Store__Tombstone *message,
+                                                        uint32_t shard, uint64_t index,
+                                                        int64_t added_ms);
+/* Adds a copy of a tombstone of any list under an index. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide__tombstones_copy(struct catalog *blocks, const struct tombstone *stone, uint64_t index);
+/* Records a new tombstone that no live block needs, if a marked one does. It takes no index,
+ * because replicas may differ in their marks. */
+void tide__tombstones_add_for_marked(struct catalog *blocks, const Store__Tombstone *message,
+                                     uint32_t shard);
+bool tide__tombstones_have(const struct catalog *blocks, uint64_t id);
+/* Removes the tombstone at position i, whatever it hides. */
+void tide__tombstones_remove(struct catalog *blocks, size_t i);
 
 /* Passes all blocks to sink, and all tombstones unless its callback for them is NULL. */
 void tide__catalog_list(const struct catalog *blocks, const struct tide_catalog_sink *sink);
@@ -174,6 +246,41 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_change(struct catalog *blocks, uin
 /* Gives a block its cold name, unless it has that already. Errors, which change nothing:
  * TIDE_ERR_CONFLICT, the block is gone; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__catalog_move(struct catalog *blocks, const Store__Move *move);
+
+/* ---- catalog_changes.c: messages history.Changes ---- */
+
+/* These append one change each. */
+void tide__changes_put_block(struct tide_buf *out, const struct tide_block_entry *entry,
+                             struct mark mark);
+void tide__changes_remove_block(struct tide_buf *out, struct tide_slice name);
+/* Appends the changes that turn one list into another. Returns whether they remove a tombstone. */
+bool tide__catalog_diff(const struct catalog *from, const struct catalog *to, struct tide_buf *out);
+/* Applies changes to the list of a shard. It marks nothing and expires nothing. are_marks says
+ * which of the two lists it is. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__catalog_apply(struct catalog *blocks, uint32_t shard,
+                                                    struct tide_slice changes, bool are_marks);
+
+/* ---- catalog_cut.c ---- */
+
+/* Narrows the lists of a shard to a part of its range. */
+struct catalog_cut {
+    struct tide_shard_range from, to;
+    uint32_t shard; /* The one that owns the part. */
+    bool links;     /* Another shard lists the blocks as links, and not as copies. */
+};
+/* Returns the keys that a block may have in a range. */
+struct tide_key_range tide__block_keys_in(const struct tide_block_entry *entry,
+                                          const struct tide_shard_range *range);
+/* Gets the name that a block has in the new shard. Returns false if it is not that of a block. */
+bool tide__split_block_name(struct tide_slice name, uint32_t shard, bool links,
+                            struct tide_block_name *out);
+/* Fills two empty lists with what the part has of the live and the marked blocks, and of their
+ * tombstones. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__catalog_cut(const struct catalog *live,
+                                                  const struct catalog *marked,
+                                                  const struct catalog_cut *cut,
+                                                  struct catalog *live_out,
+                                                  struct catalog *marked_out);
 
 /* ---- Checkpoints ---- */
 

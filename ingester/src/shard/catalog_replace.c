@@ -87,7 +87,8 @@ enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
         tide__catalog_reindex(blocks, tide_proto_slice(change->names[0]), change->seen);
     } else {
         for (size_t i = 0; i < change->n_names; i++)
-            tide__catalog_replace(blocks, tide_proto_slice(change->names[i]));
+            tide__catalog_replace(blocks, tide_proto_slice(change->names[i]),
+                                  change->erases ? MARK_ERASED : MARK_COMPACTED);
         /* The new blocks are added afterwards, because a block may be in both lists. */
         err = tide__catalog_add_all(blocks, shard, change->seen, change->with, change->n_with);
     }
@@ -119,6 +120,6 @@ enum tide_err tide__catalog_move(struct catalog *blocks, const Store__Move *move
     cold.name = cold_name;
     err = tide__catalog_add(blocks, &cold);
     if (err == TIDE_OK)
-        (void)tide__catalog_remove(blocks, name);
+        tide__catalog_retire(blocks, name, MARK_MOVED);
     return err;
 }

@@ -84,7 +84,12 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
     err = tide__kv_restore(&state->kv, message->kv_entries, message->n_kv_entries);
     if (err == TIDE_OK && message->quotas != NULL)
         err = tide__quotas_restore(&state->quotas, message->quotas);
-    return err == TIDE_OK ? tide__catalog_restore(&state->blocks, catalog, message->shard) : err;
+    if (err == TIDE_OK)
+        err = tide__catalog_restore(&state->blocks, catalog, message->shard);
+    if (err == TIDE_OK)
+        err =
+            tide__history_state_restore(state, message->shard, tide_proto_slice(message->history));
+    return err;
 }
 
 /* Reads what tide__state_write() wrote. */

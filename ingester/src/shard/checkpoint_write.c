@@ -60,7 +60,7 @@ static void frozen_free(struct frozen_shard *frozen)
 }
 
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
-                       struct tide_buf *out)
+                       struct tide_slice history, struct tide_buf *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf catalog = {0};
@@ -73,6 +73,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     TIDE_ASSERT((state->seal.index == 0) == (state->blocks.reserved_index == 0));
     message.shard = shard;
     message.index = index;
+    message.history = tide_proto_bytes(history);
     message.settings =
         arena == NULL ? NULL : tide__shard_settings_to_message(&state->settings, 1, arena);
     if (state->grace.active && told) {
@@ -103,7 +104,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     range.last_key = state->range.keys.last;
     range.epoch = state->routing_epoch;
     range.blocks_last = state->blocks.split_index;
-    if (range.first > 0 || range.epoch > 0)
+    if (range.first > 0 || range.epoch > 0 || range.blocks_last > 0)
         message.range = &range;
     message.n_ref_bases = TIDE__HEAD_BUCKETS;
     message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
@@ -142,12 +143,17 @@ static enum tide_err freeze_head(struct frozen_shard *frozen, struct head *head)
 static void freeze_state(struct frozen_shard *frozen, struct shard_state *state, uint32_t shard,
                          uint64_t applied)
 {
+    struct tide_buf history = {0};
+
     TIDE_ASSERT(applied + 1 >= state->next_index); /* Else the log would be cut too late. */
     frozen->state = tide__state_ref(state);
     frozen->index = applied;
     tide_buf_slice(&frozen->header, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC));
     tide_buf_u32(&frozen->header, TIDE__CHECKPOINT_VERSION);
-    tide__state_write(state, shard, applied, &frozen->header);
+    tide__history_state_write(state, &history);
+    tide__state_write(state, shard, applied, tide_buf_view(&history), &frozen->header);
+    frozen->header.failed = frozen->header.failed || history.failed;
+    tide_buf_deinit(&history);
     frozen->heads = tide_mem_array(state->head_count, sizeof(*frozen->heads));
     frozen->err = frozen->heads == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     TIDE__EACH_HEAD (head, state)

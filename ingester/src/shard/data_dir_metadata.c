@@ -7,6 +7,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 #include "tide/cluster/map.h"
+#include "tide/ingester/attach.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -51,13 +52,18 @@ enum tide_err tide__text_read(const char *dir, const char *name, char lines[TIDE
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
-/* Returns whether the directory has a log. */
-static bool has_log(const char *dir)
+static bool has_file(const char *dir, const char *name)
 {
     char path[4096];
 
-    snprintf(path, sizeof(path), "%s/log", dir);
+    snprintf(path, sizeof(path), "%s/%s", dir, name);
     return access(path, F_OK) == 0;
+}
+
+/* Returns whether the directory has a log. */
+static bool has_log(const char *dir)
+{
+    return has_file(dir, "log");
 }
 
 enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
@@ -148,14 +154,6 @@ static enum tide_err store_read(const char *dir, struct store_file *out, struct 
     return TIDE_OK;
 }
 
-static bool has_identity(const char *dir)
-{
-    char path[4096];
-
-    snprintf(path, sizeof(path), "%s/cluster.identity", dir);
-    return access(path, F_OK) == 0;
-}
-
 enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = ingester->options.cluster;
@@ -177,7 +175,7 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
                                    "this is a member of a cluster",
                              dir);
     /* The first map of the cluster is saved already, and would not follow later changes. */
-    if (cluster == NULL && has_identity(dir))
+    if (cluster == NULL && has_file(dir, "cluster.identity"))
         return tide_diag_err(
             diag, TIDE_ERR_INVALID,
             "%s has begun to become a cluster: start the process with --seeds again", dir);
@@ -192,6 +190,7 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
             "%s/store: the directory belongs to node %u of a cluster, and this is node %u", dir,
             file.number, expected);
     ingester->identity_seed = file.seed;
+    ingester->is_attached = cluster == NULL && has_file(dir, "attached");
     return TIDE_OK;
 }
 
@@ -217,13 +216,35 @@ enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester, uin
     return store_mark_read(ingester->data_dir, mark, diag);
 }
 
-enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint64_t mark,
-                                     struct tide_diag *diag)
+static enum tide_err store_mark_write(const char *dir, uint64_t mark, struct tide_diag *diag)
 {
     char lines[32];
 
     snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)mark);
-    return tide__text_write(ingester->data_dir, "blocks-mark", lines, diag);
+    return tide__text_write(dir, "blocks-mark", lines, diag);
+}
+
+enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint64_t mark,
+                                     struct tide_diag *diag)
+{
+    return store_mark_write(ingester->data_dir, mark, diag);
+}
+
+/* ---- Starting on an existing object store ---- */
+
+/* The file `store` comes last. Without it, the next start describes the object store again. */
+enum tide_err tide_ingester_attach_dir(const char *dir,
+                                       const struct tide_store_description *description,
+                                       struct tide_diag *diag)
+{
+    enum tide_err err = tide__text_write(dir, "attached", "", diag);
+
+    TIDE_ASSERT(description->shard_count == description->initial_count);
+    if (err == TIDE_OK && description->store_mark != 0)
+        err = store_mark_write(dir, description->store_mark, diag);
+    if (err == TIDE_OK)
+        err = store_write(dir, false, description->shard_count, description->identity_seed, diag);
+    return err;
 }
 
 /* ---- From a standalone process to a cluster ---- */
@@ -235,12 +256,14 @@ enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_
     struct store_file file = {0};
     enum tide_err err = store_read(dir, &file, diag);
 
-    *out = (struct tide_standalone_dir){.shard_count = 0};
+    *out = (struct tide_standalone_dir){.is_new = err == TIDE_OK && !file.exists};
     if (err != TIDE_OK || !file.exists || file.is_member)
         return err;
     err = tide__format_read(dir, &format, diag);
-    *out = (struct tide_standalone_dir){
-        .shard_count = file.number, .format_level = format.level, .identity_seed = file.seed};
+    *out = (struct tide_standalone_dir){.shard_count = file.number,
+                                        .format_level = format.level,
+                                        .identity_seed = file.seed,
+                                        .is_attached = has_file(dir, "attached")};
     return err == TIDE_OK || err == TIDE_END ? store_mark_read(dir, &out->store_mark, diag) : err;
 }
 

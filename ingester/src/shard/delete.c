@@ -26,7 +26,25 @@ static enum tide_err tombstone_add(struct tide_shard *shard, const Store__Tombst
     err = tide__tombstones_add(&state->blocks, message, shard->id,
                                tide__catalog_next_index(&state->blocks));
     pthread_rwlock_unlock(&state->lock);
+    tide__history_note_change(shard);
     return err;
+}
+
+/* Keeps a tombstone that no live block needs for the marked ones. If it takes an index, an undelete
+ * or an adoption that has not seen it fails. */
+static void tombstone_add_for_marked(struct tide_shard *shard, const Store__Tombstone *message,
+                                     bool takes_index)
+{
+    struct shard_state *state = shard->state;
+    const size_t count = state->marked.tombstone_count;
+
+    pthread_rwlock_wrlock(&state->lock);
+    tide__tombstones_add_for_marked(&state->blocks, message, shard->id);
+    if (takes_index)
+        (void)tide__catalog_next_index(&state->blocks);
+    pthread_rwlock_unlock(&state->lock);
+    if (state->marked.tombstone_count != count)
+        tide__history_note_change(shard);
 }
 
 /* Returns whether a block may have items that a new tombstone hides. */
@@ -46,15 +64,21 @@ bool tide_shard_tombstone_fits(const struct tide_shard *shard, struct tide_slice
 enum tide_err tide_shard_tombstone_add(struct tide_shard *shard,
                                        const struct tide_tombstone *tombstone)
 {
+    const bool has_live = is_needed(&shard->state->blocks, tombstone);
     const Store__Tombstone *message;
     struct tide_arena *arena;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    if (!is_needed(&shard->state->blocks, tombstone))
+    if (!has_live && !is_needed(&shard->state->marked, tombstone))
         return TIDE_OK;
     arena = tide_arena_new(0);
     message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
-    err = message == NULL ? TIDE_ERR_NO_MEMORY : tombstone_add(shard, message);
+    if (message == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    else if (has_live)
+        err = tombstone_add(shard, message);
+    else
+        tombstone_add_for_marked(shard, message, false);
     tide_arena_free(arena);
     return err;
 }
@@ -75,13 +99,15 @@ static enum tide_err delete_in_head(struct shard_state *state, const struct tide
     return err;
 }
 
-static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Tombstone *message,
+static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Deletion *deletion,
                                       const struct tide_tombstone *t, enum tide_err *outcome)
 {
-    if (!is_needed(&shard->state->blocks, t))
+    if (!is_needed(&shard->state->blocks, t)) {
+        tombstone_add_for_marked(shard, deletion->tombstone, deletion->takes_index);
         return TIDE_OK;
+    }
     if (tide__tombstones_accept(&shard->state->blocks, t->tenant, 1))
-        return tombstone_add(shard, message);
+        return tombstone_add(shard, deletion->tombstone);
     *outcome = TIDE_ERR_LIMIT;
     return TIDE_OK;
 }
@@ -107,7 +133,7 @@ enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
     if (err == TIDE_OK) {
         /* The tombstone comes first, so that no reader finds deleted items in a block. */
         if (all || kind == TIDE__ITEM_DELETE_BLOCKS)
-            err = delete_in_blocks(shard, message->tombstone, &t, outcome);
+            err = delete_in_blocks(shard, message, &t, outcome);
         if (err == TIDE_OK && *outcome == TIDE_OK && kind != TIDE__ITEM_DELETE_BLOCKS)
             err = delete_in_head(shard->state, &deletion);
         tide_tombstone_release(&t);
@@ -127,6 +153,7 @@ void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t
     deletion.tombstone = arena == NULL ? NULL : tide_tombstone_to_message(t, arena);
     deletion.first_key = first_key;
     deletion.last_key = last_key;
+    deletion.takes_index = tide_format() >= TIDE_FORMAT_MANIFESTS;
     item->failed = item->failed || deletion.tombstone == NULL;
     tide__item_write(kind, &deletion, item);
     tide_arena_free(arena);
@@ -162,6 +189,8 @@ static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tom
     struct tide_buf item = {0};
     enum tide_err err = has_room(state, t) ? TIDE_OK : TIDE_ERR_LIMIT;
 
+    if (atomic_load(&state->is_attaching)) /* Its blocks would come later, without a tombstone. */
+        err = TIDE_ERR_UNAVAILABLE;
     if (err == TIDE_OK && head != NULL)
         err = head->signal->delete_plan(head->data, t,
                                         &(struct tide_deletion_sink){shard, propose_step});

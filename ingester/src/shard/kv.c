@@ -8,12 +8,6 @@
 /* Most bytes of values in one response. */
 #define ANSWER_BYTES ((size_t)4 << 20)
 
-struct kv_entry {
-    struct tide_slice key;
-    struct tide_slice value;
-    uint64_t version;
-};
-
 void tide__kv_deinit(struct kv *kv)
 {
     for (size_t i = 0; i < kv->count; i++)
@@ -76,24 +70,38 @@ static void take_out(struct kv *kv, size_t at)
     memmove(kv->list + at, kv->list + at + 1, (kv->count - at) * sizeof(struct kv_entry *));
 }
 
-/* ---- In the log and in checkpoints ---- */
-
-static enum tide_err replace(struct kv *kv, size_t at, bool there, uint64_t index,
-                             const Store__Put *put)
+static bool is_at(const struct kv *kv, size_t at, struct tide_slice key)
 {
-    struct kv_entry *kv_entry;
+    return at < kv->count && tide_slice_eq(kv->list[at]->key, key);
+}
+
+const struct kv_entry *tide__kv_find(const struct kv *kv, struct tide_slice key)
+{
+    const size_t at = find(kv, key);
+
+    return is_at(kv, at, key) ? kv->list[at] : NULL;
+}
+
+void tide__kv_remove(struct kv *kv, struct tide_slice key)
+{
+    const size_t at = find(kv, key);
+
+    if (is_at(kv, at, key))
+        take_out(kv, at);
+}
+
+enum tide_err tide__kv_set(struct kv *kv, struct tide_slice key, struct tide_slice value,
+                           uint64_t version)
+{
+    const size_t at = find(kv, key);
+    struct kv_entry *kv_entry = kv_entry_new(key, value, version);
     enum tide_err err;
 
-    TIDE_ASSERT(index > 0); /* Version 0 means that there is no entry. */
-    TIDE_ASSERT(!there || kv->list[at]->version <= index);
-    if (put->remove) {
-        take_out(kv, at);
-        return TIDE_OK;
-    }
-    kv_entry = kv_entry_new(tide_proto_slice(put->key), tide_proto_slice(put->value), index);
+    TIDE_ASSERT(version > 0); /* Version 0 means that there is no entry. */
     if (kv_entry == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (there) {
+    if (is_at(kv, at, key)) {
+        TIDE_ASSERT(kv->list[at]->version <= version);
         kv->bytes += bytes_of(kv_entry) - bytes_of(kv->list[at]);
         tide_mem_free(kv->list[at]);
         kv->list[at] = kv_entry;
@@ -105,29 +113,45 @@ static enum tide_err replace(struct kv *kv, size_t at, bool there, uint64_t inde
     return err;
 }
 
+/* ---- In the log and in checkpoints ---- */
+
+bool tide__kv_key_is_durable(const struct tide_ingester *ingester, struct tide_slice key)
+{
+    const char *const *prefix = ingester->options.durable_keys;
+
+    for (; prefix != NULL && *prefix != NULL; prefix++)
+        if (tide_slice_starts(key, tide_slice_str(*prefix)))
+            return true;
+    return false;
+}
+
 enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index, const Store__Put *put,
                               enum tide_err *outcome)
 {
     struct shard_state *state = shard->state;
     struct kv *kv = &state->kv;
-    const size_t at = find(kv, tide_proto_slice(put->key));
-    const bool there =
-        at < kv->count && tide_slice_eq(kv->list[at]->key, tide_proto_slice(put->key));
-    const uint64_t present = there ? kv->list[at]->value.len : 0;
-    enum tide_err err;
+    const struct tide_slice key = tide_proto_slice(put->key);
+    const struct kv_entry *present = tide__kv_find(kv, key);
+    const uint64_t present_bytes = present != NULL ? present->value.len : 0;
+    enum tide_err err = TIDE_OK;
 
-    if ((there ? kv->list[at]->version : 0) != put->seen || (put->remove && !there)) {
+    if ((present != NULL ? present->version : 0) != put->seen || (put->remove && present == NULL)) {
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
-    if (!put->remove && ((!there && kv->count >= TIDE__KV_MAX) ||
-                         kv->bytes + put->value.len > TIDE__KV_BYTES_MAX + present)) {
+    if (!put->remove && ((present == NULL && kv->count >= TIDE__KV_MAX) ||
+                         kv->bytes + put->value.len > TIDE__KV_BYTES_MAX + present_bytes)) {
         *outcome = TIDE_ERR_LIMIT;
         return TIDE_OK;
     }
     pthread_rwlock_wrlock(&state->lock);
-    err = replace(kv, at, there, index, put);
+    if (put->remove)
+        tide__kv_remove(kv, key);
+    else
+        err = tide__kv_set(kv, key, tide_proto_slice(put->value), index);
     pthread_rwlock_unlock(&state->lock);
+    if (tide__kv_key_is_durable(shard->ingester, key))
+        tide__history_note_change(shard);
     return err;
 }
 

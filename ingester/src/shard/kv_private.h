@@ -11,7 +11,13 @@
 #define TIDE__KV_MAX 100000u
 #define TIDE__KV_BYTES_MAX ((uint64_t)256 << 20)
 
-struct kv_entry; /* Key and value follow it in memory. */
+/* Key and value follow it in memory. */
+struct kv_entry {
+    struct tide_slice key;
+    struct tide_slice value;
+    uint64_t version;
+};
+
 struct kv {
     struct kv_entry **list; /* By rising key. */
     size_t count, capacity;
@@ -19,6 +25,13 @@ struct kv {
 };
 
 void tide__kv_deinit(struct kv *kv);
+/* Returns the entry with this key, or NULL. */
+const struct kv_entry *tide__kv_find(const struct kv *kv, struct tide_slice key);
+/* Adds or replaces an entry, whatever the limits are. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__kv_set(struct kv *kv, struct tide_slice key,
+                                             struct tide_slice value, uint64_t version);
+/* Removes the entry with this key, if there is one. */
+void tide__kv_remove(struct kv *kv, struct tide_slice key);
 /* Makes messages of all KV entries, which borrow them. Returns false if there is no memory. */
 bool tide__kv_to_messages(const struct kv *kv, struct tide_arena *arena, Store__KvEntry ***out,
                           size_t *count);

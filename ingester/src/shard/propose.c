@@ -54,6 +54,10 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
         return &store__move__descriptor;
     case TIDE__ITEM_RECOVERY:
         return &store__recovery__descriptor;
+    case TIDE__ITEM_LAST_MANIFEST:
+        return &history__last_manifest__descriptor;
+    case TIDE__ITEM_EDIT:
+        return &history__edit__descriptor;
     case TIDE__ITEM_PUT:
         return &store__put__descriptor;
     default:

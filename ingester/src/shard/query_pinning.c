@@ -378,24 +378,32 @@ static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
     return tide_keys_contain(keys, wanted) && tide_keys_contain(wanted, keys);
 }
 
-/* Leaves out the shards that a split has given other keys than the querier expects. Some keys would
- * be missed, or read twice. */
-static enum tide_err drop_stale(struct tide_pinned *pinned, const struct tide_query_limits *limits,
+/* Leaves out the shards that would give wrong answers. One that is attaching lacks its blocks. If a
+ * split has given one other keys than the querier expects, some would be missed, or read twice. */
+static enum tide_err drop_unfit(struct tide_pinned *pinned, const struct tide_query_limits *limits,
                                 struct tide_diag *diag)
 {
-    const uint32_t tenant_hash = tide_tenant_hash(pinned->tenant);
+    const bool has_expected = limits != NULL && limits->expected.count > 0;
+    const uint32_t tenant_hash = has_expected ? tide_tenant_hash(pinned->tenant) : 0;
     enum tide_err err = TIDE_OK;
     size_t kept = 0;
 
     for (size_t i = 0; i < pinned->count; i++) {
         const struct tide_pin pin = pinned->pins[i];
+        const bool is_attaching = atomic_load(&pin.state->is_attaching);
+        const bool is_stale =
+            has_expected && !has_expected_keys(&pin, tenant_hash, &limits->expected);
 
-        if (err != TIDE_OK || has_expected_keys(&pin, tenant_hash, &limits->expected)) {
+        if (err != TIDE_OK || (!is_attaching && !is_stale)) {
             pinned->pins[kept++] = pin;
             continue;
         }
         tide__state_unref(pin.state);
-        err = missing(pin.shard, TIDE_ERR_STALE_ROUTING, "it is being split", limits, diag);
+        if (is_stale)
+            err = missing(pin.shard, TIDE_ERR_STALE_ROUTING, "it is being split", limits, diag);
+        else
+            err = missing(pin.shard, TIDE_ERR_UNAVAILABLE,
+                          "it has not read its manifest from the object store yet", limits, diag);
     }
     pinned->count = kept;
     return err;
@@ -437,8 +445,8 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     else
         err = pin_confirmed(ingester, select, count, limits, out, diag);
     TIDE_ASSERT(out->count <= count);
-    if (err == TIDE_OK && limits != NULL && limits->expected.count > 0)
-        err = drop_stale(out, limits, diag);
+    if (err == TIDE_OK)
+        err = drop_unfit(out, limits, diag);
     if (err == TIDE_OK)
         qsort(out->pins, out->count, sizeof(*out->pins), by_keys);
     if (err != TIDE_OK)
@@ -446,6 +454,22 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)
         out->pins[i].head =
             tide__state_head_use(out->pins[i].state, select->signal, select->tenant);
+    return err;
+}
+
+enum tide_err tide__confirmed_state(struct tide_ingester *ingester, uint32_t shard,
+                                    struct shard_state **out, struct tide_diag *diag)
+{
+    const struct tide_pin_request select = {.shards = &shard, .shard_count = 1};
+    struct tide_pin pin = {.state = NULL};
+    struct tide_pinned pinned = {.pins = &pin};
+    const enum tide_err err = ingester->replicas == NULL
+                                  ? pin_local(ingester, &select, 1, NULL, &pinned, diag)
+                                  : pin_confirmed(ingester, &select, 1, NULL, &pinned, diag);
+
+    TIDE_ASSERT((err == TIDE_OK) == (pinned.count == 1));
+    if (err == TIDE_OK)
+        *out = pin.state;
     return err;
 }
 

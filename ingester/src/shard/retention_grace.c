@@ -208,6 +208,24 @@ enum tide_err tide__grace_settings_set(struct tide_shard *shard, struct shard_se
     return err;
 }
 
+enum tide_err tide__grace_begin(struct tide_shard *shard, const struct shard_settings *previous)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err;
+
+    if (!tide__shard_settings_keep_less(previous, &state->settings) ||
+        (!lowers_a_size(state, previous, &state->settings) &&
+         find_at_risk(shard, previous, &state->settings, false) == 0))
+        return TIDE_OK;
+    err = previous_extend(state, previous);
+    if (err != TIDE_OK)
+        return err;
+    tide__time_pause(&state->time);
+    state->grace.reported = false;
+    report(shard);
+    return TIDE_OK;
+}
+
 void tide__grace_advance(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;

@@ -51,6 +51,7 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     ingester->options.retention = options->retention;
     ingester->options.downsamples = options->downsamples;
     ingester->options.tiering = options->tiering;
+    ingester->options.deletion_delay_ms = options->deletion_delay_ms;
     ingester->options.tenant_count = options->tenant_count;
     ingester->options.tenants = tenants;
     ingester->options.tenants_max = options->tenants_max;

@@ -21,6 +21,8 @@
 #include "tide/signal/block_name.h"
 #include "tide/signal/changes.h"
 
+#include "history.pb-c.h"
+
 #include <stdatomic.h>
 
 /* The recent data of one signal and tenant in one shard. It begins with the tenant's first push and
@@ -57,6 +59,25 @@ struct grace {
     _Atomic uint64_t samples;
 };
 
+/* The manifests of each shard are in a folder with its number below this one. */
+#define TIDE__MANIFEST_PREFIX "store/manifests/"
+
+/* Names a manifest of a shard; see docs/design/history.md. */
+struct manifest_id {
+    uint64_t number; /* From 1. 0: there is none. */
+    uint64_t chain;
+};
+
+/* How long a copy of a shard has to be the only writer of a store before it deletes anything. */
+#define TIDE__TENURE_MS INT64_C(3600000)
+
+/* The last manifest that a shard has written or adopted: the message history.LastManifest. */
+struct last_manifest {
+    struct manifest_id id;
+    int64_t tenure_ms;
+    uint64_t catalog_index, log_index;
+};
+
 /* Checkpoints have a ref_base for each bucket, so this is part of their format. */
 #define TIDE__HEAD_BUCKETS 256u
 /* Most series of one tenant in one shard, whatever its limits are. */
@@ -88,7 +109,11 @@ struct shard_state {
     uint32_t ref_bases[TIDE__HEAD_BUCKETS]; /* ref_base of the next tenant in each bucket. */
     uint32_t head_count;
     uint32_t tenant_counts[TIDE_SIGNALS]; /* Heads of each signal. */
-    struct catalog blocks;
+    struct catalog blocks, marked;
+    struct last_manifest manifests[TIERS];
+    /* It changes when the log may have lost entries, and with them the ids of manifests. */
+    uint64_t incarnation;
+    _Atomic bool is_attaching; /* It has not adopted its first manifest yet, and serves no reads. */
     int64_t selectors_ms; /* The reference time of retention by selector; INT64_MIN: not known. */
     struct kv kv;
     struct quotas quotas;
@@ -336,8 +361,14 @@ struct tide_ingester {
     void *contexts[TIDE_SIGNALS];         /* From tide_signal.open. */
     struct signal_worker *signal_workers; /* A list. */
     struct tide_catalog catalog;
-    struct flusher *flusher;   /* NULL: everything stays in memory. */
-    struct replaced *replaced; /* NULL without an object store. */
+    struct flusher *flusher;         /* NULL: everything stays in memory. */
+    struct history_workers *history; /* NULL without an object store. */
+    /* For each shard: it rises with each change that its manifests should get. */
+    _Atomic uint32_t history_versions[TIDE_SHARDS_MAX];
+    /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
+    _Atomic bool is_fenced[TIERS][TIDE_SHARDS_MAX];
+    pthread_mutex_t ownership_locks[TIERS]; /* Level 0. Held while a store is checked or claimed. */
+    bool is_attached; /* Without a cluster: the data directory began on an existing store. */
     struct readers readers;
     struct tide_worker *_Atomic size_worker; /* See size_retention.c. NULL: not started. */
     int64_t size_round_ms; /* For that worker: no round begins before this monotonic time. */
@@ -358,7 +389,6 @@ struct tide_ingester {
     _Atomic uint32_t copy_err;  /* Why blocks cannot be copied from the previous store. */
     /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
     _Atomic uint64_t blocks_missing, cold_blocks_missing;
-    _Atomic uint64_t sweeps;          /* Of the hot store. One of the cold store follows each. */
     _Atomic uint64_t samples_deleted; /* By retention, in shards that this node leads. */
 
     pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers and their version. */
@@ -411,9 +441,16 @@ static inline bool tide__shard_proposes(const struct tide_shard *shard)
            atomic_load_explicit(&shard->leads, memory_order_relaxed);
 }
 
-/* Notifies the repair worker that the catalog has changed. */
+/* Notifies the writers of manifests that the shard has something new for them. */
+static inline void tide__history_note_change(struct tide_shard *shard)
+{
+    atomic_fetch_add(&shard->ingester->history_versions[shard->id], 1);
+}
+
+/* Notifies them and the repair worker that the list of blocks has changed. */
 static inline void tide__catalog_note_change(struct tide_shard *shard)
 {
+    tide__history_note_change(shard);
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
 }
 
@@ -504,6 +541,12 @@ struct tide_shard *tide__dirty_use(struct dirty_tracker *dirty, struct tide_inge
 /* Makes the empty state of a new shard, with one reference for the caller. */
 TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *ingester,
                                                 struct shard_state **out);
+/* Makes the first state of a shard that begins from its manifests, with its range in a routing.
+ * `incarnation` is the same on all replicas, and differs from that of any earlier such state. */
+TIDE_CHECK_RESULT enum tide_err tide__state_new_attaching(const struct tide_ingester *ingester,
+                                                          const struct tide_routing *routing,
+                                                          uint32_t shard, uint64_t incarnation,
+                                                          struct shard_state **out);
 /* Returns whether the shard owns some keys of a tenant, and all of `keys`. */
 bool tide__state_owns(const struct shard_state *state, struct tide_slice tenant,
                       struct tide_key_range keys);
@@ -640,8 +683,10 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_FORGET 0x95u             /* Forget */
 #define TIDE__ITEM_RECOVERY 0x96u           /* Recovery */
 #define TIDE__ITEM_MOVE 0x97u               /* Move */
+#define TIDE__ITEM_LAST_MANIFEST 0x98u      /* history.LastManifest */
+#define TIDE__ITEM_EDIT 0x99u               /* history.Edit */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_MOVE
+#define TIDE__ITEM_LAST TIDE__ITEM_EDIT
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -703,6 +748,10 @@ int64_t tide__retention_step(int64_t now_ms);
  * For the applier. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__grace_settings_set(struct tide_shard *shard,
                                                          struct shard_settings *settings);
+/* Begins a grace period for what other settings keep, if those in force would delete some of it.
+ * For the applier. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__grace_begin(struct tide_shard *shard,
+                                                  const struct shard_settings *previous);
 /* Ends the grace period if its time is over. For the applier, after the time has advanced. */
 void tide__grace_advance(struct tide_shard *shard);
 /* Begins a grace period in which the size limits of a tenant delete nothing, if it has any. For the
@@ -784,12 +833,9 @@ enum split_measure { SPLIT_BY_BYTES, SPLIT_BY_SERIES, SPLIT_BY_STORED_BYTES, SPL
  * is none. Threads: any. */
 uint64_t tide__split_position(struct shard_state *state, enum split_measure measure);
 /* Gives sink, which may be NULL, the blocks that have keys from a position on, and returns the hash
- * of their names. For the applier, or under state->lock. */
+ * of their names. Sink also gets the restorable ones. For the applier, or under state->lock. */
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
                             const struct tide_catalog_sink *sink);
-/* Gets the name that a block has in the new shard. Returns false if it is not that of a block. */
-bool tide__split_block_name(struct tide_slice name, uint32_t shard, bool links,
-                            struct tide_block_name *out);
 /* Retires the state. *outcome: TIDE_ERR_CONFLICT if other blocks were copied than are needed now.
  * Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err
@@ -803,7 +849,28 @@ struct tide_shard_range tide__split_range(const struct shard_state *state, uint6
 TIDE_CHECK_RESULT enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard,
                                                  bool upper, struct shard_state *half);
 
+/* ---- history_state.c ---- */
+
+/* Fills a message, which refers to `id`. */
+void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *last,
+                                    History__LastManifest *out, History__ManifestId *id);
+/* *outcome: TIDE_ERR_CONFLICT if the item is outdated. Errors: as tide__item_apply(). */
+TIDE_CHECK_RESULT enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index,
+                                                          const History__LastManifest *message,
+                                                          enum tide_err *outcome);
+TIDE_CHECK_RESULT enum tide_err tide__apply_edit(struct tide_shard *shard,
+                                                 const History__Edit *edit, enum tide_err *outcome);
+/* Appends a message history.State. For the applier. */
+void tide__history_state_write(const struct shard_state *state, struct tide_buf *out);
+/* Reads it into a state that has its catalog already. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err
+tide__history_state_restore(struct shard_state *state, uint32_t shard, struct tide_slice bytes);
+
 /* ---- kv.c ---- */
+
+/* Returns whether the manifests have the KV entry with this key. */
+bool tide__kv_key_is_durable(const struct tide_ingester *ingester, struct tide_slice key);
 
 /* Applies an item that writes a KV entry. *outcome: TIDE_ERR_CONFLICT if it has changed;
  * TIDE_ERR_LIMIT if the shard has too many. Errors: as tide__item_apply(). */
@@ -845,9 +912,10 @@ bool tide__readers_gone(struct readers *readers, uint64_t epoch);
 #define TIDE__CHECKPOINT_PREFIX "checkpoint-"
 
 /* Appends all that a checkpoint holds beside the tenants: a State and a Catalog, each behind its
- * length. Equal states give equal bytes. The applier. */
+ * length. history is a message history.State. Without it, equal states give equal bytes. The
+ * applier. */
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
-                       struct tide_buf *out);
+                       struct tide_slice history, struct tide_buf *out);
 /* Writes a checkpoint file of a state that does not change meanwhile, and fills its manifest.
  * half is NULL, or one half of a split. The file may then lack other keys, and is not synced. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard,
@@ -897,6 +965,12 @@ struct tide_pin {
     struct head *head; /* NULL: the tenant has none here. */
     struct catalog_read read;
 };
+
+/* Confirms that this node leads a shard, and gets its state with a reference for the caller, even
+ * if it is attaching. Errors with diag: those of tide_ingester_pin(). */
+TIDE_CHECK_RESULT enum tide_err tide__confirmed_state(struct tide_ingester *ingester,
+                                                      uint32_t shard, struct shard_state **out,
+                                                      struct tide_diag *diag);
 
 /* ---- state_hash.c ---- */
 

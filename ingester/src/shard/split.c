@@ -187,14 +187,6 @@ struct tide_shard_range tide__split_range(const struct shard_state *state, uint6
     return range;
 }
 
-/* Returns the keys that a block may have in a range. */
-static struct tide_key_range block_keys_in(const struct tide_block_entry *entry,
-                                           const struct tide_shard_range *range)
-{
-    return tide_keys_intersect(tide_block_keys(entry),
-                               tide_shard_range_keys(range, tide_tenant_hash(entry->tenant)));
-}
-
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
                             const struct tide_catalog_sink *sink)
 {
@@ -204,20 +196,21 @@ uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
     for (size_t i = 0; i < state->blocks.count; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
 
-        if (tide_keys_count(block_keys_in(entry, &upper)) == 0)
+        if (tide_keys_count(tide__block_keys_in(entry, &upper)) == 0)
             continue;
         hash += tide_hash64(entry->name, 0);
         if (sink != NULL)
             sink->block(sink->context, entry);
     }
-    return hash;
-}
+    /* The new shard can undelete its part of these. Replicas may differ in them. */
+    for (size_t i = 0; sink != NULL && i < state->marked.count; i++) {
+        const struct block *block = state->marked.list[i];
 
-bool tide__split_block_name(struct tide_slice name, uint32_t shard, bool links,
-                            struct tide_block_name *out)
-{
-    return links ? tide_block_name_link(name, shard, out)
-                 : tide_block_name_in_shard(name, shard, out);
+        if (block->mark.state == MARK_RESTORABLE &&
+            tide_keys_count(tide__block_keys_in(&block->entry, &upper)) > 0)
+            sink->block(sink->context, &block->entry);
+    }
+    return hash;
 }
 
 /* ---- The entry ---- */
@@ -273,41 +266,15 @@ static enum tide_err keep_heads(struct shard_state *half, const struct shard_sta
     return err;
 }
 
-static enum tide_err keep_block(struct shard_state *half, const struct shard_state *whole,
-                                uint32_t shard, struct tide_block_entry entry)
-{
-    const struct tide_key_range keys = block_keys_in(&entry, &half->range);
-    const uint64_t kept = tide_keys_count(keys),
-                   before = tide_keys_count(block_keys_in(&entry, &whole->range));
-    struct tide_block_name name;
-
-    if (kept == 0)
-        return TIDE_OK;
-    if (kept < before) {
-        const uint64_t share =
-            (entry.share == 0 ? TIDE_BLOCK_SHARE_WHOLE : entry.share) * kept / before;
-
-        entry.share = share == 0 ? 1 : (uint32_t)share;
-        entry.keys = keys;
-    }
-    if (shard != entry.shard) {
-        if (!tide__split_block_name(entry.name, shard, whole->split_links, &name))
-            return TIDE_ERR_CORRUPT;
-        entry.name = tide_slice_str(name.text);
-        entry.shard = shard;
-    }
-    return tide__catalog_add(&half->blocks, &entry);
-}
-
 static enum tide_err keep_blocks(struct shard_state *half, const struct shard_state *whole,
                                  uint32_t shard)
 {
-    enum tide_err err = TIDE_OK;
+    const struct catalog_cut cut = {whole->range, half->range, shard, whole->split_links};
+    enum tide_err err;
 
-    tide__catalog_clear_blocks(&half->blocks, shard);
-    for (size_t i = 0; err == TIDE_OK && i < whole->blocks.count; i++)
-        err = keep_block(half, whole, shard, *tide__catalog_at(&whole->blocks, i));
-    tide__tombstones_expire(&half->blocks);
+    tide__catalog_clear(&half->blocks);
+    tide__catalog_clear(&half->marked);
+    err = tide__catalog_cut(&whole->blocks, &whole->marked, &cut, &half->blocks, &half->marked);
     half->blocks.split_index = tide__catalog_next_index(&half->blocks);
     return err;
 }
@@ -322,6 +289,8 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
     if (upper) {
         half->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
         tide__kv_deinit(&half->kv); /* The KV store stays in the initial shards. */
+        for (enum tier tier = 0; tier < TIERS; tier++) /* It numbers its own manifests. */
+            half->manifests[tier].id = (struct manifest_id){0, 0};
     }
     err = keep_heads(half, whole, upper);
     return err == TIDE_OK ? keep_blocks(half, whole, upper ? whole->split_shard : shard) : err;

@@ -34,6 +34,10 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     atomic_init(&state->epoch, tide_epoch_current());
     state->blocks.changed = blocks_changed;
     state->blocks.changed_context = state;
+    state->blocks.marked = &state->marked;
+    state->marked.readers_epoch = &ingester->readers.epoch;
+    for (enum tier tier = 0; tier < TIERS; tier++) /* The first writer of a store has no rival. */
+        state->manifests[tier].tenure_ms = TIDE__TENURE_MS;
     state->selectors_ms = INT64_MIN;
     state->truncated_ms = INT64_MIN;
     for (size_t i = 0; i < TIDE_SIGNALS; i++) {
@@ -41,6 +45,28 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
         atomic_init(&state->full_before_ms[i], INT64_MIN);
     }
     pthread_rwlock_init(&state->lock, NULL);
+    *out = state;
+    return TIDE_OK;
+}
+
+enum tide_err tide__state_new_attaching(const struct tide_ingester *ingester,
+                                        const struct tide_routing *routing, uint32_t shard,
+                                        uint64_t incarnation, struct shard_state **out)
+{
+    struct shard_state *state;
+    const enum tide_err err = tide__state_new(ingester, &state);
+
+    if (err != TIDE_OK)
+        return err;
+    state->range = tide_routing_range(routing, shard);
+    state->routing_epoch = tide_routing_epoch(routing, shard);
+    state->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
+    state->incarnation = incarnation;
+    atomic_store(&state->is_attaching, true);
+    /* Distributors may have cached the series references of a lost shard, which began at 0. */
+    for (size_t i = 0; i < TIDE__HEAD_BUCKETS; i++)
+        state->ref_bases[i] =
+            TIDE__REF_BASE_MAX / 4 + (uint32_t)(incarnation % (TIDE__REF_BASE_MAX / 2));
     *out = state;
     return TIDE_OK;
 }
@@ -76,6 +102,7 @@ void tide__state_unref(struct shard_state *state)
         tide__state_head_unref(head);
     }
     tide__catalog_deinit(&state->blocks);
+    tide__catalog_deinit(&state->marked);
     tide__kv_deinit(&state->kv);
     tide__quotas_deinit(&state->quotas);
     tide__shard_settings_deinit(&state->settings);

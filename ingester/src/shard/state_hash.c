@@ -42,7 +42,8 @@ enum tide_err tide__digest(struct shard_state *state, struct tide_hash128 *out)
     TIDE__EACH_HEAD (head, state)
         heads[count++] = head;
     qsort(heads, count, sizeof(struct head *), compare_heads);
-    tide__state_write(state, 0, 0, &bytes);
+    /* Replicas may differ in their deletion marks, because 0.2.0 has kept none. */
+    tide__state_write(state, 0, 0, TIDE_SLICE(""), &bytes);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = add_head(heads[i], &bytes);
     if (err == TIDE_OK)

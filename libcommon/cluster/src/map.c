@@ -248,7 +248,12 @@ enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct
     if (fault != NULL)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "cluster map: group 0 %s", fault);
     for (uint32_t i = 0; i < map->shard_count; i++) {
+        const uint32_t routing = map->shards[i].attach_routing;
+
         fault = shard_fault(map, &map->shards[i]);
+        if (routing != 0 && (routing <= i || routing > map->shard_count ||
+                             routing < map->shard_count - map->split_count))
+            fault = "is attached with a routing that the map has never had";
         if (fault != NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "cluster map: shard %u %s", i, fault);
     }
@@ -334,6 +339,7 @@ static void shard_fill(const struct tide_cluster_shard *shard, struct shard_mess
         replica->replaced = shard->replicas[i].replaced;
         unknown_fields_add(&replica->base, shard->replicas[i].unknown_fields);
     }
+    out->shard.attach_routing = shard->attach_routing;
     out->shard.n_initial = shard->initial_count;
     out->shard.initial = (uint64_t *)(uintptr_t)shard->initial;
     unknown_fields_add(&out->shard.base, shard->unknown_fields);
@@ -458,6 +464,7 @@ static bool shard_read(const Cluster__Shard *from, struct tide_cluster_map *map,
     out->preferred = from->preferred;
     out->split = (struct tide_split){from->parent, from->position};
     out->copyset = from->copyset;
+    out->attach_routing = from->attach_routing;
     out->replica_count = (uint32_t)from->n_replicas;
     for (uint32_t i = 0; i < out->replica_count; i++)
         out->replicas[i] = (struct tide_cluster_replica){

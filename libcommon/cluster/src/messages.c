@@ -6,7 +6,7 @@
 
 #define ID_BYTES 16u
 
-_Static_assert((int)TIDE_CLUSTER_SPLIT_AGAIN == CLUSTER__COMMAND__WHAT__SPLIT_AGAIN,
+_Static_assert((int)TIDE_CLUSTER_RECREATE_SHARD == CLUSTER__COMMAND__WHAT__RECREATE_SHARD,
                "the same numbers");
 
 static bool is_text(const char *text, size_t room)
@@ -58,7 +58,7 @@ bool tide__command_read(const Cluster__Command *message, struct tide_cluster_com
                                          .replication = message->replication,
                                          .mark = message->mark,
                                          .settings = tide_proto_slice(message->settings)};
-    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__SPLIT_AGAIN &&
+    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__RECREATE_SHARD &&
            tide_settings_valid(out->settings);
 }
 

@@ -18,7 +18,8 @@ static uint32_t shard_count(void *context)
 }
 
 enum tide_err tide_cluster_catalog_list(const struct tide_cluster_catalog *catalog, uint32_t shard,
-                                        const struct tide_catalog_sink *sink, uint64_t *index,
+                                        const struct tide_catalog_sink *sink,
+                                        const struct tide_catalog_sink *marks, uint64_t *index,
                                         uint32_t *routing_epoch, struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -32,6 +33,7 @@ enum tide_err tide_cluster_catalog_list(const struct tide_cluster_catalog *catal
     request.ask = SHARD__REQUEST__METHOD__CATALOG;
     request.shard = shard;
     request.compactor = catalog->compactor;
+    request.wants_marks = marks != NULL;
     err = tide_shard_call_leader(catalog->view, &request, INT64_MAX, tide_clock_mono_ms() + LIST_MS,
                                  arena, &response, diag);
     if (err == TIDE_OK) {
@@ -39,6 +41,8 @@ enum tide_err tide_cluster_catalog_list(const struct tide_cluster_catalog *catal
         *routing_epoch = response->routing_epoch;
         err = tide_catalog_decode(tide_proto_slice(response->catalog), sink);
     }
+    if (err == TIDE_OK && marks != NULL)
+        err = tide_catalog_decode(tide_proto_slice(response->marks), marks);
     tide_arena_free(arena);
     /* BUSY is how a leader says that the shard is assigned to another compactor. */
     return err == TIDE_ERR_BUSY         ? TIDE_ERR_NOT_LEADER
@@ -51,7 +55,7 @@ static enum tide_err list(void *context, uint32_t shard, const struct tide_catal
 {
     uint32_t routing_epoch;
 
-    return tide_cluster_catalog_list(context, shard, sink, index, &routing_epoch, diag);
+    return tide_cluster_catalog_list(context, shard, sink, NULL, index, &routing_epoch, diag);
 }
 
 static enum tide_err replace(void *context, uint32_t shard, const Store__Replace *change,

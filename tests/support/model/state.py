@@ -9,7 +9,7 @@ SECOND, MINUTE, HOUR, DAY = 1000, 60000, 3600000, 86400000
 BLOCK_RANGE = 14 * DAY
 
 # The clocks of all processes show this time when a sequence begins. So a sample is in the same block range on any day.
-# It is in January 2026: with a clock that is ahead of the file system's, new blocks would look like old orphans.
+# It is in January 2026: with a clock that is ahead of the file system's, new blocks would look unreferenced.
 TODAY = 1462 * BLOCK_RANGE + 7 * DAY
 START = TODAY + 90 * MINUTE
 # Senders that write in order begin here.

@@ -21,7 +21,11 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
 {
     for (uint32_t i = 0; i < plan->count; i++) {
         print_shard(plan->steps[i].shard);
-        if (plan->steps[i].splits_again)
+        if (plan->steps[i].method == TIDE_RECOVERY_RECREATE)
+            printf(" has no surviving replica: node %" PRIu32
+                   " creates it again from its manifests\n",
+                   plan->steps[i].node);
+        else if (plan->steps[i].method == TIDE_RECOVERY_SPLIT_AGAIN)
             printf(" has no surviving replica: node %" PRIu32
                    " has its data from before the split, and splits it off again\n",
                    plan->steps[i].node);
@@ -41,6 +45,8 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
             "\nNothing was changed. With --force, each of these replicas becomes the only member "
             "of its Raft group.\n"
             "- Samples that only the lost nodes had are lost, usually the most recent ones.\n"
+            "- A shard that is created again has only the blocks that are in a bucket or a shared "
+            "directory.\n"
             "- The lost nodes are decommissioned. Never start them again with their old disks.\n");
 }
 
@@ -67,8 +73,8 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
     for (uint32_t i = 0; err == TIDE_OK && i < lost_count; i++)
         err = decommission(view, lost[i], diag);
     for (uint32_t i = 0; err == TIDE_OK && i < plan->count; i++)
-        if (plan->steps[i].splits_again)
-            err = tide_recovery_split_again(view, &plan->steps[i], ORDER_MS, diag);
+        if (plan->steps[i].method != TIDE_RECOVERY_SURVIVOR)
+            err = tide_recovery_replace_replicas(view, &plan->steps[i], ORDER_MS, diag);
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = with_control; i < plan->count; i++) {

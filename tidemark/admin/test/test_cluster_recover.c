@@ -50,9 +50,9 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                           : TIDE_OK;
 }
 
-enum tide_err tide_recovery_split_again(struct tide_cluster_view *view,
-                                        const struct tide_recovery_step *step, int64_t timeout_ms,
-                                        struct tide_diag *diag)
+enum tide_err tide_recovery_replace_replicas(struct tide_cluster_view *view,
+                                             const struct tide_recovery_step *step,
+                                             int64_t timeout_ms, struct tide_diag *diag)
 {
     (void)view, (void)timeout_ms, (void)diag;
     tide_buf_printf(&cluster.calls, "split%u ", step->shard);

@@ -570,6 +570,15 @@ static const struct config_key keys[] = {
      .help = "Samples are flushed from memory to a block this long after the end of their two-hour "
              "partition.",
      .also_known_as = "after"},
+    {"blocks.deletion_delay", CONFIG_DURATION, AT(blocks_deletion_delay_ms), NULL, SHARED,
+     .help = "How long data that the retention or a deletion has removed stays in the store, and "
+             "[can be undeleted](disaster-recovery.md#undeleting). On a local disk that runs out of "
+             "space, it goes earlier.",
+     .default_help = "`48h`"},
+    {"blocks.read_only", CONFIG_BOOL, AT(blocks_read_only), NULL, CONFIG_CLUSTER_WIDE,
+     .help = "[Follows another installation](disaster-recovery.md#read-only) that writes to "
+             "`blocks.store` and `tiering.store`, and changes nothing there.",
+     .default_help = "`false`"},
     {"blocks.cache_size", CONFIG_SIZE, AT(blocks_cache_bytes_max), "256MiB", 0,
      .help = "The size of the cache for the pages of blocks that queries read. Ingesters have another "
              "quarter of it for logs.",

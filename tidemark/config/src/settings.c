@@ -6,6 +6,7 @@
 
 #define STORE "blocks.store"
 #define COLD_STORE "tiering.store"
+#define DELETION_DELAY_MS (48 * INT64_C(3600000))
 #define TIERING_AFTER_MS (INT64_C(30) * 24 * 3600 * 1000)
 #define TIERING_INTERVAL_MS 60000
 
@@ -16,6 +17,7 @@ struct tide_objects_options tide_config_store(const struct tide_config *config)
     struct tide_objects_options options = config->s3;
 
     options.url = config->blocks_store;
+    options.is_read_only = config->blocks_read_only;
     return options;
 }
 
@@ -101,6 +103,11 @@ enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_dia
 {
     enum tide_err err = TIDE_OK;
 
+    /* This default is not in the table of keys, because 0.2.0 would refuse to change settings that
+     * have the key. */
+    if (tide__config_given(c->values, "blocks.deletion_delay") == NULL)
+        c->blocks_deletion_delay_ms = DELETION_DELAY_MS;
+    c->cold_store.is_read_only = c->blocks_read_only;
     c->blocks_store_is_default = c->blocks_store == NULL && !c->in_cluster;
     if (c->blocks_store_is_default) {
         c->blocks_store = tide_arena_printf(c->arena, "%s/blocks", c->data_dir);

@@ -14,6 +14,8 @@ struct tide_standalone_dir {
     uint32_t format_level;
     uint64_t identity_seed;
     uint64_t store_mark; /* 0: it has never used a block store. */
+    bool is_new;         /* No process has used it yet. */
+    bool is_attached; /* It began on an existing object store, which has decided its shard count. */
 };
 
 /* Checks the directory as far as that does not depend on a node number. Call it before joining: a

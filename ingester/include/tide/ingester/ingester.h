@@ -94,9 +94,10 @@ struct tide_ingester_cluster {
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
     uint32_t (*leader)(void *context, uint32_t shard);
     /* Lists the catalog of a shard at its leader, and gets the routing epoch that the shard had
-     * afterwards. Blocks. */
+     * afterwards. marks, unless it is NULL, gets the marked blocks that it still needs. Blocks. */
     enum tide_err (*list_blocks)(void *context, uint32_t shard,
-                                 const struct tide_catalog_sink *sink, uint32_t *routing_epoch,
+                                 const struct tide_catalog_sink *sink,
+                                 const struct tide_catalog_sink *marks, uint32_t *routing_epoch,
                                  struct tide_diag *diag);
     /* Calls tide_ingester_quotas_update() on a node, which may be this one, or if `more` is set
      * tide_ingester_quotas_demand(). Blocks. */
@@ -142,6 +143,11 @@ struct tide_ingester_options {
      * until they are downsampled. */
     bool downsamples;
     struct tide_tiering tiering;
+    /* How long a block that retention or a deletion has removed can be undeleted. At least 0. */
+    int64_t deletion_delay_ms;
+    /* The prefixes of the keys in the KV store that manifests have, too. NULL ends the list, which
+     * is static. May be NULL. */
+    const char *const *durable_keys;
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */
@@ -175,11 +181,11 @@ struct tide_ingester_options {
 TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
                                                    struct tide_ingester **out,
                                                    struct tide_diag *diag);
-/* Changes retention, tenants, selectors, downsamples, tenants_max, limits and future_skew_ms_max to
- * those of options; its other fields are ignored. The leader of each shard writes them into its log
- * shortly afterwards, and they apply from that entry on. If they would delete existing data of the
- * shard, the previous retention applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY:
- * nothing changes. */
+/* Changes retention, tenants, selectors, downsamples, deletion_delay_ms, tenants_max, limits and
+ * future_skew_ms_max to those of options; its other fields are ignored. The leader of each shard
+ * writes them into its log shortly afterwards, and they apply from that entry on. If they would
+ * delete existing data of the shard, the previous retention applies for another hour. Threads: any.
+ * Errors: TIDE_ERR_NO_MEMORY: nothing changes. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
@@ -200,12 +206,15 @@ const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *inge
 enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
 /* Returns how many shards have stopped, because their logs need a newer version of Tidemark. */
 uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
+/* Returns how many shards on this node serve no reads until they have adopted their manifests. */
+uint32_t tide_ingester_attaching_shards(struct tide_ingester *ingester);
 /* Takes a checkpoint of every shard, and waits until all are taken. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester,
                                                          struct tide_diag *diag);
 
-/* Flushes all heads of a shard to blocks, and waits for it. Errors with diag: TIDE_ERR_NOT_LEADER;
- * TIDE_ERR_UNSUPPORTED if there is no object store; those of the object store and the Raft log. */
+/* Flushes all heads of a shard to blocks, and waits until a manifest lists them. Errors with diag:
+ * TIDE_ERR_NOT_LEADER; TIDE_ERR_UNSUPPORTED if there is no object store; those of the object store
+ * and the Raft log. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t shard,
                                                     struct tide_diag *diag);
 /* Deletes data of the tombstone's signal and tenant that a shard has now. No query sees it once

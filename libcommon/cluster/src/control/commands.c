@@ -153,17 +153,15 @@ static enum tide_err cancel_split(struct tide_cluster_map *map, uint32_t shard, 
     return TIDE_OK;
 }
 
-static enum tide_err split_again(struct tide_cluster_map *map,
-                                 const struct tide_cluster_command *command, bool *changed,
-                                 struct tide_diag *diag)
+/* Replaces all replicas of a shard that has lost its quorum by a new one on the command's node. */
+static enum tide_err replace_replicas(struct tide_cluster_map *map,
+                                      const struct tide_cluster_command *command,
+                                      uint32_t attach_routing, bool *changed,
+                                      struct tide_diag *diag)
 {
-    struct tide_cluster_shard *shard;
+    struct tide_cluster_shard *shard = &map->shards[command->shard];
     uint32_t voters = 0;
 
-    if (command->shard >= map->shard_count || command->shard < map->shard_count - map->split_count)
-        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no split has created shard %u",
-                             command->shard);
-    shard = &map->shards[command->shard];
     if (shard->replica_count == 1 && TIDE_RAFT_NODE_OF(shard->replicas[0].id) == command->node)
         return TIDE_OK; /* The same command came twice. */
     for (uint32_t i = 0; i < shard->replica_count; i++) {
@@ -176,21 +174,53 @@ static enum tide_err split_again(struct tide_cluster_map *map,
     if (2 * voters > shard->replica_count)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "shard %u has not lost its quorum",
                              command->shard);
-    if (tide_cluster_shard_replica_on(&map->shards[shard->split.parent], command->node) == NULL ||
-        map->next_replica == UINT32_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "node %u has no replica of the parent of shard %u", command->node,
-                             command->shard);
+    if (map->next_replica == UINT32_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the cluster has used all ids of replicas");
     *shard = (struct tide_cluster_shard){.copyset = shard->copyset,
                                          .replica_count = 1,
                                          .initial_count = 1,
                                          .split = shard->split,
+                                         .attach_routing = attach_routing,
                                          .unknown_fields = shard->unknown_fields};
     shard->initial[0] = TIDE_RAFT_REPLICA(command->node, map->next_replica++);
     shard->replicas[0] =
         (struct tide_cluster_replica){.id = shard->initial[0], .state = TIDE_REPLICA_INITIAL};
     *changed = true;
     return TIDE_OK;
+}
+
+static enum tide_err split_again(struct tide_cluster_map *map,
+                                 const struct tide_cluster_command *command, bool *changed,
+                                 struct tide_diag *diag)
+{
+    const struct tide_cluster_shard *parent;
+
+    if (command->shard >= map->shard_count || command->shard < map->shard_count - map->split_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no split has created shard %u",
+                             command->shard);
+    parent = &map->shards[map->shards[command->shard].split.parent];
+    if (tide_cluster_shard_replica_on(parent, command->node) == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "node %u has no replica of the parent of shard %u", command->node,
+                             command->shard);
+    return replace_replicas(map, command, 0, changed, diag);
+}
+
+static enum tide_err recreate_shard(struct tide_cluster_map *map,
+                                    const struct tide_cluster_command *command, bool *changed,
+                                    struct tide_diag *diag)
+{
+    const struct tide_cluster_node *node = node_in(map, command->node);
+
+    if (command->shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", command->shard);
+    if (node == NULL || node->state == TIDE_NODE_REMOVED)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no node %u", command->node);
+    if (map->format.level < TIDE_FORMAT_MANIFESTS)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                             "a cluster below format level %u has no manifests",
+                             TIDE_FORMAT_MANIFESTS);
+    return replace_replicas(map, command, map->shard_count, changed, diag);
 }
 
 /* Sets the mark of the object store. The first one counts, and later ones change nothing. */
@@ -279,6 +309,9 @@ enum tide_err tide__command_apply(const struct tide_cluster_map *map,
         break;
     case TIDE_CLUSTER_SPLIT_AGAIN:
         err = split_again(next, command, &changed, diag);
+        break;
+    case TIDE_CLUSTER_RECREATE_SHARD:
+        err = recreate_shard(next, command, &changed, diag);
         break;
     case TIDE_CLUSTER_MARK:
         err = mark(next, command, &changed, diag);

@@ -94,6 +94,7 @@ static enum tide_err init(struct tide_control *control, const struct tide_contro
     control->shard_count = options->shard_count;
     control->replication = options->replication;
     control->validate_settings = options->validate_settings;
+    control->describe_store = options->describe_store;
     control->placement = options->placement;
     control->only_joins = options->only_joins;
     control->dead_after_ms = options->dead_after_ms;

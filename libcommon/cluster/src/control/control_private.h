@@ -131,6 +131,8 @@ struct tide_control {
     uint32_t replication;
     struct tide_buf settings; /* Settings that a new cluster begins with. */
     tide__settings_validator validate_settings;
+    enum tide_err (*describe_store)(void *context, struct tide_store_description *out,
+                                    struct tide_diag *diag);
     struct tide_placement_options placement;
     bool only_joins;
     int64_t dead_after_ms;

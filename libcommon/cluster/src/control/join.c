@@ -342,6 +342,43 @@ static bool stopped(const struct joiner *joiner)
     return joiner->stop != NULL && atomic_load(joiner->stop);
 }
 
+/* Gets what the new cluster begins with: what its object store says, or else the options. */
+static enum tide_err find_origin(const struct tide_control *control,
+                                 struct tide_store_description *out, bool *attaches,
+                                 struct tide_diag *diag)
+{
+    enum tide_err err = control->describe_store == NULL
+                            ? TIDE_END
+                            : control->describe_store(control->context, out, diag);
+
+    *attaches = err == TIDE_OK;
+    if (err != TIDE_END)
+        return err;
+    out->initial_count = out->shard_count = control->shard_count;
+    tide_buf_slice(&out->cluster_settings, tide_buf_view(&control->settings));
+    err = tide_buf_ok(&out->cluster_settings);
+    return err == TIDE_OK ? tide_random_bytes(&out->identity_seed, sizeof(out->identity_seed), diag)
+                          : err;
+}
+
+/* Makes all shards of a first map begin from their manifests. */
+static enum tide_err attach(struct tide_cluster_map *map,
+                            const struct tide_store_description *store, struct tide_diag *diag)
+{
+    if (map->format.level < TIDE_FORMAT_MANIFESTS)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                             "the object store has manifests, which one of the seeds cannot read: "
+                             "upgrade it");
+    map->store_mark = store->store_mark;
+    map->split_count = store->shard_count - store->initial_count;
+    for (uint32_t i = 0; i < map->shard_count; i++) {
+        map->shards[i].attach_routing = map->shard_count;
+        if (i >= store->initial_count)
+            map->shards[i].split = store->splits[i - store->initial_count];
+    }
+    return tide__cluster_map_check(map, diag);
+}
+
 /* Makes the first map of a cluster and saves it. */
 static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
 {
@@ -349,7 +386,8 @@ static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
     struct tide_cluster_node *nodes = tide_mem_array(control->seed_count, sizeof(*nodes));
     struct tide_cluster_map *map = NULL;
     uint8_t id[16];
-    uint64_t seed = 0;
+    struct tide_store_description origin = {.shard_count = 0};
+    bool attaches = false;
     char path[TIDE__PATH_BYTES];
     enum tide_err err = nodes == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -363,17 +401,19 @@ static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = tide_random_bytes(id, sizeof(id), diag);
     if (err == TIDE_OK)
-        err = tide_random_bytes(&seed, sizeof(seed), diag);
+        err = find_origin(control, &origin, &attaches, diag);
     if (err == TIDE_OK)
-        err = tide_placement_initial(nodes, control->seed_count, control->shard_count,
-                                     control->replication, id, seed, &map);
+        err = tide_placement_initial(nodes, control->seed_count, origin.shard_count,
+                                     control->replication, id, origin.identity_seed, &map);
     if (err == TIDE_OK) {
         bootstrap_path(control, path);
         /* There is nothing that anybody could go back to. */
         tide__format_begin(
             map, (struct tide_format_state){.level = tide__format_read_by_all(control, map)});
-        tide_buf_slice(&map->settings, tide_buf_view(&control->settings));
+        tide_buf_slice(&map->settings, tide_buf_view(&origin.cluster_settings));
         err = tide_buf_ok(&map->settings);
+        if (err == TIDE_OK && attaches)
+            err = attach(map, &origin, diag);
         if (err == TIDE_OK)
             err = tide__cluster_map_save(path, map, diag);
         if (err == TIDE_OK)
@@ -381,6 +421,7 @@ static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
         else
             tide_cluster_map_free(map);
     }
+    tide_store_description_deinit(&origin);
     tide_mem_free(nodes);
     return err;
 }

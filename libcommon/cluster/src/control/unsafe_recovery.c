@@ -4,9 +4,11 @@
  *
  * Of the replicas that are left, the one with the most advanced log is chosen (tide/raft/node.h).
  * It goes on as the only member of its group, and the cluster map brings it new ones. If it has
- * missed a split, it repeats that, and so also recovers a new shard of which nothing is left. */
+ * missed a split, it repeats that, and so also recovers a new shard of which nothing is left. Any
+ * other shard without a replica is created again from its manifests. */
 #include "control_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -277,6 +279,40 @@ static enum tide_err find_unsplit(const struct planner *planner, uint32_t shard,
     return err;
 }
 
+/* Returns the node that creates a shard again: the one that responds and has the fewest steps so
+ * far. Returns 0 if there is none, or if the group has no manifests. */
+static uint32_t find_host(struct planner *planner, uint32_t shard,
+                          const struct tide_cluster_shard *replicas)
+{
+    uint32_t best = 0, best_steps = UINT32_MAX;
+
+    if (shard == TIDE_CLUSTER_CONTROL || planner->map->format.level < TIDE_FORMAT_MANIFESTS)
+        return 0;
+    /* An earlier run has chosen one, which has not opened the replica yet. */
+    if (replicas->replica_count == 1 && replicas->replicas[0].state == TIDE_REPLICA_INITIAL &&
+        !is_lost(planner, TIDE_RAFT_NODE_OF(replicas->replicas[0].id)))
+        return TIDE_RAFT_NODE_OF(replicas->replicas[0].id);
+    for (uint32_t i = 0; i < planner->map->node_count; i++) {
+        const uint32_t node = planner->map->nodes[i].id;
+        uint32_t steps = 0;
+
+        if (planner->map->nodes[i].state != TIDE_NODE_ACTIVE || is_lost(planner, node) ||
+            is_silent(planner, node) || tide_cluster_shard_replica_on(replicas, node) != NULL)
+            continue;
+        for (uint32_t s = 0; s < planner->out->count; s++)
+            steps += planner->out->steps[s].node == node;
+        if (steps >= best_steps)
+            continue;
+        if (has_responded(ask_end(planner->view, node, TIDE_CLUSTER_CONTROL, NULL, NULL))) {
+            best = node;
+            best_steps = steps;
+        } else {
+            planner->silent[planner->silent_count++] = node;
+        }
+    }
+    return best;
+}
+
 /* Handles a shard of which no replica was found. One that is being split off is still in the log of
  * its parent, which is on the same nodes. */
 static enum tide_err plan_missing(struct planner *planner, uint32_t shard,
@@ -295,10 +331,13 @@ static enum tide_err plan_missing(struct planner *planner, uint32_t shard,
     if (node != 0) {
         planner->best_nodes[shard] = node;
         planner->splits_again[shard] = true;
-        out->steps[out->count++] =
-            (struct tide_recovery_step){.shard = shard, .node = node, .splits_again = true};
+        out->steps[out->count++] = (struct tide_recovery_step){
+            .shard = shard, .node = node, .method = TIDE_RECOVERY_SPLIT_AGAIN};
     } else if (is_splitting && left > 0) {
         out->splitting = shard;
+    } else if ((node = find_host(planner, shard, replicas)) != 0) {
+        out->steps[out->count++] = (struct tide_recovery_step){
+            .shard = shard, .node = node, .method = TIDE_RECOVERY_RECREATE};
     } else {
         out->gone++;
     }
@@ -335,7 +374,7 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
         if (silent == node && !is_silent(planner, node))
             planner->silent[planner->silent_count++] = node;
         if (err == TIDE_OK && end.last_index > 0 && (best.node == 0 || is_better(&end, &best.end)))
-            best = (struct tide_recovery_step){shard, node, end, false};
+            best = (struct tide_recovery_step){shard, node, end, TIDE_RECOVERY_SURVIVOR};
     }
     if (shard != TIDE_CLUSTER_CONTROL)
         planner->best_nodes[shard] = best.node;
@@ -421,18 +460,24 @@ static bool follows_map(struct tide_cluster_view *view, uint32_t node,
     return epoch.map_version >= map->version;
 }
 
-enum tide_err tide_recovery_split_again(struct tide_cluster_view *view,
-                                        const struct tide_recovery_step *step, int64_t timeout_ms,
-                                        struct tide_diag *diag)
+enum tide_err tide_recovery_replace_replicas(struct tide_cluster_view *view,
+                                             const struct tide_recovery_step *step,
+                                             int64_t timeout_ms, struct tide_diag *diag)
 {
-    const struct tide_cluster_command command = {
-        .what = TIDE_CLUSTER_SPLIT_AGAIN, .shard = step->shard, .node = step->node};
+    const struct tide_cluster_command command = {.what = step->method == TIDE_RECOVERY_RECREATE
+                                                             ? TIDE_CLUSTER_RECREATE_SHARD
+                                                             : TIDE_CLUSTER_SPLIT_AGAIN,
+                                                 .shard = step->shard,
+                                                 .node = step->node};
     const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
     struct tide_cluster_status status = {0};
     enum tide_err err = tide_cluster_command(view, &command, timeout_ms, diag);
 
-    if (err == TIDE_OK)
-        err = tide_cluster_status(view, timeout_ms, &status, diag);
+    TIDE_ASSERT(step->method != TIDE_RECOVERY_SURVIVOR);
+    if (err != TIDE_OK || step->method == TIDE_RECOVERY_RECREATE)
+        return err;
+    /* The node must know of the split before the parent goes on. */
+    err = tide_cluster_status(view, timeout_ms, &status, diag);
     if (err != TIDE_OK)
         return err;
     if (status.known->control_leader == 0) /* Its map may be older than the command. */
@@ -472,7 +517,7 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                 struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
-    bool is_new_group = step->splits_again;
+    bool is_new_group = step->method != TIDE_RECOVERY_SURVIVOR;
     struct tide_diag why = {""};
 
     /* The replica may still take a lost one for its leader, and store its last entries. */

@@ -21,6 +21,7 @@
 #define TIDE_CLUSTER_CONTROL_H
 
 #include "tide/cluster/placement.h"
+#include "tide/cluster/store_description.h"
 #include "tide/cluster/view.h"
 #include "tide/raft/node.h"
 
@@ -39,7 +40,9 @@ enum tide_cluster_command_type {
     TIDE_CLUSTER_SPLIT, /* Splits shard, unless that was done since the map had shard_count shards.
                          */
     TIDE_CLUSTER_CANCEL_SPLIT, /* Cancels the split of shard while it is being prepared. */
-    TIDE_CLUSTER_SPLIT_AGAIN   /* Replaces all replicas of shard by one on node. For a recovery. */
+    /* For a recovery, these two replace all replicas of shard by one on node. */
+    TIDE_CLUSTER_SPLIT_AGAIN,   /* It is split off from its parent there. */
+    TIDE_CLUSTER_RECREATE_SHARD /* It begins from the manifests in the object store. */
 };
 struct tide_cluster_command {
     enum tide_cluster_command_type what;
@@ -64,6 +67,11 @@ struct tide_control_options {
     uint32_t shard_count;
     uint32_t replication;
     struct tide_slice settings; /* The text that settings.h describes. It is copied. */
+    /* Describes the installation that has used the object store before. A new cluster attaches to
+     * it, and takes the description's settings as its own. Returns TIDE_END if there is none, which
+     * NULL stands for, too. Errors with diag: no cluster is created. It may block. */
+    enum tide_err (*describe_store)(void *context, struct tide_store_description *out,
+                                    struct tide_diag *diag);
     /* Checks the settings of next, the map that results from applying a command to map, and
      * normalizes them. If the command changes the object store, this also sets previous_store and
      * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the
@@ -146,19 +154,23 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_command(struct tide_cluster_view *v
 
 /* ---- When most ingesters are permanently lost ---- */
 
-/* A surviving replica that becomes the only member of its group. */
+enum tide_recovery_method {
+    TIDE_RECOVERY_SURVIVOR, /* A surviving replica becomes the only member of its group. */
+    /* No replica is left. That of its parent on the node has missed the split, and has the data. */
+    TIDE_RECOVERY_SPLIT_AGAIN,
+    TIDE_RECOVERY_RECREATE /* No replica is left. A new one begins from the manifests. */
+};
+/* How one group gets a leader again. */
 struct tide_recovery_step {
     uint32_t shard; /* TIDE_CLUSTER_CONTROL: group 0. */
     uint32_t node;
-    struct tide_raft_log_end end;
-    /* No replica is left, and `end` is not set. The replica of its parent on the node has missed
-     * the split, and still has the data. */
-    bool splits_again;
+    struct tide_raft_log_end end; /* Only for a survivor. */
+    enum tide_recovery_method method;
 };
 struct tide_recovery {
     struct tide_recovery_step *steps; /* Group 0 comes first. */
     uint32_t count;
-    uint32_t gone; /* Shards of which no replica is left. */
+    uint32_t gone; /* Groups of which no replica is left, and that cannot be created again. */
     /* A shard that is being split off, and will lack a quorum; 0: there is none. It can be
      * recovered once its parent has gone on. */
     uint32_t splitting;
@@ -172,13 +184,13 @@ TIDE_CHECK_RESULT enum tide_err tide_recovery_plan(struct tide_cluster_view *vie
                                                    struct tide_recovery *out,
                                                    struct tide_diag *diag);
 void tide_recovery_deinit(struct tide_recovery *recovery);
-/* Prepares a step with `splits_again`, and waits until its node knows that. Call it before the step
- * of the parent is run, which would otherwise drop the data. Errors with diag: those of
- * tide_cluster_command(); TIDE_ERR_TIMEOUT. It may be repeated. */
-TIDE_CHECK_RESULT enum tide_err tide_recovery_split_again(struct tide_cluster_view *view,
-                                                          const struct tide_recovery_step *step,
-                                                          int64_t timeout_ms,
-                                                          struct tide_diag *diag);
+/* Gives the shard of a step without a survivor its new replica in the map. Call it before the step
+ * of the parent is run, which would otherwise drop the data of a repeated split. Errors with diag:
+ * those of tide_cluster_command(); TIDE_ERR_TIMEOUT. It may be repeated. */
+TIDE_CHECK_RESULT enum tide_err
+tide_recovery_replace_replicas(struct tide_cluster_view *view,
+                               const struct tide_recovery_step *step, int64_t timeout_ms,
+                               struct tide_diag *diag);
 /* Carries out a step, and waits until the replica leads. If lost members come back afterwards, they
  * could elect another leader: decommission them before, or after the step of group 0. Errors with
  * diag: TIDE_ERR_TIMEOUT, the replica does not lead yet; TIDE_ERR_UNSUPPORTED, its node has an

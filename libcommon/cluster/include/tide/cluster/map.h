@@ -76,6 +76,9 @@ struct tide_cluster_shard {
     uint32_t initial_count;
     uint64_t initial[TIDE_CLUSTER_REPLICAS_MAX]; /* Replica ids. */
     struct tide_split split; /* The split that has created it, unless it is an initial shard. */
+    /* Not 0: the initial voters begin from the manifests in the object store. The shard then has
+     * its range in the routing with so many shards. */
+    uint32_t attach_routing;
     const void *unknown_fields;
 };
 

@@ -94,10 +94,12 @@ struct tide_cluster_catalog {
 /* Returns the blocks of all shards of a cluster. The catalog borrows `from`, which must outlive
  * it. */
 struct tide_catalog tide_cluster_catalog(struct tide_cluster_catalog *from);
-/* Does what its `list` does, and gets the routing epoch that the shard had afterwards. */
+/* Does what its `list` does, and gets the routing epoch that the shard had afterwards. marks,
+ * unless it is NULL, gets the marked blocks whose objects the shard still needs. */
 TIDE_CHECK_RESULT enum tide_err
 tide_cluster_catalog_list(const struct tide_cluster_catalog *catalog, uint32_t shard,
-                          const struct tide_catalog_sink *sink, uint64_t *index,
+                          const struct tide_catalog_sink *sink,
+                          const struct tide_catalog_sink *marks, uint64_t *index,
                           uint32_t *routing_epoch, struct tide_diag *diag);
 
 #endif

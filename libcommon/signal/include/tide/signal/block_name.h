@@ -4,9 +4,10 @@
 
 #include "tide/signal/catalog.h"
 
-/* A stored object is published in its shard's Raft log within this time, or never. Unlisted objects
- * are garbage-collected when they are twice as old. */
+/* A stored object is published in its shard's Raft log within this time, or never. */
 #define TIDE_BLOCK_PUBLISH_MS INT64_C(1800000)
+/* From this age on, an object that no shard lists is reported as unreferenced. */
+#define TIDE_BLOCK_UNREFERENCED_MS (2 * TIDE_BLOCK_PUBLISH_MS)
 
 /* The largest block range: 14 days, aligned to the Unix epoch. A query over 30 days opens three
  * such blocks. Retention drops whole blocks, so samples are kept at most this much too long. Longer

@@ -123,6 +123,8 @@ struct tide_config {
     uint64_t blocks_disk_cache_bytes_max;
     struct tide_objects_options s3; /* Without its url. */
 
+    int64_t blocks_deletion_delay_ms;
+    bool blocks_read_only;
     struct tide_objects_options cold_store; /* Its url is NULL without tiering. */
     struct tide_tiering tiering;
 

@@ -1,7 +1,7 @@
 /* Checks that the object store is ours and the one that was used before (tide/object/owner.h).
  * The mark that proves it is remembered in the data directory, or in the map of a cluster. Without
  * it nothing is put into the store or removed there, and samples stay in memory. */
-#include "blocks_private.h"
+#include "history_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/random.h"
@@ -72,7 +72,7 @@ static enum tide_err check_once(const struct tide_ingester *ingester, struct tid
     return err == TIDE_OK ? tide_objects_check_owner(newest, &owner, &found, diag) : err;
 }
 
-enum tide_err tide__ownership_check(const struct tide_ingester *ingester, struct tide_diag *diag)
+static enum tide_err check_hot(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + FOLLOW_MS;
 
@@ -104,6 +104,20 @@ static void skip_tombstone(void *context, const struct tide_tombstone *tombstone
     (void)context, (void)tombstone;
 }
 
+static enum tide_err list_own(struct tide_ingester *ingester, uint32_t shard,
+                              const struct tide_catalog_sink *sink)
+{
+    struct shard_state *state = tide__history_led_state(ingester, shard);
+
+    if (state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    pthread_rwlock_rdlock(&state->lock);
+    tide__catalog_list(&state->blocks, sink);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return TIDE_OK;
+}
+
 /* Sets *found if any shard lists a cold block. Errors: TIDE_ERR_NOT_LEADER, this node does not lead
  * shard 0; those of listing. */
 static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found)
@@ -117,18 +131,17 @@ static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found
         return TIDE_ERR_NOT_LEADER;
     for (uint32_t i = 0; err == TIDE_OK && !*found && i < ingester->shard_count; i++) {
         struct tide_diag unused = {{0}};
-        uint64_t index;
         uint32_t epoch;
 
-        err = replicas == NULL ? ingester->catalog.list(ingester, i, &sink, &index, &unused)
+        err = replicas == NULL ? list_own(ingester, i, &sink)
                                : replicas->cluster.list_blocks(replicas->cluster.context, i, &sink,
-                                                               &epoch, &unused);
+                                                               NULL, &epoch, &unused);
     }
     return err;
 }
 
 /* Only one node claims the store, so that no other uses a directory that they do not share. */
-enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
+static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_objects_owner owner = {ingester->identity_seed, COLD_MARK};
     const uint64_t generation = tide_objects_generation(ingester->options.objects);
@@ -153,4 +166,39 @@ enum tide_err tide__ownership_check_cold(struct tide_ingester *ingester, struct 
     snprintf(path, sizeof(path), "%s/archive/cold-identity", ingester->data_dir);
     err = tide_objects_claim(cold, &owner, path, diag);
     return err == TIDE_OK ? tide_objects_check_owner(cold, &owner, &mark, diag) : err;
+}
+
+/* ---- Both ---- */
+
+enum tide_err tide__ownership_check(struct tide_ingester *ingester, enum tier tier,
+                                    struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    pthread_mutex_lock(&ingester->ownership_locks[tier]);
+    err = tier == TIER_HOT ? check_hot(ingester, diag) : check_cold(ingester, diag);
+    pthread_mutex_unlock(&ingester->ownership_locks[tier]);
+    return err;
+}
+
+enum tide_err tide__ownership_renew(struct tide_ingester *ingester, enum tier tier,
+                                    struct tide_diag *diag)
+{
+    struct tide_objects_owner owner = {ingester->identity_seed, COLD_MARK};
+    struct tide_objects *store = tide__tier_store(ingester, tier);
+    char path[4200];
+    enum tide_err err = store == NULL ? TIDE_ERR_CANCELED : TIDE_OK;
+
+    snprintf(path, sizeof(path), "%s/archive/%s", ingester->data_dir,
+             tier == TIER_HOT ? "identity" : "cold-identity");
+    pthread_mutex_lock(&ingester->ownership_locks[tier]);
+    if (err == TIDE_OK && tier == TIER_HOT)
+        err = remember(ingester, 0, &owner.mark, diag);
+    /* The store may have been changed since it was checked. */
+    if (err == TIDE_OK)
+        err = tide_objects_check_owner(store, &owner, &owner.mark, diag);
+    if (err == TIDE_OK)
+        err = tide_objects_claim(store, &owner, path, diag);
+    pthread_mutex_unlock(&ingester->ownership_locks[tier]);
+    return err;
 }

@@ -1,0 +1,26 @@
+/* Starting a new installation on an existing object store (docs/design/history.md). */
+#ifndef TIDE_INGESTER_ATTACH_H
+#define TIDE_INGESTER_ATTACH_H
+
+#include "tide/cluster/store_description.h"
+#include "tide/object/object.h"
+
+/* Describes the installation in the hot store, or else that in the cold store. Changes nothing.
+ *
+ * hot, cold  Either may be NULL.
+ * out        Set on TIDE_OK only. Free it with tide_store_description_deinit().
+ *
+ * Returns TIDE_END if neither has a manifest. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
+ * those of the stores. */
+TIDE_CHECK_RESULT enum tide_err tide_store_describe(struct tide_objects *hot,
+                                                    struct tide_objects *cold,
+                                                    struct tide_store_description *out,
+                                                    struct tide_diag *diag);
+
+/* Prepares the new data directory of a process without a cluster, so that its shards adopt the
+ * manifests. The store must have no splits. Errors with diag: those of files. */
+TIDE_CHECK_RESULT enum tide_err
+tide_ingester_attach_dir(const char *dir, const struct tide_store_description *description,
+                         struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,333 @@
+/* Makes a shard adopt a manifest that another copy of it has written. merge.c decides what the
+ * shard has afterwards, and this file reads the manifest and proposes the result. */
+#include "history_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/rfc3339.h"
+
+TIDE_COUNTER(adoptions, "tide_ingester_manifest_adoptions_total", "",
+             "Manifests that shards have adopted: after an attach, a rollback or a recovery, or "
+             "while they follow another installation.");
+
+/* Limit for the lost blocks of a shard that are logged one by one. */
+#define LOST_LOGGED_MAX 100u
+
+/* ---- The range ---- */
+
+/* Cuts the history of a chain to the keys of the shard, as a split would have done. */
+static enum tide_err restrict_chain(const struct adoption *adoption, struct chain *chain,
+                                    struct tide_diag *diag)
+{
+    const Store__Range *written = chain->description->range;
+    const struct tide_shard_range *own = &adoption->state->range;
+    const struct catalog_cut cut = {
+        .from = {written->first, written->last, {written->first_key, written->last_key}},
+        .to = *own,
+        .shard = adoption->shard,
+        .links = true};
+    struct history part = {.kv = {0}};
+    enum tide_err err;
+
+    if (chain->description->identity_seed != adoption->ingester->identity_seed ||
+        written->first_key != own->keys.first || written->last_key != own->keys.last)
+        return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                             "the manifests of shard %u belong to another installation",
+                             chain->last.shard);
+    if (written->first > own->first || written->last < own->last)
+        return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                             "the manifests of shard %u are from after a split that this cluster "
+                             "does not know: start it with empty data directories "
+                             "(docs/disaster-recovery.md)",
+                             chain->last.shard);
+    if (written->first == own->first && written->last == own->last)
+        return TIDE_OK;
+    part.live.last = chain->history.live.last;
+    part.live.uptime_ms = chain->history.live.uptime_ms;
+    err = tide__catalog_cut(&chain->history.live, &chain->history.marked, &cut, &part.live,
+                            &part.marked);
+    if (chain->last.shard == adoption->shard) { /* The KV store stays in the initial shards. */
+        part.kv = chain->history.kv;
+        chain->history.kv = (struct kv){0};
+    }
+    tide__history_deinit(&chain->history);
+    chain->history = part;
+    return err;
+}
+
+/* ---- Rules and dashboards ---- */
+
+/* Writes a KV entry, or removes it if `entry` is NULL. */
+static enum tide_err propose_put(const struct adoption *adoption, struct tide_slice key,
+                                 const struct kv_entry *entry)
+{
+    Store__Put put = STORE__PUT__INIT;
+    const struct kv_entry *present;
+
+    pthread_rwlock_rdlock(&adoption->state->lock);
+    present = tide__kv_find(&adoption->state->kv, key);
+    put.seen = present == NULL ? 0 : present->version;
+    pthread_rwlock_unlock(&adoption->state->lock);
+    put.key = tide_proto_bytes(key);
+    put.remove = entry == NULL;
+    if (entry != NULL)
+        put.value = tide_proto_bytes(entry->value);
+    return tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_PUT, &put);
+}
+
+/* Returns whether the shard's last manifest had a KV entry. If the other copy lacks it now, that
+ * one has removed it. */
+static bool was_published(const struct adoption *adoption, struct tide_slice key)
+{
+    struct shard_state *state = adoption->state;
+    const struct kv_entry *entry;
+    bool was;
+
+    pthread_rwlock_rdlock(&state->lock);
+    entry = tide__kv_find(&state->kv, key);
+    was = entry != NULL && entry->version < state->manifests[adoption->tier].log_index;
+    pthread_rwlock_unlock(&state->lock);
+    return was;
+}
+
+/* Each entry is an item of its own, because together they may be too large for one. */
+static enum tide_err adopt_kv(const struct adoption *adoption, const struct kv *own,
+                              const struct kv *foreign, bool is_read_only)
+{
+    /* A shard goes on while the cold store is unavailable, so its own entries may be newer. */
+    const bool overwrites = adoption->tier == TIER_HOT || is_read_only;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < foreign->count; i++) {
+        const struct kv_entry *entry = foreign->list[i], *present = tide__kv_find(own, entry->key);
+
+        if (present == NULL || (!tide_slice_eq(present->value, entry->value) &&
+                                (overwrites || was_published(adoption, entry->key))))
+            err = propose_put(adoption, entry->key, entry);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < own->count; i++)
+        if (tide__kv_find(foreign, own->list[i]->key) == NULL &&
+            (is_read_only || was_published(adoption, own->list[i]->key)))
+            err = propose_put(adoption, own->list[i]->key, NULL);
+    return err;
+}
+
+/* ---- Adopting ---- */
+
+struct lookup {
+    const struct tide_ingester *ingester;
+    struct tide_diag *diag;
+};
+
+/* Implements merge.exists. */
+static enum tide_err exists_in_store(void *context, struct tide_slice name, bool *exists)
+{
+    const struct lookup *lookup = context;
+
+    return tide__block_exists(lookup->ingester, name, exists, lookup->diag);
+}
+
+static void log_lost(uint32_t shard, const struct tide_block_entry *entry)
+{
+    char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX];
+
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "a block was lost with the disks before it had moved to the cold store",
+             "shard=%u tenant=%.*s signal=%s from=%s to=%s", shard, TIDE_SLICE_ARGS(entry->tenant),
+             tide_signal_name(entry->signal), tide_rfc3339_write(entry->min_ms, 1000, 0, from),
+             tide_rfc3339_write(entry->max_ms, 1000, 0, to));
+}
+
+static void log_adopted(const struct adoption *adoption, const struct chain *chain,
+                        const struct merge *merge)
+{
+    const struct catalog *live = &merge->merged.live;
+    char newest[TIDE_RFC3339_TEXT_MAX] = "none";
+    int64_t newest_ms = INT64_MIN;
+
+    for (size_t i = 0; i < live->count; i++)
+        newest_ms = tide_max_i64(newest_ms, tide__catalog_at(live, i)->max_ms);
+    if (live->count > 0)
+        (void)tide_rfc3339_write(newest_ms, 1000, 0, newest);
+    tide_metric_add(&adoptions, 1);
+    tide_log(adoption->follows ? TIDE_LOG_DEBUG : TIDE_LOG_WARN, "ingester",
+             "adopted the blocks in the object store; data that was not flushed is not among them",
+             "shard=%u manifest=%llu blocks=%zu lost_blocks=%zu newest=%s", adoption->shard,
+             (unsigned long long)chain->last.id.number, live->count, merge->lost.count, newest);
+    for (size_t i = 0; !adoption->follows && i < merge->lost.count && i < LOST_LOGGED_MAX; i++)
+        log_lost(adoption->shard, tide__catalog_at(&merge->lost, i));
+}
+
+/* Proposes the merged history, and that the shard knows the manifest from now on. */
+static enum tide_err propose(const struct adoption *adoption, const struct chain *chain,
+                             const struct merge *merge)
+{
+    struct last_manifest adopted = {.catalog_index = merge->merged.live.last};
+    History__Edit edit = HISTORY__EDIT__INIT;
+    History__LastManifest message;
+    History__ManifestId id;
+
+    if (chain->last.shard == adoption->shard) /* The numbers of an ancestor are not its own. */
+        adopted.id = chain->last.id;
+    tide__last_manifest_to_message(adoption->tier, &adopted, &message, &id);
+    edit.adopted = &message;
+    edit.uptime_ms = merge->merged.live.uptime_ms;
+    if (!adoption->follows)
+        edit.settings = chain->description->settings;
+    return tide__history_edit(adoption->ingester, adoption->shard, merge->own, &merge->merged,
+                              edit);
+}
+
+static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
+                                 struct tide_diag *diag)
+{
+    struct shard_state *state = adoption->state;
+    struct lookup lookup = {adoption->ingester, diag};
+    struct history own = {.kv = {0}};
+    struct merge merge = {.own = &own,
+                          .foreign = &chain->history,
+                          .tier = adoption->tier,
+                          .is_read_only = tide__stores_are_read_only(adoption->ingester),
+                          .exists = exists_in_store,
+                          .context = &lookup};
+    enum tide_err err = tide__history_copy(state, adoption->shard, &own);
+
+    pthread_rwlock_rdlock(&state->lock);
+    /* A copy from before the first manifest has a past in common with the other one, too. */
+    merge.published_index = state->manifests[adoption->tier].id.number == 0
+                                ? adoption->first_index
+                                : state->manifests[adoption->tier].catalog_index;
+    pthread_rwlock_unlock(&state->lock);
+    if (err == TIDE_OK)
+        err = tide__merge(&merge);
+    if (err == TIDE_ERR_UNAVAILABLE)
+        tide_diag_set(diag, "a block of the newest manifest has not arrived in the store yet");
+    if (err == TIDE_OK)
+        err = adopt_kv(adoption, &own.kv, &chain->history.kv, merge.is_read_only);
+    if (err == TIDE_OK)
+        err = propose(adoption, chain, &merge);
+    if (err == TIDE_OK)
+        log_adopted(adoption, chain, &merge);
+    tide__merge_deinit(&merge);
+    tide__history_deinit(&own);
+    return err;
+}
+
+/* Returns the manifest to adopt. The objects of a replicated bucket arrive in any order, so a
+ * reader takes the newest complete chain. A writer must not: it would abandon the blocks of the
+ * others. */
+static const struct manifest_object *choose(const struct manifest_list *manifests,
+                                            bool is_read_only)
+{
+    for (size_t i = manifests->count; is_read_only && i-- > 0;)
+        if (tide__manifests_find_snapshot(manifests, &manifests->list[i]) != NULL)
+            return &manifests->list[i];
+    return &manifests->list[manifests->count - 1];
+}
+
+static bool is_known(const struct adoption *adoption, const struct manifest_object *object)
+{
+    struct manifest_id known;
+
+    pthread_rwlock_rdlock(&adoption->state->lock);
+    known = adoption->state->manifests[adoption->tier].id;
+    pthread_rwlock_unlock(&adoption->state->lock);
+    return object->shard == adoption->shard && tide__manifest_id_compare(object->id, known) <= 0;
+}
+
+/* Returns whether the shard has its settings. They must come first, so that a retention that keeps
+ * less than that of the manifest gets its grace period. */
+static bool has_settings(struct shard_state *state)
+{
+    bool has;
+
+    pthread_rwlock_rdlock(&state->lock);
+    has = state->settings.tenants_max != TIDE__TENANTS_MAX_NONE;
+    pthread_rwlock_unlock(&state->lock);
+    return has;
+}
+
+enum tide_err tide__adopt(const struct adoption *adoption, const struct manifest_list *manifests,
+                          struct tide_diag *diag)
+{
+    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
+    const struct manifest_object *last;
+    struct chain chain;
+    enum tide_err err;
+
+    TIDE_ASSERT(manifests->count > 0);
+    if (store == NULL || !has_settings(adoption->state))
+        return TIDE_ERR_CONFLICT;
+    last = choose(manifests, tide__stores_are_read_only(adoption->ingester));
+    if (is_known(adoption, last))
+        return TIDE_OK;
+    err = tide__chain_read(store, manifests, last, &chain, diag);
+    if (err == TIDE_OK)
+        err = restrict_chain(adoption, &chain, diag);
+    if (err == TIDE_OK)
+        err = adopt_chain(adoption, &chain, diag);
+    tide__chain_deinit(&chain);
+    return err;
+}
+
+/* ---- Attaching ---- */
+
+/* Lists the manifests of the shard, or else those of its nearest ancestor that has any. That one
+ * was split, and has not written a manifest since. The list stays empty if there are none. */
+static enum tide_err list_nearest(const struct adoption *adoption, struct tide_objects *store,
+                                  struct manifest_list *out, struct tide_diag *diag)
+{
+    const struct tide_routing routing = tide_ingester_routing(adoption->ingester);
+    uint32_t shard = adoption->shard;
+    enum tide_err err = tide__manifests_list(store, shard, out, diag);
+
+    while (err == TIDE_OK && out->count == 0 && shard >= routing.initial_count) {
+        if (shard >= routing.shard_count) /* This node has not routed to it yet. */
+            return TIDE_ERR_CONFLICT;
+        shard = tide_routing_split(&routing, shard).parent;
+        err = tide__manifests_list(store, shard, out, diag);
+    }
+    return err;
+}
+
+static enum tide_err begin_empty(const struct adoption *adoption)
+{
+    const struct last_manifest none = {.catalog_index = 0};
+    History__Edit edit = HISTORY__EDIT__INIT;
+    History__LastManifest message;
+    History__ManifestId id;
+    enum tide_err err;
+
+    tide__last_manifest_to_message(TIER_HOT, &none, &message, &id);
+    edit.adopted = &message;
+    pthread_rwlock_rdlock(&adoption->state->lock);
+    edit.seen = adoption->state->blocks.last;
+    pthread_rwlock_unlock(&adoption->state->lock);
+    err = tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_EDIT, &edit);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "ingester", "no store has a manifest of the shard; it begins empty",
+                 "shard=%u", adoption->shard);
+    return err;
+}
+
+enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag)
+{
+    struct manifest_list manifests = {0};
+    enum tide_err err = TIDE_OK;
+
+    for (enum tier tier = 0; err == TIDE_OK && manifests.count == 0 && tier < TIERS; tier++) {
+        struct tide_objects *store = tide__tier_store(adoption.ingester, tier);
+
+        adoption.tier = tier;
+        if (store != NULL && !tide_objects_is_peerstore(store))
+            err = list_nearest(&adoption, store, &manifests, diag);
+    }
+    if (err == TIDE_OK)
+        err =
+            manifests.count > 0 ? tide__adopt(&adoption, &manifests, diag) : begin_empty(&adoption);
+    tide_mem_free(manifests.list);
+    return err;
+}

@@ -1,0 +1,122 @@
+/* Finds out whose store it is, and how it is sharded, before any shard exists. */
+#include "tide/ingester/attach.h"
+
+#include "history_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/object/owner.h"
+
+/* Returns the newest snapshot of the highest shard that is not above shard_max, or NULL. */
+static const struct manifest_object *find_snapshot(const struct manifest_list *manifests,
+                                                   uint32_t shard_max)
+{
+    for (size_t i = manifests->count; i-- > 0;)
+        if (manifests->list[i].is_snapshot && manifests->list[i].shard <= shard_max)
+            return &manifests->list[i];
+    return NULL;
+}
+
+static enum tide_err read_description(struct tide_objects *store,
+                                      const struct manifest_object *object,
+                                      struct tide_arena *arena, const History__Description **out,
+                                      struct tide_diag *diag)
+{
+    const History__Manifest *snapshot;
+    enum tide_err err = tide__manifest_get(store, object, arena, &snapshot, diag);
+
+    if (err == TIDE_OK)
+        err = tide__manifest_description(snapshot, arena, out);
+    if (err != TIDE_OK)
+        tide_diag_set(diag, "the snapshot of shard %u: %s", object->shard, tide_err_text(err));
+    return err;
+}
+
+static enum tide_err take_routing(const History__Description *from,
+                                  struct tide_store_description *out)
+{
+    out->splits = tide_mem_array(from->n_splits, sizeof(*out->splits));
+    if (out->splits == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < from->n_splits; i++)
+        out->splits[i] = (struct tide_split){from->splits[i]->parent, from->splits[i]->position};
+    out->identity_seed = from->identity_seed;
+    out->initial_count = from->initial_shards;
+    out->shard_count = from->initial_shards + (uint32_t)from->n_splits;
+    return TIDE_OK;
+}
+
+/* The last shard knows all splits, and the first one has the settings. */
+static enum tide_err describe_listed(struct tide_objects *store,
+                                     const struct manifest_list *manifests,
+                                     struct tide_arena *arena, struct tide_store_description *out,
+                                     struct tide_diag *diag)
+{
+    const struct manifest_object *last = find_snapshot(manifests, TIDE_SHARDS_MAX);
+    const struct manifest_object *first = find_snapshot(manifests, 0);
+    const History__Description *description;
+    enum tide_err err;
+
+    if (last == NULL)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the store has manifests, but no snapshot");
+    err = read_description(store, last, arena, &description, diag);
+    if (err == TIDE_OK)
+        err = take_routing(description, out);
+    if (err != TIDE_OK || first == NULL)
+        return err;
+    if (first != last)
+        err = read_description(store, first, arena, &description, diag);
+    if (err != TIDE_OK)
+        return err;
+    tide_buf_slice(&out->cluster_settings, tide_proto_slice(description->cluster_settings));
+    return tide_buf_ok(&out->cluster_settings);
+}
+
+static enum tide_err describe_one(struct tide_objects *store, struct tide_store_description *out,
+                                  struct tide_diag *diag)
+{
+    struct manifest_list manifests = {0};
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (store == NULL)
+        return TIDE_END;
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide__manifests_list(store, TIDE__ALL_SHARDS, &manifests, diag);
+    if (err == TIDE_OK)
+        err =
+            manifests.count == 0 ? TIDE_END : describe_listed(store, &manifests, arena, out, diag);
+    tide_mem_free(manifests.list);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* A store without an identity is claimed again at the first check. */
+static enum tide_err find_mark(struct tide_objects *hot, struct tide_store_description *out,
+                               struct tide_diag *diag)
+{
+    const struct tide_objects_owner owner = {.identity = out->identity_seed};
+    struct tide_diag why = {{0}};
+    const enum tide_err err = tide_objects_check_owner(hot, &owner, &out->store_mark, &why);
+
+    return err == TIDE_OK || err == TIDE_ERR_NOT_FOUND ? TIDE_OK
+                                                       : tide_diag_err(diag, err, "%s", why.text);
+}
+
+enum tide_err tide_store_describe(struct tide_objects *hot, struct tide_objects *cold,
+                                  struct tide_store_description *out, struct tide_diag *diag)
+{
+    struct tide_store_description description = {.shard_count = 0};
+    enum tide_err err = describe_one(hot, &description, diag);
+
+    if (err == TIDE_OK)
+        err = find_mark(hot, &description, diag);
+    else if (err == TIDE_END)
+        err = describe_one(cold, &description, diag);
+    if (err == TIDE_OK)
+        *out = description;
+    else
+        tide_store_description_deinit(&description);
+    return err;
+}

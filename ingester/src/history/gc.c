@@ -1,0 +1,419 @@
+/* Garbage collection: deletes the objects of marked blocks. tide__gc_decide() is the one place that
+ * allows a deletion, and the rest of this file gathers its facts and carries it out.
+ *
+ *   RESTORABLE ── the delay is over, or space is short, or a purge ──▶ FINAL
+ *   FINAL ── it is in the manifests, and no query reads the block ──▶ the object is deleted
+ *
+ * The mark is then dropped. On the ingesters' disks it stays for a day as DELETED, because a node
+ * that was down, or that was copying the block, may still come up with a file. */
+#include "history_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/compare.h"
+#include "tide/base/hash.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+
+#include <stdio.h>
+
+/* Blocks wait for the queries of other processes this long, or for the query timeout if that is
+ * longer. If they take more than one part in FINAL_PART of the space of all blocks on a local disk,
+ * that time is shorter. A query begins again if a block that it reads is gone. */
+#define QUERIES_MS 150000
+#define QUERIES_MS_MIN 10000
+#define FINAL_PART 32u
+#define DELETED_KEPT_MS INT64_C(86400000)
+/* Limits of one run, after which other shards get their turn. */
+#define BATCH_MAX 1000u
+#define BATCH_MS 1000
+
+TIDE_COUNTER(deleted, "tide_ingester_gc_deleted_objects_total", "",
+             "Objects of marked blocks that garbage collection has deleted.");
+
+/* ---- The decision ---- */
+
+/* Returns how long a block stays after it has left the catalog. */
+static int64_t reader_wait_ms(const struct gc_policy *policy, struct mark mark, bool is_read_here)
+{
+    if (mark.reason == MARK_SPLIT) /* A recovery may still have to repeat the split. */
+        return TIDE_BLOCK_UNREFERENCED_MS;
+    if (!policy->has_remote_readers && !is_read_here)
+        return 0;
+    if (policy->takes_much_space && policy->is_local)
+        return QUERIES_MS_MIN;
+    return tide_max_i64(QUERIES_MS, policy->query_timeout_ms);
+}
+
+enum gc_action tide__gc_decide(const struct gc_policy *policy, struct mark mark,
+                               const struct gc_facts *facts)
+{
+    const int64_t age_ms = tide_max_i64(0, tide_wrapping_sub(policy->uptime_ms, mark.marked_ms));
+
+    TIDE_ASSERT(mark.state != MARK_NONE); /* A live block is never a candidate. */
+    TIDE_ASSERT(policy->deletion_delay_ms >= 0);
+    TIDE_ASSERT(facts->waited_ms >= 0);
+    if (mark.state == MARK_RESTORABLE)
+        return age_ms >= policy->deletion_delay_ms || age_ms >= policy->yield_age_ms ? GC_FINALIZE
+                                                                                     : GC_KEEP;
+    if (mark.state != MARK_FINAL || !facts->is_published || facts->is_only_cold_copy)
+        return GC_KEEP;
+    if (facts->is_purged)
+        return GC_DELETE;
+    return facts->waited_ms >= reader_wait_ms(policy, mark, facts->is_read_here) ? GC_DELETE
+                                                                                 : GC_KEEP;
+}
+
+/* ---- Its facts. All functions are called under the lock of the state. ---- */
+
+static bool is_in_tier(const struct block *block, enum tier tier)
+{
+    return tide__tier_of(block->entry.name) == tier;
+}
+
+static bool takes_much_space_locked(const struct shard_state *state)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < state->marked.count; i++)
+        if (state->marked.list[i]->mark.state == MARK_FINAL)
+            bytes += tide__block_hot_bytes(&state->marked.list[i]->entry);
+    return bytes > state->blocks.hot_bytes / FINAL_PART;
+}
+
+/* Returns the age from which marks yield. If space is short, these are the older half by age, so
+ * that what was removed last can be restored for longest. */
+static int64_t yield_age_locked(const struct gc_run *run, const struct shard_state *state,
+                                bool lacks_space)
+{
+    int64_t oldest_ms = 0;
+
+    if (!lacks_space && state->marked.count < TIDE__MARKS_MAX / 2)
+        return INT64_MAX;
+    for (size_t i = 0; i < state->marked.count; i++) {
+        const struct block *block = state->marked.list[i];
+
+        if (block->mark.state == MARK_RESTORABLE && is_in_tier(block, run->tier))
+            oldest_ms = tide_max_i64(
+                oldest_ms, tide_wrapping_sub(state->blocks.uptime_ms, block->mark.marked_ms));
+    }
+    return oldest_ms / 2;
+}
+
+/* Returns the parts of the policy that do not depend on the state. It takes other locks. */
+static struct gc_policy policy_of(const struct gc_run *run)
+{
+    struct tide_ingester *ingester = run->ingester;
+    struct tide_objects *store = tide__tier_store(ingester, run->tier);
+    const bool is_peerstore = store != NULL && tide_objects_is_peerstore(store);
+    /* A bucket may have read-only followers. */
+    const bool is_shared =
+        ingester->replicas != NULL || (store != NULL && tide_objects_is_remote(store));
+    struct gc_policy policy = {.yield_age_ms = INT64_MAX,
+                               .query_timeout_ms = ingester->options.query_timeout_ms,
+                               .has_remote_readers = is_shared,
+                               .is_local = is_peerstore || !is_shared};
+
+    pthread_mutex_lock(&ingester->settings_lock);
+    policy.deletion_delay_ms = ingester->options.deletion_delay_ms;
+    pthread_mutex_unlock(&ingester->settings_lock);
+    return policy;
+}
+
+/* Returns whether a hot block may have data of a compacted cold one. */
+static bool has_hot_successor_locked(const struct shard_state *state, const struct block *cold)
+{
+    for (size_t i = 0; cold->mark.reason == MARK_COMPACTED && i < state->blocks.count; i++) {
+        const struct block *block = state->blocks.list[i];
+
+        if (block->entry.index > cold->entry.index && is_in_tier(block, TIER_HOT) &&
+            tide__blocks_overlap(&block->entry, &cold->entry))
+            return true;
+    }
+    return false;
+}
+
+static struct gc_facts facts_locked(const struct gc_run *run, const struct shard_state *state,
+                                    const struct block *block, bool is_hot_private)
+{
+    struct gc_facts facts = {.waited_ms = tide_max_i64(0, tide_clock_mono_ms() - block->seen_ms),
+                             .is_read_here =
+                                 !tide__readers_gone(&run->ingester->readers, block->readers_epoch),
+                             .is_purged = atomic_load(&block->is_purged),
+                             .is_published = true,
+                             .is_only_cold_copy = run->tier == TIER_COLD && is_hot_private &&
+                                                  has_hot_successor_locked(state, block)};
+
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        if (run->needs_manifest[tier] && !atomic_load(&block->is_published[tier]))
+            facts.is_published = false;
+    return facts;
+}
+
+bool tide__gc_is_urgent(struct shard_state *state)
+{
+    bool is_urgent;
+
+    pthread_rwlock_rdlock(&state->lock);
+    is_urgent = takes_much_space_locked(state);
+    pthread_rwlock_unlock(&state->lock);
+    return is_urgent;
+}
+
+void tide__gc_list_pending(const struct shard_state *state, const struct tide_catalog_sink *sink)
+{
+    for (size_t i = 0; i < state->marked.count; i++) {
+        const struct block *block = state->marked.list[i];
+
+        if (block->mark.state != MARK_DELETED && !atomic_load(&block->is_due))
+            sink->block(sink->context, &block->entry);
+    }
+}
+
+bool tide__listing_has(const struct store_listing *listing, struct tide_slice name)
+{
+    const uint64_t hash = tide_hash64(name, 0);
+
+    return listing->count > 0 &&
+           bsearch(&hash, listing->hashes, listing->count, sizeof(hash), tide_compare_u64) != NULL;
+}
+
+/* ---- Changing marks ---- */
+
+struct local_change {
+    struct tide_shard *shard;
+    struct tide_slice changes;
+    enum tide_err err;
+};
+
+/* Runs on the loop thread of the shard. */
+static void change_locally(void *context, uint64_t applied)
+{
+    struct local_change *change = context;
+    struct shard_state *state = change->shard->state;
+
+    (void)applied;
+    if (tide__state_is_retired(state))
+        return;
+    pthread_rwlock_wrlock(&state->lock);
+    change->err = tide__catalog_apply(&state->marked, change->shard->id, change->changes, true);
+    tide__tombstones_expire(&state->marked);
+    pthread_rwlock_unlock(&state->lock);
+    tide__history_note_change(change->shard);
+}
+
+/* Changes the marks, unless the last index of the catalog is no longer `seen`. Below format level 8
+ * the log has no item for that. Nothing can be undeleted then, so this replica does it alone. */
+static enum tide_err change_marks(const struct gc_run *run, uint64_t seen,
+                                  const struct tide_buf *changes)
+{
+    struct local_change change = {.changes = tide_buf_view(changes), .err = TIDE_ERR_CONFLICT};
+    History__Edit edit = HISTORY__EDIT__INIT;
+    enum tide_err err;
+
+    if (changes->len == 0 || changes->failed)
+        return tide_buf_ok(changes);
+    edit.seen = seen;
+    edit.marked = tide_proto_bytes(change.changes);
+    if (tide_format() >= TIDE_FORMAT_MANIFESTS)
+        return tide__history_propose(run->ingester, run->shard, TIDE__ITEM_EDIT, &edit);
+    change.shard = tide__shard_use(run->ingester, run->shard);
+    if (change.shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    err = tide_raft_group_call(change.shard->group, change_locally, &change);
+    tide__shard_release(change.shard);
+    return err == TIDE_OK ? change.err : err;
+}
+
+/* ---- From restorable to final ---- */
+
+enum tide_err tide__gc_finalize(struct gc_run *run)
+{
+    struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
+    struct gc_policy policy = policy_of(run);
+    const bool lacks_space = tide__tier_lacks_space(run->ingester, run->tier);
+    const struct gc_facts no_facts = {.waited_ms = 0};
+    struct tide_buf changes = {0};
+    size_t count = 0, early_count = 0;
+    uint64_t seen;
+    enum tide_err err;
+
+    if (state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    pthread_rwlock_rdlock(&state->lock);
+    seen = state->blocks.last;
+    policy.uptime_ms = state->blocks.uptime_ms;
+    /* No mark yields while that would free nothing, or while earlier ones may still free enough. */
+    if (run->may_delete && !run->has_more)
+        policy.yield_age_ms = yield_age_locked(run, state, lacks_space);
+    for (size_t i = 0; i < state->marked.count; i++) {
+        const struct block *block = state->marked.list[i];
+        struct mark mark = block->mark;
+
+        if (mark.state != MARK_RESTORABLE || !is_in_tier(block, run->tier))
+            continue;
+        if (count == BATCH_MAX || tide__gc_decide(&policy, mark, &no_facts) != GC_FINALIZE) {
+            run->restorable_bytes += tide_block_part(&block->entry, block->entry.bytes);
+            continue;
+        }
+        mark.state = MARK_FINAL;
+        tide__changes_put_block(&changes, &block->entry, mark);
+        early_count +=
+            tide_wrapping_sub(policy.uptime_ms, mark.marked_ms) < policy.deletion_delay_ms;
+        count++;
+    }
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    err = change_marks(run, seen, &changes);
+    if (err == TIDE_OK && early_count > 0)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "deleting marked blocks before blocks.deletion_delay is over",
+                 "shard=%u blocks=%zu cause=%s", run->shard, early_count,
+                 lacks_space ? "the disk is running out of space" : "there are too many marks");
+    tide_buf_deinit(&changes);
+    return err;
+}
+
+/* ---- Deleting ---- */
+
+static bool is_in_peerstore(const struct gc_run *run)
+{
+    struct tide_objects *store = tide__tier_store(run->ingester, run->tier);
+
+    return store != NULL && tide_objects_is_peerstore(store);
+}
+
+/* Returns whether other shards may list the object of a marked block. On the ingesters' disks each
+ * shard has its own hard link. */
+static bool may_be_shared(const struct block *block, bool in_peerstore)
+{
+    return !in_peerstore &&
+           (block->mark.reason == MARK_SPLIT || tide__block_is_shared(&block->entry));
+}
+
+/* Returns whether a sweep has to do with a DELETED mark: the object is back, or the mark is old. */
+static bool is_deleted_mark_due(const struct gc_run *run, const struct block *block,
+                                int64_t uptime_ms)
+{
+    return run->listing != NULL &&
+           (tide__listing_has(run->listing, block->entry.name) ||
+            tide_wrapping_sub(uptime_ms, block->mark.marked_ms) >= DELETED_KEPT_MS);
+}
+
+/* Copies the marked blocks that are due into `due`. */
+static enum tide_err find_due(struct gc_run *run, struct shard_state *state, struct catalog *due)
+{
+    const bool is_hot_private = tide__tier_is_private(run->ingester, TIER_HOT);
+    const bool in_peerstore = is_in_peerstore(run);
+    struct gc_policy policy = policy_of(run);
+    enum tide_err err = TIDE_OK;
+
+    pthread_rwlock_rdlock(&state->lock);
+    policy.uptime_ms = due->uptime_ms = state->blocks.uptime_ms;
+    policy.takes_much_space = takes_much_space_locked(state);
+    for (size_t i = 0; err == TIDE_OK && i < state->marked.count && due->count < BATCH_MAX; i++) {
+        struct block *block = state->marked.list[i];
+        bool is_due = false;
+
+        if (!is_in_tier(block, run->tier))
+            continue;
+        if (block->mark.state == MARK_DELETED) {
+            is_due = is_deleted_mark_due(run, block, policy.uptime_ms);
+        } else if (block->mark.state == MARK_FINAL) {
+            const struct gc_facts facts = facts_locked(run, state, block, is_hot_private);
+
+            is_due = tide__gc_decide(&policy, block->mark, &facts) == GC_DELETE;
+            atomic_store(&block->is_due, is_due);
+            if (!is_due && !facts.is_only_cold_copy && block->mark.reason != MARK_SPLIT)
+                run->has_more = true;
+            if (run->listing == NULL && may_be_shared(block, in_peerstore))
+                is_due = false; /* Only a sweep asks the other shards. */
+        }
+        if (is_due && !tide__catalog_has(&state->blocks, block->entry.name))
+            err = tide__catalog_put(due, &block->entry, block->mark);
+    }
+    pthread_rwlock_unlock(&state->lock);
+    return err;
+}
+
+static enum tide_err delete_object(const struct gc_run *run, const char *name, struct mark mark,
+                                   struct tide_diag *diag)
+{
+    static const char *const reasons[] = {[MARK_COMPACTED] = "compacted",
+                                          [MARK_MOVED] = "moved",
+                                          [MARK_SPLIT] = "split",
+                                          [MARK_RETENTION] = "retention",
+                                          [MARK_ERASED] = "erased"};
+    const enum tide_err err = tide_objects_remove(run->ingester->options.objects, name, diag);
+
+    TIDE_ASSERT(mark.state >= MARK_FINAL);
+    if (err != TIDE_OK || mark.state == MARK_DELETED)
+        return err;
+    tide_metric_add(&deleted, 1);
+    tide_log(TIDE_LOG_INFO, "ingester", "deleted a block", "block=%s reason=%s", name,
+             reasons[mark.reason]);
+    return TIDE_OK;
+}
+
+/* Deletes one block, and appends what becomes of its mark. */
+static enum tide_err delete_block(const struct gc_run *run, const struct catalog *due, size_t i,
+                                  uint32_t routing_epoch, struct tide_buf *changes,
+                                  struct tide_diag *diag)
+{
+    const struct block *block = due->list[i];
+    const struct mark deleted_mark = {MARK_DELETED, block->mark.reason, due->uptime_ms};
+    const bool in_peerstore = is_in_peerstore(run);
+    enum link_use use = LINK_UNUSED;
+    struct tide_block_name name;
+    enum tide_err err = TIDE_OK;
+
+    if (block->mark.state == MARK_DELETED && !tide__listing_has(run->listing, block->entry.name)) {
+        tide__changes_remove_block(changes, block->entry.name);
+        return TIDE_OK;
+    }
+    snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->entry.name));
+    if (may_be_shared(block, in_peerstore)) {
+        (void)tide_block_name_target(block->entry.name, &name);
+        use = run->listing == NULL
+                  ? LINK_PENDING
+                  : tide__links_find(run->listing->links, run->shard, routing_epoch, name.text);
+    }
+    if (use == LINK_UNUSED)
+        err = delete_object(run, name.text, block->mark, diag);
+    if (err != TIDE_OK || use == LINK_PENDING)
+        return err;
+    if (in_peerstore)
+        tide__changes_put_block(changes, &block->entry, deleted_mark);
+    else
+        tide__changes_remove_block(changes, block->entry.name);
+    return TIDE_OK;
+}
+
+enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
+{
+    struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
+    const int64_t until_ms = tide_clock_mono_ms() + BATCH_MS;
+    struct catalog due = {.count = 0};
+    struct tide_buf changes = {0};
+    enum tide_err err, change_err;
+    size_t done = 0;
+    uint64_t seen;
+
+    if (state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    err = find_due(run, state, &due);
+    /* Only a sweep deletes some of the blocks, so it does not stop early. */
+    while (err == TIDE_OK && done < due.count &&
+           (run->listing != NULL || tide_clock_mono_ms() < until_ms))
+        err = delete_block(run, &due, done++, state->routing_epoch, &changes, diag);
+    run->has_more = run->has_more || done < due.count || due.count == BATCH_MAX;
+    pthread_rwlock_rdlock(&state->lock);
+    seen = state->blocks.last; /* A final mark stays one, whatever has changed meanwhile. */
+    pthread_rwlock_unlock(&state->lock);
+    change_err = change_marks(run, seen, &changes);
+    tide__state_unref(state);
+    tide__catalog_deinit(&due);
+    tide_buf_deinit(&changes);
+    return err == TIDE_OK ? change_err : err;
+}

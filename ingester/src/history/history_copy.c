@@ -1,0 +1,185 @@
+/* Copies of the history of a shard. The leader works on a copy without holding the lock of the
+ * state, and then proposes the difference. */
+#include "history_private.h"
+
+void tide__history_deinit(struct history *history)
+{
+    tide__catalog_deinit(&history->live);
+    tide__catalog_deinit(&history->marked);
+    tide__kv_deinit(&history->kv);
+}
+
+void tide__history_changes_deinit(struct history_changes *changes)
+{
+    tide_buf_deinit(&changes->live);
+    tide_buf_deinit(&changes->marked);
+    tide_buf_deinit(&changes->kv);
+}
+
+bool tide__history_changes_are_empty(const struct history_changes *changes)
+{
+    return changes->live.len + changes->marked.len + changes->kv.len == 0;
+}
+
+/* ---- Rules and dashboards ---- */
+
+static void put_entry(const struct kv_entry *entry, struct tide_buf *out)
+{
+    History__KvChanges changes = HISTORY__KV_CHANGES__INIT;
+    Store__KvEntry message = STORE__KV_ENTRY__INIT, *list = &message;
+
+    message.key = tide_proto_bytes(entry->key);
+    message.value = tide_proto_bytes(entry->value);
+    changes.n_entries = 1;
+    changes.entries = &list;
+    tide_proto_write(&changes, out);
+}
+
+static void remove_entry(const struct kv_entry *entry, struct tide_buf *out)
+{
+    History__KvChanges changes = HISTORY__KV_CHANGES__INIT;
+    ProtobufCBinaryData key = tide_proto_bytes(entry->key);
+
+    changes.n_removed_keys = 1;
+    changes.removed_keys = &key;
+    tide_proto_write(&changes, out);
+}
+
+static void diff_kv(const struct kv *from, const struct shard_state *state, struct tide_buf *out)
+{
+    for (size_t i = 0; i < from->count; i++)
+        if (tide__kv_find(&state->kv, from->list[i]->key) == NULL)
+            remove_entry(from->list[i], out);
+    for (size_t i = 0; i < state->kv.count; i++) {
+        const struct kv_entry *entry = state->kv.list[i], *before;
+
+        if (!tide__kv_key_is_durable(state->ingester, entry->key))
+            continue;
+        before = tide__kv_find(from, entry->key);
+        if (before == NULL || !tide_slice_eq(before->value, entry->value))
+            put_entry(entry, out);
+    }
+}
+
+static enum tide_err apply_kv(struct kv *kv, struct tide_slice bytes)
+{
+    struct tide_arena *arena;
+    enum tide_err err;
+    const History__KvChanges *changes =
+        tide_proto_read_new(&history__kv_changes__descriptor, bytes, &arena, &err);
+
+    for (size_t i = 0; err == TIDE_OK && i < changes->n_removed_keys; i++)
+        tide__kv_remove(kv, tide_proto_slice(changes->removed_keys[i]));
+    for (size_t i = 0; err == TIDE_OK && i < changes->n_entries; i++)
+        err = tide__kv_set(kv, tide_proto_slice(changes->entries[i]->key),
+                           tide_proto_slice(changes->entries[i]->value), 1);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* ---- Whole histories ---- */
+
+enum tide_err tide__history_diff(const struct history *from, struct shard_state *state,
+                                 struct history_changes *out)
+{
+    bool removes_live, removes_marked;
+
+    pthread_rwlock_rdlock(&state->lock);
+    removes_live = tide__catalog_diff(&from->live, &state->blocks, &out->live);
+    removes_marked = tide__catalog_diff(&from->marked, &state->marked, &out->marked);
+    diff_kv(&from->kv, state, &out->kv);
+    out->catalog_index = state->blocks.last;
+    out->uptime_ms = state->blocks.uptime_ms;
+    pthread_rwlock_unlock(&state->lock);
+    out->removes_tombstones = removes_live || removes_marked;
+    return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+void tide__history_changes_to_manifest(const struct history_changes *changes,
+                                       History__Manifest *out)
+{
+    out->live = tide_proto_bytes(tide_buf_view(&changes->live));
+    out->marked = tide_proto_bytes(tide_buf_view(&changes->marked));
+    out->kv = tide_proto_bytes(tide_buf_view(&changes->kv));
+    out->catalog_index = changes->catalog_index;
+    out->uptime_ms = changes->uptime_ms;
+}
+
+enum tide_err tide__history_apply(struct history *history, const History__Manifest *manifest)
+{
+    enum tide_err err = tide__catalog_apply(&history->live, manifest->shard,
+                                            tide_proto_slice(manifest->live), false);
+
+    if (err == TIDE_OK)
+        err = tide__catalog_apply(&history->marked, manifest->shard,
+                                  tide_proto_slice(manifest->marked), true);
+    if (err == TIDE_OK)
+        err = apply_kv(&history->kv, tide_proto_slice(manifest->kv));
+    history->live.last = manifest->catalog_index;
+    history->live.uptime_ms = manifest->uptime_ms;
+    return err;
+}
+
+enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard, struct history *out)
+{
+    History__Manifest snapshot;
+    struct history_changes changes = {.catalog_index = 0};
+    enum tide_err err = tide__history_diff(out, state, &changes);
+
+    history__manifest__init(&snapshot);
+    snapshot.shard = shard;
+    tide__history_changes_to_manifest(&changes, &snapshot);
+    if (err == TIDE_OK)
+        err = tide__history_apply(out, &snapshot);
+    tide__history_changes_deinit(&changes);
+    return err;
+}
+
+/* ---- The shard ---- */
+
+struct shard_state *tide__history_led_state(struct tide_ingester *ingester, uint32_t id)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, id);
+    struct shard_state *state = NULL;
+
+    if (shard == NULL)
+        return NULL;
+    if (tide__shard_proposes(shard))
+        state = tide__shard_state(shard);
+    tide__shard_release(shard);
+    return state;
+}
+
+enum tide_err tide__history_propose(struct tide_ingester *ingester, uint32_t id, uint8_t kind,
+                                    const void *message)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, id);
+    struct tide_buf item = {0};
+    enum tide_err err;
+
+    if (shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    tide__item_write(kind, message, &item);
+    err = tide__shard_propose_wait(shard, &item, NULL);
+    tide__shard_release(shard);
+    return err;
+}
+
+enum tide_err tide__history_edit(struct tide_ingester *ingester, uint32_t shard,
+                                 const struct history *from, const struct history *to,
+                                 History__Edit edit)
+{
+    struct tide_buf live = {0}, marked = {0};
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    (void)tide__catalog_diff(&from->live, &to->live, &live);
+    (void)tide__catalog_diff(&from->marked, &to->marked, &marked);
+    edit.seen = from->live.last;
+    edit.live = tide_proto_bytes(tide_buf_view(&live));
+    edit.marked = tide_proto_bytes(tide_buf_view(&marked));
+    if (!live.failed && !marked.failed)
+        err = tide__history_propose(ingester, shard, TIDE__ITEM_EDIT, &edit);
+    tide_buf_deinit(&live);
+    tide_buf_deinit(&marked);
+    return err;
+}

@@ -1,0 +1,434 @@
+/* The history of a shard in the object store: its manifests, and the deletion of its blocks.
+ * docs/design/history.md has the invariants. Only the leader of a shard does anything here. */
+#ifndef TIDE_INGESTER_HISTORY_HISTORY_PRIVATE_H
+#define TIDE_INGESTER_HISTORY_HISTORY_PRIVATE_H
+
+#include "replica/replica_private.h"
+
+/* Returns the tier that has a block. */
+static inline enum tier tide__tier_of(struct tide_slice name)
+{
+    return tide_block_name_is_cold(name) ? TIER_COLD : TIER_HOT;
+}
+
+/* ---- stores.c ---- */
+
+/* Returns the store of a tier; NULL if there is none. */
+struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether a tier has a store that gets manifests at the current format level. */
+bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether the store of a tier is in the data directories. A copy of those then has its own
+ * copy of the store. */
+bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether this process only reads the stores. */
+bool tide__stores_are_read_only(const struct tide_ingester *ingester);
+/* Returns whether the store of a tier is on a local disk that is running out of space. */
+bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier);
+/* Sets *exists to whether the object of a block is there. Errors with diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__block_exists(const struct tide_ingester *ingester,
+                                                   struct tide_slice name, bool *exists,
+                                                   struct tide_diag *diag);
+
+/* ---- object_store_ownership.c ---- */
+
+/* Checks that the store of a tier is ours and the one that was used before. A store that was never
+ * used becomes ours; for the cold store, the leader of shard 0 does that. Errors with diag:
+ * TIDE_ERR_EXISTS, it belongs to another Tidemark or has backups; TIDE_ERR_IO, it is another store
+ * than before; TIDE_ERR_NOT_LEADER, that leader may not have claimed it yet; those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__ownership_check(struct tide_ingester *ingester,
+                                                      enum tier tier, struct tide_diag *diag);
+/* Writes the identity of a checked store again, so that no lifecycle rule expires it. Errors with
+ * diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__ownership_renew(struct tide_ingester *ingester,
+                                                      enum tier tier, struct tide_diag *diag);
+
+/* ---- history_copy.c ---- */
+
+/* What a manifest says of a shard. All zeros is an empty one. */
+struct history {
+    struct catalog live, marked; /* live.last and live.uptime_ms are those of the shard. */
+    struct kv kv;                /* Only the entries of tide_ingester_options.durable_keys. */
+};
+void tide__history_deinit(struct history *history);
+
+/* The difference between two histories. All zeros is none. */
+struct history_changes {
+    struct tide_buf live, marked, kv;
+    uint64_t catalog_index; /* These two are values of the newer one. */
+    int64_t uptime_ms;
+    bool removes_tombstones;
+};
+void tide__history_changes_deinit(struct history_changes *changes);
+bool tide__history_changes_are_empty(const struct history_changes *changes);
+
+/* Gets what has changed in a state since `from`. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__history_diff(const struct history *from,
+                                                   struct shard_state *state,
+                                                   struct history_changes *out);
+/* Applies the changes in a manifest. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__history_apply(struct history *history,
+                                                    const History__Manifest *manifest);
+/* Makes a manifest refer to the changes, which it borrows. */
+void tide__history_changes_to_manifest(const struct history_changes *changes,
+                                       History__Manifest *out);
+/* Fills an empty history from a state. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard,
+                                                   struct history *out);
+/* Returns the state of a shard, with a reference for the caller, if this node takes itself for its
+ * leader. Returns NULL otherwise. */
+struct shard_state *tide__history_led_state(struct tide_ingester *ingester, uint32_t shard);
+/* Proposes an item to a shard, and waits for it. Errors: TIDE_ERR_NOT_LEADER; those of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *ingester,
+                                                      uint32_t shard, uint8_t kind,
+                                                      const void *message);
+/* Proposes the edit that turns `from`, a copy of the shard's state, into `to`. The caller has set
+ * the fields of an adoption in it, if any. Errors: TIDE_ERR_CONFLICT, the catalog has changed since
+ * the copy; those of tide__history_propose(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_edit(struct tide_ingester *ingester, uint32_t shard,
+                                                   const struct history *from,
+                                                   const struct history *to, History__Edit edit);
+
+/* ---- manifest.c: the objects (docs/format/manifest.md) ---- */
+
+/* Most manifests of a chain. An attach reads all of them. */
+#define TIDE__CHAIN_MAX 1000u
+
+struct manifest_object {
+    uint32_t shard;
+    struct manifest_id id;
+    bool is_snapshot;
+};
+
+/* The manifests in a store, by rising shard, number and chain. All zeros is an empty list. */
+struct manifest_list {
+    struct manifest_object *list;
+    size_t count, capacity;
+};
+#define TIDE__ALL_SHARDS UINT32_MAX
+/* Lists the manifests of one shard, or of all. Free out->list also after an error. Errors with
+ * diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__manifests_list(struct tide_objects *store, uint32_t shard,
+                                                     struct manifest_list *out,
+                                                     struct tide_diag *diag);
+/* Orders manifests by number, and those with the same number by chain. Returns <0, 0 or >0. */
+int tide__manifest_id_compare(struct manifest_id a, struct manifest_id b);
+/* Returns the snapshot with which the chain of a listed manifest begins. Returns NULL if the list
+ * lacks that, or a delta in between. */
+const struct manifest_object *tide__manifests_find_snapshot(const struct manifest_list *manifests,
+                                                            const struct manifest_object *last);
+
+/* Appends the object with a manifest. */
+void tide__manifest_encode(const History__Manifest *manifest, struct tide_buf *out);
+/* Reads an object into arena. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__manifest_decode(struct tide_slice bytes,
+                                                      struct tide_arena *arena,
+                                                      const History__Manifest **out,
+                                                      struct tide_diag *diag);
+/* Stores a manifest through the file temp_path, and gets the size of its object. Errors with diag:
+ * those of files and of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__manifest_put(struct tide_objects *store,
+                                                   const History__Manifest *manifest,
+                                                   const char *temp_path, uint64_t *bytes,
+                                                   struct tide_diag *diag);
+/* Reads a manifest into arena. Errors with diag, which names the object: those of
+ * tide__manifest_decode() and of the store. */
+TIDE_CHECK_RESULT enum tide_err
+tide__manifest_get(struct tide_objects *store, const struct manifest_object *object,
+                   struct tide_arena *arena, const History__Manifest **out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__manifest_remove(struct tide_objects *store,
+                                                      const struct manifest_object *object,
+                                                      struct tide_diag *diag);
+/* Reads the description in a snapshot into arena, and checks it. Errors: TIDE_ERR_CORRUPT,
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__manifest_description(const History__Manifest *snapshot,
+                                                           struct tide_arena *arena,
+                                                           const History__Description **out);
+
+/* A shard as one manifest and those before it in its chain describe it. */
+struct chain {
+    struct manifest_object last;
+    struct history history;
+    const History__Description *description;
+    struct tide_arena *arena; /* Holds the description. */
+};
+/* Reads the chain that ends with a listed manifest. Call tide__chain_deinit() also after an error.
+ * Errors with diag: TIDE_ERR_NOT_FOUND, a part is missing; those of tide__manifest_get(). */
+TIDE_CHECK_RESULT enum tide_err tide__chain_read(struct tide_objects *store,
+                                                 const struct manifest_list *manifests,
+                                                 const struct manifest_object *last,
+                                                 struct chain *out, struct tide_diag *diag);
+void tide__chain_deinit(struct chain *chain);
+
+/* ---- merge.c ---- */
+
+/* Merges the history of a shard with that of another copy of it. */
+struct merge {
+    const struct history *own, *foreign;
+    enum tier tier;           /* The store that has the foreign manifest. */
+    uint64_t published_index; /* The other copy has known all own changes up to this index. */
+    bool is_read_only; /* The shard only follows the manifests, and has no blocks of its own. */
+    /* Sets *exists to whether the object of a block is there. */
+    enum tide_err (*exists)(void *context, struct tide_slice name, bool *exists);
+    void *context;
+
+    /* The result. The caller calls tide__merge_deinit(), also after an error. */
+    struct history merged;
+    struct catalog lost; /* Hot blocks of a manifest in the cold store that no longer exist. */
+};
+/* Errors: TIDE_ERR_UNAVAILABLE, it is read-only, and a new block has not arrived in the store yet;
+ * TIDE_ERR_NO_MEMORY; those of `exists`. It uses neither a store nor a clock by itself. */
+TIDE_CHECK_RESULT enum tide_err tide__merge(struct merge *merge);
+void tide__merge_deinit(struct merge *merge);
+
+/* ---- adoption.c ---- */
+
+struct adoption {
+    struct tide_ingester *ingester;
+    uint32_t shard;
+    struct shard_state *state; /* Of the shard, whose leadership is confirmed. */
+    enum tier tier;
+    bool follows;         /* The shard will not write manifests. */
+    uint64_t first_index; /* See struct writer_step. */
+};
+/* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Errors
+ * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split; those
+ * of tide__chain_read(), tide__merge() and tide__history_edit(). */
+TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
+                                            const struct manifest_list *manifests,
+                                            struct tide_diag *diag);
+/* Makes an attaching shard adopt the first manifest that has its keys: its own or that of an
+ * ancestor, in the hot or in the cold store. Without any it begins empty. adoption.tier is ignored.
+ * Errors with diag: those of tide__adopt(). */
+TIDE_CHECK_RESULT enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag);
+
+/* ---- writer.c ---- */
+
+enum writer_role {
+    WRITER_UNKNOWN, /* This process has not compared the shard with the store yet. */
+    WRITER_ACTIVE,
+    WRITER_FENCED, /* Another copy of the shard writes to the store. */
+    WRITER_READ_ONLY
+};
+
+/* What this process knows about the manifests of one shard in one tier. */
+struct manifest_writer {
+    struct tide_ingester *ingester;
+    uint32_t shard;
+    enum tier tier;
+
+    /* Other threads read these two without the lock. */
+    _Atomic int role;             /* enum writer_role */
+    _Atomic uint64_t incarnation; /* That of the state for which the role holds. */
+    /* The value of tide_ingester.history_versions when the last manifest was made. */
+    _Atomic uint32_t published_version;
+
+    pthread_mutex_t lock; /* Level 0 in docs/LOCKS.md. Guards the rest. */
+    int64_t tenure_ms;
+    int64_t credited_ms;        /* The time of the tier up to which the tenure is counted. */
+    struct manifest_id adopted; /* The manifest that it has taken over from. */
+    struct manifest_id no_room; /* The last one that it has logged, but had no disk space for. */
+
+    /* The chain that this process writes. last.number is 0 if there is none. */
+    struct manifest_id last;
+    struct history published; /* What the chain says. */
+    uint64_t snapshot_number, snapshot_bytes, delta_bytes, description_hash;
+    int64_t published_tenure_ms;
+    int64_t snapshot_due_ms; /* By tide_clock_mono_ms(). */
+};
+
+/* What a leader finds in the store, and what it knows of itself. */
+struct encounter {
+    bool is_first;     /* It has not compared this incarnation with the store before. */
+    bool is_successor; /* The foreign writer has taken over from the shard's last manifest. */
+    int64_t tenure_ms; /* The leader's own. */
+    int64_t foreign_tenure_ms;
+};
+enum encounter_outcome {
+    ENCOUNTER_TAKE_OVER, /* It adopts the manifest, and begins its tenure anew. */
+    ENCOUNTER_RECLAIM,   /* It adopts the manifest, and fences its writer. */
+    ENCOUNTER_OVERRIDE,  /* It ignores the manifest, and fences its writer. */
+    ENCOUNTER_YIELD      /* It is fenced. */
+};
+/* Decides what a leader does about a foreign manifest. Pure. */
+enum encounter_outcome tide__encounter_decide(const struct encounter *encounter);
+
+struct writer_step {
+    int64_t usable_ms; /* For how long this process has been able to use the store. */
+    uint64_t
+        first_index; /* The last index of the catalog before this process first led the shard. */
+    bool may_adopt;  /* False: a foreign manifest says nothing that the hot store has not said. */
+};
+/* Compares the shard with the store's manifests, and sets the role. An active writer then writes a
+ * manifest if anything has changed. The caller holds the writer's lock. Errors with diag:
+ * TIDE_ERR_NOT_LEADER; those of tide__adopt(), of the store and of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__writer_step(struct manifest_writer *writer,
+                                                  const struct writer_step *step,
+                                                  struct tide_diag *diag);
+/* Returns whether the writer has been the only one for long enough to delete objects. The caller
+ * holds its lock. */
+bool tide__writer_is_established(const struct manifest_writer *writer);
+/* Frees the memory of the chain, which the writer does not continue. The caller holds its lock. */
+void tide__writer_end_chain(struct manifest_writer *writer);
+
+/* ---- gc_links.c ---- */
+
+/* What one sweep has learned about the blocks of other shards. Threads: one at a time. */
+struct links;
+/* Returns NULL without a cluster, or if there is no memory. The functions below allow that. */
+struct links *tide__links_new(struct tide_ingester *ingester, const _Atomic bool *stop);
+void tide__links_free(struct links *links);
+enum link_use {
+    LINK_UNUSED,  /* No other shard needs the object, and none ever will. */
+    LINK_PENDING, /* Another shard has a mark for it that is not due, or did not respond. */
+    LINK_LIVE     /* Another shard lists it, and will mark it when it no longer does. */
+};
+/* Finds out whether other shards use the object of a block, which this shard did not list in this
+ * routing epoch. May send requests to them. */
+enum link_use tide__links_find(struct links *links, uint32_t shard, uint32_t routing_epoch,
+                               const char *name);
+
+/* ---- gc.c ---- */
+
+/* What decides about the marks of one shard in one tier. */
+struct gc_policy {
+    int64_t uptime_ms;
+    int64_t deletion_delay_ms;
+    /* Restorable marks of at least this age yield to a lack of space. INT64_MAX: none do. */
+    int64_t yield_age_ms;
+    int64_t query_timeout_ms;
+    bool has_remote_readers; /* Other processes may read the blocks. */
+    bool is_local;           /* The store is on local disks. */
+    bool takes_much_space;   /* The final marks do, compared with the live blocks. */
+};
+/* What is known about one mark. */
+struct gc_facts {
+    int64_t waited_ms; /* How long this process has had the mark. */
+    bool is_purged;    /* An operator has asked not to wait for anything that may read the block. */
+    bool is_read_here; /* A query on this node may read the block. */
+    bool is_published; /* Each manifest that an attach could use has it as a final mark. */
+    bool is_only_cold_copy; /* It is cold, and its successor is still on the ingesters' disks. */
+};
+enum gc_action { GC_KEEP, GC_FINALIZE, GC_DELETE };
+/* Decides about a mark. No object is deleted by anything else. Pure. */
+enum gc_action tide__gc_decide(const struct gc_policy *policy, struct mark mark,
+                               const struct gc_facts *facts);
+
+/* A listing of a store, for a sweep. */
+struct store_listing {
+    uint64_t *hashes; /* Of all names, sorted. */
+    size_t count, capacity;
+    struct links *links;
+};
+bool tide__listing_has(const struct store_listing *listing, struct tide_slice name);
+
+struct gc_run {
+    struct tide_ingester *ingester;
+    uint32_t shard;
+    enum tier tier;
+    bool needs_manifest[TIERS]; /* A mark must be in this tier's manifest before it is due. */
+    const struct store_listing *listing; /* NULL unless this is a sweep. */
+    bool may_delete;                     /* The writer is established. */
+
+    /* The result. */
+    uint64_t restorable_bytes;
+    bool has_more; /* Further marks will be due soon. */
+};
+/* Makes the marks final whose delay is over. Errors: those of tide__history_propose(). */
+TIDE_CHECK_RESULT enum tide_err tide__gc_finalize(struct gc_run *run);
+/* Deletes the objects of the final marks that are due, and drops these marks. Errors with diag:
+ * those of the store and of tide__history_propose(). */
+TIDE_CHECK_RESULT enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag);
+/* Returns whether the final marks of a shard take much space in the hot store. */
+bool tide__gc_is_urgent(struct shard_state *state);
+/* Gives sink the marked blocks whose objects the shard still needs. Under state->lock. */
+void tide__gc_list_pending(const struct shard_state *state, const struct tide_catalog_sink *sink);
+
+/* ---- sweep.c ---- */
+
+/* Compares a store with the catalogs of the shards that this node leads. */
+struct sweep {
+    struct tide_ingester *ingester;
+    enum tier tier;
+    struct store_listing listing;
+    struct tide_buf unlisted; /* Old objects that their shard lacked. A NUL follows each name. */
+    uint64_t missing, unreferenced; /* Counted by tide__sweep_shard(). */
+    enum tide_err err;
+};
+/* Lists the store. Call tide__sweep_end() also after an error. Errors with diag: those of the
+ * store.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__sweep_begin(struct sweep *sweep, const _Atomic bool *stop,
+                                                  struct tide_diag *diag);
+/* Counts and logs the missing blocks and the unreferenced objects of a shard. */
+void tide__sweep_shard(struct sweep *sweep, uint32_t shard);
+void tide__sweep_end(struct sweep *sweep);
+
+/* ---- worker.c ---- */
+
+/* Makes a worker for each tier; does nothing without an object store. Errors: TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__history_new(struct tide_ingester *ingester);
+/* Starts their threads. The shards must be open, and the flusher must have made its folder. */
+TIDE_CHECK_RESULT enum tide_err tide__history_start(struct tide_ingester *ingester);
+/* Stops the threads. The functions below can still be called. */
+void tide__history_stop(struct tide_ingester *ingester);
+void tide__history_free(struct tide_ingester *ingester);
+
+/* Checks the hot store with tide__ownership_check(), and logs when flushes pause and resume. */
+TIDE_CHECK_RESULT enum tide_err tide__history_check_store(struct tide_ingester *ingester,
+                                                          struct tide_diag *diag);
+/* Checks that a shard may add blocks to a tier. The first call of a leader compares the shard with
+ * the store, and adopts what it lacks. Errors with diag: TIDE_ERR_EXISTS, it is fenced;
+ * TIDE_ERR_FORBIDDEN, the store is read-only; those of tide__writer_step(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_check_writer(struct tide_ingester *ingester,
+                                                           enum tier tier, uint32_t shard,
+                                                           struct tide_diag *diag);
+/* Checks that a shard has been compared with the hot store, so that it lacks none of its blocks.
+ * Errors with diag: those of tide__writer_step(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_check_current(struct tide_ingester *ingester,
+                                                            uint32_t shard, struct tide_diag *diag);
+/* Returns whether a shard may not add blocks to the hot store, as far as that is known. */
+bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard);
+/* Writes the manifest of a shard in the hot store now, and deletes what is due. Errors with diag:
+ * those of tide__writer_step(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,
+                                                   struct tide_diag *diag);
+/* Waits a few seconds at most until the present state of a shard is in a manifest. */
+void tide__history_await(struct tide_ingester *ingester, uint32_t shard);
+/* Ends the wait of the active writers of a shard for other copies, on the word of an operator. */
+void tide__history_establish(struct tide_ingester *ingester, uint32_t shard);
+/* Makes the workers sweep their stores soon. */
+void tide__history_sweep_soon(struct tide_ingester *ingester);
+
+/* ---- requests.c: what operators ask of a shard that this node leads ---- */
+
+struct undelete {
+    struct tide_slice tenant; /* Empty: all. */
+    bool of_deletions;        /* It reverts deletions. Otherwise it reverts the retention. */
+    int64_t within_ms;        /* It reverts what has happened in this much uptime. */
+    bool is_dry_run;
+};
+struct undelete_result {
+    uint64_t blocks, bytes, tombstones;
+    uint64_t
+        expired_blocks; /* The retention in force would remove them again, so they stay marked. */
+    uint64_t missing_blocks; /* Their objects are gone. */
+};
+/* These have the errors, with diag, of tide__history_check_writer() and of tide__history_edit(),
+ * and TIDE_ERR_UNSUPPORTED below format level 8. */
+TIDE_CHECK_RESULT enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
+                                               const struct undelete *request,
+                                               struct undelete_result *out, struct tide_diag *diag);
+/* Has the marked blocks of a tenant deleted now; an empty tenant stands for all. With `force`, the
+ * leader does not wait for other copies either. Sets blocks and bytes of the result to those that
+ * were restorable. */
+TIDE_CHECK_RESULT enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard,
+                                            struct tide_slice tenant, bool force,
+                                            struct undelete_result *out, struct tide_diag *diag);
+/* Deletes an object that no shard lists. Further error: TIDE_ERR_INVALID, one may need it. */
+TIDE_CHECK_RESULT enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester,
+                                                          uint32_t shard, const char *name,
+                                                          struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,393 @@
+/* The objects that hold manifests: their names, their encoding, and reading a chain of them. The
+ * format is in docs/format/manifest.md. */
+#include "history_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/file.h"
+#include "tide/base/hash.h"
+#include "tide/base/mem.h"
+#include "tide/base/thread.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define MAGIC "TIDEMNFT"
+#define CRC_BYTES 4u
+#define NAME_BYTES 96u
+/* A shard's blocks, marks, tombstones, rules and dashboards take less than half of this. */
+#define OBJECT_BYTES_MAX ((uint64_t)1 << 30)
+/* Numbers and indexes beyond this are corrupt. The limit keeps sums of them from overflowing. */
+#define NUMBER_MAX (UINT64_C(1) << 60)
+/* So many manifests of a chain are fetched at the same time. */
+#define FETCHES_MAX 32u
+
+/* ---- Names ---- */
+
+static const char *name_of(const struct manifest_object *object, char out[NAME_BYTES])
+{
+    snprintf(out, NAME_BYTES, TIDE__MANIFEST_PREFIX "%" PRIu32 "/%020" PRIu64 "-%016" PRIx64 ".%s",
+             object->shard, object->id.number, object->id.chain,
+             object->is_snapshot ? "snapshot" : "delta");
+    return out;
+}
+
+/* Returns false unless the name is exactly one that name_of() writes. */
+static bool parse_name(const char *name, struct manifest_object *out)
+{
+    char again[NAME_BYTES];
+
+    /* NOLINTNEXTLINE(cert-err34-c): the comparison below finds any number that was misread. */
+    if (sscanf(name, TIDE__MANIFEST_PREFIX "%4" SCNu32 "/%20" SCNu64 "-%16" SCNx64, &out->shard,
+               &out->id.number, &out->id.chain) != 3)
+        return false;
+    out->is_snapshot = tide_slice_ends(tide_slice_str(name), TIDE_SLICE(".snapshot"));
+    return out->shard < TIDE_SHARDS_MAX && out->id.number > 0 && out->id.number < NUMBER_MAX &&
+           strcmp(name, name_of(out, again)) == 0;
+}
+
+int tide__manifest_id_compare(struct manifest_id a, struct manifest_id b)
+{
+    if (a.number != b.number)
+        return a.number < b.number ? -1 : 1;
+    return (a.chain > b.chain) - (a.chain < b.chain);
+}
+
+/* ---- Listing ---- */
+
+struct listing {
+    struct manifest_list *out;
+    enum tide_err err;
+};
+
+static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct listing *listing = context;
+    struct manifest_list *out = listing->out;
+    struct manifest_object object;
+
+    (void)size, (void)modified_ms;
+    if (!parse_name(name, &object))
+        return true;
+    listing->err =
+        tide_mem_grow((void **)&out->list, &out->capacity, out->count + 1, sizeof(object));
+    if (listing->err == TIDE_OK)
+        out->list[out->count++] = object;
+    return listing->err == TIDE_OK;
+}
+
+static int by_shard_and_id(const void *a, const void *b)
+{
+    const struct manifest_object *x = a, *y = b;
+
+    if (x->shard != y->shard)
+        return x->shard < y->shard ? -1 : 1;
+    return tide__manifest_id_compare(x->id, y->id);
+}
+
+enum tide_err tide__manifests_list(struct tide_objects *store, uint32_t shard,
+                                   struct manifest_list *out, struct tide_diag *diag)
+{
+    struct listing listing = {out, TIDE_OK};
+    char prefix[NAME_BYTES] = TIDE__MANIFEST_PREFIX;
+    enum tide_err err;
+
+    if (shard != TIDE__ALL_SHARDS)
+        snprintf(prefix, sizeof(prefix), TIDE__MANIFEST_PREFIX "%" PRIu32 "/", shard);
+    err = tide_objects_list(store, prefix, see_object, &listing, diag);
+    tide_sort(out->list, out->count, sizeof(*out->list), by_shard_and_id);
+    return err == TIDE_OK ? listing.err : err;
+}
+
+const struct manifest_object *tide__manifests_find_snapshot(const struct manifest_list *manifests,
+                                                            const struct manifest_object *last)
+{
+    uint64_t wanted = last->id.number;
+
+    TIDE_ASSERT(last >= manifests->list && last < manifests->list + manifests->count);
+    for (size_t i = (size_t)(last - manifests->list) + 1; i-- > 0;) {
+        const struct manifest_object *object = &manifests->list[i];
+
+        if (object->shard != last->shard || object->id.chain != last->id.chain)
+            continue;
+        if (object->id.number != wanted)
+            return NULL;
+        if (object->is_snapshot)
+            return object;
+        wanted--;
+    }
+    return NULL;
+}
+
+/* ---- Encoding ---- */
+
+/* Each manifest of a chain is needed to read the later ones. So an object has its content twice,
+ * and a flipped bit costs nothing. */
+void tide__manifest_encode(const History__Manifest *manifest, struct tide_buf *out)
+{
+    struct tide_buf half = {0};
+
+    tide_buf_slice(&half, TIDE_SLICE(MAGIC));
+    tide_proto_write(manifest, &half);
+    tide_buf_u32(&half, tide_crc32c(0, tide_buf_view(&half)));
+    tide_buf_slice(out, tide_buf_view(&half));
+    tide_buf_slice(out, tide_buf_view(&half));
+    out->failed = out->failed || half.failed;
+    tide_buf_deinit(&half);
+}
+
+/* Gets the message in the next half of an object. Returns whether that half is intact. */
+static bool read_half(struct tide_reader *object, size_t half_bytes, struct tide_slice *message)
+{
+    const size_t magic_bytes = sizeof(MAGIC) - 1;
+    struct tide_slice covered;
+    uint32_t crc;
+
+    if (half_bytes < magic_bytes + CRC_BYTES)
+        return false;
+    covered = tide_get_slice(object, half_bytes - CRC_BYTES);
+    crc = tide_get_u32(object);
+    if (object->failed || tide_crc32c(0, covered) != crc ||
+        !tide_slice_starts(covered, TIDE_SLICE(MAGIC)))
+        return false;
+    *message = (struct tide_slice){covered.ptr + magic_bytes, covered.len - magic_bytes};
+    return true;
+}
+
+enum tide_err tide__manifest_decode(struct tide_slice bytes, struct tide_arena *arena,
+                                    const History__Manifest **out, struct tide_diag *diag)
+{
+    struct tide_reader object = tide_reader(bytes);
+    const History__Manifest *manifest;
+    struct tide_slice message;
+    bool is_intact = false;
+    enum tide_err err = TIDE_OK;
+
+    for (int half = 0; half < 2 && !is_intact; half++)
+        is_intact = read_half(&object, bytes.len / 2, &message);
+    if (!is_intact)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the checksums of both halves are wrong");
+    manifest = tide_proto_read(&history__manifest__descriptor, message, arena, &err);
+    if (manifest == NULL)
+        return tide_diag_err(diag, err, "%s", tide_err_text(err));
+    if (manifest->format_level > tide_format_supported())
+        return tide_format_check(manifest->format_level, "the manifest", manifest->program, diag);
+    if (manifest->id == NULL || manifest->catalog_index >= NUMBER_MAX ||
+        manifest->catalog_index % 2 != 0 || manifest->uptime_ms < 0 ||
+        (uint64_t)manifest->uptime_ms >= NUMBER_MAX || manifest->tenure_ms < 0)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a number in its header is out of range");
+    *out = manifest;
+    return TIDE_OK;
+}
+
+static bool has_valid_routing(const History__Description *description, uint32_t shard)
+{
+    const uint32_t initial_count = description->initial_shards;
+
+    if (initial_count == 0 || initial_count > TIDE_SHARDS_MAX ||
+        description->n_splits != (shard < initial_count ? 0 : shard + 1 - initial_count))
+        return false;
+    for (size_t i = 0; i < description->n_splits; i++)
+        if (description->splits[i]->parent >= initial_count + i ||
+            description->splits[i]->position == 0)
+            return false;
+    return true;
+}
+
+enum tide_err tide__manifest_description(const History__Manifest *snapshot,
+                                         struct tide_arena *arena, const History__Description **out)
+{
+    enum tide_err err = TIDE_OK;
+    const History__Description *description = tide_proto_read(
+        &history__description__descriptor, tide_proto_slice(snapshot->description), arena, &err);
+
+    if (description == NULL)
+        return err;
+    if (description->range == NULL || description->settings == NULL ||
+        !has_valid_routing(description, snapshot->shard) ||
+        !tide_settings_valid(tide_proto_slice(description->cluster_settings)))
+        return TIDE_ERR_CORRUPT;
+    *out = description;
+    return TIDE_OK;
+}
+
+/* ---- One object ---- */
+
+enum tide_err tide__manifest_put(struct tide_objects *store, const History__Manifest *manifest,
+                                 const char *temp_path, uint64_t *bytes, struct tide_diag *diag)
+{
+    const struct manifest_object object = {.shard = manifest->shard,
+                                           .id = {manifest->id->number, manifest->id->chain},
+                                           .is_snapshot = manifest->description.len > 0};
+    struct tide_buf encoded = {0};
+    char name[NAME_BYTES];
+    enum tide_err err;
+
+    tide__manifest_encode(manifest, &encoded);
+    err = tide_buf_ok(&encoded);
+    if (err == TIDE_OK)
+        err = tide_file_save(temp_path, tide_buf_view(&encoded), diag);
+    if (err == TIDE_OK)
+        err = tide_objects_put(store, name_of(&object, name), temp_path, diag);
+    (void)unlink(temp_path);
+    *bytes = encoded.len;
+    tide_buf_deinit(&encoded);
+    return err;
+}
+
+static enum tide_err download(struct tide_objects *store, const struct manifest_object *object,
+                              struct tide_buf *out, struct tide_diag *diag)
+{
+    struct tide_blob blob;
+    char name[NAME_BYTES];
+    enum tide_err err = tide_objects_get(store, name_of(object, name), &blob, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (blob.size > OBJECT_BYTES_MAX)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s is too large for a manifest", name);
+    else if (blob.size > 0)
+        err = blob.read(blob.context, 0, (size_t)blob.size, out, diag);
+    tide_blob_close(&blob);
+    return err;
+}
+
+/* Decodes an object, and checks that it is the one that its name says. */
+static enum tide_err decode_named(const struct manifest_object *object, struct tide_slice bytes,
+                                  struct tide_arena *arena, const History__Manifest **out,
+                                  struct tide_diag *diag)
+{
+    struct tide_diag why = {{0}};
+    char name[NAME_BYTES];
+    const enum tide_err err = tide__manifest_decode(bytes, arena, out, &why);
+
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "%s: %s", name_of(object, name), why.text);
+    if ((*out)->shard != object->shard || (*out)->id->number != object->id.number ||
+        (*out)->id->chain != object->id.chain ||
+        ((*out)->description.len > 0) != object->is_snapshot)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s has the content of another manifest",
+                             name_of(object, name));
+    return TIDE_OK;
+}
+
+enum tide_err tide__manifest_get(struct tide_objects *store, const struct manifest_object *object,
+                                 struct tide_arena *arena, const History__Manifest **out,
+                                 struct tide_diag *diag)
+{
+    struct tide_buf bytes = {0};
+    enum tide_err err = download(store, object, &bytes, diag);
+
+    if (err == TIDE_OK)
+        err = decode_named(object, tide_buf_view(&bytes), arena, out, diag);
+    tide_buf_deinit(&bytes);
+    return err;
+}
+
+enum tide_err tide__manifest_remove(struct tide_objects *store,
+                                    const struct manifest_object *object, struct tide_diag *diag)
+{
+    char name[NAME_BYTES];
+
+    return tide_objects_remove(store, name_of(object, name), diag);
+}
+
+/* ---- Chains ---- */
+
+struct fetched {
+    struct tide_objects *store;
+    struct manifest_object object;
+    struct tide_buf bytes;
+    enum tide_err err;
+    struct tide_diag diag;
+};
+
+static bool fetch_one(void *context, size_t i)
+{
+    struct fetched *fetched = &((struct fetched *)context)[i];
+
+    fetched->err = download(fetched->store, &fetched->object, &fetched->bytes, &fetched->diag);
+    return true;
+}
+
+static enum tide_err apply_fetched(struct chain *chain, const struct fetched *fetched,
+                                   struct tide_diag *diag)
+{
+    const History__Manifest *manifest;
+    struct tide_arena *arena;
+    char name[NAME_BYTES];
+    enum tide_err err;
+
+    if (fetched->err != TIDE_OK)
+        return tide_diag_err(diag, fetched->err, "%s", fetched->diag.text);
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = decode_named(&fetched->object, tide_buf_view(&fetched->bytes), arena, &manifest, diag);
+    if (err == TIDE_OK && fetched->object.is_snapshot)
+        err = tide__manifest_description(manifest, chain->arena, &chain->description);
+    if (err == TIDE_OK)
+        err = tide__history_apply(&chain->history, manifest);
+    tide_arena_free(arena);
+    if (err != TIDE_OK)
+        tide_diag_set(diag, "%s: %s", name_of(&fetched->object, name), tide_err_text(err));
+    return err;
+}
+
+/* Fetches the manifests of a chain with so many numbers from `first` on, and applies them. */
+static enum tide_err read_batch(struct tide_objects *store, const struct manifest_object *snapshot,
+                                uint64_t first, size_t count, struct chain *chain,
+                                struct tide_diag *diag)
+{
+    struct fetched *batch = tide_mem_array(count, sizeof(*batch));
+    enum tide_err err = TIDE_OK;
+
+    if (batch == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++) {
+        batch[i].store = store;
+        batch[i].object = (struct manifest_object){.shard = snapshot->shard,
+                                                   .id = {first + i, snapshot->id.chain},
+                                                   .is_snapshot = first + i == snapshot->id.number};
+    }
+    tide_thread_parallel_for(&tide_thread_pool_io, count, fetch_one, batch);
+    for (size_t i = 0; i < count; i++) {
+        if (err == TIDE_OK)
+            err = apply_fetched(chain, &batch[i], diag);
+        tide_buf_deinit(&batch[i].bytes);
+    }
+    tide_mem_free(batch);
+    return err;
+}
+
+enum tide_err tide__chain_read(struct tide_objects *store, const struct manifest_list *manifests,
+                               const struct manifest_object *last, struct chain *out,
+                               struct tide_diag *diag)
+{
+    const struct manifest_object *snapshot = tide__manifests_find_snapshot(manifests, last);
+    char name[NAME_BYTES];
+    enum tide_err err = TIDE_OK;
+
+    *out = (struct chain){.last = *last, .arena = tide_arena_new(0)};
+    if (out->arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (snapshot == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a manifest before %s is missing",
+                             name_of(last, name));
+    for (uint64_t number = snapshot->id.number; err == TIDE_OK && number <= last->id.number;
+         number += FETCHES_MAX) {
+        const uint64_t left = last->id.number - number + 1;
+
+        err = read_batch(store, snapshot, number, left < FETCHES_MAX ? (size_t)left : FETCHES_MAX,
+                         out, diag);
+    }
+    TIDE_ASSERT(err != TIDE_OK || out->description != NULL);
+    return err;
+}
+
+void tide__chain_deinit(struct chain *chain)
+{
+    tide__history_deinit(&chain->history);
+    tide_arena_free(chain->arena);
+    chain->arena = NULL;
+}

@@ -1,0 +1,336 @@
+/* What operators ask about the blocks that a shard no longer lists: to undelete them, to purge
+ * them, and to remove an unreferenced object. */
+#include "history_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+
+/* An edit is tried so often, because flushes and compactions change the catalog meanwhile. */
+#define EDIT_TRIES 10u
+/* The uptime advances once a minute, so an age may seem that much higher than it is. */
+#define UPTIME_STEP_MS 60000
+/* How long a removal waits for blocks that are being published. Flushes wait for it. */
+#define PUBLISH_WAIT_MS 5000
+#define PUBLISH_POLL_MS 5
+
+static const struct mark no_mark = {.state = MARK_NONE};
+
+/* One attempt to change the history of a shard. */
+struct attempt {
+    struct tide_ingester *ingester;
+    struct shard_state *state;
+    const struct undelete *request;
+    const struct history *before;
+    struct history *after; /* A copy of `before`, which is changed. */
+    struct undelete_result result;
+    struct tide_diag *diag;
+};
+
+static bool is_of_tenant(const struct attempt *attempt, struct tide_slice tenant)
+{
+    return attempt->request->tenant.len == 0 || tide_slice_eq(attempt->request->tenant, tenant);
+}
+
+static bool is_recent(const struct attempt *attempt, int64_t uptime_ms)
+{
+    return tide_wrapping_sub(attempt->before->live.uptime_ms, uptime_ms) <=
+           tide_saturating_add(attempt->request->within_ms, UPTIME_STEP_MS);
+}
+
+/* ---- Undeleting ---- */
+
+/* Tombstones with a step hide results of rules that were computed again. No user asked for them. */
+static bool is_reverted(const struct attempt *attempt, const struct tombstone *stone)
+{
+    return attempt->request->of_deletions && stone->tombstone.step_ms == 0 &&
+           is_of_tenant(attempt, stone->tombstone.tenant) && is_recent(attempt, stone->added_ms);
+}
+
+static bool has_reverted_tombstone(const struct attempt *attempt, const struct catalog *list,
+                                   const struct tide_block_entry *entry)
+{
+    for (size_t i = 0; i < list->tombstone_count; i++)
+        if (is_reverted(attempt, list->tombstones[i]) &&
+            tide__tombstone_hides(&list->tombstones[i]->tombstone, entry))
+            return true;
+    return false;
+}
+
+/* Retention by selector and of traces erases data in compactions, so those blocks come back, too.
+ * What users have deleted in them stays hidden by its tombstones. */
+static bool is_wanted(const struct attempt *attempt, const struct block *block)
+{
+    if (block->mark.state != MARK_RESTORABLE || !is_of_tenant(attempt, block->entry.tenant))
+        return false;
+    if (!attempt->request->of_deletions)
+        return is_recent(attempt, block->mark.marked_ms);
+    return block->mark.reason == MARK_ERASED &&
+           (has_reverted_tombstone(attempt, &attempt->before->live, &block->entry) ||
+            has_reverted_tombstone(attempt, &attempt->before->marked, &block->entry));
+}
+
+/* Collects the wanted blocks that still exist, and that the retention would not remove again. */
+static enum tide_err find_restorable(struct attempt *attempt, struct catalog *out)
+{
+    const struct catalog *marked = &attempt->before->marked;
+    struct shard_state *state = attempt->state;
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const struct expiry expiry = {.now_ms = now_ms, .newest_ms = now_ms, .range = &state->range};
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
+        if (is_wanted(attempt, marked->list[i]))
+            err = tide__catalog_add(out, &marked->list[i]->entry);
+    attempt->result.expired_blocks = out->count;
+    pthread_rwlock_rdlock(&state->lock);
+    tide__catalog_expire(out, &state->settings, &expiry);
+    pthread_rwlock_unlock(&state->lock);
+    attempt->result.expired_blocks -= out->count;
+    for (size_t i = out->count; err == TIDE_OK && i-- > 0;) {
+        const struct tide_slice name = tide__catalog_at(out, i)->name;
+        bool exists = true;
+
+        err = tide__block_exists(attempt->ingester, name, &exists, attempt->diag);
+        if (!exists)
+            attempt->result.missing_blocks += tide__catalog_remove(out, name);
+    }
+    return err;
+}
+
+static void drop_reverted(struct attempt *attempt, struct catalog *list)
+{
+    for (size_t i = list->tombstone_count; i-- > 0;) {
+        if (!is_reverted(attempt, list->tombstones[i]))
+            continue;
+        tide__tombstones_remove(list, i);
+        attempt->result.tombstones++;
+    }
+}
+
+/* Makes the tombstones live again that hide data of the restored blocks. */
+static enum tide_err revive_tombstones(struct history *history, const struct catalog *restored)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = history->marked.tombstone_count; err == TIDE_OK && i-- > 0;) {
+        const struct tombstone *stone = history->marked.tombstones[i];
+
+        if (!tide__tombstone_needed(restored, &stone->tombstone))
+            continue;
+        err = tide__tombstones_copy(&history->live, stone, stone->tombstone.index);
+        tide__tombstones_remove(&history->marked, i);
+    }
+    return err;
+}
+
+static enum tide_err undelete(struct attempt *attempt)
+{
+    struct history *after = attempt->after;
+    struct catalog restored = {.count = 0};
+    enum tide_err err = find_restorable(attempt, &restored);
+
+    if (err == TIDE_OK && after->live.count + restored.count > TIDE__BLOCKS_MAX)
+        err = tide_diag_err(attempt->diag, TIDE_ERR_LIMIT, "the shard would have too many blocks");
+    for (size_t i = 0; err == TIDE_OK && i < restored.count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(&restored, i);
+
+        err = tide__catalog_put(&after->live, entry, no_mark);
+        (void)tide__catalog_remove(&after->marked, entry->name);
+    }
+    attempt->result.blocks = restored.count;
+    attempt->result.bytes = restored.bytes;
+    drop_reverted(attempt, &after->live);
+    drop_reverted(attempt, &after->marked);
+    if (err == TIDE_OK)
+        err = revive_tombstones(after, &restored);
+    tide__catalog_deinit(&restored);
+    return err;
+}
+
+/* ---- Purging ---- */
+
+static enum tide_err purge(struct attempt *attempt)
+{
+    const struct catalog *marked = &attempt->after->marked;
+
+    for (size_t i = 0; i < marked->count; i++) {
+        struct block *block = marked->list[i];
+
+        if (block->mark.state != MARK_RESTORABLE || !is_of_tenant(attempt, block->entry.tenant))
+            continue;
+        block->mark.state = MARK_FINAL;
+        attempt->result.blocks++;
+        attempt->result.bytes += tide_block_part(&block->entry, block->entry.bytes);
+    }
+    return TIDE_OK;
+}
+
+/* Tells this leader's garbage collection not to wait for the readers of the final marks. A query
+ * begins again if a block that it reads is gone. */
+static void skip_readers(const struct attempt *attempt, uint32_t shard)
+{
+    struct shard_state *state = tide__history_led_state(attempt->ingester, shard);
+
+    if (state == NULL)
+        return;
+    pthread_rwlock_rdlock(&state->lock);
+    for (size_t i = 0; i < state->marked.count; i++) {
+        struct block *block = state->marked.list[i];
+
+        if (block->mark.state == MARK_FINAL && is_of_tenant(attempt, block->entry.tenant))
+            atomic_store(&block->is_purged, true);
+    }
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+}
+
+/* ---- Both ---- */
+
+static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
+                              enum tide_err (*change)(struct attempt *attempt))
+{
+    struct history before = {.kv = {0}}, after = {.kv = {0}};
+    enum tide_err err =
+        tide__confirmed_state(attempt->ingester, shard, &attempt->state, attempt->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    attempt->before = &before;
+    attempt->after = &after;
+    attempt->result = (struct undelete_result){.blocks = 0};
+    err = tide__history_copy(attempt->state, shard, &before);
+    if (err == TIDE_OK)
+        err = tide__history_copy(attempt->state, shard, &after);
+    if (err == TIDE_OK && before.live.last != after.live.last)
+        err = TIDE_ERR_CONFLICT;
+    if (err == TIDE_OK)
+        err = change(attempt);
+    if (err == TIDE_OK && !attempt->request->is_dry_run &&
+        attempt->result.blocks + attempt->result.tombstones > 0)
+        err = tide__history_edit(attempt->ingester, shard, &before, &after,
+                                 (History__Edit)HISTORY__EDIT__INIT);
+    tide__history_deinit(&before);
+    tide__history_deinit(&after);
+    tide__state_unref(attempt->state);
+    attempt->before = attempt->after = NULL;
+    return err;
+}
+
+static enum tide_err edit(struct attempt *attempt, uint32_t shard,
+                          enum tide_err (*change)(struct attempt *attempt))
+{
+    enum tide_err err;
+
+    if (tide_format() < TIDE_FORMAT_MANIFESTS)
+        return tide_diag_err(attempt->diag, TIDE_ERR_UNSUPPORTED,
+                             "this needs format level %u: finish the upgrade first",
+                             TIDE_FORMAT_MANIFESTS);
+    err = tide__history_check_writer(attempt->ingester, TIER_HOT, shard, attempt->diag);
+    if (err != TIDE_OK)
+        return err;
+    err = TIDE_ERR_CONFLICT;
+    for (unsigned i = 0; err == TIDE_ERR_CONFLICT && i < EDIT_TRIES; i++)
+        err = try_edit(attempt, shard, change);
+    if (err == TIDE_OK)
+        tide__history_await(attempt->ingester, shard);
+    return err;
+}
+
+enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
+                             const struct undelete *request, struct undelete_result *out,
+                             struct tide_diag *diag)
+{
+    struct attempt attempt = {.ingester = ingester, .request = request, .diag = diag};
+    const enum tide_err err = edit(&attempt, shard, undelete);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = attempt.result;
+    if (!request->is_dry_run && out->blocks + out->tombstones > 0)
+        tide_log(TIDE_LOG_INFO, "ingester", "undeleted data on request",
+                 "shard=%u blocks=%llu tombstones=%llu", shard, (unsigned long long)out->blocks,
+                 (unsigned long long)out->tombstones);
+    return TIDE_OK;
+}
+
+enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard, struct tide_slice tenant,
+                          bool force, struct undelete_result *out, struct tide_diag *diag)
+{
+    const struct undelete request = {.tenant = tenant};
+    struct attempt attempt = {.ingester = ingester, .request = &request, .diag = diag};
+    const enum tide_err err = edit(&attempt, shard, purge);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = attempt.result;
+    if (out->blocks > 0)
+        tide_log(TIDE_LOG_INFO, "ingester",
+                 "purged marked blocks on request; they can no longer be undeleted",
+                 "shard=%u blocks=%llu", shard, (unsigned long long)out->blocks);
+    skip_readers(&attempt, shard);
+    if (force)
+        tide__history_establish(ingester, shard);
+    tide__history_sweep_soon(ingester); /* Only a sweep deletes shared blocks. */
+    return TIDE_OK;
+}
+
+/* ---- Unreferenced objects ---- */
+
+/* The caller holds publish_lock, under which leaders check that a block exists and publish it. So
+ * the block is either listed by now, or its publication fails and its sources stay. */
+static enum tide_err remove_locked(struct tide_ingester *ingester, uint32_t shard, const char *name,
+                                   struct tide_diag *diag)
+{
+    const struct tide_slice wanted = tide_slice_str(name);
+    const bool has_own_link =
+        tide__tier_of(wanted) == TIER_HOT && tide_objects_is_peerstore(ingester->options.objects);
+    const _Atomic bool stop = false;
+    struct shard_state *state;
+    bool is_needed;
+    enum tide_err err = tide__confirmed_state(ingester, shard, &state, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_rdlock(&state->lock);
+    is_needed =
+        tide__catalog_has(&state->blocks, wanted) || tide__catalog_has(&state->marked, wanted);
+    pthread_rwlock_unlock(&state->lock);
+    if (!is_needed && !has_own_link && state->routing_epoch != 0) {
+        struct links *links = tide__links_new(ingester, &stop);
+
+        is_needed = tide__links_find(links, shard, state->routing_epoch, name) != LINK_UNUSED;
+        tide__links_free(links);
+    }
+    tide__state_unref(state);
+    if (is_needed)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%s is not unreferenced: a shard lists it, or may list it", name);
+    return tide_objects_remove(ingester->options.objects, name, diag);
+}
+
+enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester, uint32_t shard,
+                                        const char *name, struct tide_diag *diag)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + PUBLISH_WAIT_MS;
+    uint32_t owner;
+    enum tide_err err;
+
+    if (!tide_block_name_shard(name, &owner) || owner != shard)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not a block of shard %u", name, shard);
+    err = tide__history_check_writer(ingester, tide__tier_of(tide_slice_str(name)), shard, diag);
+    if (err != TIDE_OK)
+        return err;
+    while (pthread_rwlock_trywrlock(&ingester->publish_lock) != 0) {
+        if (tide_clock_mono_ms() >= until_ms)
+            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                                 "blocks are being published: try again");
+        tide_clock_sleep_ms(PUBLISH_POLL_MS);
+    }
+    err = remove_locked(ingester, shard, name, diag);
+    pthread_rwlock_unlock(&ingester->publish_lock);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "ingester", "deleted a block", "block=%s reason=unreferenced",
+                 name);
+    return err;
+}

@@ -1,0 +1,93 @@
+/* What kind of store each tier has. */
+#include "history_private.h"
+
+#include "tide/base/file.h"
+#include "tide/object/migration.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+/* A disk lacks space if less than one part in so many is free, or less than so many reserves. */
+#define FREE_PART_MIN 10u
+#define FREE_RESERVES_MIN 4u
+
+struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *objects = ingester->options.objects;
+
+    if (objects == NULL || !tide_objects_is_configured(objects))
+        return NULL;
+    return tier == TIER_HOT ? tide_objects_current(objects) : tide_objects_cold(objects);
+}
+
+bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *store = tide__tier_store(ingester, tier);
+
+    return store != NULL && !tide_objects_is_peerstore(store) &&
+           tide_format() >= TIDE_FORMAT_MANIFESTS;
+}
+
+/* Returns whether a folder is a symbolic link, or on another file system than dir. */
+static bool leads_elsewhere(const char *folder, const char *dir)
+{
+    struct stat inner, outer;
+
+    return lstat(folder, &inner) == 0 && stat(dir, &outer) == 0 &&
+           (S_ISLNK(inner.st_mode) || inner.st_dev != outer.st_dev);
+}
+
+bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *store = tide__tier_store(ingester, tier);
+    const size_t len = strlen(ingester->data_dir);
+    char folder[TIDE_OBJECT_PATH_BYTES];
+
+    if (store == NULL || tide_objects_is_peerstore(store))
+        return true;
+    return tide_objects_folder(store, folder) && strncmp(folder, ingester->data_dir, len) == 0 &&
+           folder[len] == '/' && !leads_elsewhere(folder, ingester->data_dir);
+}
+
+bool tide__stores_are_read_only(const struct tide_ingester *ingester)
+{
+    struct tide_objects *store = tide__tier_store(ingester, TIER_HOT);
+
+    return store != NULL && tide_objects_is_read_only(store);
+}
+
+bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *store = tide__tier_store(ingester, tier);
+    char folder[TIDE_OBJECT_PATH_BYTES];
+    uint64_t size, free_bytes;
+
+    if (store == NULL)
+        return false;
+    if (tide_objects_is_peerstore(store))
+        snprintf(folder, sizeof(folder), "%s", ingester->data_dir);
+    else if (!tide_objects_folder(store, folder))
+        return false;
+    if (tide_file_disk_bytes(folder, &size, &free_bytes, NULL) != TIDE_OK)
+        return false;
+    return free_bytes < size / FREE_PART_MIN ||
+           free_bytes / FREE_RESERVES_MIN < ingester->options.disk_free_bytes_min;
+}
+
+enum tide_err tide__block_exists(const struct tide_ingester *ingester, struct tide_slice name,
+                                 bool *exists, struct tide_diag *diag)
+{
+    struct tide_diag why = {{0}};
+    struct tide_block_name own;
+    struct tide_blob blob;
+    enum tide_err err;
+
+    snprintf(own.text, sizeof(own.text), "%.*s", TIDE_SLICE_ARGS(name));
+    err = tide_objects_get(ingester->options.objects, own.text, &blob, &why);
+    if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
+        return tide_diag_err(diag, err, "cannot tell whether %s exists: %s", own.text, why.text);
+    if (err == TIDE_OK)
+        tide_blob_close(&blob);
+    *exists = err == TIDE_OK;
+    return TIDE_OK;
+}

@@ -1,0 +1,173 @@
+/* Compares a store with the catalogs: finds listed blocks that are missing from the store, and
+ * objects that no catalog lists. It deletes nothing. */
+#include "history_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/compare.h"
+#include "tide/base/hash.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+
+/* Limit for the blocks of a shard that are looked up one by one if a listing lacks them: they may
+ * be newer than the listing. */
+#define SUSPECTS_MAX 100u
+/* Limit for the names of unlisted objects in memory. Further ones are not counted. */
+#define UNLISTED_BYTES_MAX ((size_t)16 << 20)
+
+/* Returns whether a state has a block of this name, live or marked. */
+static bool is_listed(struct shard_state *state, const char *name)
+{
+    bool listed;
+
+    pthread_rwlock_rdlock(&state->lock);
+    listed = tide__catalog_has(&state->blocks, tide_slice_str(name)) ||
+             tide__catalog_has(&state->marked, tide_slice_str(name));
+    pthread_rwlock_unlock(&state->lock);
+    return listed;
+}
+
+/* ---- Listing ---- */
+
+static void note_if_unlisted(struct sweep *sweep, uint32_t shard, const char *name)
+{
+    struct shard_state *state = tide__history_led_state(sweep->ingester, shard);
+
+    if (state != NULL && !is_listed(state, name) && sweep->unlisted.len < UNLISTED_BYTES_MAX)
+        tide_buf_add(&sweep->unlisted, name, strlen(name) + 1);
+    tide__state_unref(state);
+}
+
+static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct sweep *sweep = context;
+    struct store_listing *listing = &sweep->listing;
+    uint32_t shard;
+
+    (void)size;
+    if (!tide_block_name_shard(name, &shard) || tide__tier_of(tide_slice_str(name)) != sweep->tier)
+        return true;
+    sweep->err = tide_mem_grow((void **)&listing->hashes, &listing->capacity, listing->count + 1,
+                               sizeof(*listing->hashes));
+    if (sweep->err != TIDE_OK)
+        return false;
+    listing->hashes[listing->count++] = tide_hash64(tide_slice_str(name), 0);
+    if (modified_ms < tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS)
+        note_if_unlisted(sweep, shard, name);
+    return true;
+}
+
+enum tide_err tide__sweep_begin(struct sweep *sweep, const _Atomic bool *stop,
+                                struct tide_diag *diag)
+{
+    struct store_listing *listing = &sweep->listing;
+    struct tide_objects *store = tide__tier_store(sweep->ingester, sweep->tier);
+    const enum tide_err err =
+        store == NULL ? TIDE_ERR_CANCELED : tide_objects_list(store, "", see_object, sweep, diag);
+
+    tide_sort(listing->hashes, listing->count, sizeof(*listing->hashes), tide_compare_u64);
+    listing->links = tide__links_new(sweep->ingester, stop);
+    return err == TIDE_OK ? sweep->err : err;
+}
+
+void tide__sweep_end(struct sweep *sweep)
+{
+    tide__links_free(sweep->listing.links);
+    tide_mem_free(sweep->listing.hashes);
+    tide_buf_deinit(&sweep->unlisted);
+}
+
+/* ---- One shard ---- */
+
+static bool is_in_peerstore(const struct sweep *sweep)
+{
+    return sweep->tier == TIER_HOT && tide_objects_is_peerstore(sweep->ingester->options.objects);
+}
+
+/* Copies the live blocks that the listing lacks. Without memory, some are left to the next sweep.
+ */
+static void find_suspects(const struct sweep *sweep, struct shard_state *state, struct catalog *out)
+{
+    const bool has_links = is_in_peerstore(sweep);
+
+    pthread_rwlock_rdlock(&state->lock);
+    for (size_t i = 0; i < state->blocks.count && out->count < SUSPECTS_MAX; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
+        struct tide_slice object = entry->name;
+        struct tide_block_name target;
+
+        if (!has_links && tide_block_name_target(entry->name, &target))
+            object = tide_slice_str(target.text);
+        if (tide__tier_of(entry->name) == sweep->tier &&
+            !tide__listing_has(&sweep->listing, object))
+            (void)!tide__catalog_add(out, entry);
+    }
+    pthread_rwlock_unlock(&state->lock);
+}
+
+static void count_missing(struct sweep *sweep, uint32_t shard, struct shard_state *state)
+{
+    struct catalog suspects = {.count = 0};
+    struct tide_slice first = {NULL, 0};
+    uint64_t count = 0;
+
+    find_suspects(sweep, state, &suspects);
+    for (size_t i = 0; i < suspects.count; i++) {
+        const struct tide_slice name = tide__catalog_at(&suspects, i)->name;
+        bool exists, is_live;
+
+        if (tide__block_exists(sweep->ingester, name, &exists, NULL) != TIDE_OK || exists)
+            continue;
+        pthread_rwlock_rdlock(&state->lock); /* A compaction may have replaced it just now. */
+        is_live = tide__catalog_has(&state->blocks, name);
+        pthread_rwlock_unlock(&state->lock);
+        if (is_live && count++ == 0)
+            first = name;
+    }
+    if (count > 0)
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "blocks are missing from the object store; queries that need them will fail",
+                 "shard=%u blocks=%llu first=%.*s", shard, (unsigned long long)count,
+                 TIDE_SLICE_ARGS(first));
+    sweep->missing += count;
+    tide__catalog_deinit(&suspects);
+}
+
+static void count_unreferenced(struct sweep *sweep, uint32_t shard, struct shard_state *state)
+{
+    const uint32_t epoch = state->routing_epoch;
+    const char *first = NULL;
+    uint64_t count = 0;
+
+    for (size_t at = 0; at < sweep->unlisted.len;) {
+        const char *name = (const char *)sweep->unlisted.ptr + at;
+        uint32_t owner;
+
+        at += strlen(name) + 1;
+        if (!tide_block_name_shard(name, &owner) || owner != shard || is_listed(state, name))
+            continue;
+        if (epoch != 0 && !is_in_peerstore(sweep) &&
+            tide__links_find(sweep->listing.links, shard, epoch, name) != LINK_UNUSED)
+            continue;
+        if (count++ == 0)
+            first = name;
+    }
+    if (count > 0)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "the object store has blocks that no shard lists; they stay until they are "
+                 "removed with tidemark unreferenced-blocks",
+                 "shard=%u blocks=%llu first=%s", shard, (unsigned long long)count, first);
+    sweep->unreferenced += count;
+}
+
+void tide__sweep_shard(struct sweep *sweep, uint32_t shard)
+{
+    struct shard_state *state;
+
+    if (tide__confirmed_state(sweep->ingester, shard, &state, NULL) != TIDE_OK)
+        return;
+    if (!atomic_load(&state->is_attaching)) {
+        count_missing(sweep, shard, state);
+        count_unreferenced(sweep, shard, state);
+    }
+    tide__state_unref(state);
+}

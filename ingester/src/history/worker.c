@@ -1,0 +1,651 @@
+/* One thread for each tier visits the shards that this node leads: whenever a catalog has changed,
+ * and otherwise once a minute. It writes their manifests and collects their garbage. Every ten
+ * minutes it also sweeps the store. Flushes and requests make the same visit on their own threads.
+ */
+#include "history_private.h"
+
+#include "tide/base/backoff.h"
+#include "tide/base/clock.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#define POLL_MS 1000
+/* How often a store and the manifests of a shard are looked at while nothing changes. */
+#define LOOK_MS 60000
+/* The same for a store that cannot be used. */
+#define LOOK_AGAIN_MS 5000
+#define SWEEP_MS 600000
+#define RENEW_MS INT64_C(86400000)
+/* One turn adds at most this much to a tenure, so that a process that was halted gains little. */
+#define TURN_MS_MAX 600000
+/* The pause after a failure doubles from this up to LOOK_MS. */
+#define RETRY_MS_MIN 500
+/* Leaders change and catalogs race, so a few such failures in a row are not worth a warning. */
+#define QUIET_FAILURES 6u
+#define AWAIT_MS 5000
+#define AWAIT_POLL_MS 2
+
+TIDE_GAUGE(foreign, "tide_ingester_object_store_foreign", "",
+           "1 if the object store belongs to another Tidemark installation and is not used.");
+TIDE_GAUGE(unusable, "tide_ingester_object_store_unavailable", "",
+           "1 if the object store is unreachable, has no identity, or belongs to another "
+           "installation. Flushing is paused.");
+TIDE_GAUGE(missing, "tide_ingester_blocks_missing", "",
+           "Blocks missing from the object store, in shards that this ingester leads. Checked "
+           "every ten minutes; at most 100 per shard are counted.");
+TIDE_GAUGE(unreferenced, "tide_ingester_blocks_unreferenced", "",
+           "Blocks in the object stores that are over an hour old and that no shard lists, in "
+           "shards that this ingester leads. They are never deleted automatically.");
+TIDE_GAUGE(restorable, "tide_ingester_blocks_restorable_bytes", "",
+           "Size of the blocks that retention or a deletion has removed and that can still be "
+           "undeleted, in shards that this ingester leads.");
+TIDE_GAUGE(fenced, "tide_ingester_fenced_shards", "",
+           "Shards that this ingester leads, and whose object store another copy of this "
+           "installation writes to.");
+TIDE_COUNTER(failures, "tide_ingester_manifest_failures_total", "",
+             "Failed attempts to write or adopt a manifest, or to delete marked blocks.");
+
+struct tier_shard {
+    struct manifest_writer writer;
+    _Atomic uint32_t seen_version; /* Of tide_ingester.history_versions, at the last visit. */
+    _Atomic int64_t visit_ms;      /* When the next visit is due, by tide_clock_mono_ms(). */
+    _Atomic uint64_t restorable_bytes;
+    _Atomic uint32_t failures; /* Consecutive ones. */
+};
+
+struct tier_worker {
+    struct tide_ingester *ingester;
+    enum tier tier;
+    struct tide_worker *thread;
+    struct tier_shard *_Atomic shards[TIDE_SHARDS_MAX]; /* Each is made at its first visit. */
+
+    _Atomic int check_err;              /* enum tide_err: the result of the last check. */
+    _Atomic int64_t check_ms, sweep_ms; /* When the next ones are due, by tide_clock_mono_ms(). */
+    _Atomic int64_t usable_ms;          /* See struct writer_step. */
+
+    /* For the thread alone, apart from the metrics. */
+    int64_t turn_ms, renew_ms;
+    _Atomic uint64_t unreferenced, restorable_bytes, fenced_count;
+};
+
+struct history_workers {
+    struct tier_worker tiers[TIERS];
+    _Atomic uint64_t
+        first_indexes[TIDE_SHARDS_MAX]; /* See writer_step, plus 1. 0: not known yet. */
+    _Atomic bool stop;
+};
+
+/* Returns NULL if there is no memory. */
+static struct tier_shard *shard_of(struct tier_worker *worker, uint32_t id)
+{
+    struct tier_shard *shard = atomic_load(&worker->shards[id]), *made;
+
+    if (shard != NULL)
+        return shard;
+    made = tide_mem_new(sizeof(*made));
+    if (made == NULL)
+        return NULL;
+    made->writer.ingester = worker->ingester;
+    made->writer.shard = id;
+    made->writer.tier = worker->tier;
+    pthread_mutex_init(&made->writer.lock, NULL);
+    if (atomic_compare_exchange_strong(&worker->shards[id], &shard, made))
+        return made;
+    pthread_mutex_destroy(&made->writer.lock);
+    tide_mem_free(made);
+    return shard;
+}
+
+/* Returns the role of a shard in a tier, for the incarnation that it has now. */
+static enum writer_role role_of(struct tide_ingester *ingester, enum tier tier, uint32_t id)
+{
+    struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+    struct shard_state *state;
+    enum writer_role role = WRITER_UNKNOWN;
+
+    if (tide__stores_are_read_only(ingester))
+        return WRITER_READ_ONLY;
+    state = tide__history_led_state(ingester, id);
+    if (state == NULL || atomic_load(&state->is_attaching)) {
+        role = WRITER_UNKNOWN;
+    } else if (!tide__tier_has_manifests(ingester, tier)) {
+        role = WRITER_ACTIVE;
+    } else if (shard != NULL) {
+        pthread_rwlock_rdlock(&state->lock);
+        if (atomic_load(&shard->writer.incarnation) == state->incarnation)
+            role = (enum writer_role)atomic_load(&shard->writer.role);
+        pthread_rwlock_unlock(&state->lock);
+    }
+    tide__state_unref(state);
+    return role == WRITER_READ_ONLY ? WRITER_UNKNOWN : role;
+}
+
+/* ---- The store ---- */
+
+/* Logs when flushing pauses and when it continues. */
+static void report_hot_store(struct tide_ingester *ingester, enum tide_err err,
+                             const struct tide_diag *cause)
+{
+    const uint32_t before =
+        atomic_exchange_explicit(&ingester->store_err, (uint32_t)err, memory_order_relaxed);
+
+    tide_metric_set(&foreign, err == TIDE_ERR_EXISTS);
+    tide_metric_set(&unusable, err != TIDE_OK);
+    if (err != TIDE_OK && before != (uint32_t)err)
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "object store is unavailable; flushing is paused and samples stay in memory",
+                 "error=%s", cause->text[0] != '\0' ? cause->text : tide_err_text(err));
+    if (err == TIDE_OK && before != TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "ingester", "object store is available again; flushing resumes",
+                 "paused_by=%s", tide_err_name((enum tide_err)before));
+}
+
+/* A folder may be mounted or unmounted at any time, so a store is checked again and again. */
+static enum tide_err check_store(struct tier_worker *worker, struct tide_diag *diag)
+{
+    struct tide_diag cause = {{0}};
+    const enum tide_err err = tide__ownership_check(worker->ingester, worker->tier, &cause);
+
+    atomic_store(&worker->check_err, err);
+    atomic_store(&worker->check_ms,
+                 tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS));
+    if (worker->tier == TIER_HOT && err != TIDE_ERR_CANCELED)
+        report_hot_store(worker->ingester, err, &cause);
+    if (worker->tier == TIER_COLD && err != TIDE_OK && err != TIDE_ERR_CANCELED &&
+        err != TIDE_ERR_NOT_LEADER)
+        tide_metric_add(&failures, 1);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
+}
+
+enum tide_err tide__history_check_store(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    return check_store(&ingester->history->tiers[TIER_HOT], diag);
+}
+
+/* ---- One shard ---- */
+
+static enum tide_err attach_if_new(struct tide_ingester *ingester, uint32_t id,
+                                   struct tide_diag *diag)
+{
+    struct adoption adoption = {.ingester = ingester, .shard = id};
+    enum tide_err err = TIDE_OK;
+
+    adoption.state = tide__history_led_state(ingester, id);
+    if (adoption.state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    if (atomic_load(&adoption.state->is_attaching)) {
+        /* An empty mount point must not be taken for a store without manifests. */
+        if (tide__tier_store(ingester, TIER_HOT) != NULL || ingester->replicas == NULL)
+            err = tide__history_check_store(ingester, diag);
+        if (err == TIDE_OK)
+            err = tide__attach(adoption, diag);
+    }
+    tide__state_unref(adoption.state);
+    return err;
+}
+
+/* Returns writer_step.first_index. The first visit of the shard in any tier sets it. */
+static uint64_t first_index_of(struct tide_ingester *ingester, uint32_t id)
+{
+    _Atomic uint64_t *first = &ingester->history->first_indexes[id];
+    struct shard_state *state = tide__history_led_state(ingester, id);
+    uint64_t unset = 0;
+
+    if (state == NULL)
+        return 0;
+    pthread_rwlock_rdlock(&state->lock);
+    atomic_compare_exchange_strong(first, &unset, state->blocks.last + 1);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return atomic_load(first) - 1;
+}
+
+static enum tide_err step_locked(struct tier_worker *worker, struct manifest_writer *writer,
+                                 struct tide_diag *diag)
+{
+    struct tide_ingester *ingester = worker->ingester;
+    const bool is_hot = worker->tier == TIER_HOT;
+    const struct writer_step step = {.usable_ms = atomic_load(&worker->usable_ms),
+                                     .first_index = first_index_of(ingester, writer->shard),
+                                     .may_adopt =
+                                         is_hot || tide__tier_is_private(ingester, TIER_HOT)};
+    const enum tide_err err = is_hot ? attach_if_new(ingester, writer->shard, diag) : TIDE_OK;
+
+    if (err != TIDE_OK || !tide__tier_has_manifests(ingester, worker->tier))
+        return err;
+    /* The shard has to be up to date before it tells the cold store what it has. */
+    if (!is_hot && role_of(ingester, TIER_HOT, writer->shard) == WRITER_UNKNOWN)
+        return TIDE_ERR_CONFLICT;
+    if (!is_hot && role_of(ingester, TIER_HOT, writer->shard) == WRITER_FENCED)
+        return TIDE_OK;
+    return tide__writer_step(writer, &step, diag);
+}
+
+/* step_err is the result of the writer's step just before. */
+static enum tide_err collect_locked(const struct manifest_writer *writer, enum tide_err step_err,
+                                    struct gc_run *run, struct tide_diag *diag)
+{
+    struct tide_ingester *ingester = writer->ingester;
+    const bool has_manifests = tide__tier_has_manifests(ingester, writer->tier);
+    enum tide_err err = TIDE_OK;
+
+    if (role_of(ingester, TIER_HOT, writer->shard) != WRITER_ACTIVE ||
+        role_of(ingester, writer->tier, writer->shard) != WRITER_ACTIVE)
+        return TIDE_OK;
+    run->needs_manifest[TIER_HOT] = tide__tier_has_manifests(ingester, TIER_HOT);
+    /* A full disk has no room for the manifest until something is deleted. */
+    run->needs_manifest[writer->tier] = has_manifests && step_err != TIDE_ERR_DISK_FULL;
+    run->may_delete = !has_manifests || tide__writer_is_established(writer);
+    if (run->may_delete)
+        err = tide__gc_delete(run, diag);
+    return err == TIDE_OK ? tide__gc_finalize(run) : err;
+}
+
+static void note_failure(struct tier_shard *shard, enum tide_err err, const struct tide_diag *diag)
+{
+    const uint32_t before = atomic_fetch_add(&shard->failures, 1);
+    const bool is_transient = err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER;
+
+    atomic_store(&shard->visit_ms,
+                 tide_clock_mono_ms() + tide_backoff_ms(before, RETRY_MS_MIN, LOOK_MS));
+    if (err == TIDE_ERR_CANCELED || (is_transient && before < QUIET_FAILURES))
+        return;
+    tide_metric_add(&failures, 1);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "failed to update the manifest of a shard, or to delete its marked blocks; will retry",
+             "shard=%u store=%s error=%s", shard->writer.shard,
+             shard->writer.tier == TIER_HOT ? "hot" : "cold",
+             diag->text[0] != '\0' ? diag->text : tide_err_text(err));
+}
+
+/* Returns the time until the next visit of a shard whose catalog does not change. */
+static int64_t pause_ms(const struct tier_worker *worker, const struct gc_run *run)
+{
+    struct tide_objects *store = tide__tier_store(worker->ingester, worker->tier);
+
+    if (!run->has_more || store == NULL)
+        return LOOK_MS;
+    /* Each visit is a request to a bucket. */
+    return tide_objects_is_remote(store) && !tide_objects_is_peerstore(store) ? LOOK_MS : POLL_MS;
+}
+
+/* Returns the result of the writer's step. A failure to delete is only logged. */
+static enum tide_err visit(struct tier_worker *worker, uint32_t id,
+                           const struct store_listing *listing, struct tide_diag *diag)
+{
+    struct tide_ingester *ingester = worker->ingester;
+    struct tier_shard *shard = shard_of(worker, id);
+    struct gc_run run = {
+        .ingester = ingester, .shard = id, .tier = worker->tier, .listing = listing};
+    struct tide_diag cause = {{0}};
+    enum tide_err err, collect_err = TIDE_OK;
+    uint32_t version;
+
+    if (shard == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_lock(&shard->writer.lock);
+    version = atomic_load(&ingester->history_versions[id]);
+    atomic_store(&shard->seen_version, version);
+    err = step_locked(worker, &shard->writer, &cause);
+    if (err == TIDE_OK)
+        atomic_store(&shard->writer.published_version, version);
+    if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)
+        collect_err = collect_locked(&shard->writer, err, &run, &cause);
+    if (err != TIDE_OK || collect_err != TIDE_OK) {
+        note_failure(shard, err != TIDE_OK ? err : collect_err, &cause);
+    } else {
+        atomic_store(&shard->failures, 0);
+        atomic_store(&shard->restorable_bytes, run.restorable_bytes);
+        atomic_store(&shard->visit_ms, tide_clock_mono_ms() + pause_ms(worker, &run));
+    }
+    pthread_mutex_unlock(&shard->writer.lock);
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    return tide_diag_err(diag, err, "the manifest of shard %u: %s", id,
+                         cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+}
+
+/* ---- All shards ---- */
+
+static bool is_due(const struct tier_worker *worker, uint32_t id)
+{
+    const struct tier_shard *shard = atomic_load(&worker->shards[id]);
+
+    if (shard == NULL || tide_clock_mono_ms() >= atomic_load(&shard->visit_ms))
+        return true;
+    return atomic_load(&shard->failures) == 0 &&
+           atomic_load(&shard->seen_version) !=
+               atomic_load(&worker->ingester->history_versions[id]);
+}
+
+static bool leads(struct tide_ingester *ingester, uint32_t id)
+{
+    struct shard_state *state = tide__history_led_state(ingester, id);
+
+    tide__state_unref(state);
+    return state != NULL;
+}
+
+/* Frees what is kept for a shard that another node leads now. The role stays. */
+static void leave(struct tier_worker *worker, uint32_t id)
+{
+    struct tier_shard *shard = atomic_load(&worker->shards[id]);
+
+    if (shard == NULL || atomic_load(&shard->visit_ms) == 0)
+        return;
+    pthread_mutex_lock(&shard->writer.lock);
+    tide__writer_end_chain(&shard->writer);
+    atomic_store(&shard->visit_ms, 0);
+    atomic_store(&shard->failures, 0);
+    pthread_mutex_unlock(&shard->writer.lock);
+}
+
+/* Visits the shards that are due, or all of them for a sweep. sweep may be NULL. */
+static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
+{
+    struct tide_ingester *ingester = worker->ingester;
+    uint64_t restorable_bytes = 0, fenced_count = 0;
+
+    for (uint32_t id = 0; id < ingester->shard_count && !ingester->history->stop; id++) {
+        const struct tier_shard *shard;
+        bool is_fenced;
+
+        if (!leads(ingester, id)) {
+            leave(worker, id);
+            continue;
+        }
+        if (sweep != NULL || is_due(worker, id))
+            (void)!visit(worker, id, sweep == NULL ? NULL : &sweep->listing, NULL);
+        if (sweep != NULL)
+            tide__sweep_shard(sweep, id);
+        shard = atomic_load(&worker->shards[id]);
+        if (shard == NULL)
+            continue;
+        is_fenced = atomic_load(&shard->writer.role) >= WRITER_FENCED;
+        atomic_store(&ingester->is_fenced[worker->tier][id], is_fenced);
+        fenced_count += atomic_load(&shard->writer.role) == WRITER_FENCED;
+        restorable_bytes += atomic_load(&shard->restorable_bytes);
+    }
+    atomic_store(&worker->restorable_bytes, restorable_bytes);
+    atomic_store(&worker->fenced_count, fenced_count);
+}
+
+static void sweep_store(struct tier_worker *worker)
+{
+    struct tide_ingester *ingester = worker->ingester;
+    struct sweep sweep = {.ingester = ingester, .tier = worker->tier};
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = tide__sweep_begin(&sweep, &ingester->history->stop, &diag);
+
+    visit_shards(worker, err == TIDE_OK ? &sweep : NULL);
+    if (err == TIDE_OK) {
+        atomic_store(worker->tier == TIER_HOT ? &ingester->blocks_missing
+                                              : &ingester->cold_blocks_missing,
+                     sweep.missing);
+        atomic_store(&worker->unreferenced, sweep.unreferenced);
+    } else if (err != TIDE_ERR_CANCELED) {
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to list the object store", "error=%s",
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    }
+    tide__sweep_end(&sweep);
+}
+
+static void set_metrics(const struct tide_ingester *ingester)
+{
+    const struct tier_worker *hot = &ingester->history->tiers[TIER_HOT];
+    const struct tier_worker *cold = &ingester->history->tiers[TIER_COLD];
+
+    tide_metric_set(&missing, (int64_t)(ingester->blocks_missing + ingester->cold_blocks_missing));
+    tide_metric_set(&unreferenced, (int64_t)(hot->unreferenced + cold->unreferenced));
+    tide_metric_set(&restorable, (int64_t)(hot->restorable_bytes + cold->restorable_bytes));
+    tide_metric_set(&fenced, (int64_t)(hot->fenced_count + cold->fenced_count));
+}
+
+/* Returns whether the store can be used, and counts the time for which that holds. */
+static bool is_usable(struct tier_worker *worker)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t passed_ms = tide_min_i64(now_ms - worker->turn_ms, TURN_MS_MAX);
+
+    worker->turn_ms = now_ms;
+    if (now_ms >= atomic_load(&worker->check_ms) || now_ms >= atomic_load(&worker->sweep_ms))
+        (void)!check_store(worker, NULL);
+    if (atomic_load(&worker->check_err) != TIDE_OK) {
+        atomic_store(&worker->sweep_ms, tide_max_i64(worker->sweep_ms, worker->check_ms));
+        return false;
+    }
+    atomic_fetch_add(&worker->usable_ms, passed_ms);
+    if (now_ms >= worker->renew_ms && !tide__stores_are_read_only(worker->ingester))
+        worker->renew_ms =
+            now_ms + (tide__ownership_renew(worker->ingester, worker->tier, NULL) == TIDE_OK
+                          ? RENEW_MS
+                          : SWEEP_MS);
+    return true;
+}
+
+/* In a cluster without a store, a lost shard is created again, too. It begins empty. */
+static void attach_without_store(struct tide_ingester *ingester)
+{
+    for (uint32_t id = 0; id < ingester->shard_count; id++)
+        (void)!attach_if_new(ingester, id, NULL); /* The next turn tries again. */
+}
+
+static int64_t turn(void *context)
+{
+    struct tier_worker *worker = context;
+    struct tide_ingester *ingester = worker->ingester;
+
+    if (ingester->history->stop)
+        return TIDE_WORKER_IDLE;
+    if (tide__tier_store(ingester, worker->tier) == NULL) {
+        /* A single process gets its store only after its shards are open. */
+        if (worker->tier == TIER_HOT && ingester->replicas != NULL)
+            attach_without_store(ingester);
+        return POLL_MS;
+    }
+    if (!is_usable(worker))
+        return POLL_MS;
+    if (tide_clock_mono_ms() >= atomic_load(&worker->sweep_ms)) {
+        atomic_store(&worker->sweep_ms, tide_clock_mono_ms() + SWEEP_MS);
+        sweep_store(worker);
+    } else {
+        visit_shards(worker, NULL);
+    }
+    set_metrics(ingester);
+    return POLL_MS;
+}
+
+/* ---- Other threads ---- */
+
+bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard)
+{
+    return ingester->history != NULL && shard < TIDE_SHARDS_MAX &&
+           role_of(ingester, TIER_HOT, shard) >= WRITER_FENCED;
+}
+
+/* Visits a shard again after the races that a moment settles, such as with a split. */
+static enum tide_err visit_patiently(struct tier_worker *worker, uint32_t id,
+                                     struct tide_diag *diag)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + AWAIT_MS;
+
+    for (uint32_t tries = 0;; tries++) {
+        struct tide_diag cause = {{0}};
+        const enum tide_err err = visit(worker, id, NULL, &cause);
+
+        if (err == TIDE_OK)
+            return TIDE_OK;
+        if (err != TIDE_ERR_CONFLICT || tide_clock_mono_ms() >= until_ms ||
+            worker->ingester->history->stop)
+            return tide_diag_err(diag, err == TIDE_ERR_CONFLICT ? TIDE_ERR_UNAVAILABLE : err, "%s",
+                                 cause.text);
+        tide_clock_sleep_ms(tide_backoff_ms(tries, RETRY_MS_MIN / 5, POLL_MS));
+    }
+}
+
+static enum tide_err check_role(struct tide_ingester *ingester, enum tier tier, uint32_t id,
+                                struct tide_diag *diag)
+{
+    struct tide_diag cause = {{0}};
+    enum tide_err err = TIDE_ERR_NOT_LEADER;
+
+    if (role_of(ingester, tier, id) == WRITER_UNKNOWN)
+        err = visit_patiently(&ingester->history->tiers[tier], id, &cause);
+    switch (role_of(ingester, tier, id)) {
+    case WRITER_ACTIVE: /* It knows all that the store has, even if its own manifest has failed. */
+        return TIDE_OK;
+    case WRITER_FENCED:
+        return tide_diag_err(diag, TIDE_ERR_EXISTS,
+                             "shard %u is fenced: another copy of this installation writes to the "
+                             "object store (docs/disaster-recovery.md)",
+                             id);
+    case WRITER_READ_ONLY:
+        return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
+                             "the object store is read-only here "
+                             "(blocks.read_only)");
+    case WRITER_UNKNOWN:
+    default:
+        return tide_diag_err(diag, err == TIDE_OK ? TIDE_ERR_NOT_LEADER : err, "%s", cause.text);
+    }
+}
+
+enum tide_err tide__history_check_writer(struct tide_ingester *ingester, enum tier tier,
+                                         uint32_t shard, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    if (ingester->history == NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "there is no object store (blocks.store)");
+    if (shard >= ingester->shard_count)
+        return TIDE_ERR_NOT_LEADER;
+    err = check_role(ingester, TIER_HOT, shard, diag);
+    return err == TIDE_OK && tier == TIER_COLD ? check_role(ingester, TIER_COLD, shard, diag) : err;
+}
+
+enum tide_err tide__history_check_current(struct tide_ingester *ingester, uint32_t shard,
+                                          struct tide_diag *diag)
+{
+    struct tide_diag cause = {{0}};
+    enum tide_err err;
+
+    if (ingester->history == NULL || shard >= ingester->shard_count)
+        return TIDE_OK;
+    err = check_role(ingester, TIER_HOT, shard, &cause);
+    return role_of(ingester, TIER_HOT, shard) != WRITER_UNKNOWN || err == TIDE_OK
+               ? TIDE_OK
+               : tide_diag_err(diag, err, "%s", cause.text);
+}
+
+enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,
+                                 struct tide_diag *diag)
+{
+    return visit_patiently(&ingester->history->tiers[TIER_HOT], shard, diag);
+}
+
+void tide__history_await(struct tide_ingester *ingester, uint32_t id)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + AWAIT_MS;
+    struct tier_worker *worker;
+    struct tier_shard *shard;
+    uint32_t version;
+
+    if (ingester->history == NULL || !tide__tier_has_manifests(ingester, TIER_HOT))
+        return;
+    worker = &ingester->history->tiers[TIER_HOT];
+    shard = shard_of(worker, id);
+    version = atomic_load(&ingester->history_versions[id]);
+    tide_worker_wake(worker->thread);
+    /* Versions wrap around, so their difference is compared. */
+    while (shard != NULL &&
+           (int32_t)(version - atomic_load(&shard->writer.published_version)) > 0 &&
+           atomic_load(&worker->check_err) == TIDE_OK && atomic_load(&shard->failures) == 0 &&
+           tide_clock_mono_ms() < until_ms)
+        tide_clock_sleep_ms(AWAIT_POLL_MS);
+}
+
+void tide__history_establish(struct tide_ingester *ingester, uint32_t id)
+{
+    for (enum tier tier = 0; tier < TIERS; tier++) {
+        struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+
+        if (shard == NULL)
+            continue;
+        pthread_mutex_lock(&shard->writer.lock);
+        if (atomic_load(&shard->writer.role) == WRITER_ACTIVE)
+            shard->writer.tenure_ms = TIDE__TENURE_MS;
+        pthread_mutex_unlock(&shard->writer.lock);
+    }
+}
+
+void tide__history_sweep_soon(struct tide_ingester *ingester)
+{
+    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++)
+        atomic_store(&ingester->history->tiers[tier].sweep_ms, 0);
+}
+
+/* ---- Life ---- */
+
+enum tide_err tide__history_new(struct tide_ingester *ingester)
+{
+    if (ingester->options.objects == NULL)
+        return TIDE_OK;
+    ingester->history = tide_mem_new(sizeof(*ingester->history));
+    if (ingester->history == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (enum tier tier = 0; tier < TIERS; tier++) {
+        struct tier_worker *worker = &ingester->history->tiers[tier];
+
+        worker->ingester = ingester;
+        worker->tier = tier;
+        worker->check_err = TIDE_ERR_UNAVAILABLE;
+    }
+    return TIDE_OK;
+}
+
+enum tide_err tide__history_start(struct tide_ingester *ingester)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    enum tide_err err = TIDE_OK;
+
+    for (enum tier tier = 0; ingester->history != NULL && err == TIDE_OK && tier < TIERS; tier++) {
+        struct tier_worker *worker = &ingester->history->tiers[tier];
+
+        worker->turn_ms = now_ms;
+        worker->renew_ms = now_ms + SWEEP_MS;
+        /* The store may be starting too, so the first check comes a little later. */
+        worker->check_ms = worker->sweep_ms = now_ms + POLL_MS;
+        err = tide_worker_new(turn, worker, 1, &worker->thread);
+    }
+    return err;
+}
+
+void tide__history_stop(struct tide_ingester *ingester)
+{
+    if (ingester->history == NULL)
+        return;
+    ingester->history->stop = true;
+    for (enum tier tier = 0; tier < TIERS; tier++)
+        tide_worker_stop(ingester->history->tiers[tier].thread);
+}
+
+void tide__history_free(struct tide_ingester *ingester)
+{
+    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++) {
+        struct tier_worker *worker = &ingester->history->tiers[tier];
+
+        tide_worker_free(worker->thread);
+        for (uint32_t id = 0; id < TIDE_SHARDS_MAX; id++) {
+            struct tier_shard *shard = worker->shards[id];
+
+            if (shard == NULL)
+                continue;
+            tide__writer_end_chain(&shard->writer);
+            pthread_mutex_destroy(&shard->writer.lock);
+            tide_mem_free(shard);
+        }
+    }
+    tide_mem_free(ingester->history);
+    ingester->history = NULL;
+}

@@ -1,0 +1,540 @@
+/* Writes the manifests of one shard into one store, and makes sure that only one copy of the shard
+ * does so.
+ *
+ * The id of each manifest is in the Raft log before the manifest is written. So a newer manifest in
+ * the store is from another copy: a clone, or this shard itself before its volume was rolled back.
+ * A process that has just started cannot tell which. It takes over: it adopts the manifest, and
+ * writes one of its own. If the original is running, it sees that within a minute, and answers with
+ * a manifest that says that it was there first. Then the newcomer yields. Until it has gone
+ * unanswered for TIDE__TENURE_MS, a newcomer deletes nothing, so it has done no harm. */
+#include "history_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/hash.h"
+#include "tide/base/integer.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/random.h"
+
+#include <stdio.h>
+
+/* A chain is at most this old, so that no lifecycle rule of a bucket reaches it. */
+#define CHAIN_MS INT64_C(86400000)
+/* A chain ends this long after a tombstone has gone, because tombstones may have personal data. */
+#define CHAIN_WITH_TOMBSTONE_MS INT64_C(600000)
+/* A small catalog gets at least so many deltas for each snapshot, which saves requests. */
+#define DELTAS_MIN 32u
+/* One step spends at most this long on deleting old manifests. Other shards wait meanwhile. */
+#define PRUNE_MS 1000
+
+TIDE_COUNTER(written, "tide_ingester_manifests_written_total", "",
+             "Manifests written to the object stores.");
+TIDE_COUNTER(written_bytes, "tide_ingester_manifest_written_bytes_total", "",
+             "Bytes of the manifests written to the object stores.");
+
+/* One comparison of a shard with the store. */
+struct look {
+    struct manifest_writer *writer;
+    struct tide_objects *store;
+    struct manifest_list manifests;
+    struct shard_state *state;
+    struct last_manifest known; /* These two are from the state. */
+    uint64_t incarnation;
+    struct tide_diag *diag;
+};
+
+static void read_state(struct look *look)
+{
+    pthread_rwlock_rdlock(&look->state->lock);
+    look->known = look->state->manifests[look->writer->tier];
+    look->incarnation = look->state->incarnation;
+    pthread_rwlock_unlock(&look->state->lock);
+}
+
+static const struct manifest_object *newest_of(const struct look *look)
+{
+    const struct manifest_list *manifests = &look->manifests;
+
+    return manifests->count == 0 ? NULL : &manifests->list[manifests->count - 1];
+}
+
+static bool has_foreign(const struct look *look)
+{
+    return newest_of(look) != NULL &&
+           tide__manifest_id_compare(newest_of(look)->id, look->known.id) > 0;
+}
+
+void tide__writer_end_chain(struct manifest_writer *writer)
+{
+    tide__history_deinit(&writer->published);
+    writer->last = (struct manifest_id){0, 0};
+}
+
+bool tide__writer_is_established(const struct manifest_writer *writer)
+{
+    return atomic_load(&writer->role) == WRITER_ACTIVE &&
+           (writer->tenure_ms >= TIDE__TENURE_MS ||
+            tide__tier_is_private(writer->ingester, writer->tier));
+}
+
+/* ---- The description ---- */
+
+static bool add_splits(const struct manifest_writer *writer, struct tide_arena *arena,
+                       History__Description *out)
+{
+    const struct tide_routing routing = tide_ingester_routing(writer->ingester);
+    const size_t count =
+        writer->shard < routing.initial_count ? 0 : writer->shard + 1 - routing.initial_count;
+    History__Split *splits = tide_arena_new_array(arena, count + 1, sizeof(*splits));
+
+    out->initial_shards = routing.initial_count;
+    out->splits = tide_arena_new_array(arena, count + 1, sizeof(History__Split *));
+    if (splits == NULL || out->splits == NULL)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        const struct tide_split split =
+            tide_routing_split(&routing, routing.initial_count + (uint32_t)i);
+
+        history__split__init(&splits[i]);
+        splits[i].parent = split.parent;
+        splits[i].position = split.position;
+        out->splits[out->n_splits++] = &splits[i];
+    }
+    return true;
+}
+
+static void copy_cluster_settings(const struct manifest_writer *writer, struct tide_buf *out)
+{
+    struct replicas *replicas = writer->ingester->replicas;
+
+    if (replicas == NULL || writer->shard != 0)
+        return;
+    pthread_mutex_lock(&replicas->lock);
+    if (replicas->map != NULL)
+        tide_buf_slice(out, tide_buf_view(&replicas->map->settings));
+    pthread_mutex_unlock(&replicas->lock);
+}
+
+/* Appends the message history.Description of the shard. */
+static enum tide_err describe(const struct look *look, struct tide_buf *out)
+{
+    struct shard_state *state = look->state;
+    struct tide_arena *arena = tide_arena_new(0);
+    History__Description description = HISTORY__DESCRIPTION__INIT;
+    Store__Range range = STORE__RANGE__INIT;
+    struct tide_buf settings = {0};
+
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    range.first = state->range.first;
+    range.last = state->range.last;
+    range.first_key = state->range.keys.first;
+    range.last_key = state->range.keys.last;
+    description.range = &range;
+    description.identity_seed = look->writer->ingester->identity_seed;
+    copy_cluster_settings(look->writer, &settings);
+    description.cluster_settings = tide_proto_bytes(tide_buf_view(&settings));
+    out->failed = settings.failed || !add_splits(look->writer, arena, &description);
+    pthread_rwlock_rdlock(&state->lock);
+    description.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
+    if (description.settings != NULL)
+        tide_proto_write(&description, out);
+    pthread_rwlock_unlock(&state->lock);
+    out->failed = out->failed || description.settings == NULL;
+    tide_buf_deinit(&settings);
+    tide_arena_free(arena);
+    return tide_buf_ok(out);
+}
+
+/* ---- Writing ---- */
+
+/* Returns whether the store has the whole chain of this writer, and nothing after it. */
+static bool is_intact(const struct look *look)
+{
+    const struct manifest_object *newest = newest_of(look);
+
+    return newest != NULL && tide__manifest_id_compare(newest->id, look->writer->last) == 0 &&
+           tide__manifests_find_snapshot(&look->manifests, newest) != NULL;
+}
+
+/* The deltas are never much larger than their snapshot. So all snapshots together cost about as
+ * much as the deltas, and a change costs bytes in proportion to its size. */
+static bool is_chain_full(const struct manifest_writer *writer)
+{
+    const uint64_t deltas = writer->last.number - writer->snapshot_number;
+
+    return deltas + 1 >= TIDE__CHAIN_MAX ||
+           (deltas >= DELTAS_MIN && writer->delta_bytes >= writer->snapshot_bytes) ||
+           tide_clock_mono_ms() >= writer->snapshot_due_ms;
+}
+
+/* Checks that the shards that were split from this one have manifests. Until then, only the last
+ * manifest of this shard has their blocks. */
+static enum tide_err check_children(const struct look *look)
+{
+    const struct tide_routing routing = tide_ingester_routing(look->writer->ingester);
+    const uint32_t last_child = tide__state_last_child(look->state);
+    enum tide_err err = last_child < routing.shard_count ? TIDE_OK : TIDE_ERR_CONFLICT;
+
+    for (uint32_t child = routing.initial_count; err == TIDE_OK && child <= last_child; child++) {
+        struct manifest_list manifests = {0};
+
+        if (tide_routing_split(&routing, child).parent != look->writer->shard)
+            continue;
+        err = tide__manifests_list(look->store, child, &manifests, look->diag);
+        if (err == TIDE_OK && manifests.count == 0)
+            err = tide_diag_err(look->diag, TIDE_ERR_CONFLICT,
+                                "shard %u was split from it, and has no manifest yet", child);
+        tide_mem_free(manifests.list);
+    }
+    return err;
+}
+
+/* Gets the id of the snapshot with which a new chain begins. */
+static enum tide_err begin_chain(const struct look *look, struct manifest_id *out)
+{
+    struct manifest_writer *writer = look->writer;
+    const struct manifest_object *newest = newest_of(look);
+    /* Without its own chain, this may be another store, such as an empty mount point. */
+    enum tide_err err = is_intact(look)
+                            ? TIDE_OK
+                            : tide__ownership_check(writer->ingester, writer->tier, look->diag);
+
+    if (err == TIDE_OK)
+        err = check_children(look);
+    if (err == TIDE_OK)
+        err = tide_random_bytes(&out->chain, sizeof(out->chain), look->diag);
+    out->number = look->known.id.number + 1;
+    if (newest != NULL && newest->id.number >= out->number)
+        out->number = newest->id.number + 1;
+    tide__writer_end_chain(writer);
+    return err;
+}
+
+/* Logs the id of a manifest, stores it, and applies it to the writer's copy. */
+static enum tide_err put(const struct look *look, struct manifest_id id,
+                         const struct history_changes *changes, struct tide_slice description)
+{
+    struct manifest_writer *writer = look->writer;
+    const struct last_manifest last = {
+        .id = id, .tenure_ms = writer->tenure_ms, .catalog_index = changes->catalog_index};
+    History__Manifest manifest;
+    History__ManifestId id_message, adopted = HISTORY__MANIFEST_ID__INIT;
+    History__LastManifest item;
+    uint64_t bytes = 0;
+    char path[4200];
+    enum tide_err err;
+
+    TIDE_ASSERT(writer->tenure_ms > 0); /* In the log, 0 stands for an adopted manifest. */
+    tide__last_manifest_to_message(writer->tier, &last, &item, &id_message);
+    adopted.number = writer->adopted.number;
+    adopted.chain = writer->adopted.chain;
+    history__manifest__init(&manifest);
+    manifest.format_level = tide_format();
+    manifest.program = (char *)(uintptr_t)tide_format_program_version();
+    manifest.shard = writer->shard;
+    manifest.id = &id_message;
+    manifest.tenure_ms = writer->tenure_ms;
+    manifest.adopted = &adopted;
+    manifest.description = tide_proto_bytes(description);
+    tide__history_changes_to_manifest(changes, &manifest);
+    /* After a crash, the flusher removes files of this prefix. */
+    snprintf(path, sizeof(path), "%s/archive/shard-%u-manifest-%d", writer->ingester->data_dir,
+             writer->shard, (int)writer->tier);
+    err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST, &item);
+    if (err == TIDE_OK)
+        err = tide__manifest_put(look->store, &manifest, path, &bytes, look->diag);
+    if (err == TIDE_OK)
+        err = tide__history_apply(&writer->published, &manifest);
+    if (err == TIDE_ERR_DISK_FULL)
+        writer->no_room = id;
+    if (err != TIDE_OK) {
+        tide__writer_end_chain(writer); /* The number may be used up, and a chain has no gaps. */
+        return err;
+    }
+    if (description.len > 0) {
+        writer->snapshot_number = id.number;
+        writer->snapshot_bytes = bytes;
+        writer->snapshot_due_ms = tide_clock_mono_ms() + CHAIN_MS;
+        writer->description_hash = tide_hash64(description, 0);
+    }
+    writer->delta_bytes = description.len > 0 ? 0 : writer->delta_bytes + bytes;
+    if (changes->removes_tombstones)
+        writer->snapshot_due_ms =
+            tide_min_i64(writer->snapshot_due_ms, tide_clock_mono_ms() + CHAIN_WITH_TOMBSTONE_MS);
+    writer->last = id;
+    writer->published_tenure_ms = writer->tenure_ms;
+    tide_metric_add(&written, 1);
+    tide_metric_add(&written_bytes, (int64_t)bytes);
+    return TIDE_OK;
+}
+
+/* Writes a manifest, unless the last one still says all. */
+static enum tide_err write_manifest(const struct look *look)
+{
+    struct manifest_writer *writer = look->writer;
+    /* Other copies must learn that this one may begin to delete. */
+    const bool became_established =
+        writer->tenure_ms >= TIDE__TENURE_MS && writer->published_tenure_ms < TIDE__TENURE_MS;
+    struct manifest_id id = {writer->last.number + 1, writer->last.chain};
+    struct history_changes changes = {.catalog_index = 0};
+    struct tide_buf description = {0};
+    enum tide_err err = describe(look, &description);
+    const bool is_snapshot =
+        !is_intact(look) || is_chain_full(writer) ||
+        tide_hash64(tide_buf_view(&description), 0) != writer->description_hash;
+
+    if (err == TIDE_OK && is_snapshot)
+        err = begin_chain(look, &id);
+    if (err == TIDE_OK)
+        err = tide__history_diff(&writer->published, look->state, &changes);
+    if (!is_snapshot)
+        description.len = 0;
+    if (err == TIDE_OK &&
+        (is_snapshot || became_established || !tide__history_changes_are_empty(&changes)))
+        err = put(look, id, &changes, tide_buf_view(&description));
+    tide__history_changes_deinit(&changes);
+    tide_buf_deinit(&description);
+    return err;
+}
+
+/* Tells garbage collection which final marks the manifests of this tier have. */
+static void note_published_marks(const struct look *look)
+{
+    const struct catalog *published = &look->writer->published.marked;
+    struct shard_state *state = look->state;
+
+    pthread_rwlock_rdlock(&state->lock);
+    for (size_t i = 0; i < published->count; i++) {
+        struct block *block;
+
+        if (published->list[i]->mark.state != MARK_FINAL)
+            continue;
+        block = tide__catalog_block(&state->marked, published->list[i]->entry.name);
+        if (block != NULL)
+            atomic_store(&block->is_published[look->writer->tier], true);
+    }
+    pthread_rwlock_unlock(&state->lock);
+}
+
+/* Deletes the manifests before the writer's chain. The next step goes on with what is left. */
+static void prune(const struct look *look)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + PRUNE_MS;
+
+    TIDE_ASSERT(look->writer->last.number > 0); /* Else no manifest would be left. */
+    for (size_t i = 0; i < look->manifests.count && tide_clock_mono_ms() < until_ms; i++) {
+        const struct manifest_object *object = &look->manifests.list[i];
+
+        if (object->id.number >= look->writer->snapshot_number ||
+            tide__manifest_remove(look->store, object, NULL) != TIDE_OK)
+            return;
+    }
+}
+
+/* ---- Other copies ---- */
+
+enum encounter_outcome tide__encounter_decide(const struct encounter *encounter)
+{
+    /* An established copy may have deleted blocks that only this one still lists. */
+    const bool is_newcomer = encounter->foreign_tenure_ms < TIDE__TENURE_MS;
+
+    if (encounter->is_first)
+        return is_newcomer && encounter->is_successor ? ENCOUNTER_RECLAIM : ENCOUNTER_TAKE_OVER;
+    return is_newcomer && encounter->tenure_ms > encounter->foreign_tenure_ms ? ENCOUNTER_OVERRIDE
+                                                                              : ENCOUNTER_YIELD;
+}
+
+static enum tide_err encounter_foreign(const struct look *look, enum encounter_outcome *out)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const History__Manifest *foreign;
+    const enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
+                                            : tide__manifest_get(look->store, newest_of(look),
+                                                                 arena, &foreign, look->diag);
+
+    if (err == TIDE_OK) {
+        const struct encounter encounter = {
+            .is_first = atomic_load(&look->writer->role) == WRITER_UNKNOWN,
+            .is_successor = look->known.tenure_ms > 0 && foreign->adopted != NULL &&
+                            foreign->adopted->number == look->known.id.number &&
+                            foreign->adopted->chain == look->known.id.chain &&
+                            look->known.id.number > 0,
+            .tenure_ms = look->writer->tenure_ms,
+            .foreign_tenure_ms = foreign->tenure_ms};
+
+        *out = tide__encounter_decide(&encounter);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+static struct adoption adoption_of(const struct look *look, const struct writer_step *step,
+                                   bool follows)
+{
+    const struct manifest_writer *writer = look->writer;
+
+    return (struct adoption){writer->ingester, writer->shard, look->state,
+                             writer->tier,     follows,       step->first_index};
+}
+
+static void yield(struct manifest_writer *writer)
+{
+    tide_log(TIDE_LOG_ERROR, "ingester",
+             "another copy of this installation writes to the object store; this one neither "
+             "flushes nor deletes until it is restarted (docs/disaster-recovery.md)",
+             "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
+    atomic_store(&writer->role, WRITER_FENCED);
+    tide__writer_end_chain(writer);
+}
+
+static enum tide_err take_over(struct look *look, const struct writer_step *step)
+{
+    const struct adoption adoption = adoption_of(look, step, false);
+    enum tide_err err = TIDE_OK;
+
+    if (step->may_adopt)
+        err = tide__adopt(&adoption, &look->manifests, look->diag);
+    if (err != TIDE_OK)
+        return err;
+    read_state(look);
+    look->writer->adopted = newest_of(look)->id;
+    look->writer->tenure_ms = 1;
+    return TIDE_OK;
+}
+
+static enum tide_err handle_foreign(struct look *look, const struct writer_step *step)
+{
+    struct manifest_writer *writer = look->writer;
+    enum encounter_outcome outcome = ENCOUNTER_YIELD;
+    enum tide_err err = encounter_foreign(look, &outcome);
+
+    if (err == TIDE_OK && (outcome == ENCOUNTER_TAKE_OVER || outcome == ENCOUNTER_RECLAIM))
+        err = take_over(look, step);
+    if (err == TIDE_ERR_EXISTS || (err == TIDE_OK && outcome == ENCOUNTER_YIELD))
+        yield(writer);
+    if (err != TIDE_OK || outcome == ENCOUNTER_TAKE_OVER || outcome == ENCOUNTER_YIELD)
+        return err;
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "another copy of this installation has started on the object store; fencing it",
+             "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
+    writer->tenure_ms = TIDE__TENURE_MS; /* No tenure is longer, so the other copy yields. */
+    return TIDE_OK;
+}
+
+/* ---- Steps ---- */
+
+/* Counts the tenure on. A new leader has that of the last one, but no more than its process has
+ * been running: it may be a clone that has started from the very same state. */
+static void count_tenure(const struct look *look, int64_t usable_ms)
+{
+    struct manifest_writer *writer = look->writer;
+    const struct last_manifest *known = &look->known;
+
+    /* Time without a manifest does not count, because no other copy could have answered. A full
+     * disk is the exception: it would otherwise stay full. */
+    if (known->id.number > 0 && (tide__manifest_id_compare(writer->last, known->id) == 0 ||
+                                 tide__manifest_id_compare(writer->no_room, known->id) == 0)) {
+        writer->tenure_ms += usable_ms - writer->credited_ms;
+    } else {
+        tide__writer_end_chain(writer);
+        writer->tenure_ms =
+            known->id.number == 0 ? known->tenure_ms : tide_min_i64(known->tenure_ms, usable_ms);
+        if (known->tenure_ms == 0)
+            writer->adopted = known->id;
+    }
+    writer->tenure_ms = tide_max_i64(1, tide_min_i64(writer->tenure_ms, TIDE__TENURE_MS));
+    writer->credited_ms = usable_ms;
+}
+
+/* Lists the manifests, and then gets the state. So the state knows all listed manifests of its own,
+ * provided that this node still leads the shard, which is confirmed if it matters. */
+static enum tide_err look_begin(struct look *look)
+{
+    struct manifest_writer *writer = look->writer;
+    enum tide_err err =
+        tide__manifests_list(look->store, writer->shard, &look->manifests, look->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    look->state = tide__history_led_state(writer->ingester, writer->shard);
+    if (look->state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    read_state(look);
+    if (has_foreign(look)) {
+        tide__state_unref(look->state);
+        look->state = NULL;
+        err = tide__confirmed_state(writer->ingester, writer->shard, &look->state, look->diag);
+    }
+    if (err != TIDE_OK)
+        return err;
+    read_state(look);
+    return tide__state_is_retired(look->state) ? TIDE_ERR_CONFLICT : TIDE_OK;
+}
+
+static void reset_role(const struct look *look)
+{
+    struct manifest_writer *writer = look->writer;
+    const bool is_read_only = tide__stores_are_read_only(writer->ingester);
+
+    if (is_read_only || atomic_load(&writer->role) == WRITER_READ_ONLY ||
+        atomic_load(&writer->incarnation) != look->incarnation) {
+        atomic_store(&writer->role, is_read_only ? WRITER_READ_ONLY : WRITER_UNKNOWN);
+        atomic_store(&writer->incarnation, look->incarnation);
+        tide__writer_end_chain(writer);
+    }
+}
+
+static bool only_follows(const struct manifest_writer *writer)
+{
+    const int role = atomic_load(&writer->role);
+
+    return role == WRITER_FENCED || role == WRITER_READ_ONLY;
+}
+
+static enum tide_err step_with(struct look *look, const struct writer_step *step)
+{
+    struct manifest_writer *writer = look->writer;
+    enum tide_err err = TIDE_OK;
+
+    reset_role(look);
+    count_tenure(look, step->usable_ms);
+    if (has_foreign(look) && !only_follows(writer))
+        err = handle_foreign(look, step);
+    if (err != TIDE_OK)
+        return err;
+    if (only_follows(writer)) {
+        const struct adoption adoption = adoption_of(look, step, true);
+
+        return has_foreign(look) && step->may_adopt
+                   ? tide__adopt(&adoption, &look->manifests, look->diag)
+                   : TIDE_OK;
+    }
+    atomic_store(&writer->role, WRITER_ACTIVE);
+    err = write_manifest(look);
+    if (err != TIDE_OK)
+        return err;
+    note_published_marks(look);
+    if (tide__writer_is_established(writer))
+        prune(look);
+    return TIDE_OK;
+}
+
+enum tide_err tide__writer_step(struct manifest_writer *writer, const struct writer_step *step,
+                                struct tide_diag *diag)
+{
+    struct look look = {
+        .writer = writer, .store = tide__tier_store(writer->ingester, writer->tier), .diag = diag};
+    enum tide_err err = look.store == NULL ? TIDE_ERR_CONFLICT : look_begin(&look);
+
+    /* An empty manifest would hide the history that the shard is about to adopt. */
+    if (err == TIDE_OK && atomic_load(&look.state->is_attaching))
+        err = TIDE_ERR_CONFLICT;
+    if (err == TIDE_OK)
+        err = step_with(&look, step);
+    tide__state_unref(look.state);
+    tide_mem_free(look.manifests.list);
+    return err;
+}

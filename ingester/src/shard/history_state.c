@@ -1,0 +1,197 @@
+/* The replicated part of manifests and deletion marks (docs/design/history.md): the items
+ * LastManifest and Edit, and what a checkpoint has of both. */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/integer.h"
+#include "tide/base/mem.h"
+
+/* Any uptime beyond this is corrupt. The limit keeps differences of uptimes from overflowing. */
+#define UPTIME_MS_MAX (INT64_C(1) << 60)
+
+void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *last,
+                                    History__LastManifest *out, History__ManifestId *id)
+{
+    history__manifest_id__init(id);
+    id->number = last->id.number;
+    id->chain = last->id.chain;
+    history__last_manifest__init(out);
+    out->tier = tier;
+    out->id = id;
+    out->tenure_ms = last->tenure_ms;
+    out->catalog_index = last->catalog_index;
+    out->log_index = last->log_index;
+}
+
+static bool is_valid(const History__LastManifest *message)
+{
+    return message->tier < TIERS && message->id != NULL && message->tenure_ms >= 0 &&
+           message->catalog_index < TIDE_TOMBSTONE_RETENTION / 2;
+}
+
+static void last_manifest_set(struct shard_state *state, const History__LastManifest *message)
+{
+    TIDE_ASSERT(is_valid(message));
+    state->manifests[message->tier] =
+        (struct last_manifest){.id = {message->id->number, message->id->chain},
+                               .tenure_ms = message->tenure_ms,
+                               .catalog_index = message->catalog_index,
+                               .log_index = message->log_index};
+}
+
+/* ---- Items ---- */
+
+enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index,
+                                        const History__LastManifest *message,
+                                        enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+
+    if (!is_valid(message))
+        return TIDE_ERR_CORRUPT;
+    /* A deposed leader may get its leadership back with a number that another one has used. */
+    if (message->id->number <= state->manifests[message->tier].id.number) {
+        *outcome = TIDE_ERR_CONFLICT;
+        return TIDE_OK;
+    }
+    pthread_rwlock_wrlock(&state->lock);
+    last_manifest_set(state, message);
+    state->manifests[message->tier].log_index = index;
+    pthread_rwlock_unlock(&state->lock);
+    return TIDE_OK;
+}
+
+static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
+                                 const History__Edit *edit)
+{
+    struct catalog *blocks = &state->blocks;
+    enum tide_err err = tide__catalog_apply(blocks, shard, tide_proto_slice(edit->live), false);
+
+    if (err == TIDE_OK)
+        err = tide__catalog_apply(&state->marked, shard, tide_proto_slice(edit->marked), true);
+    if (err != TIDE_OK)
+        return err;
+    tide__tombstones_expire(&state->marked);
+    if (edit->adopted != NULL) {
+        last_manifest_set(state, edit->adopted);
+        blocks->uptime_ms = edit->uptime_ms;
+        if (blocks->last < edit->adopted->catalog_index)
+            blocks->last = edit->adopted->catalog_index + edit->adopted->catalog_index % 2;
+    }
+    (void)tide__catalog_next_index(blocks); /* Other edits that have seen the old index fail. */
+    /* A running compaction may be erasing what a tombstone has hidden until now. */
+    if (edit->live.len > 0)
+        blocks->split_index = blocks->last;
+    return TIDE_OK;
+}
+
+static enum tide_err grace_begin(struct tide_shard *shard, const Store__Settings *message)
+{
+    struct shard_settings settings;
+    enum tide_err err = tide__shard_settings_from_message(message, &settings);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide__grace_begin(shard, &settings);
+    tide__shard_settings_deinit(&settings);
+    return err;
+}
+
+enum tide_err tide__apply_edit(struct tide_shard *shard, const History__Edit *edit,
+                               enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err;
+
+    if (edit->adopted != NULL &&
+        (!is_valid(edit->adopted) || tide_magnitude(edit->uptime_ms) > UPTIME_MS_MAX))
+        return TIDE_ERR_CORRUPT;
+    if (edit->seen != state->blocks.last) {
+        *outcome = TIDE_ERR_CONFLICT;
+        return TIDE_OK;
+    }
+    pthread_rwlock_wrlock(&state->lock);
+    err = edit_locked(state, shard->id, edit);
+    pthread_rwlock_unlock(&state->lock);
+    if (err == TIDE_OK && edit->settings != NULL)
+        err = grace_begin(shard, edit->settings);
+    if (err == TIDE_OK && edit->adopted != NULL)
+        atomic_store(&state->is_attaching, false);
+    if (edit->live.len > 0)
+        tide__catalog_note_change(shard);
+    else
+        tide__history_note_change(shard);
+    return err;
+}
+
+/* ---- Checkpoints ---- */
+
+void tide__history_state_write(const struct shard_state *state, struct tide_buf *out)
+{
+    const struct catalog empty = {.count = 0};
+    const size_t tombstone_count = state->blocks.tombstone_count;
+    int64_t *added_ms = tide_mem_array(tombstone_count, sizeof(*added_ms));
+    History__LastManifest manifests[TIERS], *list[TIERS];
+    History__ManifestId ids[TIERS];
+    History__State message = HISTORY__STATE__INIT;
+    struct tide_buf marked = {0};
+
+    if (added_ms == NULL) {
+        out->failed = true;
+        return;
+    }
+    for (size_t i = 0; i < tombstone_count; i++)
+        added_ms[i] = state->blocks.tombstones[i]->added_ms;
+    for (enum tier tier = 0; tier < TIERS; tier++) {
+        tide__last_manifest_to_message(tier, &state->manifests[tier], &manifests[tier], &ids[tier]);
+        list[tier] = &manifests[tier];
+    }
+    (void)tide__catalog_diff(&empty, &state->marked, &marked);
+    message.uptime_ms = state->blocks.uptime_ms;
+    message.marked = tide_proto_bytes(tide_buf_view(&marked));
+    message.n_tombstones_added_ms = tombstone_count;
+    message.tombstones_added_ms = added_ms;
+    message.n_manifests = TIERS;
+    message.manifests = list;
+    message.incarnation = state->incarnation;
+    message.is_attaching = atomic_load(&state->is_attaching);
+    tide_proto_write(&message, out);
+    out->failed = out->failed || marked.failed;
+    tide_buf_deinit(&marked);
+    tide_mem_free(added_ms);
+}
+
+static enum tide_err restore(struct shard_state *state, uint32_t shard,
+                             const History__State *message)
+{
+    if (message->n_tombstones_added_ms != state->blocks.tombstone_count ||
+        tide_magnitude(message->uptime_ms) > UPTIME_MS_MAX)
+        return TIDE_ERR_CORRUPT;
+    for (size_t i = 0; i < message->n_manifests; i++) {
+        if (!is_valid(message->manifests[i]))
+            return TIDE_ERR_CORRUPT;
+        last_manifest_set(state, message->manifests[i]);
+    }
+    for (size_t i = 0; i < state->blocks.tombstone_count; i++)
+        state->blocks.tombstones[i]->added_ms = message->tombstones_added_ms[i];
+    state->blocks.uptime_ms = message->uptime_ms;
+    state->incarnation = message->incarnation;
+    atomic_store(&state->is_attaching, message->is_attaching);
+    return tide__catalog_apply(&state->marked, shard, tide_proto_slice(message->marked), true);
+}
+
+enum tide_err tide__history_state_restore(struct shard_state *state, uint32_t shard,
+                                          struct tide_slice bytes)
+{
+    const History__State *message;
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (bytes.len == 0) /* A checkpoint of 0.2.0 or earlier has none. */
+        return TIDE_OK;
+    message = tide_proto_read_new(&history__state__descriptor, bytes, &arena, &err);
+    if (message != NULL)
+        err = restore(state, shard, message);
+    tide_arena_free(arena);
+    return err;
+}

@@ -1,0 +1,289 @@
+/* The decisions about manifests and deletion marks, none of which needs a store. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "history/history_private.h"
+
+#include <stdio.h>
+
+#define HOUR_MS INT64_C(3600000)
+
+static const struct mark live = {.state = MARK_NONE};
+static const struct mark compacted = {.state = MARK_FINAL, .reason = MARK_COMPACTED};
+
+/* ---- Garbage collection ---- */
+
+static void test_gc__a_restorable_mark_waits_for_the_delay_and_never_deletes(void **state)
+{
+    const struct mark mark = {MARK_RESTORABLE, MARK_RETENTION, 5 * HOUR_MS};
+    const struct gc_facts facts = {.waited_ms = INT64_MAX, .is_published = true};
+    struct gc_policy policy = {.deletion_delay_ms = 48 * HOUR_MS, .yield_age_ms = INT64_MAX};
+
+    (void)state;
+    policy.uptime_ms = 0; /* Before the mark, as after an adoption. */
+    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_KEEP);
+    policy.uptime_ms = 53 * HOUR_MS - 1;
+    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_KEEP);
+    policy.uptime_ms++;
+    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_FINALIZE);
+    policy.uptime_ms = 7 * HOUR_MS;
+    policy.yield_age_ms = 2 * HOUR_MS;
+    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_FINALIZE);
+}
+
+static void test_gc__a_final_mark_waits_for_the_manifest_and_the_cold_successor(void **state)
+{
+    const struct gc_policy policy = {.yield_age_ms = INT64_MAX};
+    struct gc_facts facts = {.waited_ms = INT64_MAX};
+
+    (void)state;
+    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_KEEP);
+    facts.is_published = facts.is_only_cold_copy = true;
+    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_KEEP);
+    facts.is_purged = true;
+    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_KEEP);
+    facts.is_only_cold_copy = false;
+    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_DELETE);
+}
+
+static void check_wait(const struct gc_policy *policy, struct mark mark, int64_t wait_ms)
+{
+    struct gc_facts facts = {.waited_ms = wait_ms - 1, .is_published = true};
+
+    assert_int_equal(tide__gc_decide(policy, mark, &facts), GC_KEEP);
+    facts.waited_ms++;
+    assert_int_equal(tide__gc_decide(policy, mark, &facts), GC_DELETE);
+}
+
+static void test_gc__blocks_wait_for_the_queries_of_other_nodes(void **state)
+{
+    struct gc_policy policy = {
+        .has_remote_readers = true, .is_local = true, .query_timeout_ms = 600000};
+
+    (void)state;
+    check_wait(&policy, compacted, 600000);
+    policy.takes_much_space = true;
+    check_wait(&policy, compacted, 10000);
+    check_wait(&policy, (struct mark){MARK_FINAL, MARK_SPLIT, 0}, HOUR_MS);
+    policy.is_local = false;
+    check_wait(&policy, compacted, 600000);
+}
+
+/* ---- Two copies of a shard ---- */
+
+static void test_encounter__of_two_running_copies_at_most_one_overrides(void **state)
+{
+    static const int64_t tenures_ms[] = {1, 60000, 60001, TIDE__TENURE_MS};
+
+    (void)state;
+    for (size_t i = 0; i < 4; i++) {
+        for (size_t j = 0; j < 4; j++) {
+            const struct encounter encounter = {.tenure_ms = tenures_ms[i],
+                                                .foreign_tenure_ms = tenures_ms[j]};
+
+            assert_int_equal(tide__encounter_decide(&encounter),
+                             i > j ? ENCOUNTER_OVERRIDE : ENCOUNTER_YIELD);
+        }
+    }
+}
+
+static void test_encounter__a_process_that_starts_takes_over(void **state)
+{
+    struct encounter encounter = {
+        .is_first = true, .tenure_ms = TIDE__TENURE_MS, .foreign_tenure_ms = 1};
+
+    (void)state;
+    assert_int_equal(tide__encounter_decide(&encounter), ENCOUNTER_TAKE_OVER);
+    encounter.is_successor = true; /* It is the original, and was restarting when a clone came. */
+    assert_int_equal(tide__encounter_decide(&encounter), ENCOUNTER_RECLAIM);
+    encounter.foreign_tenure_ms = TIDE__TENURE_MS; /* The other one may have deleted blocks. */
+    assert_int_equal(tide__encounter_decide(&encounter), ENCOUNTER_TAKE_OVER);
+}
+
+/* ---- Manifests ---- */
+
+static void test_manifest__any_one_damaged_byte_is_survived(void **state)
+{
+    History__Manifest manifest = HISTORY__MANIFEST__INIT;
+    History__ManifestId id = HISTORY__MANIFEST_ID__INIT;
+    struct tide_arena *arena = tide_arena_new(0);
+    const History__Manifest *read;
+    struct tide_buf bytes = {0};
+
+    (void)state;
+    id.number = 7;
+    manifest.id = &id;
+    manifest.format_level = TIDE_FORMAT_MANIFESTS;
+    tide__manifest_encode(&manifest, &bytes);
+    for (size_t i = 0; i < bytes.len / 2; i++) {
+        bytes.ptr[i] ^= 1;
+        assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL), TIDE_OK);
+        assert_int_equal(read->id->number, 7);
+        bytes.ptr[i + bytes.len / 2] ^= 1;
+        assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL),
+                         TIDE_ERR_CORRUPT);
+        bytes.ptr[i] ^= 1;
+        assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL), TIDE_OK);
+        bytes.ptr[i + bytes.len / 2] ^= 1;
+    }
+    bytes.len = 0;
+    manifest.format_level = tide_format_supported() + 1;
+    tide__manifest_encode(&manifest, &bytes);
+    assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL),
+                     TIDE_ERR_NEWER);
+    tide_buf_deinit(&bytes);
+    tide_arena_free(arena);
+}
+
+static void test_manifest__a_chain_has_no_gaps_and_ignores_other_chains(void **state)
+{
+    struct manifest_object list[] = {{0, {1, 5}, true},  {0, {2, 5}, false}, {0, {2, 6}, true},
+                                     {0, {3, 5}, false}, {0, {4, 6}, false}, {1, {5, 6}, false}};
+    const struct manifest_list manifests = {.list = list, .count = 6};
+
+    (void)state;
+    assert_ptr_equal(tide__manifests_find_snapshot(&manifests, &list[3]), &list[0]);
+    assert_ptr_equal(tide__manifests_find_snapshot(&manifests, &list[2]), &list[2]);
+    assert_null(tide__manifests_find_snapshot(&manifests, &list[4]));
+    assert_null(tide__manifests_find_snapshot(&manifests, &list[5]));
+}
+
+static struct tide_slice name_of(const char *stem, struct tide_block_name *room)
+{
+    snprintf(room->text, sizeof(room->text), "t/0/%s.block", stem);
+    return tide_slice_str(room->text);
+}
+
+static void put(struct catalog *list, const char *stem, uint64_t index, struct mark mark)
+{
+    struct tide_block_name room;
+    const struct tide_block_entry entry = {.tenant = TIDE_SLICE("t"),
+                                           .name = name_of(stem, &room),
+                                           .index = index,
+                                           .max_ms = 5,
+                                           .samples = 1,
+                                           .bytes = 100};
+
+    assert_int_equal(tide__catalog_put(list, &entry, mark), TIDE_OK);
+}
+
+static const struct tide_block_entry *find(const struct catalog *list, const char *stem)
+{
+    struct tide_block_name room;
+
+    return tide__catalog_find(list, name_of(stem, &room));
+}
+
+static void test_manifest__a_delta_is_as_large_as_its_change(void **state)
+{
+    struct catalog now = {.count = 0}, published = {.count = 0};
+    struct tide_buf changes = {0};
+    struct tide_block_name room;
+    char stem[16];
+
+    (void)state;
+    for (unsigned i = 0; i < 1000; i++) {
+        snprintf(stem, sizeof(stem), "%u", i * 7919 % 300);
+        if (!tide__catalog_remove(&now, name_of(stem, &room)) || i % 3 == 0)
+            put(&now, stem, 2 * i + 2, live);
+        changes.len = 0;
+        (void)tide__catalog_diff(&published, &now, &changes);
+        assert_in_range(changes.len, 1, 100);
+        assert_int_equal(tide__catalog_apply(&published, 0, tide_buf_view(&changes), false),
+                         TIDE_OK);
+        assert_int_equal(published.count, now.count);
+        assert_true(find(&now, stem) == NULL || find(&published, stem)->index == 2 * i + 2);
+    }
+    tide_buf_deinit(&changes);
+    tide__catalog_deinit(&now);
+    tide__catalog_deinit(&published);
+}
+
+/* ---- Merging ---- */
+
+/* The objects with "gone" in their names do not exist. */
+static enum tide_err exists(void *context, struct tide_slice name, bool *out)
+{
+    (void)context;
+    *out = strstr((const char *)name.ptr, "gone") == NULL;
+    return TIDE_OK;
+}
+
+static void merge_deinit(struct merge *merge, struct history *own, struct history *foreign)
+{
+    tide__merge_deinit(merge);
+    tide__history_deinit(own);
+    tide__history_deinit(foreign);
+}
+
+static void test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones(void **state)
+{
+    struct history own = {.live.last = 6}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 4, .exists = exists};
+
+    (void)state;
+    put(&own.live, "gone", 2, live);
+    put(&own.live, "source", 4, live);
+    put(&own.live, "unpublished", 6, live);
+    put(&own.marked, "wanted", 2, compacted);
+    put(&foreign.live, "wanted", 2, live);
+    put(&foreign.live, "newer", 20, live);
+    put(&foreign.marked, "source", 4, compacted);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(merge.merged.live.count, 3);
+    assert_non_null(find(&merge.merged.live, "wanted"));
+    assert_in_range(find(&merge.merged.live, "unpublished")->index, 21, merge.merged.live.last);
+    assert_int_equal(merge.merged.marked.count, 1);
+    assert_non_null(find(&merge.merged.marked, "source"));
+    merge_deinit(&merge, &own, &foreign);
+}
+
+static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **state)
+{
+    struct history own = {.live.last = 0}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+
+    (void)state;
+    put(&foreign.live, "gone", 19, live);
+    put(&foreign.marked, "cold-0000000000000000-source", 4, compacted);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_non_null(find(&merge.lost, "gone"));
+    assert_non_null(find(&merge.merged.live, "cold-0000000000000000-source"));
+    assert_int_equal(merge.merged.live.count + merge.merged.marked.count, 1);
+    merge_deinit(&merge, &own, &foreign);
+}
+
+static void test_merge__a_reader_waits_for_blocks_that_have_not_arrived(void **state)
+{
+    struct history own = {.live.last = 2}, foreign = {.live.last = 4};
+    struct merge merge = {.own = &own, .foreign = &foreign, .is_read_only = true, .exists = exists};
+
+    (void)state;
+    put(&own.live, "source", 2, live);
+    put(&foreign.live, "gone", 3, live);
+    assert_int_equal(tide__merge(&merge), TIDE_ERR_UNAVAILABLE);
+    merge_deinit(&merge, &own, &foreign);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_gc__a_restorable_mark_waits_for_the_delay_and_never_deletes),
+        cmocka_unit_test(test_gc__a_final_mark_waits_for_the_manifest_and_the_cold_successor),
+        cmocka_unit_test(test_gc__blocks_wait_for_the_queries_of_other_nodes),
+        cmocka_unit_test(test_encounter__of_two_running_copies_at_most_one_overrides),
+        cmocka_unit_test(test_encounter__a_process_that_starts_takes_over),
+        cmocka_unit_test(test_manifest__any_one_damaged_byte_is_survived),
+        cmocka_unit_test(test_manifest__a_chain_has_no_gaps_and_ignores_other_chains),
+        cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),
+        cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
+        cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
+        cmocka_unit_test(test_merge__a_reader_waits_for_blocks_that_have_not_arrived),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

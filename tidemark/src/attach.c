@@ -1,0 +1,141 @@
+#include "attach.h"
+
+#include "tide/base/log.h"
+#include "tide/cluster/settings.h"
+#include "tide/ingester/attach.h"
+#include "tide/ingester/data_dir.h"
+
+/* Time limit for each request. A first start waits this long for a store that is down. */
+#define REQUEST_MS 5000
+
+/* ---- The stores ---- */
+
+/* Leaves *out NULL if there is no such store, or if it is on the ingesters' disks. */
+static enum tide_err open_store(struct tide_objects_options options, struct tide_objects **out)
+{
+    enum tide_err err;
+
+    if (options.url == NULL || strcmp(options.url, TIDE_OBJECTS_CLUSTER) == 0)
+        return TIDE_OK;
+    options.deadline_ms = REQUEST_MS;
+    options.is_read_only = true;
+    err = tide_objects_lazy(out);
+    return err == TIDE_OK ? tide_objects_lazy_set(*out, &options) : err;
+}
+
+static enum tide_err describe(const struct tide_config *config, struct tide_store_description *out,
+                              struct tide_diag *diag)
+{
+    struct tide_objects *hot = NULL, *cold = NULL;
+    struct tide_diag why = {{0}};
+    enum tide_err err = open_store(tide_config_store(config), &hot);
+
+    if (err == TIDE_OK)
+        err = open_store(config->cold_store, &cold);
+    if (err == TIDE_OK)
+        err = tide_store_describe(hot, cold, out, &why);
+    tide_objects_close(hot);
+    tide_objects_close(cold);
+    if (err == TIDE_END && config->blocks_read_only)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
+                             "blocks.read_only: the object store has no manifests to follow");
+    /* Writes need no store. If it does have an owner, it will be refused, and nothing is harmed. */
+    if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_IO) && !config->blocks_read_only) {
+        tide_log(TIDE_LOG_WARN, "tidemark",
+                 "cannot read the object store; starting a new installation instead of attaching",
+                 "error=%s", why.text);
+        return TIDE_END;
+    }
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "tidemark", "attaching to the history in the object store",
+                 "shards=%u read_only=%s", out->shard_count,
+                 config->blocks_read_only ? "true" : "false");
+    else if (err != TIDE_END)
+        tide_diag_set(diag, "cannot attach to the object store: %s",
+                      why.text[0] != '\0' ? why.text : tide_err_text(err));
+    return err;
+}
+
+/* ---- A single process ---- */
+
+enum tide_err attach_standalone(const struct tide_config *config, uint32_t *shard_count,
+                                struct tide_diag *diag)
+{
+    struct tide_store_description store;
+    struct tide_standalone_dir dir;
+    enum tide_err err = tide_ingester_inspect_dir(config->data_dir, &dir, diag);
+
+    if (err == TIDE_OK && dir.is_attached)
+        *shard_count = dir.shard_count;
+    if (err != TIDE_OK || !dir.is_new)
+        return err;
+    err = describe(config, &store, diag);
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    if (store.shard_count > store.initial_count)
+        err = tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                            "the object store has shards that were split, which only a cluster can "
+                            "serve: start with --seeds; one node with "
+                            "cluster.replication_factor: 1 is enough");
+    else
+        err = tide_ingester_attach_dir(config->data_dir, &store, diag);
+    *shard_count = store.shard_count;
+    tide_store_description_deinit(&store);
+    return err;
+}
+
+/* ---- A cluster ---- */
+
+/* A copy of a store has another address, and a reader must not make a writer of its original. */
+static bool is_about_stores(struct tide_slice key)
+{
+    static const char *const prefixes[] = {"blocks.store", "blocks.s3.", "blocks.read_only",
+                                           "tiering.store", "tiering.s3."};
+
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++)
+        if (tide_slice_starts(key, tide_slice_str(prefixes[i])))
+            return true;
+    return false;
+}
+
+static enum tide_err merge_settings(const struct tide_config *config, struct tide_buf *settings,
+                                    struct tide_diag *diag)
+{
+    const struct tide_slice given = tide_buf_view(&config->cluster_settings_given);
+    struct tide_slice stored = tide_buf_view(settings);
+    struct tide_buf inherited = {0}, merged = {0};
+    struct tide_setting setting;
+    enum tide_err err;
+
+    if (!tide_settings_valid(stored))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the settings in the manifest are malformed");
+    while (tide_settings_next(&stored, &setting))
+        if (!is_about_stores(setting.key) && tide_settings_get(given, setting.key).ptr == NULL)
+            tide_buf_printf(&inherited, "%.*s=%.*s\n", TIDE_SLICE_ARGS(setting.key),
+                            TIDE_SLICE_ARGS(setting.value));
+    err = tide_buf_ok(&inherited);
+    if (err == TIDE_OK) {
+        tide_settings_merge(tide_buf_view(&config->cluster_settings), tide_buf_view(&inherited),
+                            &merged);
+        err = tide_buf_ok(&merged);
+    }
+    settings->len = 0;
+    if (err == TIDE_OK)
+        err = tide_config_settings_normalize(tide_buf_view(&merged), settings, diag);
+    tide_buf_deinit(&inherited);
+    tide_buf_deinit(&merged);
+    return err;
+}
+
+enum tide_err attach_describe(const struct tide_config *config, struct tide_store_description *out,
+                              struct tide_diag *diag)
+{
+    enum tide_err err = describe(config, out, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = merge_settings(config, &out->cluster_settings, diag);
+    if (err != TIDE_OK)
+        tide_store_description_deinit(out);
+    return err;
+}

@@ -1,0 +1,22 @@
+/* Starting with empty data directories on an object store that an earlier installation has filled
+ * (docs/disaster-recovery.md). */
+#ifndef TIDE_TIDEMARK_ATTACH_H
+#define TIDE_TIDEMARK_ATTACH_H
+
+#include "tide/cluster/store_description.h"
+#include "tide/config/config.h"
+
+/* Prepares the data directory of a single process, if it is new and the stores have manifests. Sets
+ * *shard_count to that of an attached directory, and leaves it alone otherwise. Errors with diag:
+ * TIDE_ERR_UNSUPPORTED, the store has split shards; those of attach_describe() and of files. */
+TIDE_CHECK_RESULT enum tide_err attach_standalone(const struct tide_config *config,
+                                                  uint32_t *shard_count, struct tide_diag *diag);
+
+/* Implements tide_control_options.describe_store. The settings are those of the store, except for
+ * the ones that config gives, and those that say where the stores are. A store that cannot be read
+ * counts as empty, unless it is read-only. Errors with diag: those of tide_store_describe(). */
+TIDE_CHECK_RESULT enum tide_err attach_describe(const struct tide_config *config,
+                                                struct tide_store_description *out,
+                                                struct tide_diag *diag);
+
+#endif
