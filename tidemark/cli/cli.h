@@ -19,6 +19,13 @@ int cluster_cli(int argc, char **argv);
 int block_cli(int argc, char **argv);
 /* tidemark lost-blocks: lists and forgets lost blocks. Returns 3 if it lists some. */
 int lost_blocks_cli(int argc, char **argv);
+/* tidemark unreferenced-blocks: lists and removes blocks that no shard lists. Returns 3 if it lists
+ * some. */
+int unreferenced_blocks_cli(int argc, char **argv);
+/* tidemark undelete: makes marked blocks live again. Returns 3 if some do not come back. */
+int undelete_cli(int argc, char **argv);
+/* tidemark purge: has marked blocks deleted without the delay. */
+int purge_cli(int argc, char **argv);
 /* tidemark export: exports samples as Prometheus blocks. */
 int export_cli(int argc, char **argv);
 /* tidemark import: imports Prometheus blocks. Returns 3 if some samples were
