@@ -109,8 +109,10 @@ set(tide_first_tests
     api/test_auth
     api/test_bench
     api/test_demo
+    api/test_history
     api/test_scrape
     api/test_web
+    cluster/test_attach
     cluster/test_blocks_crash
     cluster/test_catching_up
     cluster/test_control

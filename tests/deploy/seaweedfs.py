@@ -1,6 +1,6 @@
 """Repeats the tests of S3 with SeaweedFS in place of OpenStack Swift: the guarantees of an object store, keys and TLS,
-blocks of all three signals, a change of the store, backups and restores. `scripts/test.sh seaweedfs` runs this. Exits
-with 77 if it is skipped."""
+blocks of all three signals, a change of the store, backups, restores, and an attach after the loss of all disks.
+`scripts/test.sh seaweedfs` runs this. Exits with 77 if it is skipped."""
 import os
 import sys
 import unittest
@@ -15,6 +15,7 @@ TESTS = [
     "tests.api.test_backup.Backups.test_s3",
     "tests.api.test_log_storage.OneProcess.test_s3",
     "tests.cluster.test_trace_storage.Storage.test_s3",
+    "tests.cluster.test_attach.Attach.test_six_ingesters_lose_every_disk",
 ]
 
 if __name__ == "__main__":

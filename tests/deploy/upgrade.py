@@ -12,6 +12,8 @@ import time
 import unittest
 
 import golden
+import history
+import tiers
 from clocks import DAY
 from cluster import Cluster
 from log_lifecycle import admin
@@ -21,7 +23,7 @@ from seed import SEED
 from span_steps import SpanWriter
 from steps import START_MS, Load, Watcher, time_ms, value
 from targets import Targets, targets_of, write_json
-from tidemark import PROGRAM, v1_series
+from tidemark import PROGRAM, Tidemark, v1_series
 from under_load import Retrying
 from waiting import answered, eventually, wait_until
 
@@ -183,6 +185,33 @@ class Upgrade(WithPrevious):
             self.stage("i2", True)
             for writer in self.writers:
                 writer.check(*self.queriers)
+
+
+class Manifests(WithPrevious):
+    def test_a_store_of_the_previous_release_gets_manifests_under_load(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        more = tiers.SETTINGS + "blocks: {store: '%s'}\n" % store
+        cluster = self.cluster = Cluster(distributors=1, queriers=1, shards=2, more=more)
+        for node in cluster.nodes.values():
+            self.switch(node, False)
+        with cluster:
+            querier = cluster.queriers[0]
+            with Load(cluster, writers=1, series=SERIES, samples_per_second=2000, seed=SEED) as load:
+                load.wait_for_progress()
+                tiers.write(cluster.distributors[0], tiers.OLD_MS)
+                tiers.flush(querier)
+                tiers.admin(querier, "tsdb/delete_series?match[]=m{n='1'}")
+                for node in cluster.nodes.values():
+                    self.restart([node], True)
+                self.assertEqual(history.manifests(store), [])
+                cluster.cli("set", "format_upgrade_delay=0s")
+                wait_until(lambda: len({path.parent for path in history.manifests(store)}) == 2)
+                load.wait_for_progress()
+            tiers.flush(querier)
+            cluster.compare_digests()
+        with Tidemark(config=more) as attached:
+            self.assertEqual(tiers.counts(attached.wait_for("/-/ready")), history.EXPECTED[0])
+            self.assertGreater(load.check(attached), 0)
 
 
 class Scrapers(WithPrevious):

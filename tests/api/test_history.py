@@ -1,0 +1,293 @@
+"""A single process whose history survives lost disks and mistakes: docs/disaster-recovery.md."""
+import contextlib
+import os
+import pathlib
+import shutil
+import tempfile
+import time
+import unittest
+
+import backups
+import history
+import tiers
+from clocks import MINUTE, PASSED_TIME, Clock
+from history import command, manifests
+from moving import hours_pass
+from tidemark import Tidemark
+from tiers import ALL, COUNT, OLD_MS, admin, counts, flush, names, write
+from waiting import wait_until
+
+QUIET = "self_scrape: {interval: 0s}\n" + tiers.SETTINGS
+
+
+def config(store, blocks="", shards=2):
+    return QUIET + "shards: %d\nblocks: {store: '%s', %s}\n" % (shards, store, blocks)
+
+
+def files(folder):
+    return {path: path.read_bytes() for path in pathlib.Path(folder).rglob("*") if path.is_file()}
+
+
+class History(unittest.TestCase):
+    def setUp(self):
+        self.store = self.folder()
+        self.clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
+
+    def folder(self):
+        return self.enterContext(tempfile.TemporaryDirectory())
+
+    def start(self, text=None, **options):
+        tide = Tidemark(config=text or config(self.store), env=self.clock.env, **options)
+        return self.enterContext(tide).wait_for("/-/ready")
+
+    def reload(self, tide, text):
+        pathlib.Path(tide.config_path).write_text(text)
+        self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+
+    def copy_of(self, tide):
+        """Returns a copy of the data directory, as a snapshot of the volume would make it."""
+        tide.stop()
+        copy = shutil.copytree(tide.data_dir, self.folder() + "/data")
+        tide.start().wait_for("/-/ready")
+        return copy
+
+    def await_manifest(self, tide):
+        """Waits until the cold store has a manifest with all changes so far. No request waits for that."""
+        self.assertEqual(tide.request("POST", "/config/v1/rules/last", history.RULES, history.TENANT).status, 202)
+        wait_until(lambda: any(b"/last/" in path.read_bytes() for path in manifests(self.store)[-1:]))
+
+    def pass_time_until(self, condition):
+        """Lets time pass in steps that do not count as a halt of the processes."""
+
+        def step():
+            self.clock.move(self.clock.seconds + 9 * MINUTE)
+            time.sleep(0.3)
+            return condition()
+
+        wait_until(step, lambda: str(names(self.store)))
+
+    def test_a_new_process_serves_all_that_was_flushed(self):
+        first = self.start()
+        history.fill(first)
+        first.kill()
+        second = self.start(config(self.store, shards=5))
+        history.check(second)
+        write(second, OLD_MS + 5000)
+        admin(second, "compact?wait=true")
+        second.kill()
+        history.check(second.start().wait_for("/-/ready"))
+        second.kill()
+        third = self.start()
+        history.check(third)
+        self.assertEqual(counts(third, OLD_MS + 5000), ALL)
+
+    def test_the_cold_store_alone_gives_the_cold_blocks(self):
+        text = "self_scrape: {interval: 0s}\nshards: 1\n" + tiers.config(self.store)
+        first = self.start(text)
+        history.fill(first)
+        tiers.await_cold(first, hot=3)
+        wait_until(lambda: len(names(first.data_dir + "/blocks")) == 3)
+        admin(first, "tsdb/delete_series?match[]=m{n='2'}")
+        self.await_manifest(first)
+        first.kill()
+        second = self.start(text)
+        history.check(second, ((COUNT - 2, COUNT, COUNT), (0, 0, 0)))
+        self.assertIn("signal=metrics", second.whole_log().partition("lost with the disks")[2])
+
+    def test_a_flipped_bit_costs_nothing_and_worse_damage_is_an_error(self):
+        def flip(path, *places):
+            data = bytearray(path.read_bytes())
+            for place in places:
+                data[place] ^= 1
+            path.unlink()
+            path.write_bytes(data)
+
+        first = self.start()
+        history.fill(first)
+        first.kill()
+        damaged = shutil.copytree(self.store, self.folder() + "/store")
+        for path in manifests(self.store):
+            flip(path, 20)
+        history.check(self.start())
+
+        flip(manifests(damaged)[-1], 20, -20)
+        before = names(damaged)
+        with Tidemark(config=config(damaged) + "query: {timeout: 1s}\n") as tide:
+            tide.wait_for_log("the checksums of both halves are wrong")
+            self.assertEqual(tide.request("GET", "/-/ready").status, 503)
+            self.assertRaises(Exception, counts, tide)
+        self.assertEqual(names(damaged), before)
+
+    def test_a_rolled_back_volume_adopts_the_newer_blocks(self):
+        tide = self.start()
+        write(tide, OLD_MS + 5000)  # The copy has these in its heads.
+        copy = self.copy_of(tide)
+        history.fill(tide)
+        admin(tide, "compact?wait=true")
+        tide.kill()
+        older = self.start(data_dir=copy)
+        older.wait_for_log("adopted the blocks")
+        flush(older)
+        history.check(older)
+        self.assertEqual(counts(older, OLD_MS + 5000), ALL)
+
+    def test_a_rolled_back_volume_keeps_deletions_from_before_and_after(self):
+        tide = self.start()
+        history.fill(tide)
+        copy = self.copy_of(tide)
+        self.assertEqual(tide.request("DELETE", "/config/v1/rules/n/g", headers=history.TENANT).status, 202)
+        write(tide, OLD_MS, "b")
+        flush(tide)
+        tide.kill()
+        for data_dir in copy, None:  # Neither has seen the blocks of this tenant when the deletion comes.
+            with Tidemark(data_dir, config(shutil.copytree(self.store, self.folder() + "/store"))) as later:
+                admin(later, "tsdb/delete_series?match[]=m", "b")
+                flush(later)
+                self.assertEqual(counts(later, tenant="b"), (0, COUNT, COUNT))
+                self.assertEqual(later.get("/config/v1/rules/n/g", "a").status, 404)
+
+    def test_an_original_that_returns_keeps_what_its_replacement_has_done(self):
+        original = self.start()
+        write(original, OLD_MS)
+        flush(original)
+        original.stop()
+        replacement = self.start()
+        write(replacement, OLD_MS, "b")
+        flush(replacement)
+        admin(replacement, "tsdb/delete_series?match[]=m")
+        replacement.kill()
+        flush(original.start())
+        self.assertEqual((counts(original), counts(original, tenant="b")), ((0, COUNT, COUNT), ALL))
+
+    def test_a_volume_from_before_the_first_manifest_keeps_the_order_of_deletions(self):
+        plain, tiered = QUIET + "shards: 1\n", "self_scrape: {interval: 0s}\nshards: 1\n" + tiers.config(self.store)
+        tide = self.start(plain)
+        write(tide, OLD_MS)
+        flush(tide)
+        admin(tide, "tsdb/delete_series?match[]=m{n=~'1.*'}")
+        copy = self.copy_of(tide)
+        write(tide, OLD_MS + 5000)  # The deletion came before these.
+        admin(tide, "compact?wait=true")
+        self.reload(tide, tiered)
+        tiers.await_cold(tide)
+        tiers.sweep_until(tide, [], lambda: not names(tide.data_dir + "/blocks"))
+        self.await_manifest(tide)
+        tide.stop()
+        older = self.start(tiered, data_dir=copy)
+        older.wait_for_log("adopted the blocks")
+        self.assertEqual((counts(older), counts(older, OLD_MS + 5000)), ((COUNT - 11, COUNT, COUNT), ALL))
+
+    def test_a_clone_deletes_nothing_and_the_original_goes_on(self):
+        original = self.start()
+        history.fill(original)
+        copy = self.copy_of(original)
+        write(original, OLD_MS, "b")
+        flush(original)
+        before = names(self.store)
+        clone = self.start(config(self.store, "deletion_delay: 0s"), data_dir=copy)
+        admin(clone, "tsdb/delete_series?match[]=m")
+        clone.request("POST", "/api/v1/admin/compact?wait=true")
+        self.pass_time_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
+        self.assertIn("is fenced", command(clone, "purge")[1])
+        until = self.clock.seconds + 120 * MINUTE
+        self.pass_time_until(lambda: self.clock.seconds > until)
+        self.assertEqual(clone.metrics()["tide_ingester_gc_deleted_objects_total"], 0)
+        self.assertEqual(original.metrics()["tide_ingester_fenced_shards"], 0)
+        self.assertTrue(before & names(self.store))
+        write(original, OLD_MS, "c")
+        flush(original)
+        for tide in original, clone:
+            tide.kill()
+        successor = self.start()
+        history.check(successor)
+        self.assertEqual([counts(successor, tenant=tenant) for tenant in "bc"], [ALL, ALL])
+
+    def test_a_reader_follows_and_changes_nothing(self):
+        writer = self.start()
+        history.fill(writer)
+        writer.stop()
+        before = files(self.store)
+        reader = self.start(config(self.store, "read_only: true"))
+        history.check(reader)
+        self.assertIn("read-only", command(reader, "purge")[1])
+        self.assertEqual(files(self.store), before)
+        writer.start().wait_for("/-/ready")
+        write(writer, OLD_MS, "b")
+        flush(writer)
+        self.pass_time_until(lambda: counts(reader, tenant="b") == ALL)
+        self.assertEqual(writer.metrics()["tide_ingester_manifest_adoptions_total"], 0)
+
+    def test_a_wrong_retention_is_undone(self):
+        tide = self.start()
+        history.fill(tide)
+        self.reload(tide, config(self.store) + "retention: 10d\n")
+        self.clock.pass_grace_period(tide)
+        wait_until(lambda: counts(tide)[0] == 0 and tide.metrics()["tide_ingester_blocks_restorable_bytes"] > 0)
+        code, said = command(tide, "undelete")
+        self.assertEqual((code, "the retention would remove them again" in said), (3, True), said)
+        tide.kill()
+        tide = self.start()  # The marks survive even the loss of the disk.
+        self.assertRegex(command(tide, "undelete", "--dry-run")[1], "would undelete [1-9]")
+        self.assertRegex(command(tide, "undelete", "--tenant", "b")[1], "undeleted 0 blocks")
+        self.assertEqual(counts(tide)[0], 0)
+        self.assertEqual(command(tide, "undelete")[0], 0)
+        history.check(tide)
+
+    def test_a_deletion_is_undone_until_it_is_purged(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        flush(tide)
+
+        def delete():
+            admin(tide, "tsdb/delete_series?match[]=m{n=~'1.*'}")
+            admin(tide, "compact?wait=true")
+            self.assertEqual(counts(tide)[0], COUNT - 11)
+
+        delete()
+        self.assertEqual(command(tide, "undelete")[0], 0)
+        self.assertEqual(counts(tide)[0], COUNT - 11)
+        self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
+        self.assertEqual(counts(tide), ALL)
+        delete()
+        self.assertRegex(command(tide, "purge")[1], "purged [1-9]")
+        self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted 0 blocks")
+        self.pass_time_until(lambda: len(names(self.store)) == tide.block_stats("a")["blocks"])
+        self.assertIn("reason=erased", tide.whole_log())
+        self.assertEqual(counts(tide), (COUNT - 11, COUNT, COUNT))
+
+    def test_a_marked_block_goes_after_the_delay(self):
+        tide = self.start(config(self.store, "deletion_delay: 3h"))
+        write(tide, OLD_MS)
+        flush(tide)
+        before = names(self.store)
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        self.pass_time_until(lambda: before - names(self.store))
+        self.assertGreaterEqual(self.clock.seconds, 179 * MINUTE)
+
+    def test_an_unreferenced_block_stays_until_it_is_removed(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        flush(tide)
+        listed = min(names(self.store))
+        stray = os.path.dirname(listed) + "/1-2-0-0123456789abcdef.block"
+        shutil.copy(self.store + "/" + listed, self.store + "/" + stray)
+        hours_pass(self.store)
+        self.pass_time_until(lambda: tide.metrics()["tide_ingester_blocks_unreferenced"] == 1)
+        self.assertEqual(command(tide, "unreferenced-blocks"), (3, stray + "\n"))
+        self.assertIn("is not unreferenced", command(tide, "unreferenced-blocks", "--remove", listed)[1])
+        self.assertEqual(command(tide, "unreferenced-blocks", "--remove", stray), (0, "removed %s\n" % stray))
+        self.assertEqual((command(tide, "unreferenced-blocks"), counts(tide)), ((0, ""), ALL))
+
+    def test_a_repository_of_backups_is_not_used_as_a_store(self):
+        tide, repository = self.start(), self.folder()
+        write(tide, OLD_MS)
+        backups.run("backup", tide, repository)
+        hours_pass(repository)
+        before = files(repository)
+        self.start(config(repository)).wait_for_log("holds backups")
+        self.assertEqual(files(repository), before)
+
+
+if __name__ == "__main__":
+    unittest.main()
