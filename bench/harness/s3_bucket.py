@@ -26,14 +26,14 @@ class Bucket:
 
     def listing(self, prefix):
         items = ""
-        for entry in sorted(os.scandir(self.directory), key=lambda entry: entry.name):
-            key, status = urllib.parse.unquote(entry.name), entry.stat()
-            if key.startswith(prefix):
-                items += "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>" % (
-                    escape(key),
-                    status.st_size,
-                    time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(status.st_mtime)),
-                )
+        quoted = urllib.parse.quote(prefix, safe="")
+        for name in sorted(name for name in os.listdir(self.directory) if name.startswith(quoted)):
+            status = os.stat(os.path.join(self.directory, name))
+            items += "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>" % (
+                escape(urllib.parse.unquote(name)),
+                status.st_size,
+                time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(status.st_mtime)),
+            )
         return 200, {}, f"<ListBucketResult>{items}</ListBucketResult>".encode()
 
     def read(self, method, key, wanted):
