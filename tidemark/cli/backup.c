@@ -16,13 +16,17 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_INCOMPLETE = 3 };
 
+/* The default of --verify-size. Reading this much takes about a second. */
+#define VERIFY_BYTES ((uint64_t)64 << 20)
+
 static const char usage[] =
     "Usage: tidemark backup --to DIR|s3://BUCKET/PREFIX [options]\n"
     "\n"
     "Copies the data of a running Tidemark to a directory or to S3. All that was acknowledged\n"
     "before the start is in the backup. Blocks that are already there are not copied again,\n"
-    "so use the same place each time. Configuration and rule files are not in a backup. Exits\n"
-    "with 3 if corrupt blocks were skipped.\n"
+    "so use the same place each time. Each backup verifies a part of them, and replaces damaged\n"
+    "copies. Configuration and rule files are not in a backup. Exits with 3 if corrupt blocks\n"
+    "were skipped.\n"
     "\n"
     "Access to S3 comes from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and\n"
     "AWS_ENDPOINT_URL, or from the role of the pod or machine.\n";
@@ -110,12 +114,20 @@ struct flags {
     struct tide_client_options client;
     const char *tenant;
     uint32_t keep; /* 0: all. */
+    uint64_t verify_bytes;
+    bool verifies_all;
 };
 
 static void print_skipped(void *context, struct tide_slice name, const char *why)
 {
     (void)context;
     fprintf(stderr, "tidemark backup: skipped %.*s: %s\n", TIDE_SLICE_ARGS(name), why);
+}
+
+static void print_bad_copy(void *context, const char *why)
+{
+    (void)context;
+    fprintf(stderr, "tidemark backup: copying a block again: %s\n", why);
 }
 
 static void print_deleting(const char *title)
@@ -135,9 +147,12 @@ static void print_summary(const struct backup *backup)
            tide_manifest_title(backup->name), manifest->n_blocks, backup_items_text(items, text),
            manifest->n_dashboards, manifest->n_rules, backup->result.copied,
            backup->result.copied_bytes);
+    printf("verified %" PRIu64 " blocks of earlier backups, and repaired %" PRIu64 "\n",
+           backup->result.verified, backup->result.repaired);
 }
 
-static enum tide_err make_backup(struct backup *backup, uint32_t keep, struct tide_diag *diag)
+static enum tide_err make_backup(struct backup *backup, const struct flags *flags,
+                                 struct tide_diag *diag)
 {
     const int64_t began_ms = tide_clock_wall_ms();
     struct backup_progress progress = {"copied", tide_clock_mono_ms()};
@@ -146,9 +161,11 @@ static enum tide_err make_backup(struct backup *backup, uint32_t keep, struct ti
         .store = backup_client_store(backup->client),
         .signals = *process_signals(),
         .tenant = tide_slice_str(backup->tenant == NULL ? "" : backup->tenant),
+        .verify_bytes_min = flags->verifies_all ? UINT64_MAX : flags->verify_bytes,
         .context = &progress,
         .progress = backup_progress_print,
-        .bad_block = print_skipped};
+        .bad_block = print_skipped,
+        .bad_copy = print_bad_copy};
     enum tide_err err = tide_backup_copy(&options, backup->arena, &backup->result, diag);
 
     if (err == TIDE_OK)
@@ -165,10 +182,10 @@ static enum tide_err make_backup(struct backup *backup, uint32_t keep, struct ti
                 "tidemark backup: sums of deltas and the state of HA deduplication take more than "
                 "%zu MiB. The backup has all samples, but this state only for some series\n",
                 TIDE_BACKUP_STATE_BYTES_MAX >> 20);
-    return keep == 0 || backup->result.skipped > 0
+    return flags->keep == 0 || backup->result.skipped > 0
                ? TIDE_OK
                : tide_repository_prune(&backup->repository, backup->result.manifest, backup->name,
-                                       keep, print_deleting, diag);
+                                       flags->keep, print_deleting, diag);
 }
 
 static int run(const struct flags *flags)
@@ -182,7 +199,7 @@ static int run(const struct flags *flags)
     if (err == TIDE_OK)
         err = backup_client_new(&flags->client, &backup.client, &diag);
     if (err == TIDE_OK)
-        err = make_backup(&backup, flags->keep, &diag);
+        err = make_backup(&backup, flags, &diag);
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark backup: %s\n",
                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
@@ -207,7 +224,11 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
          "A single process or a querier (default: http://localhost:9009)."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
         {"--keep N", TIDE_OPTION_COUNT, &flags->keep,
-         "Afterwards, delete all but the newest N backups of the same data."},
+         "Afterwards, delete all but the newest N backups of the same installation and tenant."},
+        {"--verify-size SIZE", TIDE_OPTION_BYTES, &flags->verify_bytes,
+         "Verify this much of the blocks that are already there, or a thirtieth if that is more "
+         "(default: 64MiB)."},
+        {"--verify-all", TIDE_OPTION_FLAG, &flags->verifies_all, "Verify all of them."},
         {"--path-style", TIDE_OPTION_FLAG, &flags->repository.path_style,
          "For S3 servers that want the bucket in the path."},
         TIDE_CLIENT_LOGIN_OPTION(&flags->client.login),
@@ -232,7 +253,8 @@ int backup_cli(int argc, char **argv)
                           .client = {.command = "backup",
                                      .url = "http://localhost:9009",
                                      .body = TIDE_CLIENT_BODY_FILE,
-                                     .retry_for_ms = 300000}};
+                                     .retry_for_ms = 300000},
+                          .verify_bytes = VERIFY_BYTES};
     struct tide_diag diag = {{0}};
 
     if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)

@@ -1,4 +1,5 @@
 /* Copies the blocks of a store into a repository. */
+#include "scrub_private.h"
 #include "verify_private.h"
 
 #include "tide/base/file.h"
@@ -23,6 +24,7 @@ struct backup {
     struct tide_buf states; /* A Backup with the state of series. */
     bool lacks_states;
     struct tide_map copied; /* The objects that this backup has added. */
+    struct scrub_result scrub;
 };
 
 /* ---- The list of blocks ---- */
@@ -175,29 +177,37 @@ static enum tide_err download(struct backup *backup, const char *name, uint64_t 
     return err;
 }
 
-/* Gets the name that a block had before any split or move to the cold store, so that the repository
- * has it once. Returns whether that is another name. */
-static bool repository_name(struct tide_slice name, struct tide_block_name *out)
+/* Verifies a new copy as the repository returns it. */
+static enum tide_err read_back(const struct backup *backup, struct tide_block_entry block,
+                               const char *target, struct tide_diag *diag)
 {
-    struct tide_block_name object, hot;
+    struct tide_diag cause = {""};
+    enum tide_err err;
 
-    (void)tide_block_name_target(name, &object);
-    (void)tide_block_name_target(tide_block_name_hot(tide_slice_str(object.text), &hot), out);
-    return !tide_slice_eq(name, tide_slice_str(out->text));
+    block.name = tide_slice_str(target);
+    err = tide__backup_verify_copy(backup->options, &block, &cause);
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    /* The block in the store is intact, so the caller must not skip it as a lost one. */
+    return tide_diag_err(diag, tide__backup_is_damage(err) ? TIDE_ERR_IO : err,
+                         "failed to read back a new copy from %s: %s",
+                         backup->options->repository->url, cause.text);
 }
 
-/* Copies a block to the name `target`, unless the repository has it. */
+/* Copies a block to the name `target`, unless the repository has a copy that is not known to be
+ * damaged. */
 static enum tide_err copy_block(struct backup *backup, const struct tide_block_entry *block,
                                 const char *name, const char *target, struct tide_diag *diag)
 {
     const struct tide_repository *repository = backup->options->repository;
     const struct tide_slice key = tide_slice_str(target);
     const struct tide_repository_object *existing = tide_repository_find(repository, key);
+    const bool is_damaged = existing != NULL && (existing->bytes != block->bytes ||
+                                                 tide_map_get(&backup->scrub.damaged, key) != NULL);
     struct tide_blob file;
     enum tide_err err;
 
-    if ((existing != NULL && existing->bytes == block->bytes) ||
-        tide_map_get(&backup->copied, key) != NULL)
+    if ((existing != NULL && !is_damaged) || tide_map_get(&backup->copied, key) != NULL)
         return TIDE_OK;
     err = download(backup, name, block->bytes, diag);
     if (err == TIDE_OK)
@@ -207,8 +217,11 @@ static enum tide_err copy_block(struct backup *backup, const struct tide_block_e
     if (err == TIDE_OK)
         err = tide_objects_put(repository->objects, target, repository->temp_path, diag);
     (void)unlink(repository->temp_path);
+    if (err == TIDE_OK)
+        err = read_back(backup, *block, target, diag);
     if (err != TIDE_OK)
         return err;
+    backup->result->repaired += is_damaged;
     backup->result->copied++;
     backup->result->copied_bytes += block->bytes;
     return tide_map_add(&backup->copied, key, sizeof(struct tide_map_node)) == NULL
@@ -248,8 +261,8 @@ static enum tide_err handle_missing(struct backup *backup, const char *name,
     return tide_repository_list(backup->options->repository, diag);
 }
 
-/* Copies the blocks that the repository lacks, and removes those that cannot be copied from the
- * manifest. */
+/* Copies the blocks that the repository lacks, and moves those that cannot be copied to the
+ * manifest's missing blocks. */
 static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
 {
     const struct tide_backup_options *options = backup->options;
@@ -267,7 +280,7 @@ static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
         if (tide_block_entry_from_message(manifest->blocks[done], &block) != TIDE_OK)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server listed an invalid block");
         snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block.name));
-        if (repository_name(block.name, &target))
+        if (tide__backup_repository_name(block.name, &target))
             manifest->blocks[done]->name =
                 tide_proto_bytes(tide_arena_copy(backup->arena, tide_slice_str(target.text)));
         if (manifest->blocks[done]->name.data == NULL)
@@ -285,12 +298,30 @@ static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
             skip_block(backup, name.text, &cause);
         else if (err != TIDE_OK)
             return tide_diag_err(diag, err, "%s", cause.text);
-        if (!is_skipped(backup, name.text))
-            manifest->blocks[kept++] = manifest->blocks[done];
+        if (!is_skipped(backup, name.text)) { /* The swap collects the skipped ones at the end. */
+            Store__BlockEntry *copied = manifest->blocks[done];
+
+            manifest->blocks[done] = manifest->blocks[kept];
+            manifest->blocks[kept++] = copied;
+        }
         done++;
     }
-    backup->result->manifest->n_blocks = kept;
+    if (kept < done) {
+        backup->result->manifest->missing_blocks = &backup->result->manifest->blocks[kept];
+        backup->result->manifest->n_missing_blocks = done - kept;
+        backup->result->manifest->n_blocks = kept;
+    }
     return tide_buf_ok(&backup->lost);
+}
+
+static enum tide_err manifest_add_cursor(struct backup *backup)
+{
+    char *cursor = tide_arena_printf(backup->arena, "%s", backup->scrub.cursor.text);
+
+    if (cursor == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    backup->result->manifest->scrub_cursor = tide_proto_bytes(tide_slice_str(cursor));
+    return TIDE_OK;
 }
 
 enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct tide_arena *arena,
@@ -302,9 +333,15 @@ enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct
     *out = (struct tide_backup_result){.manifest = NULL};
     err = flush_shards(&backup, diag);
     if (err == TIDE_OK)
+        err = tide__backup_scrub(options, out->manifest, &backup.scrub, diag);
+    if (err == TIDE_OK)
         err = copy_blocks(&backup, diag);
     if (err == TIDE_OK)
+        err = manifest_add_cursor(&backup);
+    if (err == TIDE_OK)
         err = manifest_add_states(&backup);
+    out->verified = backup.scrub.verified;
+    tide_map_clear(&backup.scrub.damaged, tide_mem_free);
     tide_map_clear(&backup.copied, tide_mem_free);
     tide_buf_deinit(&backup.states);
     tide_buf_deinit(&backup.response);

@@ -44,9 +44,8 @@ static enum tide_err delete_manifests(struct tide_repository *repository,
         err = tide_manifest_read(repository, object->name, arena, &other, diag);
         if (err != TIDE_OK)
             break;
-        if (other->identity_seed != manifest->identity_seed ||
-            !tide_slice_eq(tide_proto_slice(other->tenant), tide_proto_slice(manifest->tenant)) ||
-            strcmp(object->name, name) == 0 || --keep > 0) {
+        if (!tide_manifests_have_same_source(other, manifest) || strcmp(object->name, name) == 0 ||
+            --keep > 0) {
             mark_used(repository, other, used);
             continue;
         }

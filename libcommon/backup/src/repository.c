@@ -153,6 +153,12 @@ const char *tide_manifest_title(const char *name)
     return name + strlen(TIDE_OBJECTS_BACKUPS);
 }
 
+bool tide_manifests_have_same_source(const Backup__Backup *a, const Backup__Backup *b)
+{
+    return a->identity_seed == b->identity_seed &&
+           tide_slice_eq(tide_proto_slice(a->tenant), tide_proto_slice(b->tenant));
+}
+
 /* Checks a manifest, and sets *message to the part that is a Backup. */
 static enum tide_err check_manifest(struct tide_slice bytes, struct tide_slice *message)
 {

@@ -14,5 +14,13 @@ TIDE_CHECK_RESULT enum tide_err tide__backup_verify_block(const struct tide_sign
                                                           struct tide_blob *file,
                                                           const struct tide_block_entry *entry,
                                                           struct tide_diag *diag);
+/* Does the same with the object of the repository that has the entry's name. Errors: also those of
+ * the object store. */
+TIDE_CHECK_RESULT enum tide_err tide__backup_verify_copy(const struct tide_backup_options *options,
+                                                         const struct tide_block_entry *entry,
+                                                         struct tide_diag *diag);
+/* Returns whether an error of that function is the fault of the copy. Other errors, such as those
+ * of the network, say nothing about it. */
+bool tide__backup_is_damage(enum tide_err err);
 
 #endif

@@ -11,6 +11,9 @@ struct tide_backup_options {
     const struct tide_backup_store *store;
     struct tide_signals signals;
     struct tide_slice tenant; /* Only the data of this tenant. Empty: all tenants. */
+    /* A backup verifies a thirtieth of the copies that it shares with earlier ones, or this many
+     * bytes if that is more. UINT64_MAX: all. */
+    uint64_t verify_bytes_min;
 
     /* The callbacks may be NULL. They are never called by two threads at once. */
     void *context;
@@ -18,6 +21,8 @@ struct tide_backup_options {
     void (*progress)(void *context, size_t done, size_t count);
     /* Reports a block that is missing or corrupt. `why` may name the block, too. */
     void (*bad_block)(void *context, struct tide_slice name, const char *why);
+    /* For a backup: reports a damaged copy in the repository, before it is copied again. */
+    void (*bad_copy)(void *context, const char *why);
 };
 
 struct tide_backup_result {
@@ -26,11 +31,14 @@ struct tide_backup_result {
     struct Backup__Backup *manifest;
     uint64_t copied, copied_bytes; /* Blocks that the repository did not have yet. */
     uint64_t skipped;              /* Blocks that are missing or corrupt in the store. */
+    uint64_t verified;             /* Copies of earlier backups that were read and checked. */
+    uint64_t repaired;             /* Damaged copies that were replaced. They count as copied. */
 };
 
 /* Flushes all shards, and copies the blocks that the repository lacks. All data that was
- * acknowledged before the call is in them. The manifest is in arena, which is reset. Errors with
- * diag: those of the store and of the repository. */
+ * acknowledged before the call is in them. Each new copy is read back. A part of the older copies
+ * is verified, and those that are damaged are replaced. The manifest is in arena, which is reset.
+ * Errors with diag: those of the store and of the repository. */
 TIDE_CHECK_RESULT enum tide_err tide_backup_copy(const struct tide_backup_options *options,
                                                  struct tide_arena *arena,
                                                  struct tide_backup_result *out,

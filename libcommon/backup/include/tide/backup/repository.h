@@ -46,6 +46,9 @@ const struct tide_repository_object *tide_repository_find(const struct tide_repo
 bool tide_is_manifest(const struct tide_repository_object *object);
 /* Returns the part of a manifest's name that is shown to users: its time and a random number. */
 const char *tide_manifest_title(const char *name);
+/* Returns whether two backups are of the same installation, and of the same tenant or of all. */
+bool tide_manifests_have_same_source(const struct Backup__Backup *a,
+                                     const struct Backup__Backup *b);
 /* Reads a manifest into arena. Errors with diag, which names the object: TIDE_ERR_CORRUPT;
  * TIDE_ERR_NEWER if a later version of Tidemark wrote it; those of the object store. */
 TIDE_CHECK_RESULT enum tide_err tide_manifest_read(struct tide_repository *repository,
