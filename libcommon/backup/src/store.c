@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
+#include "tide/blockfile/disk_reserve.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 #include "tide/tenant/tenant.h"
@@ -23,6 +24,8 @@
 /* How long a request waits for the leader of a shard that has just been split off. */
 #define SPLIT_WAIT_MS 10000
 #define SPLIT_POLL_MS 20
+/* The name of the file that holds a block while it is added. */
+#define ADDED_BLOCK "added-block"
 
 struct store {
     struct tide_backup_store interface;
@@ -319,6 +322,23 @@ static enum tide_err inspect(const struct store *store, const struct tide_backup
     return tide_tenant_check("the tenant of the block", entry->tenant, diag);
 }
 
+/* Checks that a block leaves the reserve free, in the data directory and in a store that is a
+ * folder. The disks of other ingesters check their own. Errors with diag: TIDE_ERR_DISK_FULL. */
+static enum tide_err reserve_check(const struct store *store, size_t bytes, struct tide_diag *diag)
+{
+    /* The check lets files of less than a MiB pass, but a restore adds any number of them. */
+    const uint64_t counted_bytes = (uint64_t)bytes + ((uint64_t)1 << 20);
+    char folder[TIDE_OBJECT_PATH_BYTES], path[TIDE_OBJECT_PATH_BYTES + sizeof("/" ADDED_BLOCK)];
+    const enum tide_err err = tide_disk_reserve_check(store->path, 0, counted_bytes, diag);
+
+    if (err != TIDE_OK || !tide_objects_folder(store->options.objects, folder))
+        return err;
+    if (access(folder, F_OK) != 0) /* The first object creates it. */
+        return TIDE_OK;
+    snprintf(path, sizeof(path), "%s/" ADDED_BLOCK, folder);
+    return tide_disk_reserve_check(path, 0, counted_bytes, diag);
+}
+
 static enum tide_err store_add(void *context, const struct tide_backup_upload *upload,
                                struct tide_slice block, struct tide_diag *diag)
 {
@@ -330,7 +350,9 @@ static enum tide_err store_add(void *context, const struct tide_backup_upload *u
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_lock(&store->lock);
-    err = tide_file_save(store->path, block, diag);
+    err = reserve_check(store, block.len, diag);
+    if (err == TIDE_OK)
+        err = tide_file_save(store->path, block, diag);
     if (err == TIDE_OK)
         err = inspect(store, upload, arena, &entry, diag);
     if (err == TIDE_OK)
@@ -352,7 +374,7 @@ enum tide_err tide_backup_store_new(const struct tide_backup_store_options *opti
         return TIDE_ERR_NO_MEMORY;
     store->interface = (struct tide_backup_store){store, store_list, store_read, store_add};
     store->options = *options;
-    snprintf(store->path, sizeof(store->path), "%s/added-block", options->temp_dir);
+    snprintf(store->path, sizeof(store->path), "%s/" ADDED_BLOCK, options->temp_dir);
     pthread_mutex_init(&store->lock, NULL);
     *out = &store->interface;
     return TIDE_OK;

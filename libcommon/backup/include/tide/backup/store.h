@@ -48,7 +48,7 @@ struct tide_backup_store {
                           struct tide_diag *diag);
     /* Verifies a block and adds it to its shard. If that has been split since the block was
      * written, the shards that own its keys share it. Errors: TIDE_ERR_INVALID if it is corrupt or
-     * was written for another store. */
+     * was written for another store; TIDE_ERR_DISK_FULL if it would use the reserve of a disk. */
     enum tide_err (*add)(void *context, const struct tide_backup_upload *upload,
                          struct tide_slice block, struct tide_diag *diag);
 };
