@@ -533,6 +533,7 @@ OPERATIONS = {
                     "backup",
                     "backup/block",
                     "backup/state",
+                    "backup/retention",
                     "restore/block",
                     "restore/push",
                     "restore/rule_state",

@@ -42,14 +42,20 @@ struct backup {
 
 /* ---- Metadata, exemplars and states of rules ---- */
 
-/* Appends a tenant's metadata and exemplars to state, or the states of rules if tenant is empty. */
+/* Appends a tenant's metadata, exemplars and retention to state, or the states of rules if tenant
+ * is empty. */
 static enum tide_err fetch_state(struct backup *backup, struct tide_slice tenant,
                                  struct tide_buf *state, struct tide_diag *diag)
 {
-    return backup_client_post(backup->client,
-                              tenant.len == 0 ? "/api/v1/admin/backup/state"
-                                              : "/api/v1/admin/backup/state?tenant=",
-                              tenant, TIDE_SLICE("-"), state, diag);
+    const struct tide_backup_store *store = backup_client_store(backup->client);
+    const enum tide_err err = backup_client_post(
+        backup->client,
+        tenant.len == 0 ? "/api/v1/admin/backup/state" : "/api/v1/admin/backup/state?tenant=",
+        tenant, TIDE_SLICE("-"), state, diag);
+
+    if (err != TIDE_OK || tenant.len == 0)
+        return err;
+    return store->retention(store->context, tenant, state, diag);
 }
 
 /* Removes the states of other tenants' rules from the manifest. */
@@ -102,6 +108,8 @@ static enum tide_err copy_state(struct backup *backup, struct tide_diag *diag)
                              tide_err_text(err));
     list->n_pushes = state->n_pushes;
     list->pushes = state->pushes;
+    list->n_retentions = state->n_retentions;
+    list->retentions = state->retentions;
     list->n_rule_states = state->n_rule_states;
     list->rule_states = state->rule_states;
     return backup->tenant == NULL ? TIDE_OK : keep_own_states(backup);

@@ -123,6 +123,13 @@ static enum tide_err store_add(void *client, const struct tide_backup_upload *up
     return backup_client_post(client, path, TIDE_SLICE(""), block, NULL, diag);
 }
 
+static enum tide_err store_retention(void *client, struct tide_slice tenant, struct tide_buf *out,
+                                     struct tide_diag *diag)
+{
+    return backup_client_post(client, "/api/v1/admin/backup/retention?tenant=", tenant,
+                              TIDE_SLICE("-"), out, diag);
+}
+
 enum tide_err backup_client_new(const struct tide_client_options *options,
                                 struct backup_client **out, struct tide_diag *diag)
 {
@@ -131,7 +138,8 @@ enum tide_err backup_client_new(const struct tide_client_options *options,
 
     if (client == NULL)
         return TIDE_ERR_NO_MEMORY;
-    client->store = (struct tide_backup_store){client, store_list, store_read, store_add};
+    client->store =
+        (struct tide_backup_store){client, store_list, store_read, store_add, store_retention};
     client->options = *options;
     err = tide_client_new(options, &client->idle[0], diag);
     if (err != TIDE_OK) {

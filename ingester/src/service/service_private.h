@@ -72,6 +72,14 @@ TIDE_CHECK_RESULT enum tide_err tide__series_states_list(struct tide_ingester *i
                                                          struct tide_arena *arena,
                                                          struct Shard__Response *response);
 
+/* ---- retention_report.c ---- */
+
+/* Appends a backup.Backup with the retention of a tenant for each signal, and the current time.
+ * Errors: TIDE_ERR_NO_MEMORY. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__retention_report(struct tide_ingester *ingester,
+                                                       struct tide_slice tenant,
+                                                       struct tide_buf *out);
+
 /* ---- memory_forecast.c ---- */
 
 /* Estimates when memory will be full, if there is no object store. For the background worker. */

@@ -86,6 +86,17 @@ static enum tide_err handle_catalog(struct tide_ingester *ingester, const Shard_
     return err == TIDE_OK ? tide_buf_ok(list) : err;
 }
 
+/* report gets the bytes that the response borrows. */
+static enum tide_err handle_retention(struct tide_ingester *ingester, const Shard__Request *request,
+                                      struct tide_buf *report, Shard__Response *response)
+{
+    const enum tide_err err =
+        tide__retention_report(ingester, tide_proto_slice(request->tenant), report);
+
+    response->retention = tide_proto_bytes(tide_buf_view(report));
+    return err;
+}
+
 static enum tide_err handle_undelete(struct tide_ingester *ingester, const Shard__Request *request,
                                      Shard__Response *response, struct tide_diag *diag)
 {
@@ -163,6 +174,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the delete request has no tombstone");
         return handle_delete(ingester, request, diag);
     case SHARD__REQUEST__METHOD__CATALOG:
+        if (request->wants_retention)
+            return handle_retention(ingester, request, list, response);
         return handle_catalog(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__REPLACE:
         if (request->replace == NULL)

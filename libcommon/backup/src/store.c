@@ -177,6 +177,34 @@ static enum tide_err store_list(void *context, const struct tide_backup_listing 
     return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
+/* ---- Retention ---- */
+
+/* Asks the first shard, because all have the same settings. */
+static enum tide_err store_retention(void *context, struct tide_slice tenant, struct tide_buf *out,
+                                     struct tide_diag *diag)
+{
+    const struct store *store = context;
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Response *response = NULL;
+    Shard__Request request;
+    enum tide_err err;
+
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__CATALOG;
+    request.wants_retention = true;
+    request.tenant = tide_proto_bytes(tenant);
+    err = tide_shard_call(store->options.client, &request, tide_clock_mono_ms() + SHARD_MS, arena,
+                          &response, diag);
+    if (err == TIDE_OK) {
+        tide_buf_slice(out, tide_proto_slice(response->retention));
+        err = tide_buf_ok(out);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
 /* ---- Reading ---- */
 
 static enum tide_err store_read(void *context, const char *name, uint64_t offset,
@@ -372,7 +400,8 @@ enum tide_err tide_backup_store_new(const struct tide_backup_store_options *opti
 
     if (store == NULL)
         return TIDE_ERR_NO_MEMORY;
-    store->interface = (struct tide_backup_store){store, store_list, store_read, store_add};
+    store->interface =
+        (struct tide_backup_store){store, store_list, store_read, store_add, store_retention};
     store->options = *options;
     snprintf(store->path, sizeof(store->path), "%s/" ADDED_BLOCK, options->temp_dir);
     pthread_mutex_init(&store->lock, NULL);

@@ -177,6 +177,26 @@ static void handle_state(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
+/* Responds with a Backup that has the retention of the parameter "tenant". */
+static void handle_retention(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_slice tenant = {NULL, 0};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    (void)tide_http_param(x, "tenant", &tenant);
+    err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
+    if (err == TIDE_OK)
+        err = api->store->retention(api->store->context, tenant, &body, &diag);
+    /* So the response is never empty. */
+    message.shards = tide_shard_client_count(api->options.store.client);
+    tide_proto_write(&message, &body);
+    respond(x, err, &diag, &body);
+}
+
 /* ---- Reading blocks ---- */
 
 static void handle_block(void *context, struct tide_http_exchange *x)
@@ -323,6 +343,8 @@ size_t tide_backup_api_routes(struct tide_backup_api *api,
          TIDE_RESHARD_BLOCK_BYTES_MAX, handle_add, api},
         {"POST", "/api/v1/admin/backup/state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_state, api},
+        {"POST", "/api/v1/admin/backup/retention", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_retention, api},
         {"POST", "/api/v1/admin/restore/push", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          TIDE_PUSH_BYTES_MAX, handle_add_push, api},
         {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,

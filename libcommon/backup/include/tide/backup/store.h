@@ -51,6 +51,10 @@ struct tide_backup_store {
      * was written for another store; TIDE_ERR_DISK_FULL if it would use the reserve of a disk. */
     enum tide_err (*add)(void *context, const struct tide_backup_upload *upload,
                          struct tide_slice block, struct tide_diag *diag);
+    /* Appends an encoded backup.Backup with the retention of a tenant for each signal, and the
+     * store's time in taken_ms. It has neither if an ingester of 0.2.0 has responded. */
+    enum tide_err (*retention)(void *context, struct tide_slice tenant, struct tide_buf *out,
+                               struct tide_diag *diag);
 };
 
 struct tide_backup_store_options {
