@@ -252,7 +252,7 @@ class Backups(unittest.TestCase):
         self.assertEqual([path for path in others if not os.path.exists(path)], [])
         self.assertIn("are intact", run("restore", tide, self.place, "--check"))
 
-    def test_a_damaged_backup_is_refused(self):
+    def test_a_damaged_backup_restores_the_rest(self):
         tide, other = self.start("shards: 1\n"), self.start("shards: 1\n")
         write(tide, "a", START, START + 5 * HOUR, 1)
         write(tide, "b", START, START + 5 * HOUR, 1)
@@ -266,10 +266,11 @@ class Backups(unittest.TestCase):
             if bad is not None:
                 with open(path, "wb") as f:
                     f.write(bad)
-            said = run("restore", other, self.place, code=1)
+            self.assertIn(name, run("restore", other, self.place, "--check", code=1))
+            said = run("restore", other, self.place, code=3)
             self.assertIn(name, said)
             self.assertIn("1 of %d blocks of the backup are missing or damaged" % count, said)
-            self.assertEqual(samples(other, "a"), {})
+            self.assertEqual((samples(other, "a"), samples(other, "b")), (samples(tide, "a"), {}))
         run("backup", tide, self.place)  # Copies the missing block again.
         run("restore", other, self.place)
         self.assertEqual(samples(other, "b"), samples(tide, "b"))
@@ -294,7 +295,7 @@ class Backups(unittest.TestCase):
         os.remove(lost)
         self.assertIn("2 blocks are missing", run("backup", tide, self.place + "/other", code=3))
         other = self.start("shards: 2\n")
-        run("restore", other, self.place)
+        self.assertIn("when the backup was taken", run("restore", other, self.place, code=3))
         self.assertEqual((len(samples(other, "a")), len(samples(other, "b"))), (0, 21))
 
     def test_rows_that_outlived_their_samples(self):
@@ -322,6 +323,11 @@ class Backups(unittest.TestCase):
         other = self.start("shards: 3\nblocks: {downsample: true}\n")
         run("restore", other, self.place)
         self.assertEqual(other.get("/api/v1/query_range", **query).json()["data"], expected)
+        part, end = self.start("shards: 1\n"), now - 50 * DAY + 12 * HOUR
+        run("restore", part, self.place, "--match", 'm{i="3"}', "--end", str(end))
+        (series,) = part.get("/api/v1/query_range", **query).json()["data"]["result"]
+        (whole,) = [other for other in expected["result"] if other["metric"]["i"] == "3"]
+        self.assertEqual(series["values"], [point for point in whole["values"] if point[0] <= end])
 
     def test_under_load_with_kills(self):
         tide = self.start("shards: 4\nstorage: {checkpoint_threshold: 1MiB}\n")

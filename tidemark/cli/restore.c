@@ -4,11 +4,13 @@
 #include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/text.h"
 #include "tide/codec/compression.h"
 #include "tide/command/options.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/model/push.h"
+#include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
@@ -21,22 +23,29 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
+enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_INCOMPLETE = 3 };
 
 static const char usage[] =
     "Usage: tidemark restore --from DIR|s3://BUCKET/PREFIX [options]\n"
     "\n"
     "Restores a backup into a running Tidemark, which may be empty or in use, and may have\n"
-    "any number of shards and processes. What it has stays. All blocks are read and checked\n"
-    "first: if one is missing or damaged, nothing is restored. It may be repeated after a\n"
-    "failure, because duplicates count once.\n";
+    "any number of shards and processes. What it has stays: a restore is refused if the\n"
+    "retention would delete existing or restored data. Rules, dashboards and the newest data\n"
+    "come first. Exits with 3 if blocks are missing or damaged; all others are restored. It may\n"
+    "be repeated after a failure, because duplicates count once.\n";
+
+/* An installation is named by 16 hexadecimal digits. */
+#define INSTALLATION_TEXT_BYTES 17u
 
 struct flags {
     struct tide_repository_options repository;
     struct tide_client_options client;
-    const char *tenant, *as;
+    const char *tenant, *as, *installation, *match;
     int64_t at_ms;
-    bool lists, checks;
+    struct tide_backup_selection selection;
+    struct tide_arena *arena; /* Holds the selector. */
+    struct tide_promql selector;
+    bool lists, checks, skips_expired, ignores_size_limit;
 };
 
 struct restore {
@@ -49,31 +58,94 @@ struct restore {
     struct backup_client *client;
     struct backup_progress progress;
     struct tide_backup_options options;
+    struct tide_split_table *splits;
+    struct tide_sharding sharding; /* Of the store. */
+    size_t block_count;            /* Blocks that should be restored. */
+    size_t bad_count;              /* Those of them that are missing or damaged. */
 };
 
 /* ---- Choosing a backup ---- */
 
+/* Returns the name of the installation that a backup is of. The identity seed is random and never
+ * changes, but it protects hash tables from chosen keys, so only its hash is shown. */
+static const char *installation_of(const Backup__Backup *backup, char text[INSTALLATION_TEXT_BYTES])
+{
+    snprintf(text, INSTALLATION_TEXT_BYTES, "%016" PRIx64,
+             tide_hash64(TIDE_SLICE("installation"), backup->identity_seed));
+    return text;
+}
+
 static void print_backup(const char *name, const Backup__Backup *backup)
 {
     uint64_t items[TIDE_SIGNALS], bytes = 0;
-    char text[BACKUP_ITEMS_TEXT_BYTES];
+    char text[BACKUP_ITEMS_TEXT_BYTES], installation[INSTALLATION_TEXT_BYTES];
 
     backup_count_items(backup, items);
     for (size_t i = 0; i < backup->n_blocks; i++)
         bytes += backup->blocks[i]->bytes;
-    printf("%s  %s%.*s: %zu blocks, %s, %" PRIu64 " bytes\n", tide_manifest_title(name),
+    printf("%s  installation %s, %s%.*s: %zu blocks, %s, %" PRIu64 " bytes%s\n",
+           tide_manifest_title(name), installation_of(backup, installation),
            backup->tenant.len == 0 ? "all tenants" : "tenant ",
            TIDE_SLICE_ARGS(tide_proto_slice(backup->tenant)), backup->n_blocks,
-           backup_items_text(items, text), bytes);
+           backup_items_text(items, text), bytes,
+           backup->n_missing_blocks > 0 ? ", incomplete" : "");
+    fflush(stdout); /* Errors refer to this line, so it must come before them. */
 }
 
 /* Returns whether the backup has the wanted data at the wanted time. */
 static bool is_wanted(const Backup__Backup *backup, const struct flags *flags)
 {
+    char installation[INSTALLATION_TEXT_BYTES];
+
+    if (flags->installation != NULL &&
+        strcmp(flags->installation, installation_of(backup, installation)) != 0)
+        return false;
     return backup->taken_ms <= flags->at_ms &&
            (backup->tenant.len == 0 ||
             (flags->tenant != NULL &&
              tide_slice_eq(tide_proto_slice(backup->tenant), tide_slice_str(flags->tenant))));
+}
+
+static bool has_selected_blocks(const struct restore *restore, const Backup__Backup *backup)
+{
+    for (size_t i = 0; i < backup->n_blocks; i++)
+        if (tide_backup_selects(&restore->options, backup->blocks[i]))
+            return true;
+    return false;
+}
+
+/* Fails if another installation has the wanted data in a backup that is among the first `count`
+ * objects. After a disaster, a scheduled backup of the new and still empty installation may be the
+ * newest one, so only the operator can tell which is meant. */
+static enum tide_err check_one_installation(struct restore *restore, const struct flags *flags,
+                                            size_t count, struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = count; err == TIDE_OK && i-- > 0;) {
+        const char *name = restore->repository.list[i].name;
+        struct tide_diag cause = {""};
+        Backup__Backup *other = NULL;
+
+        if (!tide_is_manifest(&restore->repository.list[i]))
+            continue;
+        tide_arena_reset(arena);
+        err = tide_manifest_read(&restore->repository, name, arena, &other, &cause);
+        if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NEWER || err == TIDE_ERR_NOT_FOUND) {
+            err = TIDE_OK; /* It could not be restored anyway. */
+        } else if (err != TIDE_OK) {
+            tide_diag_set(diag, "%s", cause.text);
+        } else if (other->identity_seed != restore->backup->identity_seed &&
+                   is_wanted(other, flags) && has_selected_blocks(restore, other)) {
+            print_backup(name, other);
+            err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                                "these backups are of different installations: choose one with "
+                                "--installation ID. Nothing was restored");
+        }
+    }
+    tide_arena_free(arena);
+    return err;
 }
 
 /* Reads the backups, the newest first, until one is wanted. With --list, prints all. */
@@ -103,8 +175,11 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
                                                          : "");
         if (flags->lists || is_wanted(restore->backup, flags))
             print_backup(name, restore->backup);
-        if (!flags->lists && is_wanted(restore->backup, flags))
+        if (flags->lists || !is_wanted(restore->backup, flags))
+            continue;
+        if (flags->checks || flags->installation != NULL)
             return TIDE_OK;
+        return check_one_installation(restore, flags, i, diag);
     }
     if (flags->lists && count > 0)
         return TIDE_OK;
@@ -116,25 +191,57 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
 
 /* ---- Blocks ---- */
 
-static void print_bad_block(void *context, struct tide_slice name, const char *why)
+static void print_progress(void *context, size_t done, size_t count)
 {
-    (void)context;
-    (void)name;
-    fprintf(stderr, "tidemark restore: %s\n", why);
+    struct restore *restore = context;
+
+    backup_progress_print(&restore->progress, done, count);
 }
 
-static enum tide_err verify_blocks(struct restore *restore, size_t *count, struct tide_diag *diag)
+static void print_notice(void *context, const char *text)
 {
-    size_t bad;
-    const enum tide_err err =
-        tide_backup_verify(&restore->options, restore->backup, count, &bad, diag);
+    (void)context;
+    fprintf(stderr, "tidemark restore: %s\n", text);
+}
 
-    return err != TIDE_OK || bad == 0
-               ? err
-               : tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                               "%zu of %zu blocks of the backup are missing or damaged: "
-                               "nothing was restored. --at TIME chooses an older backup",
-                               bad, *count);
+static void note_bad_block(void *context, struct tide_slice name, const char *why)
+{
+    struct restore *restore = context;
+
+    restore->bad_count++;
+    fprintf(stderr, "tidemark restore: skipped %.*s: %s\n", TIDE_SLICE_ARGS(name), why);
+}
+
+/* Reports the blocks that the source had already lost when the backup was taken. */
+static void note_missing_blocks(struct restore *restore)
+{
+    for (size_t i = 0; i < restore->backup->n_missing_blocks; i++) {
+        const Store__BlockEntry *block = restore->backup->missing_blocks[i];
+
+        if (!tide_backup_selects(&restore->options, block))
+            continue;
+        restore->block_count++;
+        note_bad_block(restore, tide_proto_slice(block->name),
+                       "it was missing or damaged when the backup was taken");
+    }
+}
+
+static enum tide_err verify_blocks(struct restore *restore, struct tide_diag *diag)
+{
+    size_t count, bad;
+    const enum tide_err err =
+        tide_backup_verify(&restore->options, restore->backup, &count, &bad, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    restore->block_count = count;
+    note_missing_blocks(restore);
+    printf("%zu blocks are intact\n", count - bad);
+    if (restore->bad_count == 0)
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                         "%zu of %zu blocks of the backup are missing or damaged",
+                         restore->bad_count, restore->block_count);
 }
 
 /* Gets the sharding of the store, and the blocks that it has. */
@@ -149,26 +256,41 @@ static enum tide_err list_store(struct restore *restore, struct tide_diag *diag)
         restore->store = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes),
                                          restore->arena, &err);
     tide_buf_deinit(&bytes);
-    return err;
+    if (err == TIDE_OK)
+        err = tide_split_table_new(&restore->splits);
+    if (err != TIDE_OK)
+        return err;
+    restore->sharding.identity_seed = restore->store->identity_seed;
+    if (tide_backup_routing_read(restore->store, restore->splits, &restore->sharding.routing) !=
+        TIDE_OK)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the server's list of shards is invalid");
+    return TIDE_OK;
 }
 
-static enum tide_err restore_blocks(struct restore *restore, uint64_t items[TIDE_SIGNALS],
-                                    struct tide_diag *diag)
+static struct tide_slice new_tenant(const struct restore *restore)
 {
-    struct tide_sharding sharding = {.identity_seed = restore->store->identity_seed};
-    struct tide_split_table *splits = NULL;
-    enum tide_err err = tide_split_table_new(&splits);
+    return tide_slice_str(restore->as == NULL ? "" : restore->as);
+}
 
-    restore->progress.verb = "restored";
-    if (err == TIDE_OK &&
-        tide_backup_routing_read(restore->store, splits, &sharding.routing) != TIDE_OK)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server's list of shards is invalid");
-    if (err == TIDE_OK)
-        err = tide_backup_restore(&restore->options, restore->backup, &sharding,
-                                  tide_slice_str(restore->as == NULL ? "" : restore->as), items,
-                                  diag);
-    tide_split_table_free(splits);
-    return err;
+/* Leaves the blocks in the backup's manifest that are to be restored. */
+static enum tide_err check_retention(struct restore *restore, const struct flags *flags,
+                                     struct tide_diag *diag)
+{
+    const struct tide_backup_target target = {.listing = restore->store,
+                                              .sharding = &restore->sharding,
+                                              .as = new_tenant(restore),
+                                              .skips_expired = flags->skips_expired,
+                                              .ignores_size_limit = flags->ignores_size_limit};
+    struct tide_diag cause = {""};
+    const enum tide_err err =
+        tide_backup_check_retention(&restore->options, &target, restore->backup, &cause);
+
+    if (err == TIDE_ERR_LIMIT)
+        return tide_diag_err(diag, err,
+                             "nothing was restored. Raise the retention, or select less with "
+                             "--tenant, --match, --start and --end. To accept the loss, give "
+                             "--skip-expired or --ignore-size-limit");
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
 /* ---- Metadata, exemplars and states of rules ---- */
@@ -224,15 +346,14 @@ static enum tide_err restore_rule_state(const struct restore *restore, const Sto
     return group == NULL && err == TIDE_ERR_CORRUPT ? TIDE_OK : err;
 }
 
-static enum tide_err restore_state(const struct restore *restore, struct tide_diag *diag)
+static enum tide_err restore_pushes(const struct restore *restore,
+                                    const ProtobufCBinaryData *pushes, size_t count,
+                                    struct tide_diag *diag)
 {
-    const Backup__Backup *backup = restore->backup;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < backup->n_pushes; i++)
-        err = restore_push(restore, tide_proto_slice(backup->pushes[i]), diag);
-    for (size_t i = 0; err == TIDE_OK && restore->as == NULL && i < backup->n_rule_states; i++)
-        err = restore_rule_state(restore, backup->rule_states[i], diag);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = restore_push(restore, tide_proto_slice(pushes[i]), diag);
     return err;
 }
 
@@ -373,33 +494,99 @@ static enum tide_err restore_dashboards(const struct restore *restore, const str
 
 /* ---- Command line ---- */
 
+/* What a restore has added. */
+struct summary {
+    uint64_t items[TIDE_SIGNALS];
+    size_t groups, dashboards;
+};
+
+static enum tide_err restore_rules_and_dashboards(const struct restore *restore,
+                                                  const struct flags *flags,
+                                                  struct summary *summary, struct tide_diag *diag)
+{
+    const Backup__Backup *backup = restore->backup;
+    enum tide_err err = TIDE_OK;
+
+    /* The states come before the groups, so that their first evaluation finds their alerts. */
+    for (size_t i = 0; err == TIDE_OK && flags->as == NULL && i < backup->n_rule_states; i++)
+        err = restore_rule_state(restore, backup->rule_states[i], diag);
+    if (err == TIDE_OK && flags->as == NULL)
+        err = restore_rules(restore, flags, &summary->groups, diag);
+    if (err == TIDE_OK)
+        err = restore_dashboards(restore, flags, &summary->dashboards, diag);
+    return err;
+}
+
+static enum tide_err restore_data(struct restore *restore, const struct flags *flags,
+                                  struct summary *summary, struct tide_diag *diag)
+{
+    const Backup__Backup *backup = restore->backup;
+    enum tide_err err;
+
+    restore->progress.verb = "restored";
+    restore->block_count = backup->n_blocks;
+    note_missing_blocks(restore);
+    err = tide_backup_restore(&restore->options, backup, &restore->sharding, new_tenant(restore),
+                              summary->items, diag);
+    /* What follows describes all series as they were when the backup was taken. */
+    if (err != TIDE_OK || flags->match != NULL || flags->selection.end_ms < backup->taken_ms)
+        return err;
+    err = restore_pushes(restore, backup->pushes, backup->n_pushes, diag);
+    /* Last, because a store that is short of memory rejects new series. */
+    if (err == TIDE_OK)
+        err = restore_pushes(restore, backup->series_states, backup->n_series_states, diag);
+    return err;
+}
+
+/* Fails if a restore has added no data although the operator must expect some. */
+static enum tide_err check_not_empty(const struct restore *restore, const struct flags *flags,
+                                     const struct summary *summary, struct tide_diag *diag)
+{
+    const bool selects = flags->match != NULL || flags->selection.start_ms > INT64_MIN ||
+                         flags->selection.end_ms < INT64_MAX;
+
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        if (summary->items[i] > 0)
+            return TIDE_OK;
+    if (restore->bad_count > 0)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "no intact block has data to restore");
+    if (selects || (restore->block_count == 0 && restore->backup->n_rules == 0 &&
+                    restore->backup->n_dashboards == 0))
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
+                             "the backup has no%s data: see --list and --at",
+                             selects || flags->tenant != NULL ? " such" : "");
+    return TIDE_OK;
+}
+
 static enum tide_err restore_all(struct restore *restore, const struct flags *flags,
                                  struct tide_diag *diag)
 {
-    size_t groups = 0, dashboards = 0;
-    uint64_t items[TIDE_SIGNALS] = {0};
+    struct summary summary = {.groups = 0};
     char text[BACKUP_ITEMS_TEXT_BYTES];
+    struct tide_diag rules_diag = {""};
+    enum tide_err rules_err = TIDE_OK;
     enum tide_err err = backup_client_new(&flags->client, &restore->client, diag);
 
-    if (err == TIDE_OK) {
-        restore->options.store = backup_client_store(restore->client);
-        err = list_store(restore, diag);
-    }
+    if (err != TIDE_OK)
+        return err;
+    restore->options.store = backup_client_store(restore->client);
+    err = list_store(restore, diag);
     if (err == TIDE_OK)
-        err = restore_blocks(restore, items, diag);
-    /* Before the groups are created, so that their first evaluation finds their alerts. */
-    if (err == TIDE_OK)
-        err = restore_state(restore, diag);
-    if (err == TIDE_OK && flags->as == NULL)
-        err = restore_rules(restore, flags, &groups, diag);
-    if (err == TIDE_OK)
-        err = restore_dashboards(restore, flags, &dashboards, diag);
-    /* Last, because a store that is short of memory rejects new series. */
-    for (size_t i = 0; err == TIDE_OK && i < restore->backup->n_series_states; i++)
-        err = restore_push(restore, tide_proto_slice(restore->backup->series_states[i]), diag);
-    printf("restored %s, %zu dashboards and %zu rule groups\n", backup_items_text(items, text),
-           dashboards, groups);
-    return err;
+        err = check_retention(restore, flags, diag);
+    if (err != TIDE_OK)
+        return err;
+    /* A rule group that the server rejects must not keep the data from being restored. */
+    if (flags->match == NULL)
+        rules_err = restore_rules_and_dashboards(restore, flags, &summary, &rules_diag);
+    err = restore_data(restore, flags, &summary, diag);
+    printf("restored %s, %zu dashboards and %zu rule groups\n",
+           backup_items_text(summary.items, text), summary.dashboards, summary.groups);
+    fflush(stdout);
+    if (err != TIDE_OK)
+        return err;
+    if (rules_err != TIDE_OK)
+        return tide_diag_err(diag, rules_err, "%s", rules_diag.text);
+    return check_not_empty(restore, flags, &summary, diag);
 }
 
 static int run(const struct flags *flags)
@@ -412,10 +599,11 @@ static int run(const struct flags *flags)
         .options = {.repository = &restore.repository,
                     .signals = *process_signals(),
                     .tenant = tide_slice_str(flags->tenant == NULL ? "" : flags->tenant),
-                    .context = &restore.progress,
-                    .progress = backup_progress_print,
-                    .bad_block = print_bad_block}};
-    size_t count = 0;
+                    .selection = &flags->selection,
+                    .context = &restore,
+                    .progress = print_progress,
+                    .bad_block = note_bad_block,
+                    .notice = print_notice}};
     struct tide_diag diag = {""};
     enum tide_err err = restore.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -424,23 +612,46 @@ static int run(const struct flags *flags)
     if (err == TIDE_OK)
         err = choose(&restore, flags, &diag);
     if (err == TIDE_OK && !flags->lists)
-        err = verify_blocks(&restore, &count, &diag);
-    if (err == TIDE_OK && flags->checks)
-        printf("%zu blocks are intact\n", count);
-    else if (err == TIDE_OK && !flags->lists)
-        err = restore_all(&restore, flags, &diag);
+        err = flags->checks ? verify_blocks(&restore, &diag) : restore_all(&restore, flags, &diag);
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark restore: %s\n",
                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    else if (restore.bad_count > 0)
+        fprintf(stderr,
+                "tidemark restore: %zu of %zu blocks of the backup are missing or damaged. All "
+                "others were restored\n",
+                restore.bad_count, restore.block_count);
+    tide_split_table_free(restore.splits);
     backup_client_free(restore.client);
     tide_repository_close(&restore.repository);
     tide_arena_free(restore.arena);
-    return err == TIDE_OK ? EXIT_DONE : EXIT_FAILED;
+    if (err != TIDE_OK)
+        return EXIT_FAILED;
+    return restore.bad_count > 0 ? EXIT_INCOMPLETE : EXIT_DONE;
+}
+
+/* Compiles --match into the selection. */
+static enum tide_err read_selector(struct flags *flags, struct tide_diag *diag)
+{
+    struct tide_diag cause = {""};
+    enum tide_err err;
+
+    flags->arena = tide_arena_new(0);
+    if (flags->arena == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "out of memory");
+    err = tide_promql_parse_selector(tide_slice_str(flags->match), flags->arena, &flags->selector,
+                                     &cause);
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "--match: %s", cause.text);
+    flags->selection.matchers = flags->selector.root->u.selector.matchers;
+    flags->selection.matcher_count = flags->selector.root->u.selector.matcher_count;
+    return TIDE_OK;
 }
 
 static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                                     struct tide_diag *diag)
 {
+    struct tide_option_texts matches = {.count = 0};
     const struct tide_option_row rows[] = {
         {"--from PLACE", TIDE_OPTION_TEXT, &flags->repository.url,
          "Where `tidemark backup --to` has put backups."},
@@ -449,9 +660,21 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
         {"--at TIME", TIDE_OPTION_TIMESTAMP, &flags->at_ms,
          "The last backup at this time: 2026-01-31T00:00:00Z, or Unix seconds (default: the newest "
          "one)."},
+        {"--installation ID", TIDE_OPTION_TEXT, &flags->installation,
+         "Only backups of this installation, as --list shows it."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &flags->tenant, "Only this tenant (default: all)."},
         {"--as NAME", TIDE_OPTION_TEXT, &flags->as,
          "Give the data to another tenant, without rules. Needs --tenant."},
+        {"--match SELECTOR", TIDE_OPTION_TEXTS, &matches,
+         "Only these series and log streams, without traces, rules and dashboards."},
+        {"--start TIME", TIDE_OPTION_TIMESTAMP, &flags->selection.start_ms,
+         "Only data from this time on."},
+        {"--end TIME", TIDE_OPTION_TIMESTAMP, &flags->selection.end_ms,
+         "Only data up to this time."},
+        {"--skip-expired", TIDE_OPTION_FLAG, &flags->skips_expired,
+         "Leave out what the retention of the target does not keep, instead of failing."},
+        {"--ignore-size-limit", TIDE_OPTION_FLAG, &flags->ignores_size_limit,
+         "Restore even if the retention size of the target then deletes its oldest data."},
         {"--list", TIDE_OPTION_FLAG, &flags->lists, "List the backups, and restore nothing."},
         {"--check", TIDE_OPTION_FLAG, &flags->checks, "Check the backup, and restore nothing."},
         {"--path-style", TIDE_OPTION_FLAG, &flags->repository.path_style,
@@ -473,7 +696,15 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                              "the source is missing: --from DIR or --from s3://BUCKET/PREFIX");
     if (flags->as != NULL && flags->tenant == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--as needs --tenant");
-    return TIDE_OK;
+    if (flags->selection.start_ms > flags->selection.end_ms)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--end is before --start");
+    if (matches.count > 1)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--match can be given only once: run a restore for each selector");
+    if (matches.count == 0)
+        return TIDE_OK;
+    flags->match = matches.items[0];
+    return read_selector(flags, diag);
 }
 
 int restore_cli(int argc, char **argv)
@@ -482,10 +713,16 @@ int restore_cli(int argc, char **argv)
                                      .url = "http://localhost:9009",
                                      .body = TIDE_CLIENT_BODY_FILE,
                                      .retry_for_ms = 300000},
-                          .at_ms = INT64_MAX};
+                          .at_ms = INT64_MAX,
+                          .selection = {.start_ms = INT64_MIN, .end_ms = INT64_MAX}};
     struct tide_diag diag = {{0}};
+    int status;
 
-    if (read_arguments(argc, argv, &flags, &diag) != TIDE_OK)
-        return tide_options_failure("restore", diag.text);
-    return run(&flags);
+    if (read_arguments(argc, argv, &flags, &diag) == TIDE_OK)
+        status = run(&flags);
+    else
+        status = tide_options_failure("restore", diag.text);
+    tide_promql_release(&flags.selector);
+    tide_arena_free(flags.arena);
+    return status;
 }

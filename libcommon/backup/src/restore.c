@@ -1,6 +1,9 @@
 /* Verifies and restores the blocks of a backup. The shard of an item depends on the store, so the
  * signal rewrites the blocks for the store that gets them. It reads a group of blocks at a time:
- * those of one tenant, signal, resolution and block range. Several threads take groups. */
+ * those of one tenant, signal, resolution and block range. Several threads take groups, the
+ * newest first, because dashboards and alerts need those most. A group is verified just before it
+ * is rewritten, so that the first data arrives at once, and a bad block costs only its own. */
+#include "selection_private.h"
 #include "verify_private.h"
 
 #include "tide/base/assert.h"
@@ -30,9 +33,10 @@ struct restore {
     size_t block_count;
     struct tide_tombstone *tombstones;
     size_t tombstone_count;
+    struct complement complement;
 
-    pthread_mutex_t lock; /* Guards the rest. Only the progress callback is called under it. */
-    size_t taken;         /* Blocks that threads have taken. */
+    pthread_mutex_t lock; /* Guards the rest. Only the callbacks are called under it. */
+    size_t taken;         /* Blocks that threads have taken, from the end of the list. */
     uint64_t items[TIDE_SIGNALS];
     enum tide_err err; /* The first error, which stops all threads. */
     struct tide_diag diag;
@@ -44,9 +48,9 @@ struct restore {
 static enum tide_err restore_init(struct restore *restore, const Backup__Backup *manifest,
                                   struct tide_diag *diag)
 {
-    const struct tide_slice tenant = restore->options->tenant;
     enum tide_err err = TIDE_OK;
 
+    pthread_mutex_init(&restore->lock, NULL);
     restore->arena = tide_arena_new(0);
     restore->blocks = tide_mem_array(manifest->n_blocks, sizeof(*restore->blocks));
     restore->tombstones = tide_mem_array(manifest->n_tombstones, sizeof(*restore->tombstones));
@@ -56,7 +60,7 @@ static enum tide_err restore_init(struct restore *restore, const Backup__Backup 
         struct tide_block_entry *block = &restore->blocks[restore->block_count];
 
         err = tide_block_entry_from_message(manifest->blocks[i], block);
-        if (err == TIDE_OK && (tenant.len == 0 || tide_slice_eq(block->tenant, tenant)))
+        if (err == TIDE_OK && tide_backup_selects(restore->options, manifest->blocks[i]))
             restore->block_count++;
     }
     for (size_t i = 0; err == TIDE_OK && i < manifest->n_tombstones; i++) {
@@ -64,17 +68,21 @@ static enum tide_err restore_init(struct restore *restore, const Backup__Backup 
                                           &restore->tombstones[restore->tombstone_count]);
         restore->tombstone_count += err == TIDE_OK;
     }
-    return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "failed to decode the manifest of the backup");
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "failed to decode the manifest of the backup");
+    return tide__backup_complement_init(restore->options->selection, restore->arena,
+                                        &restore->complement, diag);
 }
 
 static void restore_deinit(struct restore *restore)
 {
+    tide__backup_complement_deinit(&restore->complement);
     for (size_t i = 0; i < restore->tombstone_count; i++)
         tide_tombstone_release(&restore->tombstones[i]);
     tide_mem_free(restore->tombstones);
     tide_mem_free(restore->blocks);
     tide_arena_free(restore->arena);
+    pthread_mutex_destroy(&restore->lock);
 }
 
 static enum tide_err block_open(void *context, const struct tide_block_entry *entry,
@@ -93,27 +101,41 @@ static void report_progress(const struct restore *restore, size_t done)
         restore->options->progress(restore->options->context, done, restore->block_count);
 }
 
+/* Verifies a block, and reports it if it is missing or corrupt, which is no error. */
+static enum tide_err block_verify(struct restore *restore, const struct tide_block_entry *block,
+                                  bool *is_intact, struct tide_diag *diag)
+{
+    const struct tide_backup_options *options = restore->options;
+    struct tide_diag cause = {""};
+    const enum tide_err err = tide__backup_verify_copy(options, block, &cause);
+
+    *is_intact = err == TIDE_OK;
+    if (*is_intact)
+        return TIDE_OK;
+    if (!tide__backup_is_damage(err))
+        return tide_diag_err(diag, err, "%s", cause.text);
+    pthread_mutex_lock(&restore->lock);
+    if (options->bad_block != NULL)
+        options->bad_block(options->context, block->name, cause.text);
+    pthread_mutex_unlock(&restore->lock);
+    return TIDE_OK;
+}
+
 enum tide_err tide_backup_verify(const struct tide_backup_options *options,
                                  const Backup__Backup *manifest, size_t *count, size_t *bad,
                                  struct tide_diag *diag)
 {
     struct restore restore = {.options = options};
-    const enum tide_err err = restore_init(&restore, manifest, diag);
+    enum tide_err err = restore_init(&restore, manifest, diag);
 
     *count = restore.block_count;
     *bad = 0;
     for (size_t i = 0; err == TIDE_OK && i < restore.block_count; i++) {
-        const struct tide_block_entry *block = &restore.blocks[i];
-        struct tide_diag cause = {""};
-        struct tide_blob file;
+        bool is_intact;
 
         report_progress(&restore, i);
-        if (block_open(&restore, block, &file, &cause) == TIDE_OK &&
-            tide__backup_verify_block(&options->signals, &file, block, &cause) == TIDE_OK)
-            continue;
-        ++*bad;
-        if (options->bad_block != NULL)
-            options->bad_block(options->context, block->name, cause.text);
+        err = block_verify(&restore, &restore.blocks[i], &is_intact, diag);
+        *bad += err == TIDE_OK && !is_intact;
     }
     restore_deinit(&restore);
     return err;
@@ -131,18 +153,18 @@ static int compare(int64_t a, int64_t b)
     return (a > b) - (a < b);
 }
 
-/* Returns 0 for blocks of the same group. */
+/* Orders groups by their end. Returns 0 for blocks of the same group. */
 static int by_group(const struct tide_block_entry *x, const struct tide_block_entry *y)
 {
-    int order = tide_slice_cmp(x->tenant, y->tenant);
+    int order = compare(range_of(x->max_ms), range_of(y->max_ms));
 
+    if (order == 0)
+        order = tide_slice_cmp(x->tenant, y->tenant);
     if (order == 0)
         order = compare(x->signal, y->signal);
     if (order == 0)
         order = compare(tide_level_resolution_ms(x->level), tide_level_resolution_ms(y->level));
-    if (order == 0)
-        order = compare(range_of(x->min_ms), range_of(y->min_ms));
-    return order != 0 ? order : compare(range_of(x->max_ms), range_of(y->max_ms));
+    return order != 0 ? order : compare(range_of(x->min_ms), range_of(y->min_ms));
 }
 
 static int by_group_and_time(const void *a, const void *b)
@@ -153,23 +175,86 @@ static int by_group_and_time(const void *a, const void *b)
     return order != 0 ? order : compare(x->min_ms, y->min_ms);
 }
 
-/* Takes the next group. Returns false if there is none, or if a thread has failed. */
-static bool group_take(struct restore *restore, struct tide_block_input *out)
+/* Blocks that one thread owns, sorted by min_ms. */
+struct group {
+    struct tide_block_entry *blocks;
+    size_t count;
+};
+
+/* Takes the newest group that is left. Returns false if there is none, or a thread has failed. */
+static bool group_take(struct restore *restore, struct group *out)
 {
+    size_t first, end;
+
     pthread_mutex_lock(&restore->lock);
-    *out = (struct tide_block_input){.entries = &restore->blocks[restore->taken],
-                                     .context = restore,
-                                     .open = block_open,
-                                     .identity_seed = restore->old_identity_seed};
     report_progress(restore, restore->taken);
-    while (restore->err == TIDE_OK && restore->taken < restore->block_count &&
-           out->count < GROUP_BLOCKS_MAX &&
-           by_group(out->entries, out->entries + out->count) == 0) {
-        out->count++;
-        restore->taken++;
-    }
+    first = end = restore->block_count - restore->taken;
+    while (restore->err == TIDE_OK && first > 0 && end - first < GROUP_BLOCKS_MAX &&
+           by_group(&restore->blocks[first - 1], &restore->blocks[end - 1]) == 0)
+        first--;
+    *out = (struct group){&restore->blocks[first], end - first};
+    restore->taken += out->count;
     pthread_mutex_unlock(&restore->lock);
     return out->count > 0;
+}
+
+/* Removes the blocks from a group that are missing or corrupt. */
+static enum tide_err group_keep_intact(struct restore *restore, struct group *group,
+                                       struct tide_diag *diag)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < group->count; i++) {
+        bool is_intact;
+        const enum tide_err err = block_verify(restore, &group->blocks[i], &is_intact, diag);
+
+        if (err != TIDE_OK)
+            return err;
+        if (is_intact)
+            group->blocks[kept++] = group->blocks[i];
+    }
+    group->count = kept;
+    return TIDE_OK;
+}
+
+static bool is_first_of_its_shard(const struct group *group, size_t index)
+{
+    for (size_t i = 0; i < index; i++)
+        if (group->blocks[i].shard == group->blocks[index].shard)
+            return false;
+    return true;
+}
+
+/* Returns the tombstones of a group, or NULL if there is no memory. They are the deletions in the
+ * backup, and for each shard the complement of the selection. The caller frees the list. */
+static struct tide_tombstone *group_tombstones(const struct restore *restore,
+                                               const struct group *group, size_t *count)
+{
+    const struct tide_block_entry *first = &group->blocks[0];
+    const struct complement *complement = &restore->complement;
+    struct tide_tombstone *list =
+        tide_mem_array(restore->tombstone_count + group->count * complement->count, sizeof(*list));
+
+    *count = 0;
+    if (list == NULL)
+        return NULL;
+    for (size_t i = 0; i < restore->tombstone_count; i++)
+        if (restore->tombstones[i].signal == first->signal &&
+            tide_slice_eq(restore->tombstones[i].tenant, first->tenant))
+            list[(*count)++] = restore->tombstones[i];
+    for (size_t i = 0; i < group->count; i++) {
+        if (!is_first_of_its_shard(group, i))
+            continue;
+        for (size_t k = 0; k < complement->count; k++) {
+            struct tide_tombstone *tombstone = &list[(*count)++];
+
+            *tombstone = complement->tombstones[k];
+            tombstone->tenant = first->tenant;
+            tombstone->signal = first->signal;
+            tombstone->shard = group->blocks[i].shard;
+        }
+    }
+    return list;
 }
 
 /* ---- Uploading ---- */
@@ -195,25 +280,30 @@ static enum tide_err upload(void *context, const struct tide_block_entry *entry,
     return err;
 }
 
-static enum tide_err restore_group(struct restore *restore, struct tide_reshard *reshard,
-                                   struct tide_diag *diag)
+static enum tide_err restore_group(struct restore *restore, const struct group *group,
+                                   const char *temp_prefix, struct tide_diag *diag)
 {
-    const struct tide_block_entry *first = &reshard->input.entries[0];
-    struct tide_tombstone *tombstones =
-        tide_mem_array(restore->tombstone_count, sizeof(*tombstones));
-    const struct tide_block_ops *ops = NULL;
-    enum tide_err err = tombstones == NULL ? TIDE_ERR_NO_MEMORY
-                                           : tide__backup_block_ops(&restore->options->signals,
-                                                                    first->signal, &ops, diag);
+    const struct tide_block_entry *first = &group->blocks[0];
+    struct tide_reshard reshard = {.input = {.entries = group->blocks,
+                                             .count = group->count,
+                                             .context = restore,
+                                             .open = block_open,
+                                             .identity_seed = restore->old_identity_seed},
+                                   .output = {temp_prefix, restore, upload},
+                                   .tenant = restore->as.len == 0 ? first->tenant : restore->as,
+                                   .sharding = restore->sharding};
+    struct tide_tombstone *tombstones;
+    const struct tide_block_ops *ops;
+    enum tide_err err =
+        tide__backup_block_ops(&restore->options->signals, first->signal, &ops, diag);
 
-    for (size_t i = 0; err == TIDE_OK && i < restore->tombstone_count; i++)
-        if (restore->tombstones[i].signal == first->signal &&
-            tide_slice_eq(restore->tombstones[i].tenant, first->tenant))
-            tombstones[reshard->input.tombstone_count++] = restore->tombstones[i];
-    reshard->input.tombstones = tombstones;
-    reshard->tenant = restore->as.len == 0 ? first->tenant : restore->as;
-    if (err == TIDE_OK)
-        err = ops->reshard(reshard, diag);
+    if (err != TIDE_OK)
+        return err;
+    tombstones = group_tombstones(restore, group, &reshard.input.tombstone_count);
+    if (tombstones == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    reshard.input.tombstones = tombstones;
+    err = ops->reshard(&reshard, diag);
     tide_mem_free(tombstones);
     return err;
 }
@@ -222,14 +312,15 @@ static bool restore_groups(void *context, size_t thread)
 {
     struct restore *restore = context;
     char prefix[TIDE_BLOCK_TEMP_PREFIX_BYTES_MAX];
-    struct tide_reshard reshard = {.output = {prefix, restore, upload},
-                                   .sharding = restore->sharding};
+    struct group group;
 
     snprintf(prefix, sizeof(prefix), "%s-%zu", restore->options->repository->temp_path, thread);
-    while (group_take(restore, &reshard.input)) {
+    while (group_take(restore, &group)) {
         struct tide_diag diag = {""};
-        const enum tide_err err = restore_group(restore, &reshard, &diag);
+        enum tide_err err = group_keep_intact(restore, &group, &diag);
 
+        if (err == TIDE_OK && group.count > 0)
+            err = restore_group(restore, &group, prefix, &diag);
         pthread_mutex_lock(&restore->lock);
         if (restore->err == TIDE_OK) {
             restore->err = err;
@@ -254,9 +345,7 @@ enum tide_err tide_backup_restore(const struct tide_backup_options *options,
     TIDE_ASSERT(sharding->routing.shard_count > 0);
     if (err == TIDE_OK && restore.block_count > 0) {
         qsort(restore.blocks, restore.block_count, sizeof(*restore.blocks), by_group_and_time);
-        pthread_mutex_init(&restore.lock, NULL);
         tide_thread_parallel_for(&tide_thread_pool_default, THREADS, restore_groups, &restore);
-        pthread_mutex_destroy(&restore.lock);
         TIDE_ASSERT(restore.err != TIDE_OK || restore.taken == restore.block_count);
         if (restore.err != TIDE_OK)
             err = tide_diag_err(diag, restore.err, "%s", restore.diag.text);

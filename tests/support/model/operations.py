@@ -555,8 +555,10 @@ def restore(system, model):
     """Restores into the store as it is. With a retention, old samples of the backup would be deleted again."""
     if not model.backup or model.settings["retention"] != "0s" or model.settings["size_limit"] or model.had_selector:
         return
+    if not (model.backup.samples or model.backup.lines or model.backup.spans):
+        return  # The restore of an empty backup fails.
     if not model.data.hides_some(model.backup) and not model.backup.hides_some(model.data):
-        system.command("restore", "--from", system.backups)
+        system.command("restore", "--from", system.backups, "--installation", system.last_backed_up())
         model.data.merge(model.backup)
 
 

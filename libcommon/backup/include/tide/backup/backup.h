@@ -5,6 +5,14 @@
 #include "tide/backup/repository.h"
 #include "tide/backup/store.h"
 
+/* The part of a backup that is restored. */
+struct tide_backup_selection {
+    int64_t start_ms, end_ms; /* Both inclusive. INT64_MIN and INT64_MAX: no limit. */
+    /* Series and log streams must satisfy all of these. If there are any, no span is selected. */
+    const struct tide_matcher *matchers;
+    size_t matcher_count;
+};
+
 /* Everything is borrowed during a call. */
 struct tide_backup_options {
     struct tide_repository *repository;
@@ -14,6 +22,7 @@ struct tide_backup_options {
     /* A backup verifies a thirtieth of the copies that it shares with earlier ones, or this many
      * bytes if that is more. UINT64_MAX: all. */
     uint64_t verify_bytes_min;
+    const struct tide_backup_selection *selection; /* For a restore. NULL: everything. */
 
     /* The callbacks may be NULL. They are never called by two threads at once. */
     void *context;
@@ -23,6 +32,8 @@ struct tide_backup_options {
     void (*bad_block)(void *context, struct tide_slice name, const char *why);
     /* For a backup: reports a damaged copy in the repository, before it is copied again. */
     void (*bad_copy)(void *context, const char *why);
+    /* For a restore: reports what the check of the retention has found or decided. */
+    void (*notice)(void *context, const char *text);
 };
 
 struct tide_backup_result {
@@ -44,16 +55,40 @@ TIDE_CHECK_RESULT enum tide_err tide_backup_copy(const struct tide_backup_option
                                                  struct tide_backup_result *out,
                                                  struct tide_diag *diag);
 
-/* Reads and verifies the blocks of a backup, and counts them and those that are missing or corrupt.
- * It does not use the store. Errors with diag: TIDE_ERR_CORRUPT for an invalid manifest;
- * TIDE_ERR_NO_MEMORY. */
+/* Returns whether a block may have data of the tenant and the selection of the options. */
+bool tide_backup_selects(const struct tide_backup_options *options,
+                         const struct Store__BlockEntry *block);
+
+/* Reads and verifies the selected blocks of a backup, and counts them and those that are missing or
+ * corrupt. It does not use the store. Errors with diag: TIDE_ERR_CORRUPT for an invalid manifest;
+ * TIDE_ERR_NO_MEMORY; those of the network. */
 TIDE_CHECK_RESULT enum tide_err tide_backup_verify(const struct tide_backup_options *options,
                                                    const struct Backup__Backup *manifest,
                                                    size_t *count, size_t *bad,
                                                    struct tide_diag *diag);
 
-/* Rewrites the blocks of a backup for the sharding of the store, without deleted data, and adds
- * them to it. The store keeps what it has.
+/* The store that gets a restore, and what the operator accepts. */
+struct tide_backup_target {
+    const struct Backup__Backup *listing; /* What it has before the restore. */
+    const struct tide_sharding *sharding;
+    struct tide_slice as;    /* The tenant that gets the data. Empty: the same tenant. */
+    bool skips_expired;      /* Data may be left out because its retention is shorter. */
+    bool ignores_size_limit; /* Its size limit may delete data. */
+};
+
+/* Checks that the retention of the store would neither drop the selected data nor delete other data
+ * to make room for it. Removes the blocks from the manifest that are not selected or have expired,
+ * and reorders the others. The store is not changed. Errors with diag: TIDE_ERR_LIMIT after a
+ * notice for each objection; TIDE_ERR_TOO_OLD if all has expired; those of tide_backup_restore().
+ */
+TIDE_CHECK_RESULT enum tide_err
+tide_backup_check_retention(const struct tide_backup_options *options,
+                            const struct tide_backup_target *target,
+                            struct Backup__Backup *manifest, struct tide_diag *diag);
+
+/* Rewrites the selected data of a backup for the sharding of the store, without deleted data, and
+ * adds it, the newest first. The store keeps what it has. Blocks that are missing or corrupt are
+ * reported to bad_block and left out, which is no error.
  * as     The tenant that gets the data. Empty: the same tenant.
  * items  Set to the number of items of each signal that were added, also after an error.
  * Errors with diag: those of the repository, of files and of the store. */

@@ -1,0 +1,263 @@
+"""A backup can be trusted, and a restore does no harm: damaged copies, retention, the reserve of the disk, backups of
+several installations, and selections."""
+import glob
+import os
+import re
+import shutil
+import tempfile
+import unittest
+import urllib.parse
+
+import log_lifecycle
+import object_store
+import traces
+from backups import run
+from log_lifecycle import NOW, admin
+from noise import write_noise
+from tidemark import Tidemark, block_paths, v1_series
+
+DAY = 86400
+QUIET = "self_scrape: {interval: 0s}\n"
+RULES = "name: g\ninterval: 1h\nrules:\n- record: doubled\n  expr: 2 * m\n"
+
+
+def ago(days):
+    return NOW - days * DAY
+
+
+def write(tide, days_ago, tenant=None, series=({},)):
+    """Writes a sample of each series for each of the days. Its value is the day."""
+    samples = [(ago(days) * 1000, float(days)) for days in sorted(days_ago, reverse=True)]
+    reply = tide.write(b"".join(v1_series({"__name__": "m", **labels}, samples) for labels in series), tenant=tenant)
+    assert reply.status == 204, reply
+
+
+def days(tide, tenant=None):
+    """Returns the days that have a sample, in rising order."""
+    found = tide.query("m[1y]", NOW, tenant=tenant)
+    return sorted({int(value) for series in found for _, value in series["values"]})
+
+
+def flip_bit(path):
+    with open(path, "r+b") as file:
+        content = bytearray(file.read())
+        content[len(content) // 2] ^= 1
+        file.seek(0)
+        file.write(content)
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.place = tempfile.mkdtemp(prefix="tidemark-backup-")
+        self.addCleanup(shutil.rmtree, self.place, ignore_errors=True)
+
+    def start(self, config="", shards=1):
+        tide = Tidemark(config=QUIET + "shards: %d\n" % shards + config)
+        self.addCleanup(tide.close)
+        return tide.start()
+
+    def backup(self, tide, *options, **expected):
+        return run("backup", tide, self.place, *options, **expected)
+
+    def restore(self, tide, *options, **expected):
+        return run("restore", tide, self.place, *options, **expected)
+
+
+class Damage(Case):
+    def backed_up(self, tenants):
+        """Returns a process with one block for each tenant, and the copies of these blocks."""
+        tide = self.start()
+        for tenant in tenants:
+            write(tide, [1], tenant)
+        admin(tide, "compact?wait=true")
+        self.backup(tide)
+        return tide, sorted(block_paths(self.place))
+
+    def test_a_damaged_copy_is_repaired(self):
+        tide, copies = self.backed_up("ab")
+        flip_bit(copies[0])
+        said = self.backup(tide)
+        self.assertIn(os.path.relpath(copies[0], self.place) + " is damaged", said)
+        self.assertIn("verified 2 blocks of earlier backups, and repaired 1", said)
+        self.assertIn("2 blocks are intact", self.restore(tide, "--check"))
+
+    def test_backups_verify_the_copies_in_turn(self):
+        tide, copies = self.backed_up("abc")
+        flip_bit(copies[2])
+        for repaired in 0, 0, 1:
+            said = self.backup(tide, "--verify-size", "1")
+            self.assertIn("verified 1 blocks of earlier backups, and repaired %d" % repaired, said)
+        flip_bit(copies[0])
+        self.assertIn("repaired 1", self.backup(tide, "--verify-size", "1"))
+        flip_bit(copies[0])
+        said = self.backup(tide, "--verify-size", "1", "--verify-all")
+        self.assertIn("verified 3 blocks of earlier backups, and repaired 1", said)
+
+    def test_a_block_without_an_intact_copy_stays_reported(self):
+        tide, copies = self.backed_up("abc")
+        name = os.path.relpath(copies[2], self.place)
+        flip_bit(copies[2])
+        flip_bit(os.path.join(tide.data_dir, "blocks", name))
+        self.assertIn("skipped " + name, self.backup(tide, code=3))
+        # It is not the turn of that copy, and its size is right.
+        self.assertIn("skipped " + name, self.backup(tide, "--verify-size", "1", code=3))
+        self.assertIn("incomplete", self.restore(tide, "--list").splitlines()[0])
+        other = self.start()
+        self.assertIn("skipped " + name, self.restore(other, code=3))
+        self.assertEqual([days(other, tenant) for tenant in "abc"], [[1], [1], []])
+        self.restore(other, "--tenant", "a")
+        self.restore(other, "--tenant", "c", code=1)
+
+    def test_a_new_copy_is_read_back(self):
+        server = object_store.Server()
+        self.addCleanup(server.close)
+        proxy = object_store.Proxy(server.port)
+        self.addCleanup(proxy.close)
+        tide = self.start()
+        write(tide, [1])
+
+        def spoil(status, headers, body):
+            return status, headers, body if b"ListBucketResult" in body else bytes(len(body))
+
+        env = {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % proxy.port}
+        proxy.always["GET"] = object_store.change_answer(spoil)
+        self.assertIn("failed to read back a new copy", run("backup", tide, "s3://blocks/x", env=env, code=1))
+        self.assertIn("has no backup", run("restore", tide, "s3://blocks/x", "--list", env=env, code=1))
+
+
+class Retention(Case):
+    def test_a_shorter_retention_is_refused(self):
+        tide = self.start()
+        write(tide, [100, 50, 1], "bank")
+        self.assertEqual(tide.request("POST", "/config/v1/rules/n", RULES).status, 202)
+        self.backup(tide)
+        other = self.start("retention: 30d\nlimits: {tenants: [{name: archive, retention: 1y}]}\n")
+        said = self.restore(other, code=1)
+        self.assertIn("metrics of tenant bank: the retention of the target would delete the data before", said)
+        self.assertEqual((days(other, "bank"), other.get("/config/v1/rules/n/g").status), ([], 404))
+        self.assertIn(
+            "all selected data is older", self.restore(other, "--skip-expired", "--end", str(ago(40)), code=1)
+        )
+        self.restore(other, "--tenant", "bank", "--as", "archive")
+        self.assertEqual(days(other, "archive"), [1, 50, 100])
+        self.restore(other, "--start", str(ago(20)))
+        self.assertEqual(days(other, "bank"), [1])
+        self.restore(other, "--skip-expired")
+
+    def test_a_shorter_selector_is_refused(self):
+        tide = self.start()
+        write(tide, [50, 1])
+        self.backup(tide)
+        other = self.start("retention_selectors: [{match: m, retention: 3d}]\n")
+        self.assertIn("a retention selector of the target would hide", self.restore(other, code=1))
+
+    def test_what_has_expired_in_the_source_too_is_no_objection(self):
+        tide = self.start()
+        write(tide, [100, 1])
+        admin(tide, "compact?wait=true")
+        tide.kill()
+        with open(tide.config_path, "a", encoding="utf-8") as config:
+            config.write("retention: 30d\n")
+        self.backup(tide.start())  # The grace period keeps the old sample.
+        other = self.start("retention: 30d\n")
+        self.restore(other)
+        self.assertIn(1, days(other))
+        self.assertIn("would delete the data before", self.restore(other, "--start", str(ago(200)), code=1))
+
+    def test_a_restore_must_fit_into_the_size_limit(self):
+        tide = self.start(shards=2)
+        for days_ago in 90, 60, 30:
+            write_noise(tide, ago(days_ago) * 1000, 8, 2000, "a")
+        write(tide, [1], "a")
+        admin(tide, "compact?wait=true")
+        self.backup(tide)
+        size = sum(map(os.path.getsize, block_paths(self.place)))
+        other = self.start("retention_size: %d\n" % (size * 5 // 4), shards=2)
+        self.restore(other)
+        before = other.block_stats("a")["samples"]
+        self.assertEqual(before, 3 * 8 * 2000 + 1)
+        for selection in [], ["--match", '{__name__=~".+"}']:
+            said = self.restore(other, *selection, code=1)
+            self.assertRegex(said, "metrics of tenant a: .* would then delete the oldest data")
+        self.assertEqual(other.block_stats("a")["samples"], before)
+        self.assertIn("restored 1 samples", self.restore(other, "--match", "m"))
+        self.assertIn("restored %d samples" % before, self.restore(other, "--ignore-size-limit"))
+
+
+class Target(Case):
+    def test_the_reserve_of_the_disk_stays_free(self):
+        tide = self.start()
+        write(tide, [1])
+        self.backup(tide)
+        other = self.start("storage: {min_free_disk_space: 1000TiB}\n")
+        said = self.restore(other, "--timeout", "0s", code=1)
+        self.assertIn("are reserved (storage.min_free_disk_space)", said)
+        self.assertEqual(block_paths(other.data_dir + "/blocks"), [])
+
+    def test_backups_of_two_installations(self):
+        old, new = self.start(), self.start()
+        write(old, [1])
+        self.backup(old)
+        for path in block_paths(self.place):  # Younger blocks are never pruned.
+            os.utime(path, (ago(2),) * 2)
+        for _ in range(2):
+            self.backup(new, "--keep", "1")
+        self.assertEqual(len(glob.glob(self.place + "/backups/*")), 2)
+        said = self.restore(new, code=1)
+        self.assertIn("different installations", said)
+        new_id, old_id = re.findall(r"installation ([0-9a-f]{16})", said)
+        self.assertIn("the backup has no data", self.restore(new, "--installation", new_id, code=1))
+        self.restore(new, "--installation", old_id)
+        self.assertEqual(days(new), [1])
+
+
+class Selection(Case):
+    def test_series_and_times(self):
+        tide, other = self.start(shards=3), self.start(shards=2)
+        write(tide, range(1, 60), series=[{"job": job, "i": str(i)} for job in "ab" for i in range(10)] + [{}])
+        self.assertEqual(tide.request("POST", "/config/v1/rules/n", RULES).status, 202)
+        self.backup(tide)
+        selector = 'm{job="a", i=~"[0-4]", i!="3"}'
+        said = self.restore(other, "--match", selector, "--start", str(ago(40)), "--end", str(ago(10)))
+        self.assertIn("restored %d samples, 0 dashboards and 0 rule groups" % (4 * 31), said)
+        self.assertEqual(days(other), list(range(10, 41)))
+        found = sorted(series["metric"]["job"] + series["metric"]["i"] for series in other.query("m[1y]", NOW))
+        self.assertEqual(found, ["a0", "a1", "a2", "a4"])
+        self.assertIn("has no such data", self.restore(other, "--match", "typo", code=1))
+        self.assertIn("--match:", self.restore(other, "--match", "m{", code=2))
+        self.assertIn("only once", self.restore(other, "--match", "m", "--match", "n", code=2))
+        self.assertIn("--end is before --start", self.restore(other, "--start", "2", "--end", "1", code=2))
+
+    def test_logs_and_traces(self):
+        tide, by_time, by_stream = self.start(shards=2), self.start(), self.start()
+        seconds = [ago(1) + n for n in range(5)]
+        lines = [(second * traces.S, "line %d" % second) for second in seconds]
+        log_lifecycle.send(tide, {"a": lines, "b": lines})
+        spans = [traces.Span(1, 1 + n, second * traces.S) for n, second in enumerate(seconds)]
+        self.assertEqual(traces.push(tide, spans).status, 200)
+        self.backup(tide)
+        said = self.restore(by_time, "--start", str(seconds[1]), "--end", str(seconds[3]))
+        self.assertIn("restored 0 samples, 6 log lines, 3 spans", said)
+        self.assertEqual(log_lifecycle.stored(by_time), {"a": lines[1:4], "b": lines[1:4]})
+        self.assertIn("restored 0 samples, 5 log lines, 0 dash", self.restore(by_stream, "--match", '{app="b"}'))
+        self.assertEqual(log_lifecycle.stored(by_stream), {"b": lines})
+
+    def test_rules_and_the_newest_data_come_first(self):
+        tide, other = self.start(), self.start()
+        write(tide, range(1, 280, 14))
+        self.assertEqual(tide.request("POST", "/config/v1/rules/n", RULES).status, 202)
+        admin(tide, "compact?wait=true")
+        self.backup(tide)
+        proxy = object_store.Proxy(other.port)
+        self.addCleanup(proxy.close)
+        self.restore(other, "--url", "http://127.0.0.1:%d" % proxy.port)
+        paths = [urllib.parse.unquote(request.path) for request in proxy.seen("POST")]
+        uploads = [path for path in paths if "restore/block" in path]
+        self.assertLess(paths.index("/config/v1/rules/n"), paths.index(uploads[0]))
+        ends = [int(re.search(r"max_ms=(\d+)", path)[1]) for path in uploads]
+        self.assertGreater(len(ends), 8)
+        self.assertIn(ends[0], sorted(ends)[-4:])  # Four threads begin at once.
+
+
+if __name__ == "__main__":
+    unittest.main()
