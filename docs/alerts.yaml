@@ -113,6 +113,11 @@ groups:
         expr: tide_ingester_retention_grace_samples > 0
         labels: {severity: critical}
         annotations: {summary: "A changed retention will delete data within an hour", runbook: "docs/alerts.md#tidemarkretentionwilldelete"}
+      - alert: TidemarkBackupTooOld
+        expr: time() - (max(tide_backup_last_success_timestamp_seconds) > 0) > 2 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The last complete backup is more than two days old", runbook: "docs/alerts.md#tidemarkbackuptooold"}
       - alert: TidemarkCompactionsFailing
         expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}

@@ -534,6 +534,7 @@ OPERATIONS = {
                     "backup/block",
                     "backup/state",
                     "backup/retention",
+                    "backup/done",
                     "restore/block",
                     "restore/push",
                     "restore/rule_state",

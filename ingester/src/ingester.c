@@ -193,6 +193,7 @@ static void collect(void *context, struct tide_buf *out)
         if (ingester->contexts[i] != NULL && ingester->options.signals.of[i]->collect != NULL)
             ingester->options.signals.of[i]->collect(ingester->contexts[i], out);
     tide__series_counts_print(ingester, out);
+    tide__last_backup_print(ingester, out);
     tide_metrics_family(out, "tide_ingester_tenants", "gauge",
                         "Highest number of tenants in any shard.");
     tide_metrics_sample(out, "tide_ingester_tenants", "", (double)tenants);

@@ -108,6 +108,24 @@ class Damage(Case):
         self.restore(other, "--tenant", "a")
         self.restore(other, "--tenant", "c", code=1)
 
+    def test_only_a_complete_backup_counts_for_the_metric(self):
+        def last_success():
+            return tide.metrics()["tide_backup_last_success_timestamp_seconds"]
+
+        tide = self.start()
+        write(tide, [1], "a")
+        self.backup(tide, "--tenant", "a")
+        self.assertEqual(last_success(), 0)
+        self.backup(tide)
+        recorded = last_success()
+        self.assertGreaterEqual(recorded, NOW)
+        tide.kill()
+        tide.start()
+        for path in block_paths(self.place) + block_paths(tide.data_dir + "/blocks"):
+            os.remove(path)
+        self.backup(tide, code=3)
+        self.assertEqual(last_success(), recorded)
+
     def test_a_new_copy_is_read_back(self):
         server = object_store.Server()
         self.addCleanup(server.close)

@@ -159,6 +159,19 @@ static void print_summary(const struct backup *backup)
            backup->result.verified, backup->result.repaired);
 }
 
+/* Tells the server of a complete backup, for its metric. The backup is good even if this fails. */
+static void report_success(struct backup *backup)
+{
+    struct tide_diag diag = {""};
+
+    if (backup_client_post(backup->client, "/api/v1/admin/backup/done", TIDE_SLICE(""),
+                           TIDE_SLICE("-"), NULL, &diag) != TIDE_OK)
+        fprintf(stderr,
+                "tidemark backup: the backup is complete, but the server has not recorded its "
+                "time: %s\n",
+                diag.text);
+}
+
 static enum tide_err make_backup(struct backup *backup, const struct flags *flags,
                                  struct tide_diag *diag)
 {
@@ -185,6 +198,8 @@ static enum tide_err make_backup(struct backup *backup, const struct flags *flag
     if (err != TIDE_OK)
         return err;
     print_summary(backup);
+    if (backup->tenant == NULL && backup->result.skipped == 0)
+        report_success(backup);
     if (backup->result.manifest->lacks_series_states)
         fprintf(stderr,
                 "tidemark backup: sums of deltas and the state of HA deduplication take more than "

@@ -72,6 +72,11 @@ TIDE_CHECK_RESULT enum tide_err tide__series_states_list(struct tide_ingester *i
                                                          struct tide_arena *arena,
                                                          struct Shard__Response *response);
 
+/* ---- last_backup.c ---- */
+
+/* Appends a metric with the time of the last complete backup. */
+void tide__last_backup_print(struct tide_ingester *ingester, struct tide_buf *out);
+
 /* ---- retention_report.c ---- */
 
 /* Appends a backup.Backup with the retention of a tenant for each signal, and the current time.

@@ -1,7 +1,9 @@
 #include "tide/admin/backup_api.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/ingester/last_backup.h"
 #include "tide/proto/proto.h"
 #include "tide/querier/querier.h"
 #include "tide/signal/block_name.h"
@@ -11,6 +13,7 @@
 
 #include "backup.pb-c.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 /* Most attempts to write the state of a rule group while its ruler changes it. */
@@ -197,6 +200,22 @@ static void handle_retention(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
+/* Records that a complete backup of all tenants has just ended. */
+static void handle_done(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    struct tide_slice value;
+    char now[32];
+    enum tide_err err;
+
+    snprintf(now, sizeof(now), "%" PRId64, tide_clock_wall_ms());
+    value = tide_slice_str(now);
+    err = tide_kv_replace(api->options.kv, TIDE_SLICE(TIDE_LAST_BACKUP_KEY), &value, &diag);
+    respond(x, err, &diag, &body);
+}
+
 /* ---- Reading blocks ---- */
 
 static void handle_block(void *context, struct tide_http_exchange *x)
@@ -345,6 +364,8 @@ size_t tide_backup_api_routes(struct tide_backup_api *api,
          FORM_BYTES_MAX, handle_state, api},
         {"POST", "/api/v1/admin/backup/retention", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_retention, api},
+        {"POST", "/api/v1/admin/backup/done", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_done, api},
         {"POST", "/api/v1/admin/restore/push", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          TIDE_PUSH_BYTES_MAX, handle_add_push, api},
         {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,

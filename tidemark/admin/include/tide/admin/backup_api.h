@@ -23,7 +23,7 @@ TIDE_CHECK_RESULT enum tide_err tide_backup_api_new(const struct tide_backup_api
                                                     struct tide_backup_api **out);
 void tide_backup_api_free(struct tide_backup_api *api); /* NULL is allowed. */
 
-#define TIDE_BACKUP_ROUTES_MAX 7
+#define TIDE_BACKUP_ROUTES_MAX 8
 /* Writes the routes, and returns their number. */
 size_t tide_backup_api_routes(struct tide_backup_api *api,
                               struct tide_http_route routes[TIDE_BACKUP_ROUTES_MAX]);
