@@ -13,6 +13,7 @@
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults
 # The steps that CI adds:
+#   extended the system tests that take longest: models, splits, gray failures, users, and queries compared with Prometheus
 #   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
 #   asan     the tests of `unit`, of the API and of the model of the whole program, with the address and undefined-behaviour sanitizers
 #   tsan     unit tests and a cluster with the thread sanitizer
@@ -22,7 +23,7 @@
 #   tidy     clang-tidy on all sources of the program
 # The steps that the nightly tier adds. They say so if this machine cannot run them, and are skipped:
 #   fuzz        each fuzzer for a few seconds, or for a minute in the long mode
-#   coverage    the line coverage of each library by the tests of `unit` and `system`
+#   coverage    the line coverage of each library by the tests of `unit`, `system` and `extended`
 #   day         an operator's day with the program of the packages
 #   systemd     the Debian package under a real systemd, and its upgrade from the previous release
 #   containers  the image in Docker and Podman, and the files of Docker Compose
@@ -41,7 +42,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 default_steps="format unit system"
-ci_steps="$default_steps tooling asan tsan sim upgrade clients tidy"
+ci_steps="$default_steps extended tooling asan tsan sim upgrade clients tidy"
 nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes soak arm64 seaweedfs clouds migration fleet sources"
 
 case $* in
@@ -74,7 +75,7 @@ programs_pid=""
 skipped=""
 configured=""
 run_count=0
-system_labels="system|tooling|clients" # Each system test has one of them.
+system_labels="system|extended|tooling|clients" # Each system test has one of them.
 idle="chrt --idle 0"
 $idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the first one.
 
@@ -152,12 +153,22 @@ step_unit() {
     run_tests release $((4 * cores)) -LE "$system_labels"
 }
 
-step_system() {
-    say "System tests: API, real Prometheus, crashes, full disk, conformance, clusters"
+# run_system_tests LABEL
+run_system_tests() {
     build release
     # In the long mode, many tests keep up their load for minutes.
     if is_long; then at_once=$((2 * cores)); else at_once=$((4 * cores)); fi
-    run_tests release "$at_once" -L system
+    run_tests release "$at_once" -L "$1"
+}
+
+step_system() {
+    say "System tests: API, real Prometheus, crashes, full disk, conformance, clusters"
+    run_system_tests system
+}
+
+step_extended() {
+    say "The system tests that take longest"
+    run_system_tests extended
 }
 
 step_tooling() {
@@ -239,7 +250,7 @@ step_coverage() {
     build coverage
     rm -rf build/coverage/profiles
     code=0
-    # It measures the default steps, so it has no long mode. The counters do not fit into the address space of test_memory.
+    # It measures what CI runs, so it has no long mode. The counters do not fit into the address space of test_memory.
     (
         unset TEST_LONG
         run_tests coverage $((3 * cores)) -LE 'tooling|clients' -E '^scripts/|^api/test_memory$'
@@ -347,7 +358,7 @@ for step in $steps; do
     quick) packages="$packages unit quickstart" ;;
     unit | tsan | sim) packages="$packages unit" ;;
     coverage) packages="$packages unit system quickstart clang coverage" ;;
-    system | asan) packages="$packages unit system quickstart" ;;
+    system | extended | asan) packages="$packages unit system quickstart" ;;
     tooling) packages="$packages unit system quickstart package tooling" ;;
     day) packages="$packages quickstart package" ;;
     sources | systemd | containers) packages="$packages package bootstrap" ;;

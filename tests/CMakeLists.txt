@@ -50,6 +50,8 @@ set(environment
 function(find_labels name)
     if(name IN_LIST tide_tooling_tests)
         set(labels tooling)
+    elseif(name IN_LIST tide_extended_tests)
+        set(labels extended)
     elseif(name IN_LIST tide_clients_tests OR name MATCHES "^clients/")
         set(labels clients)
     else()

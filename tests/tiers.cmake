@@ -40,6 +40,26 @@ set(tide_quick_tests
     scripts/test_symbols
     scripts/test_tiers)
 
+# `extended` runs these instead of `system`. They take as much processor time as all the others together.
+set(tide_extended_tests
+    api/test_auth
+    api/test_bench
+    api/test_demo
+    api/test_downsample
+    cluster/test_attach
+    cluster/test_blocks_crash
+    cluster/test_catching_up
+    cluster/test_gray_failures
+    cluster/test_model
+    cluster/test_network_faults
+    cluster/test_replica_placement
+    cluster/test_restored_copies
+    cluster/test_rolling
+    cluster/test_shared_blocks
+    cluster/test_split_limits
+    cluster/test_splits
+    conformance/test_differential)
+
 # `tooling` runs these instead of `system`. They test what comes with the program, which most changes do not affect.
 set(tide_tooling_tests
     api/test_web # api/test_demo has the pages in a browser, too.
