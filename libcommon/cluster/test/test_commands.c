@@ -98,6 +98,29 @@ static void test_command__drains_activates_and_decommissions(void **state)
     tide_cluster_map_free(map);
 }
 
+static void test_command__recreates_only_a_shard_without_a_quorum(void **state)
+{
+    const struct tide_cluster_command recreate = {
+        .what = TIDE_CLUSTER_RECREATE_SHARD, .shard = 2, .node = 3};
+    struct tide_cluster_map *map = new_map(3);
+
+    (void)state;
+    assert_int_equal(apply(&map, recreate), TIDE_ERR_UNSUPPORTED);
+    map->format.level = TIDE_FORMAT_MANIFESTS;
+    for (uint32_t i = 0; i < map->shards[2].replica_count; i++)
+        map->shards[2].replicas[i].state = TIDE_REPLICA_VOTER;
+    map->shards[2].initial_count = 0;
+    assert_int_equal(apply(&map, recreate), TIDE_ERR_INVALID);
+    map->nodes[0].state = map->nodes[1].state = TIDE_NODE_REMOVED;
+    assert_int_equal(apply(&map, recreate), TIDE_OK);
+    assert_int_equal(map->shards[2].replica_count, 1);
+    assert_int_equal(map->shards[2].attach_routing, map->shard_count);
+    assert_int_equal(apply(&map, recreate), TIDE_END);
+    map->shards[2].attach_routing = 2; /* That routing lacks the shard. */
+    assert_int_equal(tide__cluster_map_check(map, NULL), TIDE_ERR_CORRUPT);
+    tide_cluster_map_free(map);
+}
+
 static void test_command__moves_and_leads(void **state)
 {
     struct tide_cluster_map *map = new_map(4);
@@ -301,6 +324,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_command__drains_activates_and_decommissions),
+        cmocka_unit_test(test_command__recreates_only_a_shard_without_a_quorum),
         cmocka_unit_test(test_command__moves_and_leads),
         cmocka_unit_test(test_renew__gives_later_leaders_higher_versions),
         cmocka_unit_test(test_join__gives_one_id_for_one_token),
