@@ -209,7 +209,7 @@ static void test_manifest__a_delta_is_as_large_as_its_change(void **state)
 static enum tide_err exists(void *context, struct tide_slice name, bool *out)
 {
     (void)context;
-    *out = strstr((const char *)name.ptr, "gone") == NULL;
+    *out = tide_slice_find(name, TIDE_SLICE("gone")) == SIZE_MAX;
     return TIDE_OK;
 }
 
