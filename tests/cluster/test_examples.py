@@ -37,6 +37,8 @@ NOT_RUN = {
     r"tidemark logs --follow |curl -NG ": "never ends; tests/api/test_logs_query.py tests live tail",
     r"tidemark import .*( s3://(thanos|mimir)| --victoria-metrics )": "needs the history of another store, which the tests of import have",
     r"tidemark lost-blocks .* --forget ": "needs the name of a lost block",
+    r"tidemark unreferenced-blocks --remove ": "needs the name of an unreferenced block",
+    r"blocks:\n.*\n  read_only: ": "needs another installation; tests/api/test_history.py has one",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }
 # These commands would take minutes. The options are appended.

@@ -12,7 +12,7 @@ import tempfile
 import time
 import unittest
 
-from backups import run
+from backups import newest_installation, run
 from cluster import Cluster
 from steps import Load
 from tidemark import PROGRAM, Tidemark
@@ -147,7 +147,8 @@ class Day(unittest.TestCase):
         )
         self.assertEqual(reply.status, 204, reply)
         self.assertEqual(querier.query("count(old)", START + 3600, tenant="team"), [])
-        run("restore", querier, place, "--tenant", "team")
+        # The single process of the morning has its backups there, too.
+        run("restore", querier, place, "--tenant", "team", "--installation", newest_installation(place))
         self.assertEqual(self.old_samples(querier), "3600")
         say("%d samples were compared; %s" % (load.check(querier), load.figures()))
 

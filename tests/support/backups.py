@@ -1,5 +1,6 @@
 """Runs `tidemark backup` and `tidemark restore`, and compares what two stores have."""
 import os
+import re
 import subprocess
 
 from object_store import KEYS
@@ -37,6 +38,12 @@ def run(*args, code=0, **options):
     if process.returncode != code:
         raise AssertionError("%s: exit %d: %s" % (args[0], process.returncode, said))
     return said
+
+
+def newest_installation(place):
+    """Returns the id of the installation that has made the newest backup in a repository."""
+    listed = subprocess.check_output([PROGRAM, "restore", "--from", place, "--list"], text=True, env=ENV)
+    return max(re.findall(r"^(\S+) +installation (\w+)", listed, re.M))[1]
 
 
 def check_steps(node, writers, acknowledged):

@@ -8,6 +8,7 @@ import time
 
 import logs
 import traces
+from backups import newest_installation
 
 from . import protocols
 from .compare import compare, compare_span_metrics, results_of
@@ -558,7 +559,7 @@ def restore(system, model):
     if not (model.backup.samples or model.backup.lines or model.backup.spans):
         return  # The restore of an empty backup fails.
     if not model.data.hides_some(model.backup) and not model.backup.hides_some(model.data):
-        system.command("restore", "--from", system.backups, "--installation", system.last_backed_up())
+        system.command("restore", "--from", system.backups, "--installation", newest_installation(system.backups))
         model.data.merge(model.backup)
 
 

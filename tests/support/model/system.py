@@ -2,7 +2,6 @@
 clients do."""
 import http.client
 import os
-import re
 import subprocess
 import tempfile
 import time
@@ -181,11 +180,6 @@ class System:
                 "tidemark %s succeeds" % words[0], "exit code %d: %s%s" % (done.returncode, done.stdout, done.stderr)
             )
         return done.returncode
-
-    def last_backed_up(self):
-        """Returns the installation of the newest backup. Each store that the model creates is another one."""
-        listed = subprocess.check_output([PROGRAM, "restore", "--from", self.backups, "--list"], text=True)
-        return max(re.findall(r"^(\S+) +installation (\w+)", listed, re.M))[1]
 
     # ---- Shards ----
 
