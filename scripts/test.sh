@@ -15,7 +15,7 @@
 # The steps that CI adds:
 #   extended the system tests that take longest: models, splits, gray failures, users, and queries compared with Prometheus
 #   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
-#   asan     the tests of `unit`, of the API and of the model of the whole program, with the address and undefined-behaviour sanitizers
+#   asan     the tests of `unit` and of the API, with the address and undefined-behaviour sanitizers
 #   tsan     unit tests and a cluster with the thread sanitizer
 #   sim      more seeds of the simulations
 #   upgrade  the previous release, built from the git history, in one cluster with this program
@@ -181,7 +181,7 @@ step_asan() {
     say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
     build asan
     run_tests asan $((2 * cores)) -LE "$system_labels"
-    say "The API and the model of the whole program with the same sanitizers"
+    say "The API with the same sanitizers"
     if is_long; then labels='asan|asan_long'; else labels='^asan$'; fi
     run_tests asan $((2 * cores)) -L "$labels"
 }

@@ -76,19 +76,18 @@ set(tide_clients_tests
     api/test_bulk_senders
     api/test_senders)
 
-# `asan` runs the tests in tests/api, and these.
-set(tide_asan_tests cluster/test_model)
-# It runs these only in the long mode, because they spend their time in other programs or in generating load.
-set(tide_asan_long_tests
-    api/test_bench
-    api/test_bulk_senders
-    api/test_capacity
-    api/test_command_line
-    api/test_demo
-    api/test_downsample
-    api/test_senders
-    api/test_web
-    api/test_years)
+# `asan` runs the tests of tests/api that are in `quick`, and these, which read hostile input or delete data.
+set(tide_asan_tests
+    api/test_amplification
+    api/test_backup
+    api/test_histograms
+    api/test_history
+    api/test_http_clients
+    api/test_oidc
+    api/test_read
+    api/test_tiering)
+# In the long mode it also runs the other tests of tests/api, and these.
+set(tide_asan_long_tests cluster/test_attach cluster/test_model)
 # It never runs this one, because the sanitizer cannot start in a limited address space.
 set(tide_no_asan_tests api/test_memory)
 
