@@ -5,6 +5,7 @@
 It has only what Tidemark uses, and checks no signatures. The real S3 server of the tests spends milliseconds of CPU
 time on each request, so on a small machine a benchmark would measure that server."""
 import asyncio
+import bisect
 import os
 import re
 import sys
@@ -12,6 +13,7 @@ import time
 import urllib.parse
 from xml.sax.saxutils import escape
 
+PAGE = 1000  # Objects in a page of a listing, as in S3.
 ETAG = {"ETag": '"1"'}
 
 
@@ -19,15 +21,24 @@ class Bucket:
     def __init__(self, directory, latency_s):
         self.directory, self.latency_s = directory, latency_s
         self.uploads = {}  # Key to {part number: bytes}.
+        self.names = None  # The sorted files, until the next change.
         os.makedirs(directory, exist_ok=True)
 
     def path(self, key):
         return os.path.join(self.directory, urllib.parse.quote(key, safe=""))
 
-    def listing(self, prefix):
+    def listing(self, query):
+        """Returns one page. Its token is the name of its last file."""
+        prefix, after = urllib.parse.quote(query.get("prefix", ""), safe=""), query.get("continuation-token", "")
+        if self.names is None:
+            self.names = sorted(os.listdir(self.directory))
+        first = max(bisect.bisect_left(self.names, prefix), bisect.bisect_right(self.names, after))
+        count = int(query.get("max-keys", PAGE))
+        names = [name for name in self.names[first : first + count + 1] if name.startswith(prefix)]
         items = ""
-        quoted = urllib.parse.quote(prefix, safe="")
-        for name in sorted(name for name in os.listdir(self.directory) if name.startswith(quoted)):
+        if len(names) > count:
+            items = f"<IsTruncated>true</IsTruncated><NextContinuationToken>{names[count - 1]}</NextContinuationToken>"
+        for name in names[:count]:
             status = os.stat(os.path.join(self.directory, name))
             items += "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>" % (
                 escape(urllib.parse.unquote(name)),
@@ -65,9 +76,10 @@ class Bucket:
         query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
         try:
             if "list-type" in query:
-                return self.listing(query.get("prefix", ""))
+                return self.listing(query)
             if method in ("GET", "HEAD"):
                 return self.read(method, key, headers.get("range"))
+            self.names = None
             if method != "DELETE":
                 return self.write(method, key, query, body)
             if self.uploads.pop(key, None) is None:

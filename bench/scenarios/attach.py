@@ -5,8 +5,8 @@ becomes a bucket that responds after --latency-ms, and a process with an empty d
 query counts the series of one tenant.
 
 "manifest bytes for each block" is given for the first and the last quarter of the blocks, snapshots included. "idle
-requests a day" is extrapolated from --idle-s. The bucket lists all objects at once; S3 takes a further request for each
-1,000 in each of the 144 sweeps of a day."""
+requests a day" is extrapolated from --idle-s. It lacks the 144 sweeps of a day, each of which takes a request for 1,000
+objects."""
 import contextlib
 import json
 import os

@@ -4,8 +4,7 @@ It loads --days of samples, one each --interval-s, and then turns tiering on wit
 responds after --latency-ms. The query is a graph of one service over the whole history. It runs after a restart: from
 the disks, from the bucket, and from the disk cache.
 
-"requests a day" has those of the moves, divided by the days that were moved, and 144 times those of a sweep. The
-bucket lists all objects at once; S3 takes a further request for each 1,000."""
+"requests a day" has those of the moves, divided by the days that were moved, and 144 times those of a sweep."""
 import contextlib
 import json
 import pathlib
