@@ -53,8 +53,9 @@ class History(unittest.TestCase):
 
     def await_manifest(self, tide):
         """Waits until the cold store has a manifest with all changes so far. No request waits for that."""
-        self.assertEqual(tide.request("POST", "/config/v1/rules/last", history.RULES, history.TENANT).status, 202)
-        wait_until(lambda: any(b"/last/" in path.read_bytes() for path in manifests(self.store)[-1:]))
+        rules = history.RULES.replace(b"vector(1)", b"vector(4711)")
+        self.assertEqual(tide.request("POST", "/config/v1/rules/last", rules, history.TENANT).status, 202)
+        wait_until(lambda: any(b"vector(4711)" in path.read_bytes() for path in manifests(self.store)[-1:]))
 
     def pass_time_until(self, condition):
         """Lets time pass in steps that do not count as a halt of the processes."""
