@@ -258,16 +258,18 @@ static enum tide_err decode_named(const struct manifest_object *object, struct t
                                   struct tide_diag *diag)
 {
     struct tide_diag why = {{0}};
+    const History__Manifest *manifest = NULL;
     char name[NAME_BYTES];
-    const enum tide_err err = tide__manifest_decode(bytes, arena, out, &why);
+    const enum tide_err err = tide__manifest_decode(bytes, arena, &manifest, &why);
 
-    if (err != TIDE_OK)
+    if (manifest == NULL)
         return tide_diag_err(diag, err, "%s: %s", name_of(object, name), why.text);
-    if ((*out)->shard != object->shard || (*out)->id->number != object->id.number ||
-        (*out)->id->chain != object->id.chain ||
-        ((*out)->description.len > 0) != object->is_snapshot)
+    if (manifest->shard != object->shard || manifest->id->number != object->id.number ||
+        manifest->id->chain != object->id.chain ||
+        (manifest->description.len > 0) != object->is_snapshot)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s has the content of another manifest",
                              name_of(object, name));
+    *out = manifest;
     return TIDE_OK;
 }
 
@@ -313,7 +315,7 @@ static bool fetch_one(void *context, size_t i)
 static enum tide_err apply_fetched(struct chain *chain, const struct fetched *fetched,
                                    struct tide_diag *diag)
 {
-    const History__Manifest *manifest;
+    const History__Manifest *manifest = NULL;
     struct tide_arena *arena;
     char name[NAME_BYTES];
     enum tide_err err;
@@ -324,9 +326,9 @@ static enum tide_err apply_fetched(struct chain *chain, const struct fetched *fe
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = decode_named(&fetched->object, tide_buf_view(&fetched->bytes), arena, &manifest, diag);
-    if (err == TIDE_OK && fetched->object.is_snapshot)
+    if (manifest != NULL && fetched->object.is_snapshot)
         err = tide__manifest_description(manifest, chain->arena, &chain->description);
-    if (err == TIDE_OK)
+    if (manifest != NULL && err == TIDE_OK)
         err = tide__history_apply(&chain->history, manifest);
     tide_arena_free(arena);
     if (err != TIDE_OK)

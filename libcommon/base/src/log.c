@@ -161,6 +161,9 @@ struct conversion {
     char type;
 };
 
+/* The analyzer cannot see that the caller of these functions has started args.
+ * NOLINTBEGIN(clang-analyzer-valist.Uninitialized) */
+
 /* Reads the conversion at *format, which points at '%', and moves *format past it. Takes the
  * arguments of `*` from args. Returns false if the conversion is unknown, which is a defect in the
  * caller. */
@@ -259,6 +262,8 @@ static void value_convert(struct value *value, const struct conversion *conversi
     value->number = number && value->conversions == 0 && text == value->text;
     value->conversions++;
 }
+
+/* NOLINTEND(clang-analyzer-valist.Uninitialized) */
 
 /* Returns whether the next "key=" of the format begins here. */
 static bool starts_key(const char *at)
