@@ -61,7 +61,7 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
 enum tide_err attach_standalone(const struct tide_config *config, uint32_t *shard_count,
                                 struct tide_diag *diag)
 {
-    struct tide_store_description store;
+    struct tide_store_description store = {.shard_count = 0};
     struct tide_standalone_dir dir;
     enum tide_err err = tide_ingester_inspect_dir(config->data_dir, &dir, diag);
 

@@ -119,12 +119,12 @@ struct tide_config {
     uint64_t blocks_cache_bytes_max, blocks_compaction_bytes_per_s;
     uint32_t blocks_compaction_concurrency;
     bool blocks_downsample;
+    bool blocks_read_only;
     bool blocks_disk_cache_is_default; /* Derived: the next key is not given. */
     uint64_t blocks_disk_cache_bytes_max;
     struct tide_objects_options s3; /* Without its url. */
 
     int64_t blocks_deletion_delay_ms;
-    bool blocks_read_only;
     struct tide_objects_options cold_store; /* Its url is NULL without tiering. */
     struct tide_tiering tiering;
 
