@@ -219,6 +219,7 @@ class Scrapers(WithPrevious):
         names = ["t%d" % n for n in range(30)]
         server = self.enterContext(Targets(dict.fromkeys(names, "x 1\n")))
         cluster = self.cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1)
+        self.switch(cluster.ingesters[0], False)  # A newer one would begin at a level that the others cannot read.
         write_json(cluster.dir + "/prometheus.yml", {"scrape_configs": [server.job("j", *names, scrape_interval="1s")]})
         for newer in False, True:
             self.switch(cluster.add("q%d" % newer, "querier"), newer)
