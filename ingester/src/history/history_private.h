@@ -245,7 +245,7 @@ struct encounter {
     int64_t foreign_tenure_ms;
 };
 enum encounter_outcome {
-    ENCOUNTER_TAKE_OVER, /* It adopts the manifest, and begins its tenure anew. */
+    ENCOUNTER_TAKE_OVER, /* It adopts the manifest, and resets its tenure. */
     ENCOUNTER_RECLAIM,   /* It adopts the manifest, and fences its writer. */
     ENCOUNTER_OVERRIDE,  /* It ignores the manifest, and fences its writer. */
     ENCOUNTER_YIELD      /* It is fenced. */

@@ -295,7 +295,7 @@ static enum tide_err add_to_shard(const struct store *store, const struct tide_r
     if (err != TIDE_OK)
         return err;
     entry.name = tide_slice_str(name.text);
-    /* On failure, the shard's leader removes the object. */
+    /* After a failure the object stays, and is reported as unreferenced. */
     err = publish(store, &entry, tide_routing_epoch(routing, shard), diag);
     if (err == TIDE_OK)
         *next = (uint64_t)entry.keys.last + 1;
