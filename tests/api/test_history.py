@@ -250,6 +250,9 @@ class History(unittest.TestCase):
         self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
         self.assertEqual(counts(tide), ALL)
         delete()
+        for mistake in "tenat=b", "tenant=":  # Neither may be taken for all tenants.
+            self.assertEqual(tide.request("POST", "/api/v1/admin/blocks/purge?" + mistake).status, 400)
+        self.assertEqual(command(tide, "purge", "--tenant", "")[0], 1)
         self.assertRegex(command(tide, "purge")[1], "purged [1-9]")
         self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted 0 blocks")
         self.pass_time_until(lambda: len(names(self.store)) == tide.block_stats("a")["blocks"])

@@ -44,8 +44,10 @@ static bool post(const struct tide_client_options *client, struct tide_buf *path
     json_t *root = NULL;
     enum tide_err err;
 
-    tide_buf_str(path, "tenant=");
-    tide_buf_percent_encoded(path, tide_slice_str(tenant));
+    if (tenant != NULL) { /* The server refuses an empty name, so that it never stands for all. */
+        tide_buf_str(path, "&tenant=");
+        tide_buf_percent_encoded(path, tide_slice_str(tenant));
+    }
     tide_buf_byte(path, '\0');
     err = tide_buf_ok(path);
     if (err == TIDE_OK)
@@ -85,7 +87,7 @@ int undelete_cli(int argc, char **argv)
 {
     struct tide_client_options client = {
         .command = "undelete", .url = "http://localhost:9009", .body = TIDE_CLIENT_BODY_FORM};
-    const char *tenant = "";
+    const char *tenant = NULL;
     bool of_deletions = false, is_dry_run = false;
     int64_t within_ms = 0;
     const struct tide_option_row rows[] = {
@@ -106,10 +108,10 @@ int undelete_cli(int argc, char **argv)
         return tide_options_failure("undelete", diag.text);
     if (of_deletions && within_ms == 0)
         return tide_options_failure("undelete", "--deletions needs --within");
-    tide_buf_printf(&path, "/api/v1/admin/blocks/undelete?cause=%s&dry_run=%s&",
+    tide_buf_printf(&path, "/api/v1/admin/blocks/undelete?cause=%s&dry_run=%s",
                     of_deletions ? "deletion" : "retention", is_dry_run ? "true" : "false");
     if (within_ms > 0)
-        tide_buf_printf(&path, "within=%" PRId64 "ms&", within_ms);
+        tide_buf_printf(&path, "&within=%" PRId64 "ms", within_ms);
     return post(&client, &path, tenant, &counts) ? report_undelete(&counts, is_dry_run)
                                                  : EXIT_FAILED;
 }
@@ -118,7 +120,7 @@ int purge_cli(int argc, char **argv)
 {
     struct tide_client_options client = {
         .command = "purge", .url = "http://localhost:9009", .body = TIDE_CLIENT_BODY_FORM};
-    const char *tenant = "";
+    const char *tenant = NULL;
     bool force = false;
     const struct tide_option_row rows[] = {
         {"--force", TIDE_OPTION_FLAG, &force,
@@ -134,7 +136,7 @@ int purge_cli(int argc, char **argv)
 
     if (tide_options_read(TIDE_OPTIONS(purge_usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
         return tide_options_failure("purge", diag.text);
-    tide_buf_printf(&path, "/api/v1/admin/blocks/purge?force=%s&", force ? "true" : "false");
+    tide_buf_printf(&path, "/api/v1/admin/blocks/purge?force=%s", force ? "true" : "false");
     if (!post(&client, &path, tenant, &counts))
         return EXIT_FAILED;
     printf("purged %lld blocks with %lld bytes\n", counts.blocks, counts.bytes);

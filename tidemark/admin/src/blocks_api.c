@@ -411,12 +411,12 @@ size_t tide_blocks_api_routes(struct tide_blocks_api *api,
          FORM_BYTES_MAX, handle_forget, api},
         {"GET", "/api/v1/admin/blocks/unreferenced", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_unreferenced, api},
-        {"POST", "/api/v1/admin/blocks/remove", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+        {"POST", "/api/v1/admin/blocks/remove?block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_remove, api},
-        {"POST", "/api/v1/admin/blocks/undelete", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         FORM_BYTES_MAX, handle_undelete, api},
-        {"POST", "/api/v1/admin/blocks/purge", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
-         FORM_BYTES_MAX, handle_purge, api},
+        {"POST", "/api/v1/admin/blocks/undelete?cause&within&tenant&dry_run", TIDE_HTTP_ADMIN_ALL,
+         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api},
+        {"POST", "/api/v1/admin/blocks/purge?tenant&force", TIDE_HTTP_ADMIN_ALL,
+         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_purge, api},
     };
 
     memcpy(routes, all, sizeof(all));
