@@ -75,33 +75,33 @@ static void test_gc__blocks_wait_for_the_queries_of_other_nodes(void **state)
 
 /* ---- Two copies of a shard ---- */
 
-static void test_encounter__of_two_running_copies_at_most_one_overrides(void **state)
+static void test_conflict__of_two_running_copies_at_most_one_overrides(void **state)
 {
-    static const int64_t tenures_ms[] = {1, 60000, 60001, TIDE__TENURE_MS};
+    static const int64_t ages_ms[] = {1, 60000, 60001, TIDE__WRITER_AGE_MAX_MS};
 
     (void)state;
     for (size_t i = 0; i < 4; i++) {
         for (size_t j = 0; j < 4; j++) {
-            const struct encounter encounter = {.tenure_ms = tenures_ms[i],
-                                                .foreign_tenure_ms = tenures_ms[j]};
+            const struct writer_conflict conflict = {.age_ms = ages_ms[i],
+                                                     .foreign_age_ms = ages_ms[j]};
 
-            assert_int_equal(tide__encounter_decide(&encounter),
-                             i > j ? ENCOUNTER_OVERRIDE : ENCOUNTER_YIELD);
+            assert_int_equal(tide__conflict_resolve(&conflict),
+                             i > j ? CONFLICT_OVERRIDE : CONFLICT_YIELD);
         }
     }
 }
 
-static void test_encounter__a_process_that_starts_takes_over(void **state)
+static void test_conflict__a_process_that_starts_takes_over(void **state)
 {
-    struct encounter encounter = {
-        .is_first = true, .tenure_ms = TIDE__TENURE_MS, .foreign_tenure_ms = 1};
+    struct writer_conflict conflict = {
+        .is_first = true, .age_ms = TIDE__WRITER_AGE_MAX_MS, .foreign_age_ms = 1};
 
     (void)state;
-    assert_int_equal(tide__encounter_decide(&encounter), ENCOUNTER_TAKE_OVER);
-    encounter.is_successor = true; /* It is the original, and was restarting when a clone came. */
-    assert_int_equal(tide__encounter_decide(&encounter), ENCOUNTER_RECLAIM);
-    encounter.foreign_tenure_ms = TIDE__TENURE_MS; /* The other one may have deleted blocks. */
-    assert_int_equal(tide__encounter_decide(&encounter), ENCOUNTER_TAKE_OVER);
+    assert_int_equal(tide__conflict_resolve(&conflict), CONFLICT_TAKE_OVER);
+    conflict.is_successor = true; /* It is the original, and was restarting when a clone came. */
+    assert_int_equal(tide__conflict_resolve(&conflict), CONFLICT_RECLAIM);
+    conflict.foreign_age_ms = TIDE__WRITER_AGE_MAX_MS; /* The other one may have deleted blocks. */
+    assert_int_equal(tide__conflict_resolve(&conflict), CONFLICT_TAKE_OVER);
 }
 
 /* ---- Manifests ---- */
@@ -275,8 +275,8 @@ int main(void)
         cmocka_unit_test(test_gc__a_restorable_mark_waits_for_the_delay_and_never_deletes),
         cmocka_unit_test(test_gc__a_final_mark_waits_for_the_manifest_and_the_cold_successor),
         cmocka_unit_test(test_gc__blocks_wait_for_the_queries_of_other_nodes),
-        cmocka_unit_test(test_encounter__of_two_running_copies_at_most_one_overrides),
-        cmocka_unit_test(test_encounter__a_process_that_starts_takes_over),
+        cmocka_unit_test(test_conflict__of_two_running_copies_at_most_one_overrides),
+        cmocka_unit_test(test_conflict__a_process_that_starts_takes_over),
         cmocka_unit_test(test_manifest__any_one_damaged_byte_is_survived),
         cmocka_unit_test(test_manifest__a_chain_has_no_gaps_and_ignores_other_chains),
         cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),

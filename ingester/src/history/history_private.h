@@ -224,8 +224,8 @@ struct manifest_writer {
     _Atomic uint32_t published_version;
 
     pthread_mutex_t lock; /* Level 0 in docs/LOCKS.md. Guards the rest. */
-    int64_t tenure_ms;
-    int64_t credited_ms;        /* The time of the tier up to which the tenure is counted. */
+    int64_t age_ms;
+    int64_t credited_ms;        /* The time of the tier up to which the age is counted. */
     struct manifest_id adopted; /* The manifest that it has taken over from. */
     struct manifest_id no_room; /* The last one that it has logged, but had no disk space for. */
 
@@ -233,25 +233,25 @@ struct manifest_writer {
     struct manifest_id last;
     struct history published; /* What the chain says. */
     uint64_t snapshot_number, snapshot_bytes, delta_bytes, description_hash;
-    int64_t published_tenure_ms;
+    int64_t published_age_ms;
     int64_t snapshot_due_ms; /* By tide_clock_mono_ms(). */
 };
 
 /* What a leader finds in the store, and what it knows of itself. */
-struct encounter {
+struct writer_conflict {
     bool is_first;     /* It has not compared this incarnation with the store before. */
     bool is_successor; /* The foreign writer has taken over from the shard's last manifest. */
-    int64_t tenure_ms; /* The leader's own. */
-    int64_t foreign_tenure_ms;
+    int64_t age_ms;    /* The leader's own. */
+    int64_t foreign_age_ms;
 };
-enum encounter_outcome {
-    ENCOUNTER_TAKE_OVER, /* It adopts the manifest, and resets its tenure. */
-    ENCOUNTER_RECLAIM,   /* It adopts the manifest, and fences its writer. */
-    ENCOUNTER_OVERRIDE,  /* It ignores the manifest, and fences its writer. */
-    ENCOUNTER_YIELD      /* It is fenced. */
+enum conflict_resolution {
+    CONFLICT_TAKE_OVER, /* It adopts the manifest, and resets its age. */
+    CONFLICT_RECLAIM,   /* It adopts the manifest, and fences its writer. */
+    CONFLICT_OVERRIDE,  /* It ignores the manifest, and fences its writer. */
+    CONFLICT_YIELD      /* It is fenced. */
 };
 /* Decides what a leader does about a foreign manifest. Pure. */
-enum encounter_outcome tide__encounter_decide(const struct encounter *encounter);
+enum conflict_resolution tide__conflict_resolve(const struct writer_conflict *conflict);
 
 struct writer_step {
     int64_t usable_ms; /* For how long this process has been able to use the store. */

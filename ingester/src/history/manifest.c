@@ -174,7 +174,7 @@ enum tide_err tide__manifest_decode(struct tide_slice bytes, struct tide_arena *
         return tide_format_check(manifest->format_level, "the manifest", manifest->program, diag);
     if (manifest->id == NULL || manifest->catalog_index >= NUMBER_MAX ||
         manifest->catalog_index % 2 != 0 || manifest->uptime_ms < 0 ||
-        (uint64_t)manifest->uptime_ms >= NUMBER_MAX || manifest->tenure_ms < 0)
+        (uint64_t)manifest->uptime_ms >= NUMBER_MAX || manifest->writer_age_ms < 0)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a number in its header is out of range");
     *out = manifest;
     return TIDE_OK;

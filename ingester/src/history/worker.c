@@ -13,14 +13,15 @@
 
 #define POLL_MS 1000
 /* How often a store and the manifests of a shard are looked at while nothing changes. */
-#define LOOK_MS 60000
+#define CHECK_MS 60000
 /* The same for a store that cannot be used. */
-#define LOOK_AGAIN_MS 5000
+#define CHECK_RETRY_MS 5000
 #define SWEEP_MS 600000
 #define RENEW_MS INT64_C(86400000)
-/* One turn adds at most this much to a tenure, so that a process that was halted gains little. */
+/* One turn adds at most this much to the age of a writer, so that a process that was halted gains
+ * little. */
 #define TURN_MS_MAX 600000
-/* The pause after a failure doubles from this up to LOOK_MS. */
+/* The pause after a failure doubles from this up to CHECK_MS. */
 #define RETRY_MS_MIN 500
 /* Leaders change and catalogs race, so a few such failures in a row are not worth a warning. */
 #define QUIET_FAILURES 6u
@@ -150,7 +151,7 @@ static enum tide_err check_store(struct tier_worker *worker, struct tide_diag *d
 
     atomic_store(&worker->check_err, err);
     atomic_store(&worker->check_ms,
-                 tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS));
+                 tide_clock_mono_ms() + (err == TIDE_OK ? CHECK_MS : CHECK_RETRY_MS));
     if (worker->tier == TIER_HOT && err != TIDE_ERR_CANCELED)
         report_hot_store(worker->ingester, err, &cause);
     if (worker->tier == TIER_COLD && err != TIDE_OK && err != TIDE_ERR_CANCELED &&
@@ -249,7 +250,7 @@ static void note_failure(struct tier_shard *shard, enum tide_err err, const stru
     const bool is_transient = err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER;
 
     atomic_store(&shard->visit_ms,
-                 tide_clock_mono_ms() + tide_backoff_ms(before, RETRY_MS_MIN, LOOK_MS));
+                 tide_clock_mono_ms() + tide_backoff_ms(before, RETRY_MS_MIN, CHECK_MS));
     if (err == TIDE_ERR_CANCELED || (is_transient && before < QUIET_FAILURES))
         return;
     tide_metric_add(&failures, 1);
@@ -266,9 +267,9 @@ static int64_t pause_ms(const struct tier_worker *worker, const struct gc_run *r
     struct tide_objects *store = tide__tier_store(worker->ingester, worker->tier);
 
     if (!run->has_more || store == NULL)
-        return LOOK_MS;
+        return CHECK_MS;
     /* Each visit is a request to a bucket. */
-    return tide_objects_is_remote(store) && !tide_objects_is_peerstore(store) ? LOOK_MS : POLL_MS;
+    return tide_objects_is_remote(store) && !tide_objects_is_peerstore(store) ? CHECK_MS : POLL_MS;
 }
 
 /* Returns the result of the writer's step. A failure to delete is only logged. */
@@ -574,7 +575,7 @@ void tide__history_establish(struct tide_ingester *ingester, uint32_t id)
             continue;
         pthread_mutex_lock(&shard->writer.lock);
         if (atomic_load(&shard->writer.role) == WRITER_ACTIVE)
-            shard->writer.tenure_ms = TIDE__TENURE_MS;
+            shard->writer.age_ms = TIDE__WRITER_AGE_MAX_MS;
         pthread_mutex_unlock(&shard->writer.lock);
     }
 }

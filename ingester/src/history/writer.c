@@ -6,7 +6,7 @@
  * A process that has just started cannot tell which. It takes over: it adopts the manifest, and
  * writes one of its own. If the original is running, it sees that within a minute, and answers with
  * a manifest that says that it was there first. Then the newcomer yields. Until it has gone
- * unanswered for TIDE__TENURE_MS, a newcomer deletes nothing, so it has done no harm. */
+ * unanswered for TIDE__WRITER_AGE_MAX_MS, a newcomer deletes nothing, so it has done no harm. */
 #include "history_private.h"
 
 #include "tide/base/assert.h"
@@ -35,7 +35,7 @@ TIDE_COUNTER(written_bytes, "tide_ingester_manifest_written_bytes_total", "",
              "Bytes of the manifests written to the object stores.");
 
 /* One comparison of a shard with the store. */
-struct look {
+struct comparison {
     struct manifest_writer *writer;
     struct tide_objects *store;
     struct manifest_list manifests;
@@ -45,25 +45,25 @@ struct look {
     struct tide_diag *diag;
 };
 
-static void read_state(struct look *look)
+static void read_state(struct comparison *comparison)
 {
-    pthread_rwlock_rdlock(&look->state->lock);
-    look->known = look->state->manifests[look->writer->tier];
-    look->incarnation = look->state->incarnation;
-    pthread_rwlock_unlock(&look->state->lock);
+    pthread_rwlock_rdlock(&comparison->state->lock);
+    comparison->known = comparison->state->manifests[comparison->writer->tier];
+    comparison->incarnation = comparison->state->incarnation;
+    pthread_rwlock_unlock(&comparison->state->lock);
 }
 
-static const struct manifest_object *newest_of(const struct look *look)
+static const struct manifest_object *newest_of(const struct comparison *comparison)
 {
-    const struct manifest_list *manifests = &look->manifests;
+    const struct manifest_list *manifests = &comparison->manifests;
 
     return manifests->count == 0 ? NULL : &manifests->list[manifests->count - 1];
 }
 
-static bool has_foreign(const struct look *look)
+static bool has_foreign(const struct comparison *comparison)
 {
-    return newest_of(look) != NULL &&
-           tide__manifest_id_compare(newest_of(look)->id, look->known.id) > 0;
+    return newest_of(comparison) != NULL &&
+           tide__manifest_id_compare(newest_of(comparison)->id, comparison->known.id) > 0;
 }
 
 void tide__writer_end_chain(struct manifest_writer *writer)
@@ -75,7 +75,7 @@ void tide__writer_end_chain(struct manifest_writer *writer)
 bool tide__writer_is_established(const struct manifest_writer *writer)
 {
     return atomic_load(&writer->role) == WRITER_ACTIVE &&
-           (writer->tenure_ms >= TIDE__TENURE_MS ||
+           (writer->age_ms >= TIDE__WRITER_AGE_MAX_MS ||
             tide__tier_is_private(writer->ingester, writer->tier));
 }
 
@@ -118,9 +118,9 @@ static void copy_cluster_settings(const struct manifest_writer *writer, struct t
 }
 
 /* Appends the message history.Description of the shard. */
-static enum tide_err describe(const struct look *look, struct tide_buf *out)
+static enum tide_err describe(const struct comparison *comparison, struct tide_buf *out)
 {
-    struct shard_state *state = look->state;
+    struct shard_state *state = comparison->state;
     struct tide_arena *arena = tide_arena_new(0);
     History__Description description = HISTORY__DESCRIPTION__INIT;
     Store__Range range = STORE__RANGE__INIT;
@@ -133,10 +133,10 @@ static enum tide_err describe(const struct look *look, struct tide_buf *out)
     range.first_key = state->range.keys.first;
     range.last_key = state->range.keys.last;
     description.range = &range;
-    description.identity_seed = look->writer->ingester->identity_seed;
-    copy_cluster_settings(look->writer, &settings);
+    description.identity_seed = comparison->writer->ingester->identity_seed;
+    copy_cluster_settings(comparison->writer, &settings);
     description.cluster_settings = tide_proto_bytes(tide_buf_view(&settings));
-    out->failed = settings.failed || !add_splits(look->writer, arena, &description);
+    out->failed = settings.failed || !add_splits(comparison->writer, arena, &description);
     pthread_rwlock_rdlock(&state->lock);
     description.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
     if (description.settings != NULL)
@@ -151,12 +151,12 @@ static enum tide_err describe(const struct look *look, struct tide_buf *out)
 /* ---- Writing ---- */
 
 /* Returns whether the store has the whole chain of this writer, and nothing after it. */
-static bool is_intact(const struct look *look)
+static bool is_intact(const struct comparison *comparison)
 {
-    const struct manifest_object *newest = newest_of(look);
+    const struct manifest_object *newest = newest_of(comparison);
 
-    return newest != NULL && tide__manifest_id_compare(newest->id, look->writer->last) == 0 &&
-           tide__manifests_find_snapshot(&look->manifests, newest) != NULL;
+    return newest != NULL && tide__manifest_id_compare(newest->id, comparison->writer->last) == 0 &&
+           tide__manifests_find_snapshot(&comparison->manifests, newest) != NULL;
 }
 
 /* The deltas are never much larger than their snapshot. So all snapshots together cost about as
@@ -172,20 +172,20 @@ static bool is_chain_full(const struct manifest_writer *writer)
 
 /* Checks that the shards that were split from this one have manifests. Until then, only the last
  * manifest of this shard has their blocks. */
-static enum tide_err check_children(const struct look *look)
+static enum tide_err check_children(const struct comparison *comparison)
 {
-    const struct tide_routing routing = tide_ingester_routing(look->writer->ingester);
-    const uint32_t last_child = tide__state_last_child(look->state);
+    const struct tide_routing routing = tide_ingester_routing(comparison->writer->ingester);
+    const uint32_t last_child = tide__state_last_child(comparison->state);
     enum tide_err err = last_child < routing.shard_count ? TIDE_OK : TIDE_ERR_CONFLICT;
 
     for (uint32_t child = routing.initial_count; err == TIDE_OK && child <= last_child; child++) {
         struct manifest_list manifests = {0};
 
-        if (tide_routing_split(&routing, child).parent != look->writer->shard)
+        if (tide_routing_split(&routing, child).parent != comparison->writer->shard)
             continue;
-        err = tide__manifests_list(look->store, child, &manifests, look->diag);
+        err = tide__manifests_list(comparison->store, child, &manifests, comparison->diag);
         if (err == TIDE_OK && manifests.count == 0)
-            err = tide_diag_err(look->diag, TIDE_ERR_CONFLICT,
+            err = tide_diag_err(comparison->diag, TIDE_ERR_CONFLICT,
                                 "shard %u was split from it, and has no manifest yet", child);
         tide_mem_free(manifests.list);
     }
@@ -193,20 +193,21 @@ static enum tide_err check_children(const struct look *look)
 }
 
 /* Gets the id of the snapshot with which a new chain begins. */
-static enum tide_err begin_chain(const struct look *look, struct manifest_id *out)
+static enum tide_err begin_chain(const struct comparison *comparison, struct manifest_id *out)
 {
-    struct manifest_writer *writer = look->writer;
-    const struct manifest_object *newest = newest_of(look);
+    struct manifest_writer *writer = comparison->writer;
+    const struct manifest_object *newest = newest_of(comparison);
     /* Without its own chain, this may be another store, such as an empty mount point. */
-    enum tide_err err = is_intact(look)
-                            ? TIDE_OK
-                            : tide__ownership_check(writer->ingester, writer->tier, look->diag);
+    enum tide_err err =
+        is_intact(comparison)
+            ? TIDE_OK
+            : tide__ownership_check(writer->ingester, writer->tier, comparison->diag);
 
     if (err == TIDE_OK)
-        err = check_children(look);
+        err = check_children(comparison);
     if (err == TIDE_OK)
-        err = tide_random_bytes(&out->chain, sizeof(out->chain), look->diag);
-    out->number = look->known.id.number + 1;
+        err = tide_random_bytes(&out->chain, sizeof(out->chain), comparison->diag);
+    out->number = comparison->known.id.number + 1;
     if (newest != NULL && newest->id.number >= out->number)
         out->number = newest->id.number + 1;
     tide__writer_end_chain(writer);
@@ -214,12 +215,12 @@ static enum tide_err begin_chain(const struct look *look, struct manifest_id *ou
 }
 
 /* Logs the id of a manifest, stores it, and applies it to the writer's copy. */
-static enum tide_err put(const struct look *look, struct manifest_id id,
+static enum tide_err put(const struct comparison *comparison, struct manifest_id id,
                          const struct history_changes *changes, struct tide_slice description)
 {
-    struct manifest_writer *writer = look->writer;
+    struct manifest_writer *writer = comparison->writer;
     const struct last_manifest last = {
-        .id = id, .tenure_ms = writer->tenure_ms, .catalog_index = changes->catalog_index};
+        .id = id, .writer_age_ms = writer->age_ms, .catalog_index = changes->catalog_index};
     History__Manifest manifest;
     History__ManifestId id_message, adopted = HISTORY__MANIFEST_ID__INIT;
     History__LastManifest item;
@@ -227,7 +228,7 @@ static enum tide_err put(const struct look *look, struct manifest_id id,
     char path[4200];
     enum tide_err err;
 
-    TIDE_ASSERT(writer->tenure_ms > 0); /* In the log, 0 stands for an adopted manifest. */
+    TIDE_ASSERT(writer->age_ms > 0); /* In the log, 0 stands for an adopted manifest. */
     tide__last_manifest_to_message(writer->tier, &last, &item, &id_message);
     adopted.number = writer->adopted.number;
     adopted.chain = writer->adopted.chain;
@@ -236,7 +237,7 @@ static enum tide_err put(const struct look *look, struct manifest_id id,
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
     manifest.shard = writer->shard;
     manifest.id = &id_message;
-    manifest.tenure_ms = writer->tenure_ms;
+    manifest.writer_age_ms = writer->age_ms;
     manifest.adopted = &adopted;
     manifest.description = tide_proto_bytes(description);
     tide__history_changes_to_manifest(changes, &manifest);
@@ -245,7 +246,7 @@ static enum tide_err put(const struct look *look, struct manifest_id id,
              writer->shard, (int)writer->tier);
     err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST, &item);
     if (err == TIDE_OK)
-        err = tide__manifest_put(look->store, &manifest, path, &bytes, look->diag);
+        err = tide__manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
     if (err == TIDE_OK)
         err = tide__history_apply(&writer->published, &manifest);
     if (err == TIDE_ERR_DISK_FULL)
@@ -265,46 +266,46 @@ static enum tide_err put(const struct look *look, struct manifest_id id,
         writer->snapshot_due_ms =
             tide_min_i64(writer->snapshot_due_ms, tide_clock_mono_ms() + CHAIN_WITH_TOMBSTONE_MS);
     writer->last = id;
-    writer->published_tenure_ms = writer->tenure_ms;
+    writer->published_age_ms = writer->age_ms;
     tide_metric_add(&written, 1);
     tide_metric_add(&written_bytes, (int64_t)bytes);
     return TIDE_OK;
 }
 
 /* Writes a manifest, unless the last one still says all. */
-static enum tide_err write_manifest(const struct look *look)
+static enum tide_err write_manifest(const struct comparison *comparison)
 {
-    struct manifest_writer *writer = look->writer;
+    struct manifest_writer *writer = comparison->writer;
     /* Other copies must learn that this one may begin to delete. */
-    const bool became_established =
-        writer->tenure_ms >= TIDE__TENURE_MS && writer->published_tenure_ms < TIDE__TENURE_MS;
+    const bool became_established = writer->age_ms >= TIDE__WRITER_AGE_MAX_MS &&
+                                    writer->published_age_ms < TIDE__WRITER_AGE_MAX_MS;
     struct manifest_id id = {writer->last.number + 1, writer->last.chain};
     struct history_changes changes = {.catalog_index = 0};
     struct tide_buf description = {0};
-    enum tide_err err = describe(look, &description);
+    enum tide_err err = describe(comparison, &description);
     const bool is_snapshot =
-        !is_intact(look) || is_chain_full(writer) ||
+        !is_intact(comparison) || is_chain_full(writer) ||
         tide_hash64(tide_buf_view(&description), 0) != writer->description_hash;
 
     if (err == TIDE_OK && is_snapshot)
-        err = begin_chain(look, &id);
+        err = begin_chain(comparison, &id);
     if (err == TIDE_OK)
-        err = tide__history_diff(&writer->published, look->state, &changes);
+        err = tide__history_diff(&writer->published, comparison->state, &changes);
     if (!is_snapshot)
         description.len = 0;
     if (err == TIDE_OK &&
         (is_snapshot || became_established || !tide__history_changes_are_empty(&changes)))
-        err = put(look, id, &changes, tide_buf_view(&description));
+        err = put(comparison, id, &changes, tide_buf_view(&description));
     tide__history_changes_deinit(&changes);
     tide_buf_deinit(&description);
     return err;
 }
 
 /* Tells garbage collection which final marks the manifests of this tier have. */
-static void note_published_marks(const struct look *look)
+static void note_published_marks(const struct comparison *comparison)
 {
-    const struct catalog *published = &look->writer->published.marked;
-    struct shard_state *state = look->state;
+    const struct catalog *published = &comparison->writer->published.marked;
+    struct shard_state *state = comparison->state;
 
     pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < published->count; i++) {
@@ -314,69 +315,71 @@ static void note_published_marks(const struct look *look)
             continue;
         block = tide__catalog_block(&state->marked, published->list[i]->entry.name);
         if (block != NULL)
-            atomic_store(&block->is_published[look->writer->tier], true);
+            atomic_store(&block->is_published[comparison->writer->tier], true);
     }
     pthread_rwlock_unlock(&state->lock);
 }
 
 /* Deletes the manifests before the writer's chain. The next step goes on with what is left. */
-static void prune(const struct look *look)
+static void prune(const struct comparison *comparison)
 {
     const int64_t until_ms = tide_clock_mono_ms() + PRUNE_MS;
 
-    TIDE_ASSERT(look->writer->last.number > 0); /* Else no manifest would be left. */
-    for (size_t i = 0; i < look->manifests.count && tide_clock_mono_ms() < until_ms; i++) {
-        const struct manifest_object *object = &look->manifests.list[i];
+    TIDE_ASSERT(comparison->writer->last.number > 0); /* Else no manifest would be left. */
+    for (size_t i = 0; i < comparison->manifests.count && tide_clock_mono_ms() < until_ms; i++) {
+        const struct manifest_object *object = &comparison->manifests.list[i];
 
-        if (object->id.number >= look->writer->snapshot_number ||
-            tide__manifest_remove(look->store, object, NULL) != TIDE_OK)
+        if (object->id.number >= comparison->writer->snapshot_number ||
+            tide__manifest_remove(comparison->store, object, NULL) != TIDE_OK)
             return;
     }
 }
 
 /* ---- Other copies ---- */
 
-enum encounter_outcome tide__encounter_decide(const struct encounter *encounter)
+enum conflict_resolution tide__conflict_resolve(const struct writer_conflict *conflict)
 {
     /* An established copy may have deleted blocks that only this one still lists. */
-    const bool is_newcomer = encounter->foreign_tenure_ms < TIDE__TENURE_MS;
+    const bool is_newcomer = conflict->foreign_age_ms < TIDE__WRITER_AGE_MAX_MS;
 
-    if (encounter->is_first)
-        return is_newcomer && encounter->is_successor ? ENCOUNTER_RECLAIM : ENCOUNTER_TAKE_OVER;
-    return is_newcomer && encounter->tenure_ms > encounter->foreign_tenure_ms ? ENCOUNTER_OVERRIDE
-                                                                              : ENCOUNTER_YIELD;
+    if (conflict->is_first)
+        return is_newcomer && conflict->is_successor ? CONFLICT_RECLAIM : CONFLICT_TAKE_OVER;
+    return is_newcomer && conflict->age_ms > conflict->foreign_age_ms ? CONFLICT_OVERRIDE
+                                                                      : CONFLICT_YIELD;
 }
 
-static enum tide_err encounter_foreign(const struct look *look, enum encounter_outcome *out)
+static enum tide_err resolve_conflict(const struct comparison *comparison,
+                                      enum conflict_resolution *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
     const History__Manifest *foreign;
-    const enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                            : tide__manifest_get(look->store, newest_of(look),
-                                                                 arena, &foreign, look->diag);
+    const enum tide_err err = arena == NULL
+                                  ? TIDE_ERR_NO_MEMORY
+                                  : tide__manifest_get(comparison->store, newest_of(comparison),
+                                                       arena, &foreign, comparison->diag);
 
     if (err == TIDE_OK) {
-        const struct encounter encounter = {
-            .is_first = atomic_load(&look->writer->role) == WRITER_UNKNOWN,
-            .is_successor = look->known.tenure_ms > 0 && foreign->adopted != NULL &&
-                            foreign->adopted->number == look->known.id.number &&
-                            foreign->adopted->chain == look->known.id.chain &&
-                            look->known.id.number > 0,
-            .tenure_ms = look->writer->tenure_ms,
-            .foreign_tenure_ms = foreign->tenure_ms};
+        const struct writer_conflict conflict = {
+            .is_first = atomic_load(&comparison->writer->role) == WRITER_UNKNOWN,
+            .is_successor = comparison->known.writer_age_ms > 0 && foreign->adopted != NULL &&
+                            foreign->adopted->number == comparison->known.id.number &&
+                            foreign->adopted->chain == comparison->known.id.chain &&
+                            comparison->known.id.number > 0,
+            .age_ms = comparison->writer->age_ms,
+            .foreign_age_ms = foreign->writer_age_ms};
 
-        *out = tide__encounter_decide(&encounter);
+        *out = tide__conflict_resolve(&conflict);
     }
     tide_arena_free(arena);
     return err;
 }
 
-static struct adoption adoption_of(const struct look *look, const struct writer_step *step,
-                                   bool follows)
+static struct adoption adoption_of(const struct comparison *comparison,
+                                   const struct writer_step *step, bool follows)
 {
-    const struct manifest_writer *writer = look->writer;
+    const struct manifest_writer *writer = comparison->writer;
 
-    return (struct adoption){writer->ingester, writer->shard, look->state,
+    return (struct adoption){writer->ingester, writer->shard, comparison->state,
                              writer->tier,     follows,       step->first_index};
 }
 
@@ -390,99 +393,100 @@ static void yield(struct manifest_writer *writer)
     tide__writer_end_chain(writer);
 }
 
-static enum tide_err take_over(struct look *look, const struct writer_step *step)
+static enum tide_err take_over(struct comparison *comparison, const struct writer_step *step)
 {
-    const struct adoption adoption = adoption_of(look, step, false);
+    const struct adoption adoption = adoption_of(comparison, step, false);
     enum tide_err err = TIDE_OK;
 
     if (step->may_adopt)
-        err = tide__adopt(&adoption, &look->manifests, look->diag);
+        err = tide__adopt(&adoption, &comparison->manifests, comparison->diag);
     if (err != TIDE_OK)
         return err;
-    read_state(look);
-    look->writer->adopted = newest_of(look)->id;
-    look->writer->tenure_ms = 1;
+    read_state(comparison);
+    comparison->writer->adopted = newest_of(comparison)->id;
+    comparison->writer->age_ms = 1;
     return TIDE_OK;
 }
 
-static enum tide_err handle_foreign(struct look *look, const struct writer_step *step)
+static enum tide_err handle_foreign(struct comparison *comparison, const struct writer_step *step)
 {
-    struct manifest_writer *writer = look->writer;
-    enum encounter_outcome outcome = ENCOUNTER_YIELD;
-    enum tide_err err = encounter_foreign(look, &outcome);
+    struct manifest_writer *writer = comparison->writer;
+    enum conflict_resolution outcome = CONFLICT_YIELD;
+    enum tide_err err = resolve_conflict(comparison, &outcome);
 
-    if (err == TIDE_OK && (outcome == ENCOUNTER_TAKE_OVER || outcome == ENCOUNTER_RECLAIM))
-        err = take_over(look, step);
-    if (err == TIDE_ERR_EXISTS || (err == TIDE_OK && outcome == ENCOUNTER_YIELD))
+    if (err == TIDE_OK && (outcome == CONFLICT_TAKE_OVER || outcome == CONFLICT_RECLAIM))
+        err = take_over(comparison, step);
+    if (err == TIDE_ERR_EXISTS || (err == TIDE_OK && outcome == CONFLICT_YIELD))
         yield(writer);
-    if (err != TIDE_OK || outcome == ENCOUNTER_TAKE_OVER || outcome == ENCOUNTER_YIELD)
+    if (err != TIDE_OK || outcome == CONFLICT_TAKE_OVER || outcome == CONFLICT_YIELD)
         return err;
     tide_log(TIDE_LOG_WARN, "ingester",
              "another copy of this installation has started on the object store; fencing it",
              "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
-    writer->tenure_ms = TIDE__TENURE_MS; /* No tenure is longer, so the other copy yields. */
+    writer->age_ms = TIDE__WRITER_AGE_MAX_MS; /* No writer is older, so the other copy yields. */
     return TIDE_OK;
 }
 
 /* ---- Steps ---- */
 
-/* Counts the tenure on. A new leader has that of the last one, but no more than its process has
- * been running: it may be a clone that has started from the very same state. */
-static void count_tenure(const struct look *look, int64_t usable_ms)
+/* Advances the age of the writer. A new leader has that of the last one, but no more than its
+ * process has been running: it may be a clone that has started from the very same state. */
+static void update_age(const struct comparison *comparison, int64_t usable_ms)
 {
-    struct manifest_writer *writer = look->writer;
-    const struct last_manifest *known = &look->known;
+    struct manifest_writer *writer = comparison->writer;
+    const struct last_manifest *known = &comparison->known;
 
     /* Time without a manifest does not count, because no other copy could have answered. A full
      * disk is the exception: it would otherwise stay full. */
     if (known->id.number > 0 && (tide__manifest_id_compare(writer->last, known->id) == 0 ||
                                  tide__manifest_id_compare(writer->no_room, known->id) == 0)) {
-        writer->tenure_ms += usable_ms - writer->credited_ms;
+        writer->age_ms += usable_ms - writer->credited_ms;
     } else {
         tide__writer_end_chain(writer);
-        writer->tenure_ms =
-            known->id.number == 0 ? known->tenure_ms : tide_min_i64(known->tenure_ms, usable_ms);
-        if (known->tenure_ms == 0)
+        writer->age_ms = known->id.number == 0 ? known->writer_age_ms
+                                               : tide_min_i64(known->writer_age_ms, usable_ms);
+        if (known->writer_age_ms == 0)
             writer->adopted = known->id;
     }
-    writer->tenure_ms = tide_max_i64(1, tide_min_i64(writer->tenure_ms, TIDE__TENURE_MS));
+    writer->age_ms = tide_max_i64(1, tide_min_i64(writer->age_ms, TIDE__WRITER_AGE_MAX_MS));
     writer->credited_ms = usable_ms;
 }
 
 /* Lists the manifests, and then gets the state. So the state knows all listed manifests of its own,
  * provided that this node still leads the shard, which is confirmed if it matters. */
-static enum tide_err look_begin(struct look *look)
+static enum tide_err comparison_begin(struct comparison *comparison)
 {
-    struct manifest_writer *writer = look->writer;
-    enum tide_err err =
-        tide__manifests_list(look->store, writer->shard, &look->manifests, look->diag);
+    struct manifest_writer *writer = comparison->writer;
+    enum tide_err err = tide__manifests_list(comparison->store, writer->shard,
+                                             &comparison->manifests, comparison->diag);
 
     if (err != TIDE_OK)
         return err;
-    look->state = tide__history_led_state(writer->ingester, writer->shard);
-    if (look->state == NULL)
+    comparison->state = tide__history_led_state(writer->ingester, writer->shard);
+    if (comparison->state == NULL)
         return TIDE_ERR_NOT_LEADER;
-    read_state(look);
-    if (has_foreign(look)) {
-        tide__state_unref(look->state);
-        look->state = NULL;
-        err = tide__confirmed_state(writer->ingester, writer->shard, &look->state, look->diag);
+    read_state(comparison);
+    if (has_foreign(comparison)) {
+        tide__state_unref(comparison->state);
+        comparison->state = NULL;
+        err = tide__confirmed_state(writer->ingester, writer->shard, &comparison->state,
+                                    comparison->diag);
     }
     if (err != TIDE_OK)
         return err;
-    read_state(look);
-    return tide__state_is_retired(look->state) ? TIDE_ERR_CONFLICT : TIDE_OK;
+    read_state(comparison);
+    return tide__state_is_retired(comparison->state) ? TIDE_ERR_CONFLICT : TIDE_OK;
 }
 
-static void reset_role(const struct look *look)
+static void reset_role(const struct comparison *comparison)
 {
-    struct manifest_writer *writer = look->writer;
+    struct manifest_writer *writer = comparison->writer;
     const bool is_read_only = tide__stores_are_read_only(writer->ingester);
 
     if (is_read_only || atomic_load(&writer->role) == WRITER_READ_ONLY ||
-        atomic_load(&writer->incarnation) != look->incarnation) {
+        atomic_load(&writer->incarnation) != comparison->incarnation) {
         atomic_store(&writer->role, is_read_only ? WRITER_READ_ONLY : WRITER_UNKNOWN);
-        atomic_store(&writer->incarnation, look->incarnation);
+        atomic_store(&writer->incarnation, comparison->incarnation);
         tide__writer_end_chain(writer);
     }
 }
@@ -494,47 +498,48 @@ static bool only_follows(const struct manifest_writer *writer)
     return role == WRITER_FENCED || role == WRITER_READ_ONLY;
 }
 
-static enum tide_err step_with(struct look *look, const struct writer_step *step)
+static enum tide_err step_with(struct comparison *comparison, const struct writer_step *step)
 {
-    struct manifest_writer *writer = look->writer;
+    struct manifest_writer *writer = comparison->writer;
     enum tide_err err = TIDE_OK;
 
-    reset_role(look);
-    count_tenure(look, step->usable_ms);
-    if (has_foreign(look) && !only_follows(writer))
-        err = handle_foreign(look, step);
+    reset_role(comparison);
+    update_age(comparison, step->usable_ms);
+    if (has_foreign(comparison) && !only_follows(writer))
+        err = handle_foreign(comparison, step);
     if (err != TIDE_OK)
         return err;
     if (only_follows(writer)) {
-        const struct adoption adoption = adoption_of(look, step, true);
+        const struct adoption adoption = adoption_of(comparison, step, true);
 
-        return has_foreign(look) && step->may_adopt
-                   ? tide__adopt(&adoption, &look->manifests, look->diag)
+        return has_foreign(comparison) && step->may_adopt
+                   ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
                    : TIDE_OK;
     }
     atomic_store(&writer->role, WRITER_ACTIVE);
-    err = write_manifest(look);
+    err = write_manifest(comparison);
     if (err != TIDE_OK)
         return err;
-    note_published_marks(look);
+    note_published_marks(comparison);
     if (tide__writer_is_established(writer))
-        prune(look);
+        prune(comparison);
     return TIDE_OK;
 }
 
 enum tide_err tide__writer_step(struct manifest_writer *writer, const struct writer_step *step,
                                 struct tide_diag *diag)
 {
-    struct look look = {
+    struct comparison comparison = {
         .writer = writer, .store = tide__tier_store(writer->ingester, writer->tier), .diag = diag};
-    enum tide_err err = look.store == NULL ? TIDE_ERR_CONFLICT : look_begin(&look);
+    enum tide_err err =
+        comparison.store == NULL ? TIDE_ERR_CONFLICT : comparison_begin(&comparison);
 
     /* An empty manifest would hide the history that the shard is about to adopt. */
-    if (err == TIDE_OK && atomic_load(&look.state->is_attaching))
+    if (err == TIDE_OK && atomic_load(&comparison.state->is_attaching))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
-        err = step_with(&look, step);
-    tide__state_unref(look.state);
-    tide_mem_free(look.manifests.list);
+        err = step_with(&comparison, step);
+    tide__state_unref(comparison.state);
+    tide_mem_free(comparison.manifests.list);
     return err;
 }

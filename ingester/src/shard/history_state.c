@@ -18,14 +18,14 @@ void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *
     history__last_manifest__init(out);
     out->tier = tier;
     out->id = id;
-    out->tenure_ms = last->tenure_ms;
+    out->writer_age_ms = last->writer_age_ms;
     out->catalog_index = last->catalog_index;
     out->log_index = last->log_index;
 }
 
 static bool is_valid(const History__LastManifest *message)
 {
-    return message->tier < TIERS && message->id != NULL && message->tenure_ms >= 0 &&
+    return message->tier < TIERS && message->id != NULL && message->writer_age_ms >= 0 &&
            message->catalog_index < TIDE_TOMBSTONE_RETENTION / 2;
 }
 
@@ -34,7 +34,7 @@ static void last_manifest_set(struct shard_state *state, const History__LastMani
     TIDE_ASSERT(is_valid(message));
     state->manifests[message->tier] =
         (struct last_manifest){.id = {message->id->number, message->id->chain},
-                               .tenure_ms = message->tenure_ms,
+                               .writer_age_ms = message->writer_age_ms,
                                .catalog_index = message->catalog_index,
                                .log_index = message->log_index};
 }

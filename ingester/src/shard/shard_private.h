@@ -69,12 +69,12 @@ struct manifest_id {
 };
 
 /* How long a copy of a shard has to be the only writer of a store before it deletes anything. */
-#define TIDE__TENURE_MS INT64_C(3600000)
+#define TIDE__WRITER_AGE_MAX_MS INT64_C(3600000)
 
 /* The last manifest that a shard has written or adopted: the message history.LastManifest. */
 struct last_manifest {
     struct manifest_id id;
-    int64_t tenure_ms;
+    int64_t writer_age_ms;
     uint64_t catalog_index, log_index;
 };
 
