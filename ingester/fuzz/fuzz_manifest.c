@@ -35,11 +35,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         &history__manifest__descriptor, (struct tide_slice){data, size}, &arena, &err);
 
     if (message != NULL)
-        tide__manifest_encode(message, &object);
+        tide_manifest_encode(message, &object);
     if (message != NULL &&
-        tide__manifest_decode(tide_buf_view(&object), arena, &manifest, NULL) == TIDE_OK &&
+        tide_manifest_decode(tide_buf_view(&object), arena, &manifest, NULL) == TIDE_OK &&
         manifest->shard < TIDE_SHARDS_MAX) {
-        (void)!tide__manifest_description(manifest, arena, &description);
+        (void)!tide_manifest_description(manifest, arena, &description);
         adopt(manifest, TIER_HOT);
         adopt(manifest, TIER_COLD);
     }

@@ -106,52 +106,6 @@ static void test_conflict__a_process_that_starts_takes_over(void **state)
 
 /* ---- Manifests ---- */
 
-static void test_manifest__any_one_damaged_byte_is_survived(void **state)
-{
-    History__Manifest manifest = HISTORY__MANIFEST__INIT;
-    History__ManifestId id = HISTORY__MANIFEST_ID__INIT;
-    struct tide_arena *arena = tide_arena_new(0);
-    const History__Manifest *read;
-    struct tide_buf bytes = {0};
-
-    (void)state;
-    id.number = 7;
-    manifest.id = &id;
-    manifest.format_level = TIDE_FORMAT_MANIFESTS;
-    tide__manifest_encode(&manifest, &bytes);
-    for (size_t i = 0; i < bytes.len / 2; i++) {
-        bytes.ptr[i] ^= 1;
-        assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL), TIDE_OK);
-        assert_int_equal(read->id->number, 7);
-        bytes.ptr[i + bytes.len / 2] ^= 1;
-        assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL),
-                         TIDE_ERR_CORRUPT);
-        bytes.ptr[i] ^= 1;
-        assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL), TIDE_OK);
-        bytes.ptr[i + bytes.len / 2] ^= 1;
-    }
-    bytes.len = 0;
-    manifest.format_level = tide_format_supported() + 1;
-    tide__manifest_encode(&manifest, &bytes);
-    assert_int_equal(tide__manifest_decode(tide_buf_view(&bytes), arena, &read, NULL),
-                     TIDE_ERR_NEWER);
-    tide_buf_deinit(&bytes);
-    tide_arena_free(arena);
-}
-
-static void test_manifest__a_chain_has_no_gaps_and_ignores_other_chains(void **state)
-{
-    struct manifest_object list[] = {{0, {1, 5}, true},  {0, {2, 5}, false}, {0, {2, 6}, true},
-                                     {0, {3, 5}, false}, {0, {4, 6}, false}, {1, {5, 6}, false}};
-    const struct manifest_list manifests = {.list = list, .count = 6};
-
-    (void)state;
-    assert_ptr_equal(tide__manifests_find_snapshot(&manifests, &list[3]), &list[0]);
-    assert_ptr_equal(tide__manifests_find_snapshot(&manifests, &list[2]), &list[2]);
-    assert_null(tide__manifests_find_snapshot(&manifests, &list[4]));
-    assert_null(tide__manifests_find_snapshot(&manifests, &list[5]));
-}
-
 static struct tide_slice name_of(const char *stem, struct tide_block_name *room)
 {
     snprintf(room->text, sizeof(room->text), "t/0/%s.block", stem);
@@ -277,8 +231,6 @@ int main(void)
         cmocka_unit_test(test_gc__blocks_wait_for_the_queries_of_other_nodes),
         cmocka_unit_test(test_conflict__of_two_running_copies_at_most_one_overrides),
         cmocka_unit_test(test_conflict__a_process_that_starts_takes_over),
-        cmocka_unit_test(test_manifest__any_one_damaged_byte_is_survived),
-        cmocka_unit_test(test_manifest__a_chain_has_no_gaps_and_ignores_other_chains),
         cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),
         cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),

@@ -219,23 +219,23 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
 /* Returns the manifest to adopt. The objects of a replicated bucket arrive in any order, so a
  * reader takes the newest complete chain. A writer must not: it would abandon the blocks of the
  * others. */
-static const struct manifest_object *choose(const struct manifest_list *manifests,
-                                            bool is_read_only)
+static const struct tide_manifest_object *choose(const struct tide_manifest_list *manifests,
+                                                 bool is_read_only)
 {
     for (size_t i = manifests->count; is_read_only && i-- > 0;)
-        if (tide__manifests_find_snapshot(manifests, &manifests->list[i]) != NULL)
+        if (tide_manifests_find_snapshot(manifests, &manifests->list[i]) != NULL)
             return &manifests->list[i];
     return &manifests->list[manifests->count - 1];
 }
 
-static bool is_known(const struct adoption *adoption, const struct manifest_object *object)
+static bool is_known(const struct adoption *adoption, const struct tide_manifest_object *object)
 {
-    struct manifest_id known;
+    struct tide_manifest_id known;
 
     pthread_rwlock_rdlock(&adoption->state->lock);
     known = adoption->state->manifests[adoption->tier].id;
     pthread_rwlock_unlock(&adoption->state->lock);
-    return object->shard == adoption->shard && tide__manifest_id_compare(object->id, known) <= 0;
+    return object->shard == adoption->shard && tide_manifest_id_compare(object->id, known) <= 0;
 }
 
 /* Returns whether the shard has its settings. They must come first, so that a retention that keeps
@@ -250,11 +250,11 @@ static bool has_settings(struct shard_state *state)
     return has;
 }
 
-enum tide_err tide__adopt(const struct adoption *adoption, const struct manifest_list *manifests,
-                          struct tide_diag *diag)
+enum tide_err tide__adopt(const struct adoption *adoption,
+                          const struct tide_manifest_list *manifests, struct tide_diag *diag)
 {
     struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
-    const struct manifest_object *last;
+    const struct tide_manifest_object *last;
     struct chain chain;
     enum tide_err err;
 
@@ -278,17 +278,17 @@ enum tide_err tide__adopt(const struct adoption *adoption, const struct manifest
 /* Lists the manifests of the shard, or else those of its nearest ancestor that has any. That one
  * was split, and has not written a manifest since. The list stays empty if there are none. */
 static enum tide_err list_nearest(const struct adoption *adoption, struct tide_objects *store,
-                                  struct manifest_list *out, struct tide_diag *diag)
+                                  struct tide_manifest_list *out, struct tide_diag *diag)
 {
     const struct tide_routing routing = tide_ingester_routing(adoption->ingester);
     uint32_t shard = adoption->shard;
-    enum tide_err err = tide__manifests_list(store, shard, out, diag);
+    enum tide_err err = tide_manifests_list(store, shard, out, diag);
 
     while (err == TIDE_OK && out->count == 0 && shard >= routing.initial_count) {
         if (shard >= routing.shard_count) /* This node has not routed to it yet. */
             return TIDE_ERR_CONFLICT;
         shard = tide_routing_split(&routing, shard).parent;
-        err = tide__manifests_list(store, shard, out, diag);
+        err = tide_manifests_list(store, shard, out, diag);
     }
     return err;
 }
@@ -315,7 +315,7 @@ static enum tide_err begin_empty(const struct adoption *adoption)
 
 enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag)
 {
-    struct manifest_list manifests = {0};
+    struct tide_manifest_list manifests = {0};
     enum tide_err err = TIDE_OK;
 
     for (enum tier tier = 0; err == TIDE_OK && manifests.count == 0 && tier < TIERS; tier++) {

@@ -7,8 +7,8 @@
 #include "tide/object/owner.h"
 
 /* Returns the newest snapshot of the highest shard that is not above shard_max, or NULL. */
-static const struct manifest_object *find_snapshot(const struct manifest_list *manifests,
-                                                   uint32_t shard_max)
+static const struct tide_manifest_object *find_snapshot(const struct tide_manifest_list *manifests,
+                                                        uint32_t shard_max)
 {
     for (size_t i = manifests->count; i-- > 0;)
         if (manifests->list[i].is_snapshot && manifests->list[i].shard <= shard_max)
@@ -17,15 +17,15 @@ static const struct manifest_object *find_snapshot(const struct manifest_list *m
 }
 
 static enum tide_err read_description(struct tide_objects *store,
-                                      const struct manifest_object *object,
+                                      const struct tide_manifest_object *object,
                                       struct tide_arena *arena, const History__Description **out,
                                       struct tide_diag *diag)
 {
     const History__Manifest *snapshot;
-    enum tide_err err = tide__manifest_get(store, object, arena, &snapshot, diag);
+    enum tide_err err = tide_manifest_get(store, object, arena, &snapshot, diag);
 
     if (err == TIDE_OK)
-        err = tide__manifest_description(snapshot, arena, out);
+        err = tide_manifest_description(snapshot, arena, out);
     if (err != TIDE_OK)
         tide_diag_set(diag, "the snapshot of shard %u: %s", object->shard, tide_err_text(err));
     return err;
@@ -47,12 +47,12 @@ static enum tide_err take_routing(const History__Description *from,
 
 /* The last shard knows all splits, and the first one has the settings. */
 static enum tide_err describe_listed(struct tide_objects *store,
-                                     const struct manifest_list *manifests,
+                                     const struct tide_manifest_list *manifests,
                                      struct tide_arena *arena, struct tide_store_description *out,
                                      struct tide_diag *diag)
 {
-    const struct manifest_object *last = find_snapshot(manifests, TIDE_SHARDS_MAX);
-    const struct manifest_object *first = find_snapshot(manifests, 0);
+    const struct tide_manifest_object *last = find_snapshot(manifests, TIDE_SHARDS_MAX);
+    const struct tide_manifest_object *first = find_snapshot(manifests, 0);
     const History__Description *description;
     enum tide_err err;
 
@@ -74,7 +74,7 @@ static enum tide_err describe_listed(struct tide_objects *store,
 static enum tide_err describe_one(struct tide_objects *store, struct tide_store_description *out,
                                   struct tide_diag *diag)
 {
-    struct manifest_list manifests = {0};
+    struct tide_manifest_list manifests = {0};
     struct tide_arena *arena;
     enum tide_err err;
 
@@ -83,7 +83,7 @@ static enum tide_err describe_one(struct tide_objects *store, struct tide_store_
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__manifests_list(store, TIDE__ALL_SHARDS, &manifests, diag);
+    err = tide_manifests_list(store, TIDE_MANIFEST_ALL_SHARDS, &manifests, diag);
     if (err == TIDE_OK)
         err =
             manifests.count == 0 ? TIDE_END : describe_listed(store, &manifests, arena, out, diag);

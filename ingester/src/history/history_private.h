@@ -88,75 +88,20 @@ TIDE_CHECK_RESULT enum tide_err tide__history_edit(struct tide_ingester *ingeste
                                                    const struct history *from,
                                                    const struct history *to, History__Edit edit);
 
-/* ---- manifest.c: the objects (docs/format/manifest.md) ---- */
-
-/* Most manifests of a chain. An attach reads all of them. */
-#define TIDE__CHAIN_MAX 1000u
-
-struct manifest_object {
-    uint32_t shard;
-    struct manifest_id id;
-    bool is_snapshot;
-};
-
-/* The manifests in a store, by rising shard, number and chain. All zeros is an empty list. */
-struct manifest_list {
-    struct manifest_object *list;
-    size_t count, capacity;
-};
-#define TIDE__ALL_SHARDS UINT32_MAX
-/* Lists the manifests of one shard, or of all. Free out->list also after an error. Errors with
- * diag: those of the store. */
-TIDE_CHECK_RESULT enum tide_err tide__manifests_list(struct tide_objects *store, uint32_t shard,
-                                                     struct manifest_list *out,
-                                                     struct tide_diag *diag);
-/* Orders manifests by number, and those with the same number by chain. Returns <0, 0 or >0. */
-int tide__manifest_id_compare(struct manifest_id a, struct manifest_id b);
-/* Returns the snapshot with which the chain of a listed manifest begins. Returns NULL if the list
- * lacks that, or a delta in between. */
-const struct manifest_object *tide__manifests_find_snapshot(const struct manifest_list *manifests,
-                                                            const struct manifest_object *last);
-
-/* Appends the object with a manifest. */
-void tide__manifest_encode(const History__Manifest *manifest, struct tide_buf *out);
-/* Reads an object into arena. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
- * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__manifest_decode(struct tide_slice bytes,
-                                                      struct tide_arena *arena,
-                                                      const History__Manifest **out,
-                                                      struct tide_diag *diag);
-/* Stores a manifest through the file temp_path, and gets the size of its object. Errors with diag:
- * those of files and of the store. */
-TIDE_CHECK_RESULT enum tide_err tide__manifest_put(struct tide_objects *store,
-                                                   const History__Manifest *manifest,
-                                                   const char *temp_path, uint64_t *bytes,
-                                                   struct tide_diag *diag);
-/* Reads a manifest into arena. Errors with diag, which names the object: those of
- * tide__manifest_decode() and of the store. */
-TIDE_CHECK_RESULT enum tide_err
-tide__manifest_get(struct tide_objects *store, const struct manifest_object *object,
-                   struct tide_arena *arena, const History__Manifest **out, struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide__manifest_remove(struct tide_objects *store,
-                                                      const struct manifest_object *object,
-                                                      struct tide_diag *diag);
-/* Reads the description in a snapshot into arena, and checks it. Errors: TIDE_ERR_CORRUPT,
- * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__manifest_description(const History__Manifest *snapshot,
-                                                           struct tide_arena *arena,
-                                                           const History__Description **out);
+/* ---- chain.c ---- */
 
 /* A shard as one manifest and those before it in its chain describe it. */
 struct chain {
-    struct manifest_object last;
+    struct tide_manifest_object last;
     struct history history;
     const History__Description *description;
     struct tide_arena *arena; /* Holds the description. */
 };
 /* Reads the chain that ends with a listed manifest. Call tide__chain_deinit() also after an error.
- * Errors with diag: TIDE_ERR_NOT_FOUND, a part is missing; those of tide__manifest_get(). */
+ * Errors with diag: TIDE_ERR_NOT_FOUND, a part is missing; those of tide_manifest_get(). */
 TIDE_CHECK_RESULT enum tide_err tide__chain_read(struct tide_objects *store,
-                                                 const struct manifest_list *manifests,
-                                                 const struct manifest_object *last,
+                                                 const struct tide_manifest_list *manifests,
+                                                 const struct tide_manifest_object *last,
                                                  struct chain *out, struct tide_diag *diag);
 void tide__chain_deinit(struct chain *chain);
 
@@ -195,7 +140,7 @@ struct adoption {
  * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split; those
  * of tide__chain_read(), tide__merge() and tide__history_edit(). */
 TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
-                                            const struct manifest_list *manifests,
+                                            const struct tide_manifest_list *manifests,
                                             struct tide_diag *diag);
 /* Makes an attaching shard adopt the first manifest that has its keys: its own or that of an
  * ancestor, in the hot or in the cold store. Without any it begins empty. adoption.tier is ignored.
@@ -225,12 +170,13 @@ struct manifest_writer {
 
     pthread_mutex_t lock; /* Level 0 in docs/LOCKS.md. Guards the rest. */
     int64_t age_ms;
-    int64_t credited_ms;        /* The time of the tier up to which the age is counted. */
-    struct manifest_id adopted; /* The manifest that it has taken over from. */
-    struct manifest_id no_room; /* The last one that it has logged, but had no disk space for. */
+    int64_t credited_ms;             /* The time of the tier up to which the age is counted. */
+    struct tide_manifest_id adopted; /* The manifest that it has taken over from. */
+    struct tide_manifest_id
+        no_room; /* The last one that it has logged, but had no disk space for. */
 
     /* The chain that this process writes. last.number is 0 if there is none. */
-    struct manifest_id last;
+    struct tide_manifest_id last;
     struct history published; /* What the chain says. */
     uint64_t snapshot_number, snapshot_bytes, delta_bytes, description_hash;
     int64_t published_age_ms;

@@ -38,7 +38,7 @@ TIDE_COUNTER(written_bytes, "tide_ingester_manifest_written_bytes_total", "",
 struct comparison {
     struct manifest_writer *writer;
     struct tide_objects *store;
-    struct manifest_list manifests;
+    struct tide_manifest_list manifests;
     struct shard_state *state;
     struct last_manifest known; /* These two are from the state. */
     uint64_t incarnation;
@@ -53,9 +53,9 @@ static void read_state(struct comparison *comparison)
     pthread_rwlock_unlock(&comparison->state->lock);
 }
 
-static const struct manifest_object *newest_of(const struct comparison *comparison)
+static const struct tide_manifest_object *newest_of(const struct comparison *comparison)
 {
-    const struct manifest_list *manifests = &comparison->manifests;
+    const struct tide_manifest_list *manifests = &comparison->manifests;
 
     return manifests->count == 0 ? NULL : &manifests->list[manifests->count - 1];
 }
@@ -63,13 +63,13 @@ static const struct manifest_object *newest_of(const struct comparison *comparis
 static bool has_foreign(const struct comparison *comparison)
 {
     return newest_of(comparison) != NULL &&
-           tide__manifest_id_compare(newest_of(comparison)->id, comparison->known.id) > 0;
+           tide_manifest_id_compare(newest_of(comparison)->id, comparison->known.id) > 0;
 }
 
 void tide__writer_end_chain(struct manifest_writer *writer)
 {
     tide__history_deinit(&writer->published);
-    writer->last = (struct manifest_id){0, 0};
+    writer->last = (struct tide_manifest_id){0, 0};
 }
 
 bool tide__writer_is_established(const struct manifest_writer *writer)
@@ -153,10 +153,10 @@ static enum tide_err describe(const struct comparison *comparison, struct tide_b
 /* Returns whether the store has the whole chain of this writer, and nothing after it. */
 static bool is_intact(const struct comparison *comparison)
 {
-    const struct manifest_object *newest = newest_of(comparison);
+    const struct tide_manifest_object *newest = newest_of(comparison);
 
-    return newest != NULL && tide__manifest_id_compare(newest->id, comparison->writer->last) == 0 &&
-           tide__manifests_find_snapshot(&comparison->manifests, newest) != NULL;
+    return newest != NULL && tide_manifest_id_compare(newest->id, comparison->writer->last) == 0 &&
+           tide_manifests_find_snapshot(&comparison->manifests, newest) != NULL;
 }
 
 /* The deltas are never much larger than their snapshot. So all snapshots together cost about as
@@ -165,7 +165,7 @@ static bool is_chain_full(const struct manifest_writer *writer)
 {
     const uint64_t deltas = writer->last.number - writer->snapshot_number;
 
-    return deltas + 1 >= TIDE__CHAIN_MAX ||
+    return deltas + 1 >= TIDE_MANIFEST_CHAIN_MAX ||
            (deltas >= DELTAS_MIN && writer->delta_bytes >= writer->snapshot_bytes) ||
            tide_clock_mono_ms() >= writer->snapshot_due_ms;
 }
@@ -179,11 +179,11 @@ static enum tide_err check_children(const struct comparison *comparison)
     enum tide_err err = last_child < routing.shard_count ? TIDE_OK : TIDE_ERR_CONFLICT;
 
     for (uint32_t child = routing.initial_count; err == TIDE_OK && child <= last_child; child++) {
-        struct manifest_list manifests = {0};
+        struct tide_manifest_list manifests = {0};
 
         if (tide_routing_split(&routing, child).parent != comparison->writer->shard)
             continue;
-        err = tide__manifests_list(comparison->store, child, &manifests, comparison->diag);
+        err = tide_manifests_list(comparison->store, child, &manifests, comparison->diag);
         if (err == TIDE_OK && manifests.count == 0)
             err = tide_diag_err(comparison->diag, TIDE_ERR_CONFLICT,
                                 "shard %u was split from it, and has no manifest yet", child);
@@ -193,10 +193,10 @@ static enum tide_err check_children(const struct comparison *comparison)
 }
 
 /* Gets the id of the snapshot with which a new chain begins. */
-static enum tide_err begin_chain(const struct comparison *comparison, struct manifest_id *out)
+static enum tide_err begin_chain(const struct comparison *comparison, struct tide_manifest_id *out)
 {
     struct manifest_writer *writer = comparison->writer;
-    const struct manifest_object *newest = newest_of(comparison);
+    const struct tide_manifest_object *newest = newest_of(comparison);
     /* Without its own chain, this may be another store, such as an empty mount point. */
     enum tide_err err =
         is_intact(comparison)
@@ -215,7 +215,7 @@ static enum tide_err begin_chain(const struct comparison *comparison, struct man
 }
 
 /* Logs the id of a manifest, stores it, and applies it to the writer's copy. */
-static enum tide_err put(const struct comparison *comparison, struct manifest_id id,
+static enum tide_err put(const struct comparison *comparison, struct tide_manifest_id id,
                          const struct history_changes *changes, struct tide_slice description)
 {
     struct manifest_writer *writer = comparison->writer;
@@ -246,7 +246,7 @@ static enum tide_err put(const struct comparison *comparison, struct manifest_id
              writer->shard, (int)writer->tier);
     err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST, &item);
     if (err == TIDE_OK)
-        err = tide__manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
+        err = tide_manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
     if (err == TIDE_OK)
         err = tide__history_apply(&writer->published, &manifest);
     if (err == TIDE_ERR_DISK_FULL)
@@ -279,7 +279,7 @@ static enum tide_err write_manifest(const struct comparison *comparison)
     /* Other copies must learn that this one may begin to delete. */
     const bool became_established = writer->age_ms >= TIDE__WRITER_AGE_MAX_MS &&
                                     writer->published_age_ms < TIDE__WRITER_AGE_MAX_MS;
-    struct manifest_id id = {writer->last.number + 1, writer->last.chain};
+    struct tide_manifest_id id = {writer->last.number + 1, writer->last.chain};
     struct history_changes changes = {.catalog_index = 0};
     struct tide_buf description = {0};
     enum tide_err err = describe(comparison, &description);
@@ -327,10 +327,10 @@ static void prune(const struct comparison *comparison)
 
     TIDE_ASSERT(comparison->writer->last.number > 0); /* Else no manifest would be left. */
     for (size_t i = 0; i < comparison->manifests.count && tide_clock_mono_ms() < until_ms; i++) {
-        const struct manifest_object *object = &comparison->manifests.list[i];
+        const struct tide_manifest_object *object = &comparison->manifests.list[i];
 
         if (object->id.number >= comparison->writer->snapshot_number ||
-            tide__manifest_remove(comparison->store, object, NULL) != TIDE_OK)
+            tide_manifest_remove(comparison->store, object, NULL) != TIDE_OK)
             return;
     }
 }
@@ -355,8 +355,8 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
     const History__Manifest *foreign;
     const enum tide_err err = arena == NULL
                                   ? TIDE_ERR_NO_MEMORY
-                                  : tide__manifest_get(comparison->store, newest_of(comparison),
-                                                       arena, &foreign, comparison->diag);
+                                  : tide_manifest_get(comparison->store, newest_of(comparison),
+                                                      arena, &foreign, comparison->diag);
 
     if (err == TIDE_OK) {
         const struct writer_conflict conflict = {
@@ -438,8 +438,8 @@ static void update_age(const struct comparison *comparison, int64_t usable_ms)
 
     /* Time without a manifest does not count, because no other copy could have answered. A full
      * disk is the exception: it would otherwise stay full. */
-    if (known->id.number > 0 && (tide__manifest_id_compare(writer->last, known->id) == 0 ||
-                                 tide__manifest_id_compare(writer->no_room, known->id) == 0)) {
+    if (known->id.number > 0 && (tide_manifest_id_compare(writer->last, known->id) == 0 ||
+                                 tide_manifest_id_compare(writer->no_room, known->id) == 0)) {
         writer->age_ms += usable_ms - writer->credited_ms;
     } else {
         tide__writer_end_chain(writer);
@@ -457,8 +457,8 @@ static void update_age(const struct comparison *comparison, int64_t usable_ms)
 static enum tide_err comparison_begin(struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
-    enum tide_err err = tide__manifests_list(comparison->store, writer->shard,
-                                             &comparison->manifests, comparison->diag);
+    enum tide_err err = tide_manifests_list(comparison->store, writer->shard,
+                                            &comparison->manifests, comparison->diag);
 
     if (err != TIDE_OK)
         return err;

@@ -17,6 +17,7 @@
 #include "tide/base/worker.h"
 #include "tide/cluster/report.h"
 #include "tide/ingester/shard.h"
+#include "tide/manifest/manifest.h"
 #include "tide/raft/node.h"
 #include "tide/signal/block_name.h"
 #include "tide/signal/changes.h"
@@ -59,21 +60,12 @@ struct grace {
     _Atomic uint64_t samples;
 };
 
-/* The manifests of each shard are in a folder with its number below this one. */
-#define TIDE__MANIFEST_PREFIX "store/manifests/"
-
-/* Names a manifest of a shard; see docs/design/history.md. */
-struct manifest_id {
-    uint64_t number; /* From 1. 0: there is none. */
-    uint64_t chain;
-};
-
 /* How long a copy of a shard has to be the only writer of a store before it deletes anything. */
 #define TIDE__WRITER_AGE_MAX_MS INT64_C(3600000)
 
 /* The last manifest that a shard has written or adopted: the message history.LastManifest. */
 struct last_manifest {
-    struct manifest_id id;
+    struct tide_manifest_id id;
     int64_t writer_age_ms;
     uint64_t catalog_index, log_index;
 };

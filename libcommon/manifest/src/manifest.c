@@ -1,12 +1,16 @@
-/* The objects that hold manifests: their names, their encoding, and reading a chain of them. The
- * format is in docs/format/manifest.md. */
-#include "history_private.h"
+#include "tide/manifest/manifest.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/file.h"
+#include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
+#include "tide/cluster/settings.h"
+#include "tide/proto/proto.h"
+#include "tide/signal/routing.h"
+
+#include "history.pb-c.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,21 +28,21 @@
 
 /* ---- Names ---- */
 
-static const char *name_of(const struct manifest_object *object, char out[NAME_BYTES])
+static const char *name_of(const struct tide_manifest_object *object, char out[NAME_BYTES])
 {
-    snprintf(out, NAME_BYTES, TIDE__MANIFEST_PREFIX "%" PRIu32 "/%020" PRIu64 "-%016" PRIx64 ".%s",
+    snprintf(out, NAME_BYTES, TIDE_MANIFEST_PREFIX "%" PRIu32 "/%020" PRIu64 "-%016" PRIx64 ".%s",
              object->shard, object->id.number, object->id.chain,
              object->is_snapshot ? "snapshot" : "delta");
     return out;
 }
 
 /* Returns false unless the name is exactly one that name_of() writes. */
-static bool parse_name(const char *name, struct manifest_object *out)
+static bool parse_name(const char *name, struct tide_manifest_object *out)
 {
     char again[NAME_BYTES];
 
     /* NOLINTNEXTLINE(cert-err34-c): the comparison below finds any number that was misread. */
-    if (sscanf(name, TIDE__MANIFEST_PREFIX "%4" SCNu32 "/%20" SCNu64 "-%16" SCNx64, &out->shard,
+    if (sscanf(name, TIDE_MANIFEST_PREFIX "%4" SCNu32 "/%20" SCNu64 "-%16" SCNx64, &out->shard,
                &out->id.number, &out->id.chain) != 3)
         return false;
     out->is_snapshot = tide_slice_ends(tide_slice_str(name), TIDE_SLICE(".snapshot"));
@@ -46,7 +50,7 @@ static bool parse_name(const char *name, struct manifest_object *out)
            strcmp(name, name_of(out, again)) == 0;
 }
 
-int tide__manifest_id_compare(struct manifest_id a, struct manifest_id b)
+int tide_manifest_id_compare(struct tide_manifest_id a, struct tide_manifest_id b)
 {
     if (a.number != b.number)
         return a.number < b.number ? -1 : 1;
@@ -56,15 +60,15 @@ int tide__manifest_id_compare(struct manifest_id a, struct manifest_id b)
 /* ---- Listing ---- */
 
 struct listing {
-    struct manifest_list *out;
+    struct tide_manifest_list *out;
     enum tide_err err;
 };
 
 static bool see_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
     struct listing *listing = context;
-    struct manifest_list *out = listing->out;
-    struct manifest_object object;
+    struct tide_manifest_list *out = listing->out;
+    struct tide_manifest_object object;
 
     (void)size, (void)modified_ms;
     if (!parse_name(name, &object))
@@ -78,35 +82,36 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
 
 static int by_shard_and_id(const void *a, const void *b)
 {
-    const struct manifest_object *x = a, *y = b;
+    const struct tide_manifest_object *x = a, *y = b;
 
     if (x->shard != y->shard)
         return x->shard < y->shard ? -1 : 1;
-    return tide__manifest_id_compare(x->id, y->id);
+    return tide_manifest_id_compare(x->id, y->id);
 }
 
-enum tide_err tide__manifests_list(struct tide_objects *store, uint32_t shard,
-                                   struct manifest_list *out, struct tide_diag *diag)
+enum tide_err tide_manifests_list(struct tide_objects *store, uint32_t shard,
+                                  struct tide_manifest_list *out, struct tide_diag *diag)
 {
     struct listing listing = {out, TIDE_OK};
-    char prefix[NAME_BYTES] = TIDE__MANIFEST_PREFIX;
+    char prefix[NAME_BYTES] = TIDE_MANIFEST_PREFIX;
     enum tide_err err;
 
-    if (shard != TIDE__ALL_SHARDS)
-        snprintf(prefix, sizeof(prefix), TIDE__MANIFEST_PREFIX "%" PRIu32 "/", shard);
+    if (shard != TIDE_MANIFEST_ALL_SHARDS)
+        snprintf(prefix, sizeof(prefix), TIDE_MANIFEST_PREFIX "%" PRIu32 "/", shard);
     err = tide_objects_list(store, prefix, see_object, &listing, diag);
     tide_sort(out->list, out->count, sizeof(*out->list), by_shard_and_id);
     return err == TIDE_OK ? listing.err : err;
 }
 
-const struct manifest_object *tide__manifests_find_snapshot(const struct manifest_list *manifests,
-                                                            const struct manifest_object *last)
+const struct tide_manifest_object *
+tide_manifests_find_snapshot(const struct tide_manifest_list *manifests,
+                             const struct tide_manifest_object *last)
 {
     uint64_t wanted = last->id.number;
 
     TIDE_ASSERT(last >= manifests->list && last < manifests->list + manifests->count);
     for (size_t i = (size_t)(last - manifests->list) + 1; i-- > 0;) {
-        const struct manifest_object *object = &manifests->list[i];
+        const struct tide_manifest_object *object = &manifests->list[i];
 
         if (object->shard != last->shard || object->id.chain != last->id.chain)
             continue;
@@ -123,7 +128,7 @@ const struct manifest_object *tide__manifests_find_snapshot(const struct manifes
 
 /* Each manifest of a chain is needed to read the later ones. So an object has its content twice,
  * and a flipped bit costs nothing. */
-void tide__manifest_encode(const History__Manifest *manifest, struct tide_buf *out)
+void tide_manifest_encode(const History__Manifest *manifest, struct tide_buf *out)
 {
     struct tide_buf half = {0};
 
@@ -154,8 +159,8 @@ static bool read_half(struct tide_reader *object, size_t half_bytes, struct tide
     return true;
 }
 
-enum tide_err tide__manifest_decode(struct tide_slice bytes, struct tide_arena *arena,
-                                    const History__Manifest **out, struct tide_diag *diag)
+enum tide_err tide_manifest_decode(struct tide_slice bytes, struct tide_arena *arena,
+                                   const History__Manifest **out, struct tide_diag *diag)
 {
     struct tide_reader object = tide_reader(bytes);
     const History__Manifest *manifest;
@@ -194,8 +199,8 @@ static bool has_valid_routing(const History__Description *description, uint32_t 
     return true;
 }
 
-enum tide_err tide__manifest_description(const History__Manifest *snapshot,
-                                         struct tide_arena *arena, const History__Description **out)
+enum tide_err tide_manifest_description(const History__Manifest *snapshot, struct tide_arena *arena,
+                                        const History__Description **out)
 {
     enum tide_err err = TIDE_OK;
     const History__Description *description = tide_proto_read(
@@ -213,17 +218,17 @@ enum tide_err tide__manifest_description(const History__Manifest *snapshot,
 
 /* ---- One object ---- */
 
-enum tide_err tide__manifest_put(struct tide_objects *store, const History__Manifest *manifest,
-                                 const char *temp_path, uint64_t *bytes, struct tide_diag *diag)
+enum tide_err tide_manifest_put(struct tide_objects *store, const History__Manifest *manifest,
+                                const char *temp_path, uint64_t *bytes, struct tide_diag *diag)
 {
-    const struct manifest_object object = {.shard = manifest->shard,
-                                           .id = {manifest->id->number, manifest->id->chain},
-                                           .is_snapshot = manifest->description.len > 0};
+    const struct tide_manifest_object object = {.shard = manifest->shard,
+                                                .id = {manifest->id->number, manifest->id->chain},
+                                                .is_snapshot = manifest->description.len > 0};
     struct tide_buf encoded = {0};
     char name[NAME_BYTES];
     enum tide_err err;
 
-    tide__manifest_encode(manifest, &encoded);
+    tide_manifest_encode(manifest, &encoded);
     err = tide_buf_ok(&encoded);
     if (err == TIDE_OK)
         err = tide_file_save(temp_path, tide_buf_view(&encoded), diag);
@@ -235,7 +240,7 @@ enum tide_err tide__manifest_put(struct tide_objects *store, const History__Mani
     return err;
 }
 
-static enum tide_err download(struct tide_objects *store, const struct manifest_object *object,
+static enum tide_err download(struct tide_objects *store, const struct tide_manifest_object *object,
                               struct tide_buf *out, struct tide_diag *diag)
 {
     struct tide_blob blob;
@@ -253,14 +258,14 @@ static enum tide_err download(struct tide_objects *store, const struct manifest_
 }
 
 /* Decodes an object, and checks that it is the one that its name says. */
-static enum tide_err decode_named(const struct manifest_object *object, struct tide_slice bytes,
-                                  struct tide_arena *arena, const History__Manifest **out,
-                                  struct tide_diag *diag)
+static enum tide_err decode_named(const struct tide_manifest_object *object,
+                                  struct tide_slice bytes, struct tide_arena *arena,
+                                  const History__Manifest **out, struct tide_diag *diag)
 {
     struct tide_diag why = {{0}};
     const History__Manifest *manifest = NULL;
     char name[NAME_BYTES];
-    const enum tide_err err = tide__manifest_decode(bytes, arena, &manifest, &why);
+    const enum tide_err err = tide_manifest_decode(bytes, arena, &manifest, &why);
 
     if (manifest == NULL)
         return tide_diag_err(diag, err, "%s: %s", name_of(object, name), why.text);
@@ -273,9 +278,9 @@ static enum tide_err decode_named(const struct manifest_object *object, struct t
     return TIDE_OK;
 }
 
-enum tide_err tide__manifest_get(struct tide_objects *store, const struct manifest_object *object,
-                                 struct tide_arena *arena, const History__Manifest **out,
-                                 struct tide_diag *diag)
+enum tide_err tide_manifest_get(struct tide_objects *store,
+                                const struct tide_manifest_object *object, struct tide_arena *arena,
+                                const History__Manifest **out, struct tide_diag *diag)
 {
     struct tide_buf bytes = {0};
     enum tide_err err = download(store, object, &bytes, diag);
@@ -286,8 +291,9 @@ enum tide_err tide__manifest_get(struct tide_objects *store, const struct manife
     return err;
 }
 
-enum tide_err tide__manifest_remove(struct tide_objects *store,
-                                    const struct manifest_object *object, struct tide_diag *diag)
+enum tide_err tide_manifest_remove(struct tide_objects *store,
+                                   const struct tide_manifest_object *object,
+                                   struct tide_diag *diag)
 {
     char name[NAME_BYTES];
 
@@ -298,7 +304,7 @@ enum tide_err tide__manifest_remove(struct tide_objects *store,
 
 struct fetched {
     struct tide_objects *store;
-    struct manifest_object object;
+    struct tide_manifest_object object;
     struct tide_buf bytes;
     enum tide_err err;
     struct tide_diag diag;
@@ -312,8 +318,13 @@ static bool fetch_one(void *context, size_t i)
     return true;
 }
 
-static enum tide_err apply_fetched(struct chain *chain, const struct fetched *fetched,
-                                   struct tide_diag *diag)
+struct receiver {
+    tide_manifest_sink sink;
+    void *context;
+};
+
+static enum tide_err deliver(const struct receiver *receiver, const struct fetched *fetched,
+                             struct tide_diag *diag)
 {
     const History__Manifest *manifest = NULL;
     struct tide_arena *arena;
@@ -326,19 +337,18 @@ static enum tide_err apply_fetched(struct chain *chain, const struct fetched *fe
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = decode_named(&fetched->object, tide_buf_view(&fetched->bytes), arena, &manifest, diag);
-    if (manifest != NULL && fetched->object.is_snapshot)
-        err = tide__manifest_description(manifest, chain->arena, &chain->description);
-    if (manifest != NULL && err == TIDE_OK)
-        err = tide__history_apply(&chain->history, manifest);
+    if (manifest != NULL)
+        err = receiver->sink(receiver->context, manifest);
     tide_arena_free(arena);
     if (err != TIDE_OK)
         tide_diag_set(diag, "%s: %s", name_of(&fetched->object, name), tide_err_text(err));
     return err;
 }
 
-/* Fetches the manifests of a chain with so many numbers from `first` on, and applies them. */
-static enum tide_err read_batch(struct tide_objects *store, const struct manifest_object *snapshot,
-                                uint64_t first, size_t count, struct chain *chain,
+/* Fetches the manifests of a chain with so many numbers from `first` on, and delivers them. */
+static enum tide_err read_batch(struct tide_objects *store,
+                                const struct tide_manifest_object *snapshot, uint64_t first,
+                                size_t count, const struct receiver *receiver,
                                 struct tide_diag *diag)
 {
     struct fetched *batch = tide_mem_array(count, sizeof(*batch));
@@ -348,31 +358,32 @@ static enum tide_err read_batch(struct tide_objects *store, const struct manifes
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
         batch[i].store = store;
-        batch[i].object = (struct manifest_object){.shard = snapshot->shard,
-                                                   .id = {first + i, snapshot->id.chain},
-                                                   .is_snapshot = first + i == snapshot->id.number};
+        batch[i].object =
+            (struct tide_manifest_object){.shard = snapshot->shard,
+                                          .id = {first + i, snapshot->id.chain},
+                                          .is_snapshot = first + i == snapshot->id.number};
     }
     tide_thread_parallel_for(&tide_thread_pool_io, count, fetch_one, batch);
     for (size_t i = 0; i < count; i++) {
         if (err == TIDE_OK)
-            err = apply_fetched(chain, &batch[i], diag);
+            err = deliver(receiver, &batch[i], diag);
         tide_buf_deinit(&batch[i].bytes);
     }
     tide_mem_free(batch);
     return err;
 }
 
-enum tide_err tide__chain_read(struct tide_objects *store, const struct manifest_list *manifests,
-                               const struct manifest_object *last, struct chain *out,
-                               struct tide_diag *diag)
+enum tide_err tide_manifests_read_chain(struct tide_objects *store,
+                                        const struct tide_manifest_list *manifests,
+                                        const struct tide_manifest_object *last,
+                                        tide_manifest_sink sink, void *context,
+                                        struct tide_diag *diag)
 {
-    const struct manifest_object *snapshot = tide__manifests_find_snapshot(manifests, last);
+    const struct tide_manifest_object *snapshot = tide_manifests_find_snapshot(manifests, last);
+    const struct receiver receiver = {sink, context};
     char name[NAME_BYTES];
     enum tide_err err = TIDE_OK;
 
-    *out = (struct chain){.last = *last, .arena = tide_arena_new(0)};
-    if (out->arena == NULL)
-        return TIDE_ERR_NO_MEMORY;
     if (snapshot == NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a manifest before %s is missing",
                              name_of(last, name));
@@ -381,15 +392,7 @@ enum tide_err tide__chain_read(struct tide_objects *store, const struct manifest
         const uint64_t left = last->id.number - number + 1;
 
         err = read_batch(store, snapshot, number, left < FETCHES_MAX ? (size_t)left : FETCHES_MAX,
-                         out, diag);
+                         &receiver, diag);
     }
-    TIDE_ASSERT(err != TIDE_OK || out->description != NULL);
     return err;
-}
-
-void tide__chain_deinit(struct chain *chain)
-{
-    tide__history_deinit(&chain->history);
-    tide_arena_free(chain->arena);
-    chain->arena = NULL;
 }

@@ -1,0 +1,37 @@
+/* Reads a chain of manifests into the history that it describes. */
+#include "history_private.h"
+
+#include "tide/base/assert.h"
+
+/* Implements tide_manifest_sink. */
+static enum tide_err apply(void *context, const History__Manifest *manifest)
+{
+    struct chain *chain = context;
+    enum tide_err err = TIDE_OK;
+
+    if (manifest->description.len > 0)
+        err = tide_manifest_description(manifest, chain->arena, &chain->description);
+    return err == TIDE_OK ? tide__history_apply(&chain->history, manifest) : err;
+}
+
+enum tide_err tide__chain_read(struct tide_objects *store,
+                               const struct tide_manifest_list *manifests,
+                               const struct tide_manifest_object *last, struct chain *out,
+                               struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    *out = (struct chain){.last = *last, .arena = tide_arena_new(0)};
+    if (out->arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_manifests_read_chain(store, manifests, last, apply, out, diag);
+    TIDE_ASSERT(err != TIDE_OK || out->description != NULL);
+    return err;
+}
+
+void tide__chain_deinit(struct chain *chain)
+{
+    tide__history_deinit(&chain->history);
+    tide_arena_free(chain->arena);
+    chain->arena = NULL;
+}

@@ -1,0 +1,1 @@
+tide_library(manifest DEPS base proto signal object cluster)
