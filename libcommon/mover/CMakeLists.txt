@@ -1,0 +1,1 @@
+tide_library(mover DEPS base signal object)
