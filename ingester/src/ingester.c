@@ -250,6 +250,7 @@ static void destroy(struct tide_ingester *ingester)
     tide__replicas_free(ingester);
     tide__quotas_free(ingester);
     tide__signals_close(ingester);
+    tide_split_table_free(ingester->splits);
     pthread_rwlock_destroy(&ingester->shards_lock);
     pthread_rwlock_destroy(&ingester->publish_lock);
     pthread_mutex_destroy(&ingester->drained_lock);
@@ -283,8 +284,10 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
 {
     enum tide_err err;
 
-    ingester->initial_count = ingester->options.shard_count;
+    if (!ingester->is_attached)
+        ingester->initial_count = ingester->options.shard_count;
     atomic_store(&ingester->shard_count, ingester->options.shard_count);
+    atomic_store(&ingester->complete_count, ingester->options.shard_count);
     err = tide__shards_open(ingester, diag);
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->options.shard_count; i++) {
         if (tide__shard_settings_differ(ingester->shards[i]))
@@ -381,6 +384,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
         tide_mem_array(options->cluster != NULL ? TIDE_SHARDS_MAX : options->shard_count,
                        sizeof(struct tide_shard *));
     if (ingester->data_dir == NULL || ingester->shards == NULL ||
+        tide_split_table_new(&ingester->splits) != TIDE_OK ||
         tide__desired_settings_set(ingester, options) != TIDE_OK) {
         destroy(ingester);
         return TIDE_ERR_NO_MEMORY;

@@ -8,7 +8,9 @@ import history
 import object_store
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
-from tiers import ALL, OLD_MS, admin, counts, flush, write
+from moving import collect_garbage
+from tidemark import Tidemark
+from tiers import ALL, OLD_MS, admin, counts, flush, names, write
 from waiting import eventually, wait_until
 
 S3 = "s3: {endpoint: 'http://127.0.0.1:%d', access_key_id: 'test:tester', secret_access_key: testing}"
@@ -58,6 +60,32 @@ class Attach(unittest.TestCase):
             new.compare_digests()
             history.check(node)
             self.assertEqual((counts(node, tenant="b"), counts(node, OLD_MS + 5000, "b")), (ALL, ALL))
+
+    def test_a_single_process_serves_the_store_of_a_cluster_with_splits(self):
+        store = self.folder()
+        more = tiers.SETTINGS + "blocks: {store: '%s'}\n" % store
+        with cluster_of(1, ONLY_LOAD_OF_TEST + more, shards=1, replication=1) as old:
+            node = nodes(old)[0]
+            history.fill(node)
+            for shard in "0", "1":
+                wait_until(lambda: old.cli("split", shard, "--wait", check=False)[0] == 0)
+            flush(node)
+            node.kill()
+        shared = names(store)
+
+        with Tidemark(config="self_scrape: {interval: 0s}\n" + more) as alone:
+            history.check(alone.wait_for("/-/ready"))
+            write(alone, OLD_MS + 5000)
+            alone.kill()
+            alone.start().wait_for("/-/ready")
+            self.assertEqual(counts(alone, OLD_MS + 5000), ALL)
+            # The shards agree on when the last of them has given up a block that they shared.
+            admin(alone, "compact?wait=true")
+            wait_until(lambda: collect_garbage(alone) or shared - names(store))
+            alone.stop()
+            alone.start().wait_for("/-/ready")
+            history.check(alone)
+            self.assertEqual(counts(alone, OLD_MS + 5000), ALL)
 
     def test_recover_creates_lost_shards_again(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()

@@ -72,13 +72,7 @@ enum tide_err attach_standalone(const struct tide_config *config, uint32_t *shar
     err = describe(config, &store, diag);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
-    if (store.shard_count > store.initial_count)
-        err = tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                            "the object store has shards that were split, which only a cluster can "
-                            "serve: start with --seeds; one node with "
-                            "cluster.replication_factor: 1 is enough");
-    else
-        err = tide_ingester_attach_dir(config->data_dir, &store, diag);
+    err = tide_ingester_attach_dir(config->data_dir, &store, diag);
     *shard_count = store.shard_count;
     tide_store_description_deinit(&store);
     return err;

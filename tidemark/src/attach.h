@@ -8,7 +8,7 @@
 
 /* Prepares the data directory of a single process, if it is new and the stores have manifests. Sets
  * *shard_count to that of an attached directory, and leaves it alone otherwise. Errors with diag:
- * TIDE_ERR_UNSUPPORTED, the store has split shards; those of attach_describe() and of files. */
+ * those of attach_describe() and tide_ingester_attach_dir(). */
 TIDE_CHECK_RESULT enum tide_err attach_standalone(const struct tide_config *config,
                                                   uint32_t *shard_count, struct tide_diag *diag);
 

@@ -385,6 +385,8 @@ void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
 
         /* An attached store has its own number of shards. */
         cluster_settings->routing = sink->routing(sink->context);
+    } else if (!cluster_settings->own->in_cluster) { /* The splits are freed with the ingester. */
+        cluster_settings->routing = tide_routing_initial(cluster_settings->routing.initial_count);
     }
     if (ingester != NULL && cluster_settings->owned) {
         /* The settings may have changed while the ingester was opened. */

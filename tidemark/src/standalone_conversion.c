@@ -110,8 +110,14 @@ enum tide_err standalone_convert(const struct tide_config *config, struct tide_r
 
     if (err != TIDE_OK || dir.shard_count == 0)
         return err;
-    err = config->bootstrap ? convert(config, &dir, env, stop, &cause)
-                            : tide_diag_err(&cause, TIDE_ERR_INVALID, "cluster.bootstrap is false");
+    if (!config->bootstrap)
+        err = tide_diag_err(&cause, TIDE_ERR_INVALID, "cluster.bootstrap is false");
+    else if (dir.has_splits)
+        err = tide_diag_err(&cause, TIDE_ERR_INVALID,
+                            "it was attached to a store with split shards: flush and stop it, and "
+                            "attach the cluster to that store (docs/disaster-recovery.md)");
+    else
+        err = convert(config, &dir, env, stop, &cause);
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "tidemark",
                  "converted the directory of a standalone process; it is node 1 of a new cluster",

@@ -123,18 +123,13 @@ static void skip_tombstone(void *context, const struct tide_tombstone *tombstone
 static enum listing list_shard(struct round *round, uint32_t shard)
 {
     const struct tide_catalog_sink sink = {round, add_block, skip_tombstone};
-    const struct replicas *replicas = round->ingester->replicas;
     struct tide_diag diag = {{0}};
-    uint64_t index;
     uint32_t epoch;
     enum tide_err err;
 
     if (tide_worker_stopping(round->ingester->size_worker))
         return LISTING_FAILED;
-    err = replicas == NULL
-              ? tide__catalog_list_led(round->ingester, shard, &sink, NULL, &index, &diag)
-              : replicas->cluster.list_blocks(replicas->cluster.context, shard, &sink, NULL, &epoch,
-                                              &diag);
+    err = tide__history_list_blocks(round->ingester, shard, &sink, NULL, &epoch, &diag);
     if (err == TIDE_OK)
         return LISTED;
     tide_log(TIDE_LOG_WARN, "ingester",
@@ -222,7 +217,7 @@ static void run_round(struct tide_ingester *ingester)
     struct round round = {.ingester = ingester, .routing = tide_ingester_routing(ingester)};
 
     /* Until a split is complete, the parent may still list the blocks of the new shard. */
-    if (ingester->replicas != NULL && ingester->complete_count < round.routing.shard_count)
+    if (ingester->complete_count < round.routing.shard_count)
         round.routing.shard_count = ingester->complete_count;
     for (uint32_t i = 0; i < round.routing.shard_count; i++)
         find_limits(&round, i);

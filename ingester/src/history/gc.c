@@ -161,16 +161,6 @@ bool tide__gc_is_urgent(struct shard_state *state)
     return is_urgent;
 }
 
-void tide__gc_list_pending(const struct shard_state *state, const struct tide_catalog_sink *sink)
-{
-    for (size_t i = 0; i < state->marked.count; i++) {
-        const struct block *block = state->marked.list[i];
-
-        if (block->mark.state != MARK_DELETED && !atomic_load(&block->is_due))
-            sink->block(sink->context, &block->entry);
-    }
-}
-
 bool tide__listing_has(const struct store_listing *listing, struct tide_slice name)
 {
     const uint64_t hash = tide_hash64(name, 0);

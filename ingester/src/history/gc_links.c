@@ -39,7 +39,7 @@ struct links {
 
 struct links *tide__links_new(struct tide_ingester *ingester, const _Atomic bool *stop)
 {
-    struct links *links = ingester->replicas == NULL ? NULL : tide_mem_new(sizeof(*links));
+    struct links *links = tide_mem_new(sizeof(*links));
     const uint32_t complete_count = ingester->complete_count;
 
     if (links == NULL)
@@ -93,7 +93,6 @@ static void skip_tombstone(void *context, const struct tide_tombstone *tombstone
 
 static enum listing list_shard(struct links *links, uint32_t shard)
 {
-    const struct tide_ingester_cluster *cluster = &links->ingester->replicas->cluster;
     const struct tide_catalog_sink live = {links, add_live, skip_tombstone};
     const struct tide_catalog_sink pending = {links, add_pending, skip_tombstone};
     const int64_t began_ms = tide_clock_mono_ms();
@@ -101,13 +100,14 @@ static enum listing list_shard(struct links *links, uint32_t shard)
     uint32_t epoch = 0;
     enum tide_err err;
 
-    if (*links->stop || links->failed_ms >= FAILED_MS_MAX ||
-        cluster->leader(cluster->context, shard) == 0)
+    if (*links->stop || links->failed_ms >= FAILED_MS_MAX)
         return LISTING_FAILED;
     links->listed_shard = shard;
-    err = cluster->list_blocks(cluster->context, shard, &live, &pending, &epoch, &diag);
+    err = tide__history_list_blocks(links->ingester, shard, &live, &pending, &epoch, &diag);
     if (err == TIDE_OK)
         return epoch == tide_routing_epoch(&links->routing, shard) ? LISTED : LISTING_FAILED;
+    if (err == TIDE_ERR_NOT_LEADER)
+        return LISTING_FAILED;
     links->failed_ms += tide_clock_mono_ms() - began_ms;
     tide_log(TIDE_LOG_WARN, "ingester",
              "failed to list the blocks of a shard; unused objects of its tenants stay for now",

@@ -150,6 +150,48 @@ struct shard_state *tide__history_led_state(struct tide_ingester *ingester, uint
     return state;
 }
 
+void tide__gc_list_pending(const struct shard_state *state, const struct tide_catalog_sink *sink)
+{
+    for (size_t i = 0; i < state->marked.count; i++) {
+        const struct block *block = state->marked.list[i];
+
+        if (block->mark.state != MARK_DELETED && !atomic_load(&block->is_due))
+            sink->block(sink->context, &block->entry);
+    }
+}
+
+enum tide_err tide__history_list_blocks(struct tide_ingester *ingester, uint32_t shard,
+                                        const struct tide_catalog_sink *live,
+                                        const struct tide_catalog_sink *pending,
+                                        uint32_t *routing_epoch, struct tide_diag *diag)
+{
+    struct shard_state *state = NULL;
+    enum tide_err err;
+
+    if (ingester->replicas != NULL) {
+        const struct tide_ingester_cluster *cluster = &ingester->replicas->cluster;
+
+        if (cluster->leader(cluster->context, shard) == 0)
+            return tide_diag_err(diag, TIDE_ERR_NOT_LEADER, "shard %u has no leader", shard);
+        return cluster->list_blocks(cluster->context, shard, live, pending, routing_epoch, diag);
+    }
+    err = tide__confirmed_state(ingester, shard, &state, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (atomic_load(&state->is_attaching)) {
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is attaching", shard);
+    } else {
+        pthread_rwlock_rdlock(&state->lock);
+        tide__catalog_list(&state->blocks, live);
+        if (pending != NULL)
+            tide__gc_list_pending(state, pending);
+        *routing_epoch = tide__state_last_child(state);
+        pthread_rwlock_unlock(&state->lock);
+    }
+    tide__state_unref(state);
+    return err;
+}
+
 enum tide_err tide__history_propose(struct tide_ingester *ingester, uint32_t id, uint8_t kind,
                                     const void *message)
 {

@@ -77,6 +77,14 @@ TIDE_CHECK_RESULT enum tide_err tide__history_copy(struct shard_state *state, ui
 /* Returns the state of a shard, with a reference for the caller, if this node takes itself for its
  * leader. Returns NULL otherwise. */
 struct shard_state *tide__history_led_state(struct tide_ingester *ingester, uint32_t shard);
+/* Gives sink the marked blocks whose objects the shard still needs. Under state->lock. */
+void tide__gc_list_pending(const struct shard_state *state, const struct tide_catalog_sink *sink);
+/* Gets the live blocks of any shard from its leader, and those of tide__gc_list_pending() unless
+ * `pending` is NULL. Errors with diag: TIDE_ERR_NOT_LEADER, it has none; TIDE_ERR_UNAVAILABLE, it
+ * is attaching or does not respond. */
+TIDE_CHECK_RESULT enum tide_err tide__history_list_blocks(
+    struct tide_ingester *ingester, uint32_t shard, const struct tide_catalog_sink *live,
+    const struct tide_catalog_sink *pending, uint32_t *routing_epoch, struct tide_diag *diag);
 /* Proposes an item to a shard, and waits for it. Errors: TIDE_ERR_NOT_LEADER; those of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *ingester,
                                                       uint32_t shard, uint8_t kind,
@@ -221,7 +229,7 @@ void tide__writer_end_chain(struct manifest_writer *writer);
 
 /* What one sweep has learned about the blocks of other shards. Threads: one at a time. */
 struct links;
-/* Returns NULL without a cluster, or if there is no memory. The functions below allow that. */
+/* Returns NULL if there is no memory. The functions below allow that. */
 struct links *tide__links_new(struct tide_ingester *ingester, const _Atomic bool *stop);
 void tide__links_free(struct links *links);
 enum link_use {
@@ -287,8 +295,6 @@ TIDE_CHECK_RESULT enum tide_err tide__gc_finalize(struct gc_run *run);
 TIDE_CHECK_RESULT enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag);
 /* Returns whether the final marks of a shard take much space in the hot store. */
 bool tide__gc_is_urgent(struct shard_state *state);
-/* Gives sink the marked blocks whose objects the shard still needs. Under state->lock. */
-void tide__gc_list_pending(const struct shard_state *state, const struct tide_catalog_sink *sink);
 
 /* ---- sweep.c ---- */
 

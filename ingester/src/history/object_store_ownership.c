@@ -104,20 +104,6 @@ static void skip_tombstone(void *context, const struct tide_tombstone *tombstone
     (void)context, (void)tombstone;
 }
 
-static enum tide_err list_own(struct tide_ingester *ingester, uint32_t shard,
-                              const struct tide_catalog_sink *sink)
-{
-    struct shard_state *state = tide__history_led_state(ingester, shard);
-
-    if (state == NULL)
-        return TIDE_ERR_NOT_LEADER;
-    pthread_rwlock_rdlock(&state->lock);
-    tide__catalog_list(&state->blocks, sink);
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
-    return TIDE_OK;
-}
-
 /* Sets *found if any shard lists a cold block. Errors: TIDE_ERR_NOT_LEADER, this node does not lead
  * shard 0; those of listing. */
 static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found)
@@ -133,9 +119,7 @@ static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found
         struct tide_diag unused = {{0}};
         uint32_t epoch;
 
-        err = replicas == NULL ? list_own(ingester, i, &sink)
-                               : replicas->cluster.list_blocks(replicas->cluster.context, i, &sink,
-                                                               NULL, &epoch, &unused);
+        err = tide__history_list_blocks(ingester, i, &sink, NULL, &epoch, &unused);
     }
     return err;
 }

@@ -465,8 +465,6 @@ enum tide_err tide__replicas_new(struct tide_ingester *ingester,
     pthread_mutex_init(&replicas->lock, NULL);
     pthread_mutex_init(&replicas->fetch_lock, NULL);
     ingester->replicas = replicas;
-    if (tide_split_table_new(&ingester->splits) != TIDE_OK)
-        return TIDE_ERR_NO_MEMORY;
     return tide__map_version_read(ingester, &replicas->seen_version, diag);
 }
 
@@ -525,7 +523,6 @@ void tide__replicas_free(struct tide_ingester *ingester)
     tide_cluster_map_free(replicas->map);
     tide_mem_free(replicas->slots);
     tide_mem_free(replicas->transfers);
-    tide_split_table_free(ingester->splits);
     pthread_mutex_destroy(&replicas->lock);
     pthread_mutex_destroy(&replicas->fetch_lock);
     tide_mem_free(replicas);

@@ -98,7 +98,6 @@ struct replicas {
 
 /* ---- standalone_open.c ---- */
 
-#define TIDE__SHARDS_MAX_STANDALONE 1024u
 /* Opens all shards of a process without a cluster in parallel, and waits until they can be used. */
 TIDE_CHECK_RESULT enum tide_err tide__shards_open(struct tide_ingester *ingester,
                                                   struct tide_diag *diag);

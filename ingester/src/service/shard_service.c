@@ -264,7 +264,7 @@ static enum tide_err execute(void *ingester, const Shard__Request *request,
 struct tide_shard_client tide_ingester_shard_client(struct tide_ingester *ingester)
 {
     return (struct tide_shard_client){
-        .shard_count = ingester->shard_count, .context = ingester, .handle = execute};
+        .routing = tide_ingester_routing(ingester), .context = ingester, .handle = execute};
 }
 
 /* ---- The service ---- */

@@ -93,6 +93,68 @@ enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
     return tide_format_check(out->level, dir, program, diag);
 }
 
+/* ---- The splits that an attached directory has inherited ---- */
+
+#define ATTACHED_HEADER "tidemark-attached 1\n"
+#define ATTACHED_BYTES_MAX (TIDE_SHARDS_MAX * 32u)
+
+static enum tide_err attached_write(const char *dir, const struct tide_store_description *store,
+                                    struct tide_diag *diag)
+{
+    struct tide_buf text = {0};
+    char path[4096];
+    enum tide_err err;
+
+    snprintf(path, sizeof(path), "%s/attached", dir);
+    tide_buf_str(&text, ATTACHED_HEADER);
+    for (uint32_t i = 0; i < store->shard_count - store->initial_count; i++)
+        tide_buf_printf(&text, "split %u %016llx\n", store->splits[i].parent,
+                        (unsigned long long)store->splits[i].position);
+    err = tide_file_save_checksummed(path, &text, diag);
+    tide_buf_deinit(&text);
+    return err;
+}
+
+/* Adds the splits in the lines, which have created the last shards, to the ingester's table. */
+static bool add_splits(struct tide_ingester *ingester, const char *lines)
+{
+    const uint32_t shard_count = ingester->options.shard_count;
+    uint32_t count = 0;
+
+    for (const char *at = lines; *at != '\0'; at++)
+        count += *at == '\n';
+    if (count >= shard_count)
+        return false;
+    ingester->initial_count = shard_count - count;
+    for (uint32_t shard = ingester->initial_count; shard < shard_count; shard++) {
+        unsigned long long position;
+        unsigned parent;
+
+        /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
+        if (sscanf(lines, "split %9u %16llx", &parent, &position) != 2 || parent >= shard)
+            return false;
+        tide_split_table_add(ingester->splits, shard, (struct tide_split){parent, position});
+        lines = strchr(lines, '\n') + 1;
+    }
+    return true;
+}
+
+static enum tide_err attached_read(struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    const struct tide_slice header = TIDE_SLICE(ATTACHED_HEADER);
+    struct tide_buf text = {0};
+    char path[4096];
+    enum tide_err err;
+
+    snprintf(path, sizeof(path), "%s/attached", ingester->data_dir);
+    err = tide_file_read_checksummed(path, ATTACHED_BYTES_MAX, &text, diag);
+    if (err == TIDE_OK && (!tide_slice_starts(tide_buf_view(&text), header) ||
+                           !add_splits(ingester, (const char *)text.ptr + header.len)))
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the splits do not fit the shards", path);
+    tide_buf_deinit(&text);
+    return err;
+}
+
 /* ---- What may never change about the directory ---- */
 
 /* number: the node of a member, or the shard count of a standalone process. */
@@ -191,7 +253,7 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
             file.number, expected);
     ingester->identity_seed = file.seed;
     ingester->is_attached = cluster == NULL && has_file(dir, "attached");
-    return TIDE_OK;
+    return ingester->is_attached ? attached_read(ingester, diag) : TIDE_OK;
 }
 
 /* ---- The ownership marker of the object store ---- */
@@ -237,9 +299,14 @@ enum tide_err tide_ingester_attach_dir(const char *dir,
                                        const struct tide_store_description *description,
                                        struct tide_diag *diag)
 {
-    enum tide_err err = tide__text_write(dir, "attached", "", diag);
+    enum tide_err err;
 
-    TIDE_ASSERT(description->shard_count == description->initial_count);
+    if (description->shard_count > TIDE__SHARDS_MAX_STANDALONE)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                             "the object store has %u shards, and a process without a cluster can "
+                             "have %u: start with --seeds",
+                             description->shard_count, TIDE__SHARDS_MAX_STANDALONE);
+    err = attached_write(dir, description, diag);
     if (err == TIDE_OK && description->store_mark != 0)
         err = store_mark_write(dir, description->store_mark, diag);
     if (err == TIDE_OK)
@@ -248,6 +315,20 @@ enum tide_err tide_ingester_attach_dir(const char *dir,
 }
 
 /* ---- From a standalone process to a cluster ---- */
+
+static bool has_splits(const char *dir)
+{
+    struct tide_buf text = {0};
+    char path[4096];
+    bool has;
+
+    snprintf(path, sizeof(path), "%s/attached", dir);
+    /* A damaged file may have had some. */
+    has = tide_file_read_checksummed(path, ATTACHED_BYTES_MAX, &text, NULL) != TIDE_ERR_NOT_FOUND &&
+          !tide_slice_eq(tide_buf_view(&text), TIDE_SLICE(ATTACHED_HEADER));
+    tide_buf_deinit(&text);
+    return has;
+}
 
 enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_dir *out,
                                         struct tide_diag *diag)
@@ -263,7 +344,8 @@ enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_
     *out = (struct tide_standalone_dir){.shard_count = file.number,
                                         .format_level = format.level,
                                         .identity_seed = file.seed,
-                                        .is_attached = has_file(dir, "attached")};
+                                        .is_attached = has_file(dir, "attached"),
+                                        .has_splits = has_splits(dir)};
     return err == TIDE_OK || err == TIDE_END ? store_mark_read(dir, &out->store_mark, diag) : err;
 }
 

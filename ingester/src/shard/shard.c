@@ -6,6 +6,25 @@
 
 /* ---- Life ---- */
 
+/* Sets what a shard owns until a checkpoint or a split says otherwise. */
+static void set_first_range(struct tide_shard *shard)
+{
+    const struct tide_ingester *ingester = shard->ingester;
+    struct shard_state *state = shard->state;
+
+    if (ingester->is_attached) { /* The splits were made before its log began. */
+        const struct tide_routing routing = {ingester->splits, ingester->initial_count,
+                                             ingester->options.shard_count};
+
+        state->range = tide_routing_range(&routing, shard->id);
+        state->routing_epoch = tide_routing_epoch(&routing, shard->id);
+    } else if (shard->id < ingester->initial_count) {
+        state->range = tide_shard_range_initial(shard->id, ingester->initial_count);
+    } else { /* It begins with a checkpoint, and owns nothing before it has that. */
+        state->range = (struct tide_shard_range){.keys = TIDE_KEYS_NONE};
+    }
+}
+
 enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struct tide_shard **out)
 {
     struct tide_shard *shard = tide_mem_new(sizeof(*shard));
@@ -23,11 +42,8 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     pthread_mutex_init(&shard->files_lock, NULL);
     pthread_mutex_init(&shard->weigh_lock, NULL);
     err = tide__state_new(ingester, &shard->state);
-    /* Other shards begin with a checkpoint, and own nothing before they have it. */
     if (err == TIDE_OK)
-        shard->state->range = id < ingester->initial_count
-                                  ? tide_shard_range_initial(id, ingester->initial_count)
-                                  : (struct tide_shard_range){.keys = TIDE_KEYS_NONE};
+        set_first_range(shard);
     for (size_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (ingester->options.signals.of[i] != NULL)
             err = ingester->options.signals.of[i]->applier_new(ingester->contexts[i], shard,

@@ -390,7 +390,7 @@ struct tide_ingester {
      * split off. The next two are set before it. */
     _Atomic uint32_t shard_count;
     uint32_t initial_count;
-    struct tide_split_table *splits; /* NULL without a cluster. */
+    struct tide_split_table *splits; /* Without a cluster, only those of an attached store. */
     _Atomic uint32_t complete_count; /* shard_count without a shard that is being split off. */
     struct tide_worker *splitter;    /* Replaces retired states. NULL without a cluster. */
     _Atomic uint32_t local_count;    /* The shards that are here. Relaxed: a hint. */
@@ -456,6 +456,7 @@ TIDE_CHECK_RESULT enum tide_err tide__data_dir_open(struct tide_ingester *ingest
 /* The text files of the data directory have a line with their name and version, then lines of a key
  * and a value, then a checksum. */
 #define TIDE__TEXT_BYTES 4096u
+#define TIDE__SHARDS_MAX_STANDALONE 1024u
 /* Replaces the file DATA/name. */
 TIDE_CHECK_RESULT enum tide_err tide__text_write(const char *dir, const char *name,
                                                  const char *lines, struct tide_diag *diag);

@@ -154,8 +154,7 @@ enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard
 
 struct tide_routing tide_shard_client_routing(const struct tide_shard_client *client)
 {
-    return client->view == NULL ? tide_routing_initial(client->shard_count)
-                                : tide_cluster_view_routing(client->view);
+    return client->view == NULL ? client->routing : tide_cluster_view_routing(client->view);
 }
 
 uint32_t tide_shard_client_count(const struct tide_shard_client *client)

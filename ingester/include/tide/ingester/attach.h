@@ -18,7 +18,7 @@ TIDE_CHECK_RESULT enum tide_err tide_store_describe(struct tide_objects *hot,
                                                     struct tide_diag *diag);
 
 /* Prepares the new data directory of a process without a cluster, so that its shards adopt the
- * manifests. The store must have no splits. Errors with diag: those of files. */
+ * manifests. Errors with diag: TIDE_ERR_UNSUPPORTED, there are too many shards; those of files. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_attach_dir(const char *dir, const struct tide_store_description *description,
                          struct tide_diag *diag);

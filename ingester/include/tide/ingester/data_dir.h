@@ -16,6 +16,7 @@ struct tide_standalone_dir {
     uint64_t store_mark; /* 0: it has never used a block store. */
     bool is_new;         /* No process has used it yet. */
     bool is_attached; /* It began on an existing object store, which has decided its shard count. */
+    bool has_splits;  /* Some of the shards in that store had been split. */
 };
 
 /* Checks the directory as far as that does not depend on a node number. Call it before joining: a

@@ -37,7 +37,7 @@ tide_shard_call_leader(struct tide_cluster_view *view, const struct Shard__Reque
 /* Reaches all shards, either in a cluster or in this process. */
 struct tide_shard_client {
     struct tide_cluster_view *view; /* NULL without a cluster. The other members are set then. */
-    uint32_t shard_count;
+    struct tide_routing routing;
     void *context;
     /* Executes a request, and appends the encoded response. */
     enum tide_err (*handle)(void *context, const struct Shard__Request *request,
