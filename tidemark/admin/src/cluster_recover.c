@@ -1,5 +1,9 @@
 #include "tide/admin/cluster_recover.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/rfc3339.h"
+#include "tide/shardrpc/client.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,6 +12,9 @@
 #define LEAD_MS 30000
 #define LEAD_AGAIN_MS 5000
 #define ORDER_MS 60000
+/* Limit for all shards that are created again to read their manifests. */
+#define ATTACH_MS 60000
+#define ATTACH_POLL_MS 200
 
 static void print_shard(uint32_t shard)
 {
@@ -45,10 +52,73 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
             "\nNothing was changed. With --force, each of these replicas becomes the only member "
             "of its Raft group.\n"
             "- Samples that only the lost nodes had are lost, usually the most recent ones.\n"
-            "- A shard that is created again has only the blocks that are in a bucket or a shared "
-            "directory.\n"
+            "- A shard that is created again has only the blocks that are in a bucket, in a shared "
+            "directory, or on the remaining disks.\n"
             "- The lost nodes are decommissioned. Never start them again with their old disks.\n");
 }
+
+/* ---- What is missing ---- */
+
+/* Implements tide_catalog_sink.block. The context has the newest time of each signal. */
+static void note_newest(void *context, const struct tide_block_entry *block)
+{
+    int64_t *newest_ms = context;
+
+    if (block->signal < TIDE_SIGNALS && block->max_ms > newest_ms[block->signal])
+        newest_ms[block->signal] = block->max_ms;
+}
+
+static void skip_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    (void)context, (void)tombstone;
+}
+
+/* Prints from when on a shard that was created again lacks data. */
+static void print_missing(struct tide_cluster_view *view, uint32_t shard, int64_t until_ms)
+{
+    const struct tide_cluster_catalog catalog = {.view = view};
+    int64_t newest_ms[TIDE_SIGNALS];
+    const struct tide_catalog_sink sink = {newest_ms, note_newest, skip_tombstone};
+    struct tide_diag why = {""};
+    enum tide_err err = TIDE_ERR_TIMEOUT;
+    uint64_t index;
+    uint32_t epoch;
+
+    for (size_t signal = 0; signal < TIDE_SIGNALS; signal++)
+        newest_ms[signal] = INT64_MIN;
+    while (err != TIDE_OK && tide_clock_mono_ms() < until_ms) {
+        err = tide_cluster_catalog_list(&catalog, shard, &sink, NULL, &index, &epoch, &why);
+        if (err != TIDE_OK)
+            tide_clock_sleep_ms(ATTACH_POLL_MS);
+    }
+    if (err != TIDE_OK) {
+        printf("shard %" PRIu32 " has not read its manifests yet; the log of its node will say "
+               "where its data ends\n",
+               shard);
+        return;
+    }
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+        char text[TIDE_RFC3339_TEXT_MAX];
+
+        if (newest_ms[signal] == INT64_MIN)
+            printf("shard %" PRIu32 " has no blocks of %s: any that it had are missing\n", shard,
+                   tide_signal_name(signal));
+        else
+            printf("shard %" PRIu32 " has %s until %s: later ones are missing\n", shard,
+                   tide_signal_name(signal), tide_rfc3339_write(newest_ms[signal], 1000, 0, text));
+    }
+}
+
+static void print_all_missing(struct tide_cluster_view *view, const struct tide_recovery *plan)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + ATTACH_MS;
+
+    for (uint32_t i = 0; i < plan->count; i++)
+        if (plan->steps[i].method == TIDE_RECOVERY_RECREATE)
+            print_missing(view, plan->steps[i].shard, until_ms);
+}
+
+/* ---- The recovery ---- */
 
 static enum tide_err decommission(struct tide_cluster_view *view, uint32_t node,
                                   struct tide_diag *diag)
@@ -88,6 +158,7 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
         print_shard(plan->steps[i].shard);
         printf(" was not recovered: %s\n", why.text[0] != '\0' ? why.text : tide_err_text(err));
     }
+    print_all_missing(view, plan);
     left += plan->splitting != 0;
     if (left > 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
