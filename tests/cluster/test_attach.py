@@ -1,7 +1,13 @@
 """A cluster whose history survives the loss of its disks: docs/disaster-recovery.md."""
 import contextlib
+import os
+import pathlib
+import re
+import shlex
 import shutil
+import subprocess
 import tempfile
+import time
 import unittest
 
 import history
@@ -9,11 +15,11 @@ import object_store
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import collect_garbage
-from tidemark import Tidemark
+from tidemark import PROGRAM, Tidemark
 from tiers import ALL, OLD_MS, admin, counts, flush, names, write
 from waiting import eventually, wait_until
 
-S3 = "s3: {endpoint: 'http://127.0.0.1:%d', access_key_id: 'test:tester', secret_access_key: testing}"
+RUNBOOK = pathlib.Path(__file__).parents[2] / "docs/disaster-recovery.md"
 QUIET = ONLY_LOAD_OF_TEST + "span_metrics: {interval: 0s}\n"
 
 
@@ -25,15 +31,51 @@ def nodes(cluster):
     return [node for node in cluster.nodes.values() if node.alive()]
 
 
+def runbook_block(language):
+    """Returns the first example in a language under the heading "Attaching"."""
+    section = RUNBOOK.read_text(encoding="utf-8").partition("\n## Attaching\n")[2]
+    return re.search(r"```%s\n(.*?)```" % language, section, re.S)[1]
+
+
+def runbook_words(command, cluster, node):
+    """Returns a command of the runbook for one of three nodes, with the addresses and paths of the test."""
+    replacements = {"^tidemark": PROGRAM, "stores.yaml": node.config_path, "/var/lib/tidemark": node.data_dir}
+    replacements["(?<=--advertise )a:9095"] = node.rpc
+    replacements.update({name + ":9095": seed for name, seed in zip("abc", cluster.seeds)})
+    for pattern, text in replacements.items():
+        command = re.sub(pattern, text, command)
+    return shlex.split(command, comments=True)
+
+
+def newest_manifest(folder, shard):
+    """Returns the highest number among the manifests of a shard, or 0."""
+    paths = pathlib.Path(folder, "store/manifests", str(shard)).glob("*-*")
+    return max((int(path.name.partition("-")[0]) for path in paths), default=0)
+
+
+def await_local_manifests(cluster):
+    """Waits until all replicas of each shard have its last manifest."""
+
+    def are_equal(shard):
+        folders = [cluster.by_number(replica["node"]).data_dir + "/blocks" for replica in shard["replicas"]]
+        numbers = {newest_manifest(folder, shard["shard"]) for folder in folders}
+        return len(numbers) == 1 and numbers != {0}
+
+    wait_until(lambda: all(map(are_equal, cluster.wait_settled()["shards"])))
+
+
 class Attach(unittest.TestCase):
     def folder(self):
         return self.enterContext(tempfile.TemporaryDirectory())
 
     def test_six_ingesters_lose_every_disk(self):
-        s3 = S3 % self.enterContext(contextlib.closing(object_store.Server())).port
-        stores = "blocks: {store: 's3://blocks/hot', %s}\n" % s3
-        stores += "tiering: {store: 's3://blocks/cold', interval: 1s, %s}\n" % s3
-        with cluster_of(6, ONLY_LOAD_OF_TEST + tiers.SETTINGS + stores, shards=2) as old:
+        server = self.enterContext(contextlib.closing(object_store.Server("127.0.0.1", "bucket")))
+        env = dict(object_store.KEYS, AWS_ENDPOINT_URL="http://127.0.0.1:%d" % server.port)
+        stores = runbook_block("yaml")
+        old = cluster_of(6, ONLY_LOAD_OF_TEST + tiers.SETTINGS + stores + "  interval: 1s\n", shards=2)
+        for node in old.nodes.values():
+            node.env.update(env)
+        with old:
             node = nodes(old)[0]
             write(node, OLD_MS, "b")
             flush(node)
@@ -48,8 +90,16 @@ class Attach(unittest.TestCase):
                 node.kill()
 
         # The retention of logs and traces comes from the store. Their defaults would hide the old ones.
-        with cluster_of(3, QUIET + stores, shards=7) as new:
+        new = cluster_of(3, "")
+        run, status = runbook_block("sh").splitlines()
+        for node in new.nodes.values():
+            pathlib.Path(node.config_path).write_text(stores + QUIET + "shards: 7\n")
+            ports = ["--rpc-listen", node.rpc, "--web.listen-address", "%s:%d" % (node.host, node.port)]
+            node.command = (runbook_words(run, new, node) + ports).copy
+            node.env.update(env)
+        with new:
             node = nodes(new)[0]
+            subprocess.run(runbook_words(status, new, node), check=True, capture_output=True, timeout=600)
             history.check(node)
             self.assertEqual(counts(node, tenant="b"), ALL)
             self.assertEqual(len(new.wait_settled()["shards"]), 4)
@@ -87,6 +137,57 @@ class Attach(unittest.TestCase):
             history.check(alone)
             self.assertEqual(counts(alone, OLD_MS + 5000), ALL)
 
+    def test_the_folders_of_blocks_are_enough(self):
+        with cluster_of(4, ONLY_LOAD_OF_TEST + tiers.SETTINGS, shards=2) as cluster:
+            everyone = nodes(cluster)
+            history.fill(everyone[0])
+            wait_until(lambda: cluster.cli("split", "0", "--wait", check=False)[0] == 0)
+            flush(everyone[0])
+            await_local_manifests(cluster)
+            for node in everyone:
+                node.kill()
+            for node in everyone:
+                for path in pathlib.Path(node.data_dir).iterdir():
+                    if path.name != "blocks":
+                        shutil.move(path, self.folder())
+            merged, folders = self.folder(), [node.data_dir + "/blocks/store/manifests" for node in everyone]
+            for folder in filter(os.path.exists, folders):
+                shutil.copytree(folder, merged, dirs_exist_ok=True)
+            for folder in folders:
+                shutil.copytree(merged, folder, dirs_exist_ok=True)
+                shutil.rmtree(folder + "/1")
+            for node in everyone:
+                node.launch()
+            wait_until(lambda: any("it has no manifest of shard 1" in node.whole_log() for node in everyone))
+
+            for node in everyone:
+                node.kill()
+            for folder in folders:
+                shutil.copytree(merged, folder, dirs_exist_ok=True)
+            cluster.start()
+            history.check(everyone[0])
+            self.assertEqual(len(cluster.wait_settled()["shards"]), 3)
+
+            # The manifests of a shard leave a node after its blocks.
+            cluster.cli("drain", str(cluster.number_of(everyone[3])), "--wait")
+            wait_until(lambda: collect_garbage(everyone[0]) or not history.manifests(everyone[3].data_dir + "/blocks"))
+            history.check(everyone[0])
+
+    def test_a_recovered_survivor_adopts_a_salvaged_folder(self):
+        with cluster_of(3, ONLY_LOAD_OF_TEST + tiers.SETTINGS, shards=2) as cluster:
+            survivor, *others = nodes(cluster)
+            lost = [str(cluster.number_of(node)) for node in others]
+            cluster.wait_settled()
+            survivor.kill()
+            history.fill(others[0])
+            for node in others:
+                node.kill()
+            for node in others:
+                shutil.copytree(node.data_dir + "/blocks", survivor.data_dir + "/blocks", dirs_exist_ok=True)
+            survivor.launch()
+            wait_until(lambda: "The cluster is recovered" in cluster.cli("recover", "--force", *lost, check=False)[1])
+            eventually(lambda: history.check(survivor))
+
     def test_recover_creates_lost_shards_again(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
         with cluster_of(6, more, shards=4) as cluster:
@@ -99,6 +200,7 @@ class Attach(unittest.TestCase):
             words = ("recover", "--force", *map(str, lost))
             said = wait_until(lambda: "is recovered" in (text := cluster.cli(*words, check=False)[1]) and text)
             self.assertIn("creates it again from its manifests", said)
+            self.assertIn("has logs until %s" % time.strftime("%FT%T", time.gmtime(tiers.NOW_MS // 1000)), said)
             node = nodes(cluster)[0]
             history.check(node)
             write(node, OLD_MS, "b")

@@ -39,6 +39,7 @@ NOT_RUN = {
     r"tidemark lost-blocks .* --forget ": "needs the name of a lost block",
     r"tidemark unreferenced-blocks --remove ": "needs the name of an unreferenced block",
     r"blocks:\n.*\n  read_only: ": "needs another installation; tests/api/test_history.py has one",
+    r"tidemark run --config.file stores.yaml ": "needs the store of a lost cluster; tests/cluster/test_attach.py runs it",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }
 # These commands would take minutes. The options are appended.

@@ -5,17 +5,19 @@
 #include "tide/ingester/attach.h"
 #include "tide/ingester/data_dir.h"
 
+#include <stdio.h>
+
 /* Time limit for each request. A first start waits this long for a store that is down. */
 #define REQUEST_MS 5000
 
 /* ---- The stores ---- */
 
-/* Leaves *out NULL if there is no such store, or if it is on the ingesters' disks. */
+/* Leaves *out NULL if there is no such store. */
 static enum tide_err open_store(struct tide_objects_options options, struct tide_objects **out)
 {
     enum tide_err err;
 
-    if (options.url == NULL || strcmp(options.url, TIDE_OBJECTS_CLUSTER) == 0)
+    if (options.url == NULL)
         return TIDE_OK;
     options.deadline_ms = REQUEST_MS;
     options.is_read_only = true;
@@ -28,8 +30,17 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
 {
     struct tide_objects *hot = NULL, *cold = NULL;
     struct tide_diag why = {{0}};
-    enum tide_err err = open_store(tide_config_store(config), &hot);
+    struct tide_objects_options options = tide_config_store(config);
+    const struct tide_slice shared_store =
+        tide_settings_get(tide_buf_view(&config->cluster_settings), TIDE_SLICE("blocks.store"));
+    char folder[4200];
+    enum tide_err err;
 
+    /* Of the peer store, only the folder of this node can be read before there is a cluster. */
+    snprintf(folder, sizeof(folder), "%s/blocks", config->data_dir);
+    if (config->in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER)))
+        options.url = folder;
+    err = open_store(options, &hot);
     if (err == TIDE_OK)
         err = open_store(config->cold_store, &cold);
     if (err == TIDE_OK)

@@ -37,6 +37,11 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
                              "the manifests of shard %u belong to another installation",
                              chain->last.shard);
+    /* On the ingesters' disks, an ancestor's manifests may outlive those of the shard. */
+    if ((written->first > own->first || written->last < own->last) &&
+        chain->last.shard != adoption->shard &&
+        tide__tier_is_replicated(adoption->ingester, adoption->tier))
+        return TIDE_END;
     if (written->first > own->first || written->last < own->last)
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
                              "the manifests of shard %u are from after a split that this cluster "
@@ -313,21 +318,26 @@ static enum tide_err begin_empty(const struct adoption *adoption)
     return err;
 }
 
-enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag)
+/* Returns TIDE_END if the tier has no manifest with the keys of the shard. */
+static enum tide_err attach_to_tier(const struct adoption *adoption, struct tide_diag *diag)
 {
+    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
     struct tide_manifest_list manifests = {0};
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
 
-    for (enum tier tier = 0; err == TIDE_OK && manifests.count == 0 && tier < TIERS; tier++) {
-        struct tide_objects *store = tide__tier_store(adoption.ingester, tier);
-
-        adoption.tier = tier;
-        if (store != NULL && !tide_objects_is_peerstore(store))
-            err = list_nearest(&adoption, store, &manifests, diag);
-    }
     if (err == TIDE_OK)
-        err =
-            manifests.count > 0 ? tide__adopt(&adoption, &manifests, diag) : begin_empty(&adoption);
+        err = manifests.count == 0 ? TIDE_END : tide__adopt(adoption, &manifests, diag);
     tide_mem_free(manifests.list);
     return err;
+}
+
+enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_END;
+
+    for (enum tier tier = 0; err == TIDE_END && tier < TIERS; tier++) {
+        adoption.tier = tier;
+        err = attach_to_tier(&adoption, diag);
+    }
+    return err == TIDE_END ? begin_empty(&adoption) : err;
 }

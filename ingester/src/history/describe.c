@@ -6,6 +6,8 @@
 #include "tide/base/mem.h"
 #include "tide/object/owner.h"
 
+#include <stdio.h>
+
 /* Returns the newest snapshot of the highest shard that is not above shard_max, or NULL. */
 static const struct tide_manifest_object *find_snapshot(const struct tide_manifest_list *manifests,
                                                         uint32_t shard_max)
@@ -71,6 +73,39 @@ static enum tide_err describe_listed(struct tide_objects *store,
     return tide_buf_ok(&out->cluster_settings);
 }
 
+/* Returns whether an operator has declared that no disk has the manifests of a shard any more. */
+static bool is_declared_lost(struct tide_objects *store, uint32_t shard)
+{
+    struct tide_blob blob;
+    char name[sizeof(TIDE_MANIFEST_PREFIX) + 16];
+
+    snprintf(name, sizeof(name), TIDE_MANIFEST_PREFIX "%u/lost", shard);
+    if (tide_objects_get(store, name, &blob, NULL) != TIDE_OK)
+        return false;
+    tide_blob_close(&blob);
+    return true;
+}
+
+/* The folder of an ingester has only the shards of that ingester. The others would begin empty. */
+static enum tide_err check_complete(struct tide_objects *store, uint32_t shard_count,
+                                    struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t shard = 0; err == TIDE_OK && shard < shard_count; shard++) {
+        struct tide_manifest_list manifests = {0};
+
+        err = tide_manifests_list(store, shard, &manifests, diag);
+        if (err == TIDE_OK && manifests.count == 0 && !is_declared_lost(store, shard))
+            err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
+                                "it has no manifest of shard %u: add blocks/" TIDE_MANIFEST_PREFIX
+                                " of the other ingesters (docs/disaster-recovery.md)",
+                                shard);
+        tide_mem_free(manifests.list);
+    }
+    return err;
+}
+
 static enum tide_err describe_one(struct tide_objects *store, struct tide_store_description *out,
                                   struct tide_diag *diag)
 {
@@ -110,10 +145,13 @@ enum tide_err tide_store_describe(struct tide_objects *hot, struct tide_objects 
     struct tide_store_description description = {.shard_count = 0};
     enum tide_err err = describe_one(hot, &description, diag);
 
-    if (err == TIDE_OK)
-        err = find_mark(hot, &description, diag);
-    else if (err == TIDE_END)
+    if (err == TIDE_END) {
         err = describe_one(cold, &description, diag);
+    } else if (err == TIDE_OK) {
+        err = find_mark(hot, &description, diag);
+        if (err == TIDE_OK && description.store_mark == 0)
+            err = check_complete(hot, description.shard_count, diag);
+    }
     if (err == TIDE_OK)
         *out = description;
     else

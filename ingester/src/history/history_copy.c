@@ -137,6 +137,21 @@ enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard, stru
 
 /* ---- The shard ---- */
 
+bool tide__history_holds(struct tide_ingester *ingester, uint32_t id)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, id);
+    struct shard_state *state;
+    bool has_keys;
+
+    if (shard == NULL)
+        return false;
+    state = tide__shard_state(shard);
+    tide__shard_release(shard);
+    has_keys = tide_keys_count(state->range.keys) > 0;
+    tide__state_unref(state);
+    return has_keys;
+}
+
 struct shard_state *tide__history_led_state(struct tide_ingester *ingester, uint32_t id)
 {
     struct tide_shard *shard = tide__shard_use(ingester, id);

@@ -1,5 +1,6 @@
 /* The history of a shard in the object store: its manifests, and the deletion of its blocks.
- * docs/design/history.md has the invariants. Only the leader of a shard does anything here. */
+ * docs/design/history.md has the invariants. Apart from the manifests on the
+ * ingesters' own disks, only the leader of a shard does anything here. */
 #ifndef TIDE_INGESTER_HISTORY_HISTORY_PRIVATE_H
 #define TIDE_INGESTER_HISTORY_HISTORY_PRIVATE_H
 
@@ -15,6 +16,13 @@ static inline enum tier tide__tier_of(struct tide_slice name)
 
 /* Returns the store of a tier; NULL if there is none. */
 struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether the store of a tier is the peer store, in which each replica has its own copies.
+ */
+bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier tier);
+/* Returns where this node writes the manifests of a tier: its store, or of the peer store only the
+ * folder of this node. NULL if there is no store. */
+struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester,
+                                               enum tier tier);
 /* Returns whether a tier has a store that gets manifests at the current format level. */
 bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier);
 /* Returns whether the store of a tier is in the data directories. A copy of those then has its own
@@ -74,6 +82,9 @@ void tide__history_changes_to_manifest(const struct history_changes *changes,
 /* Fills an empty history from a state. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard,
                                                    struct history *out);
+/* Returns whether this node has a replica of a shard, other than one that still waits for its first
+ * checkpoint. */
+bool tide__history_holds(struct tide_ingester *ingester, uint32_t shard);
 /* Returns the state of a shard, with a reference for the caller, if this node takes itself for its
  * leader. Returns NULL otherwise. */
 struct shard_state *tide__history_led_state(struct tide_ingester *ingester, uint32_t shard);
@@ -144,7 +155,8 @@ struct adoption {
     bool follows;         /* The shard will not write manifests. */
     uint64_t first_index; /* See struct writer_step. */
 };
-/* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Errors
+/* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
+ * TIDE_END if that is of an ancestor in the peer store, and lacks the shard's keys. Errors
  * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split; those
  * of tide__chain_read(), tide__merge() and tide__history_edit(). */
 TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
@@ -154,6 +166,17 @@ TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
  * ancestor, in the hot or in the cold store. Without any it begins empty. adoption.tier is ignored.
  * Errors with diag: those of tide__adopt(). */
 TIDE_CHECK_RESULT enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag);
+
+/* ---- replica_manifests.c ---- */
+
+/* Checks that some manifests of one shard in the folder of this node are of this installation.
+ * Errors with diag: TIDE_ERR_EXISTS, they are not; those of files. */
+TIDE_CHECK_RESULT enum tide_err
+tide__replica_manifests_check_owner(const struct tide_ingester *ingester,
+                                    const struct tide_manifest_object *manifests, size_t count,
+                                    struct tide_diag *diag);
+/* Deletes the manifests in that folder whose shards have left this node. */
+void tide__replica_manifests_sweep(struct tide_ingester *ingester, const _Atomic bool *stop);
 
 /* ---- writer.c ---- */
 
@@ -189,6 +212,8 @@ struct manifest_writer {
     uint64_t snapshot_number, snapshot_bytes, delta_bytes, description_hash;
     int64_t published_age_ms;
     int64_t snapshot_due_ms; /* By tide_clock_mono_ms(). */
+    /* Of a follower: the last id in the Raft log for which its folder has a manifest. */
+    struct tide_manifest_id followed;
 };
 
 /* What a leader finds in the store, and what it knows of itself. */
@@ -219,6 +244,11 @@ struct writer_step {
 TIDE_CHECK_RESULT enum tide_err tide__writer_step(struct manifest_writer *writer,
                                                   const struct writer_step *step,
                                                   struct tide_diag *diag);
+/* Writes the manifests of a follower into the folder of this node, up to the last number in the
+ * Raft log. The tier is replicated. The caller holds the writer's lock. Errors with diag: those of
+ * files and of tide__replica_manifests_check_owner(). */
+TIDE_CHECK_RESULT enum tide_err tide__writer_follow(struct manifest_writer *writer,
+                                                    struct tide_diag *diag);
 /* Returns whether the writer has been the only one for long enough to delete objects. The caller
  * holds its lock. */
 bool tide__writer_is_established(const struct manifest_writer *writer);

@@ -20,11 +20,25 @@ struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum
     return tier == TIER_HOT ? tide_objects_current(objects) : tide_objects_cold(objects);
 }
 
-bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier)
+bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier tier)
 {
     struct tide_objects *store = tide__tier_store(ingester, tier);
 
-    return store != NULL && !tide_objects_is_peerstore(store) &&
+    return store != NULL && tide_objects_is_peerstore(store);
+}
+
+struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *store = tide__tier_store(ingester, tier);
+
+    if (store == NULL || !tide_objects_is_peerstore(store))
+        return store;
+    return ingester->replicas == NULL ? NULL : ingester->replicas->cluster.own_blocks;
+}
+
+bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier)
+{
+    return tide__tier_manifest_store(ingester, tier) != NULL &&
            tide_format() >= TIDE_FORMAT_MANIFESTS;
 }
 

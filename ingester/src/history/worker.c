@@ -1,7 +1,8 @@
 /* One thread for each tier visits the shards that this node leads: whenever a catalog has changed,
  * and otherwise once a minute. It writes their manifests and collects their garbage. Every ten
  * minutes it also sweeps the store. Flushes and requests make the same visit on their own threads.
- */
+ * With the peer store, the thread of the hot tier also writes the manifests of this node's
+ * followers. */
 #include "history_private.h"
 
 #include "tide/base/backoff.h"
@@ -54,6 +55,7 @@ struct tier_shard {
     _Atomic int64_t visit_ms;      /* When the next visit is due, by tide_clock_mono_ms(). */
     _Atomic uint64_t restorable_bytes;
     _Atomic uint32_t failures; /* Consecutive ones. */
+    _Atomic bool is_following; /* The last visit was that of a follower. */
 };
 
 struct tier_worker {
@@ -67,7 +69,8 @@ struct tier_worker {
     _Atomic int64_t usable_ms;          /* See struct writer_step. */
 
     /* For the thread alone, apart from the metrics. */
-    int64_t turn_ms, renew_ms;
+    int64_t turn_ms, renew_ms, local_sweep_ms;
+    uint32_t replica_count, local_sweeps; /* See sweep_local_manifests(). */
     _Atomic uint64_t unreferenced, restorable_bytes, fenced_count;
 };
 
@@ -272,6 +275,15 @@ static int64_t pause_ms(const struct tier_worker *worker, const struct gc_run *r
     return tide_objects_is_remote(store) && !tide_objects_is_peerstore(store) ? CHECK_MS : POLL_MS;
 }
 
+/* The failures of a leader must not delay a follower, nor the other way round. */
+static void change_side(struct tier_shard *shard, bool is_following)
+{
+    if (atomic_exchange(&shard->is_following, is_following) == is_following)
+        return;
+    atomic_store(&shard->visit_ms, 0);
+    atomic_store(&shard->failures, 0);
+}
+
 /* Returns the result of the writer's step. A failure to delete is only logged. */
 static enum tide_err visit(struct tier_worker *worker, uint32_t id,
                            const struct store_listing *listing, struct tide_diag *diag)
@@ -287,6 +299,7 @@ static enum tide_err visit(struct tier_worker *worker, uint32_t id,
     if (shard == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_lock(&shard->writer.lock);
+    change_side(shard, false);
     version = atomic_load(&ingester->history_versions[id]);
     atomic_store(&shard->seen_version, version);
     err = step_locked(worker, &shard->writer, &cause);
@@ -314,7 +327,8 @@ static bool is_due(const struct tier_worker *worker, uint32_t id)
 {
     const struct tier_shard *shard = atomic_load(&worker->shards[id]);
 
-    if (shard == NULL || tide_clock_mono_ms() >= atomic_load(&shard->visit_ms))
+    if (shard == NULL || atomic_load(&shard->is_following) ||
+        tide_clock_mono_ms() >= atomic_load(&shard->visit_ms))
         return true;
     return atomic_load(&shard->failures) == 0 &&
            atomic_load(&shard->seen_version) !=
@@ -329,7 +343,7 @@ static bool leads(struct tide_ingester *ingester, uint32_t id)
     return state != NULL;
 }
 
-/* Frees what is kept for a shard that another node leads now. The role stays. */
+/* Frees what is kept for a shard whose manifests this node no longer writes. The role stays. */
 static void leave(struct tier_worker *worker, uint32_t id)
 {
     struct tier_shard *shard = atomic_load(&worker->shards[id]);
@@ -338,8 +352,31 @@ static void leave(struct tier_worker *worker, uint32_t id)
         return;
     pthread_mutex_lock(&shard->writer.lock);
     tide__writer_end_chain(&shard->writer);
+    shard->writer.followed = (struct tide_manifest_id){0, 0};
     atomic_store(&shard->visit_ms, 0);
     atomic_store(&shard->failures, 0);
+    pthread_mutex_unlock(&shard->writer.lock);
+}
+
+static void follow(struct tier_worker *worker, uint32_t id)
+{
+    struct tier_shard *shard = shard_of(worker, id);
+    struct tide_diag diag = {{0}};
+
+    if (shard == NULL)
+        return;
+    pthread_mutex_lock(&shard->writer.lock);
+    change_side(shard, true);
+    if (tide_clock_mono_ms() >= atomic_load(&shard->visit_ms)) {
+        const enum tide_err err = tide__writer_follow(&shard->writer, &diag);
+
+        if (err != TIDE_OK) {
+            note_failure(shard, err, &diag);
+        } else {
+            atomic_store(&shard->failures, 0);
+            atomic_store(&shard->visit_ms, tide_clock_mono_ms());
+        }
+    }
     pthread_mutex_unlock(&shard->writer.lock);
 }
 
@@ -347,6 +384,8 @@ static void leave(struct tier_worker *worker, uint32_t id)
 static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
 {
     struct tide_ingester *ingester = worker->ingester;
+    const bool followers_write = tide__tier_is_replicated(ingester, worker->tier) &&
+                                 tide__tier_has_manifests(ingester, worker->tier);
     uint64_t restorable_bytes = 0, fenced_count = 0;
 
     for (uint32_t id = 0; id < ingester->shard_count && !ingester->history->stop; id++) {
@@ -354,7 +393,10 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
         bool is_fenced;
 
         if (!leads(ingester, id)) {
-            leave(worker, id);
+            if (followers_write && tide__history_holds(ingester, id))
+                follow(worker, id);
+            else
+                leave(worker, id);
             continue;
         }
         if (sweep != NULL || is_due(worker, id))
@@ -391,6 +433,25 @@ static void sweep_store(struct tier_worker *worker)
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     }
     tide__sweep_end(&sweep);
+}
+
+/* Blocks leave a node some time after their replica, so the sweeps become rarer after each change
+ * of the replicas, up to the usual interval. */
+static void sweep_local_manifests(struct tier_worker *worker)
+{
+    struct tide_ingester *ingester = worker->ingester;
+    const uint32_t replica_count = atomic_load(&ingester->local_count);
+
+    if (replica_count < worker->replica_count) {
+        worker->local_sweeps = 0;
+        worker->local_sweep_ms = 0;
+    }
+    worker->replica_count = replica_count;
+    if (tide_clock_mono_ms() < worker->local_sweep_ms)
+        return;
+    tide__replica_manifests_sweep(ingester, &ingester->history->stop);
+    worker->local_sweep_ms =
+        tide_clock_mono_ms() + tide_backoff_ms(worker->local_sweeps++, POLL_MS, SWEEP_MS);
 }
 
 static void set_metrics(const struct tide_ingester *ingester)
@@ -454,6 +515,8 @@ static int64_t turn(void *context)
     } else {
         visit_shards(worker, NULL);
     }
+    if (worker->tier == TIER_HOT)
+        sweep_local_manifests(worker);
     set_metrics(ingester);
     return POLL_MS;
 }
@@ -562,7 +625,7 @@ void tide__history_await(struct tide_ingester *ingester, uint32_t id)
     while (shard != NULL &&
            (int32_t)(version - atomic_load(&shard->writer.published_version)) > 0 &&
            atomic_load(&worker->check_err) == TIDE_OK && atomic_load(&shard->failures) == 0 &&
-           tide_clock_mono_ms() < until_ms)
+           leads(ingester, id) && tide_clock_mono_ms() < until_ms)
         tide_clock_sleep_ms(AWAIT_POLL_MS);
 }
 

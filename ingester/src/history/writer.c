@@ -6,7 +6,12 @@
  * A process that has just started cannot tell which. It takes over: it adopts the manifest, and
  * writes one of its own. If the original is running, it sees that within a minute, and answers with
  * a manifest that says that it was there first. Then the newcomer yields. Until it has gone
- * unanswered for TIDE__WRITER_AGE_MAX_MS, a newcomer deletes nothing, so it has done no harm. */
+ * unanswered for TIDE__WRITER_AGE_MAX_MS, a newcomer deletes nothing, so it has done no harm.
+ *
+ * On the ingesters' own disks there is no common store, and so no other copy to exclude. The leader
+ * writes into the folder of its node. Each follower writes its own state into its own folder, under
+ * the numbers in the Raft log. So each folder has complete chains, and the highest number among all
+ * folders is the newest manifest. */
 #include "history_private.h"
 
 #include "tide/base/assert.h"
@@ -26,6 +31,8 @@
 #define CHAIN_WITH_TOMBSTONE_MS INT64_C(600000)
 /* A small catalog gets at least so many deltas for each snapshot, which saves requests. */
 #define DELTAS_MIN 32u
+/* A follower that has missed at most so many numbers fills them with empty deltas. */
+#define FOLLOWER_GAP_MAX 8u
 /* One step spends at most this long on deleting old manifests. Other shards wait meanwhile. */
 #define PRUNE_MS 1000
 
@@ -42,6 +49,8 @@ struct comparison {
     struct shard_state *state;
     struct last_manifest known; /* These two are from the state. */
     uint64_t incarnation;
+    bool is_replicated; /* The store is the folder of this node. */
+    bool is_follower;
     struct tide_diag *diag;
 };
 
@@ -62,8 +71,13 @@ static const struct tide_manifest_object *newest_of(const struct comparison *com
 
 static bool has_foreign(const struct comparison *comparison)
 {
-    return newest_of(comparison) != NULL &&
-           tide_manifest_id_compare(newest_of(comparison)->id, comparison->known.id) > 0;
+    const struct tide_manifest_object *newest = newest_of(comparison);
+
+    if (newest == NULL)
+        return false;
+    if (comparison->is_replicated) /* The chains of followers are not in the Raft log. */
+        return newest->id.number > comparison->known.id.number;
+    return tide_manifest_id_compare(newest->id, comparison->known.id) > 0;
 }
 
 void tide__writer_end_chain(struct manifest_writer *writer)
@@ -183,6 +197,8 @@ static enum tide_err check_children(const struct comparison *comparison)
 
         if (tide_routing_split(&routing, child).parent != comparison->writer->shard)
             continue;
+        if (comparison->is_replicated && !tide__history_holds(comparison->writer->ingester, child))
+            continue; /* It has moved to other nodes, which have its manifests. */
         err = tide_manifests_list(comparison->store, child, &manifests, comparison->diag);
         if (err == TIDE_OK && manifests.count == 0)
             err = tide_diag_err(comparison->diag, TIDE_ERR_CONFLICT,
@@ -192,22 +208,32 @@ static enum tide_err check_children(const struct comparison *comparison)
     return err;
 }
 
+/* Without its own chain, a writer may have another store before it, such as an empty mount point.
+ */
+static enum tide_err check_owner(const struct comparison *comparison)
+{
+    const struct manifest_writer *writer = comparison->writer;
+
+    if (is_intact(comparison))
+        return TIDE_OK;
+    if (comparison->is_replicated)
+        return tide__replica_manifests_check_owner(writer->ingester, comparison->manifests.list,
+                                                   comparison->manifests.count, comparison->diag);
+    return tide__ownership_check(writer->ingester, writer->tier, comparison->diag);
+}
+
 /* Gets the id of the snapshot with which a new chain begins. */
 static enum tide_err begin_chain(const struct comparison *comparison, struct tide_manifest_id *out)
 {
     struct manifest_writer *writer = comparison->writer;
     const struct tide_manifest_object *newest = newest_of(comparison);
-    /* Without its own chain, this may be another store, such as an empty mount point. */
-    enum tide_err err =
-        is_intact(comparison)
-            ? TIDE_OK
-            : tide__ownership_check(writer->ingester, writer->tier, comparison->diag);
+    enum tide_err err = check_owner(comparison);
 
     if (err == TIDE_OK)
         err = check_children(comparison);
     if (err == TIDE_OK)
         err = tide_random_bytes(&out->chain, sizeof(out->chain), comparison->diag);
-    out->number = comparison->known.id.number + 1;
+    out->number = comparison->known.id.number + (comparison->is_follower ? 0 : 1);
     if (newest != NULL && newest->id.number >= out->number)
         out->number = newest->id.number + 1;
     tide__writer_end_chain(writer);
@@ -226,7 +252,7 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     History__LastManifest item;
     uint64_t bytes = 0;
     char path[4200];
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(writer->age_ms > 0); /* In the log, 0 stands for an adopted manifest. */
     tide__last_manifest_to_message(writer->tier, &last, &item, &id_message);
@@ -244,7 +270,9 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     /* After a crash, the flusher removes files of this prefix. */
     snprintf(path, sizeof(path), "%s/archive/shard-%u-manifest-%d", writer->ingester->data_dir,
              writer->shard, (int)writer->tier);
-    err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST, &item);
+    if (!comparison->is_follower)
+        err =
+            tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST, &item);
     if (err == TIDE_OK)
         err = tide_manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
     if (err == TIDE_OK)
@@ -272,20 +300,35 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     return TIDE_OK;
 }
 
+/* Returns whether the next manifest is a snapshot. */
+static bool needs_snapshot(const struct comparison *comparison, struct tide_slice description)
+{
+    const struct manifest_writer *writer = comparison->writer;
+    const struct tide_manifest_id known = comparison->known.id;
+    const uint64_t deltas = known.number - writer->snapshot_number;
+
+    if (!is_intact(comparison) || tide_hash64(description, 0) != writer->description_hash)
+        return true;
+    if (!comparison->is_follower)
+        return is_chain_full(writer);
+    /* A follower begins a new chain when its leader does. */
+    return known.chain != writer->followed.chain || deltas >= TIDE_MANIFEST_CHAIN_MAX ||
+           known.number - writer->last.number > FOLLOWER_GAP_MAX;
+}
+
 /* Writes a manifest, unless the last one still says all. */
 static enum tide_err write_manifest(const struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
     /* Other copies must learn that this one may begin to delete. */
-    const bool became_established = writer->age_ms >= TIDE__WRITER_AGE_MAX_MS &&
+    const bool became_established = !comparison->is_replicated &&
+                                    writer->age_ms >= TIDE__WRITER_AGE_MAX_MS &&
                                     writer->published_age_ms < TIDE__WRITER_AGE_MAX_MS;
     struct tide_manifest_id id = {writer->last.number + 1, writer->last.chain};
     struct history_changes changes = {.catalog_index = 0};
     struct tide_buf description = {0};
     enum tide_err err = describe(comparison, &description);
-    const bool is_snapshot =
-        !is_intact(comparison) || is_chain_full(writer) ||
-        tide_hash64(tide_buf_view(&description), 0) != writer->description_hash;
+    const bool is_snapshot = needs_snapshot(comparison, tide_buf_view(&description));
 
     if (err == TIDE_OK && is_snapshot)
         err = begin_chain(comparison, &id);
@@ -293,8 +336,8 @@ static enum tide_err write_manifest(const struct comparison *comparison)
         err = tide__history_diff(&writer->published, comparison->state, &changes);
     if (!is_snapshot)
         description.len = 0;
-    if (err == TIDE_OK &&
-        (is_snapshot || became_established || !tide__history_changes_are_empty(&changes)))
+    if (err == TIDE_OK && (is_snapshot || became_established || comparison->is_follower ||
+                           !tide__history_changes_are_empty(&changes)))
         err = put(comparison, id, &changes, tide_buf_view(&description));
     tide__history_changes_deinit(&changes);
     tide_buf_deinit(&description);
@@ -360,8 +403,11 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
 
     if (err == TIDE_OK) {
         const struct writer_conflict conflict = {
-            .is_first = atomic_load(&comparison->writer->role) == WRITER_UNKNOWN,
-            .is_successor = comparison->known.writer_age_ms > 0 && foreign->adopted != NULL &&
+            /* In the folder of a node, only an operator can have put it there. */
+            .is_first = comparison->is_replicated ||
+                        atomic_load(&comparison->writer->role) == WRITER_UNKNOWN,
+            .is_successor = !comparison->is_replicated && comparison->known.writer_age_ms > 0 &&
+                            foreign->adopted != NULL &&
                             foreign->adopted->number == comparison->known.id.number &&
                             foreign->adopted->chain == comparison->known.id.chain &&
                             comparison->known.id.number > 0,
@@ -526,11 +572,19 @@ static enum tide_err step_with(struct comparison *comparison, const struct write
     return TIDE_OK;
 }
 
+static struct comparison comparison_of(struct manifest_writer *writer, struct tide_diag *diag)
+{
+    return (struct comparison){.writer = writer,
+                               .store = tide__tier_manifest_store(writer->ingester, writer->tier),
+                               .is_replicated =
+                                   tide__tier_is_replicated(writer->ingester, writer->tier),
+                               .diag = diag};
+}
+
 enum tide_err tide__writer_step(struct manifest_writer *writer, const struct writer_step *step,
                                 struct tide_diag *diag)
 {
-    struct comparison comparison = {
-        .writer = writer, .store = tide__tier_store(writer->ingester, writer->tier), .diag = diag};
+    struct comparison comparison = comparison_of(writer, diag);
     enum tide_err err =
         comparison.store == NULL ? TIDE_ERR_CONFLICT : comparison_begin(&comparison);
 
@@ -539,6 +593,64 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
         err = step_with(&comparison, step);
+    tide__state_unref(comparison.state);
+    tide_mem_free(comparison.manifests.list);
+    return err;
+}
+
+/* ---- Followers ---- */
+
+/* Writes manifests until the folder has the last number of the Raft log. If it has a higher one,
+ * the replica is behind its folder, which it then leaves alone. */
+static enum tide_err catch_up(struct comparison *comparison)
+{
+    struct manifest_writer *writer = comparison->writer;
+
+    writer->age_ms = tide_max_i64(1, comparison->known.writer_age_ms);
+    for (uint32_t count = 0;; count++) {
+        const struct tide_manifest_object *newest;
+        enum tide_err err;
+
+        comparison->manifests.count = 0;
+        err = tide_manifests_list(comparison->store, writer->shard, &comparison->manifests,
+                                  comparison->diag);
+        if (err != TIDE_OK)
+            return err;
+        newest = newest_of(comparison);
+        if (newest != NULL && newest->id.number >= comparison->known.id.number) {
+            if (count > 0)
+                prune(comparison);
+            return TIDE_OK;
+        }
+        if (count > FOLLOWER_GAP_MAX)
+            return tide_diag_err(comparison->diag, TIDE_ERR_IO,
+                                 "the manifests that were written are gone");
+        err = write_manifest(comparison);
+        if (err != TIDE_OK)
+            return err;
+    }
+}
+
+enum tide_err tide__writer_follow(struct manifest_writer *writer, struct tide_diag *diag)
+{
+    struct comparison comparison = comparison_of(writer, diag);
+    struct tide_shard *shard = tide__shard_use(writer->ingester, writer->shard);
+    enum tide_err err = TIDE_OK;
+
+    if (shard == NULL)
+        return TIDE_OK;
+    comparison.is_follower = true;
+    comparison.state = tide__shard_state(shard);
+    tide__shard_release(shard);
+    read_state(&comparison);
+    if (comparison.is_replicated && comparison.known.id.number > 0 &&
+        tide_manifest_id_compare(comparison.known.id, writer->followed) != 0 &&
+        !tide__state_is_retired(comparison.state) &&
+        !atomic_load(&comparison.state->is_attaching)) {
+        err = catch_up(&comparison);
+        if (err == TIDE_OK)
+            writer->followed = comparison.known.id;
+    }
     tide__state_unref(comparison.state);
     tide_mem_free(comparison.manifests.list);
     return err;

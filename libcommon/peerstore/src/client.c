@@ -9,6 +9,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
+#include "tide/manifest/manifest.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 
@@ -553,11 +554,15 @@ static void emit_listing(struct listing *listing, tide_objects_sink sink, void *
     }
 }
 
+/* A listing of blocks leaves out the nodes that do not respond. One of manifests must not, because
+ * the newest one may be there. */
 static enum tide_err blocks_list(struct tide_objects *store, const char *prefix,
                                  tide_objects_sink sink, void *context, struct tide_diag *diag)
 {
     struct tide_peerstore *blocks = blocks_of(store);
     struct listing listing = {.arena = tide_arena_new(0)};
+    const bool needs_all =
+        tide_slice_starts(tide_slice_str(prefix), TIDE_SLICE(TIDE_MANIFEST_PREFIX));
     struct nodes nodes;
     bool answered = false;
     enum tide_err err =
@@ -568,11 +573,11 @@ static enum tide_err blocks_list(struct tide_objects *store, const char *prefix,
         answered = err == TIDE_OK;
     }
     for (uint32_t i = 0; err == TIDE_OK && listing.err == TIDE_OK && i < nodes.count; i++) {
-        if (nodes.list[i].suspect)
+        if (nodes.list[i].suspect && !needs_all)
             continue;
         err = list_node(blocks, &nodes.list[i], prefix, &listing, diag);
         answered = answered || err == TIDE_OK;
-        if (err != TIDE_ERR_CANCELED && err != TIDE_ERR_NO_MEMORY)
+        if (err != TIDE_ERR_CANCELED && err != TIDE_ERR_NO_MEMORY && !needs_all)
             err = TIDE_OK;
     }
     if (err == TIDE_OK)

@@ -10,8 +10,9 @@
  * hot, cold  Either may be NULL.
  * out        Set on TIDE_OK only. Free it with tide_store_description_deinit().
  *
- * Returns TIDE_END if neither has a manifest. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
- * those of the stores. */
+ * Returns TIDE_END if neither has a manifest. Errors with diag: TIDE_ERR_NOT_FOUND, `hot` is the
+ * folder of an ingester, and lacks a shard; TIDE_ERR_CORRUPT; TIDE_ERR_NEWER; those of the stores.
+ */
 TIDE_CHECK_RESULT enum tide_err tide_store_describe(struct tide_objects *hot,
                                                     struct tide_objects *cold,
                                                     struct tide_store_description *out,
