@@ -85,7 +85,7 @@ finish() {
     [ -z "$programs_pid" ] || kill "$programs_pid" 2>/dev/null || true
     scripts/test_report.py "$results"
     [ ! -f "$results/steps" ] || {
-        printf '\n== Minutes of the steps\n'
+        printf '\n== Minutes of the steps, on the clock and of processor time\n'
         cat "$results/steps"
     }
     rm -rf "$results"
@@ -95,6 +95,12 @@ trap finish EXIT
 trap 'exit 130' INT TERM
 
 say() { printf '\n== %s (%s s)\n' "$1" "$(($(date +%s) - started))"; }
+
+# Sets cpu to the processor seconds of all children that have ended. A subshell would have none, so the times go through a file.
+read_cpu() {
+    times >"$results/times"
+    cpu=$(awk -F '[ms ]' 'NR == 2 { printf "%d", 60 * ($1 + $4) + $2 + $5 }' "$results/times")
+}
 
 is_long() { [ "${TEST_LONG:-}" = 1 ]; }
 
@@ -376,8 +382,11 @@ for step in $steps; do
 done
 for step in install $steps; do
     step_started=$(date +%s)
+    read_cpu
+    cpu_before=$cpu
     "step_$step"
     case "$step $steps " in install*" tidy "*) tidy_start ;; esac
     case "$step $steps " in install*" clients "*) programs_start ;; esac
-    awk "BEGIN { printf \"%6.1f  $step\n\", ($(date +%s) - $step_started) / 60 }" >>"$results/steps"
+    read_cpu
+    awk "BEGIN { printf \"%6.1f %6.1f  $step\n\", ($(date +%s) - $step_started) / 60, ($cpu - $cpu_before) / 60 }" >>"$results/steps"
 done
