@@ -203,6 +203,23 @@ class History(unittest.TestCase):
         history.check(successor)
         self.assertEqual([counts(successor, tenant=tenant) for tenant in "bc"], [ALL, ALL])
 
+    def test_a_clone_that_links_to_the_same_blocks_deletes_nothing(self):
+        data_dir = self.folder()
+        os.symlink(self.store, data_dir + "/blocks")
+        original = self.start(QUIET, data_dir=data_dir)
+        history.fill(original)
+        admin(original, "compact?wait=true")
+        original.stop()
+        before = names(self.store)
+        copy = shutil.copytree(data_dir, self.folder() + "/data", symlinks=True)
+        clone = self.start(QUIET + "blocks: {deletion_delay: 0s}\n", data_dir=copy)
+        admin(clone, "tsdb/delete_series?match[]=m")
+        admin(clone, "compact?wait=true")
+        self.assertEqual(command(clone, "purge")[0], 0)
+        flush(clone)
+        self.assertLessEqual(before, names(self.store))
+        self.pass_time_until(lambda: before - names(self.store))
+
     def test_a_reader_follows_and_changes_nothing(self):
         writer = self.start()
         history.fill(writer)
