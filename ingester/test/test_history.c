@@ -17,60 +17,36 @@ static const struct mark compacted = {.state = MARK_FINAL, .reason = MARK_COMPAC
 
 /* ---- Garbage collection ---- */
 
-static void test_gc__a_restorable_mark_waits_for_the_delay_and_never_deletes(void **state)
+static void test_gc__a_restorable_mark_waits_for_the_delay_unless_it_yields(void **state)
 {
     const struct mark mark = {MARK_RESTORABLE, MARK_RETENTION, 5 * HOUR_MS};
-    const struct gc_facts facts = {.waited_ms = INT64_MAX, .is_published = true};
     struct gc_policy policy = {.deletion_delay_ms = 48 * HOUR_MS, .yield_age_ms = INT64_MAX};
 
     (void)state;
     policy.uptime_ms = 0; /* Before the mark, as after an adoption. */
-    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_KEEP);
+    assert_false(tide__gc_is_delay_over(&policy, mark));
     policy.uptime_ms = 53 * HOUR_MS - 1;
-    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_KEEP);
+    assert_false(tide__gc_is_delay_over(&policy, mark));
     policy.uptime_ms++;
-    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_FINALIZE);
+    assert_true(tide__gc_is_delay_over(&policy, mark));
     policy.uptime_ms = 7 * HOUR_MS;
     policy.yield_age_ms = 2 * HOUR_MS;
-    assert_int_equal(tide__gc_decide(&policy, mark, &facts), GC_FINALIZE);
-}
-
-static void test_gc__a_final_mark_waits_for_the_manifest_and_the_cold_successor(void **state)
-{
-    const struct gc_policy policy = {.yield_age_ms = INT64_MAX};
-    struct gc_facts facts = {.waited_ms = INT64_MAX};
-
-    (void)state;
-    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_KEEP);
-    facts.is_published = facts.is_only_cold_copy = true;
-    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_KEEP);
-    facts.is_purged = true;
-    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_KEEP);
-    facts.is_only_cold_copy = false;
-    assert_int_equal(tide__gc_decide(&policy, compacted, &facts), GC_DELETE);
-}
-
-static void check_wait(const struct gc_policy *policy, struct mark mark, int64_t wait_ms)
-{
-    struct gc_facts facts = {.waited_ms = wait_ms - 1, .is_published = true};
-
-    assert_int_equal(tide__gc_decide(policy, mark, &facts), GC_KEEP);
-    facts.waited_ms++;
-    assert_int_equal(tide__gc_decide(policy, mark, &facts), GC_DELETE);
+    assert_true(tide__gc_is_delay_over(&policy, mark));
 }
 
 static void test_gc__blocks_wait_for_the_queries_of_other_nodes(void **state)
 {
+    const struct mark given_away = {MARK_FINAL, MARK_SPLIT, 0};
     struct gc_policy policy = {
         .has_remote_readers = true, .is_local = true, .query_timeout_ms = 600000};
 
     (void)state;
-    check_wait(&policy, compacted, 600000);
+    assert_int_equal(tide__gc_reader_wait_ms(&policy, compacted, false), 600000);
     policy.takes_much_space = true;
-    check_wait(&policy, compacted, 10000);
-    check_wait(&policy, (struct mark){MARK_FINAL, MARK_SPLIT, 0}, HOUR_MS);
+    assert_int_equal(tide__gc_reader_wait_ms(&policy, compacted, false), 10000);
+    assert_int_equal(tide__gc_reader_wait_ms(&policy, given_away, false), HOUR_MS);
     policy.is_local = false;
-    check_wait(&policy, compacted, 600000);
+    assert_int_equal(tide__gc_reader_wait_ms(&policy, compacted, false), 600000);
 }
 
 /* ---- Two copies of a shard ---- */
@@ -226,8 +202,7 @@ static void test_merge__a_reader_waits_for_blocks_that_have_not_arrived(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_gc__a_restorable_mark_waits_for_the_delay_and_never_deletes),
-        cmocka_unit_test(test_gc__a_final_mark_waits_for_the_manifest_and_the_cold_successor),
+        cmocka_unit_test(test_gc__a_restorable_mark_waits_for_the_delay_unless_it_yields),
         cmocka_unit_test(test_gc__blocks_wait_for_the_queries_of_other_nodes),
         cmocka_unit_test(test_conflict__of_two_running_copies_at_most_one_overrides),
         cmocka_unit_test(test_conflict__a_process_that_starts_takes_over),

@@ -104,40 +104,18 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_list_led(struct tide_ingester *ing
 TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t shard,
                                                    const char *name, struct tide_diag *diag);
 
-/* ---- block_copy.c ---- */
-
-/* Copies blocks between object stores, one at a time, on the thread of its worker. */
-struct copier {
-    struct tide_ingester *ingester;
-    struct tide_worker *worker;
-    int64_t ready_ns; /* When the rate limit allows the next piece, by tide_clock_mono_ns(). */
-    char path[4200];  /* The file of the block that is being copied. */
-    _Atomic bool stop;
-};
-
-struct block_copy {
-    struct tide_objects *from, *to;
-    const char *name, *new_name;
-    uint32_t shard;
-    bool reads_back; /* The copy is downloaded again, and compared with the original. */
-};
-
-/* Verifies a block and copies it. Errors with diag: TIDE_ERR_NOT_FOUND and TIDE_ERR_CORRUPT, of the
- * original; TIDE_ERR_IO, also if the copy differs; TIDE_ERR_CANCELED; those of files and stores. */
-TIDE_CHECK_RESULT enum tide_err
-tide__block_copy(struct copier *copier, const struct block_copy *copy, struct tide_diag *diag);
-
 /* ---- tiering.c ---- */
 
-/* All zeros at first. Times are by tide_clock_mono_ms(). Threads: that of the copier. */
+/* Threads: one at a time. */
 struct tiering {
+    struct tide_ingester *ingester;
+    struct tide_mover mover;
     struct tide_map due; /* The blocks to move, by name. Free them with tide_mem_free(). */
-    int64_t scanned_ms, retry_ms;
-    uint32_t failures; /* Consecutive ones. */
+    int64_t scanned_ms;  /* By tide_clock_mono_ms(). */
 };
 
 /* Moves one block to the cold store. Returns the milliseconds until the next step. */
-int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier);
+int64_t tide__tiering_step(struct tiering *tiering);
 
 /* ---- object_store_migration.c ---- */
 
@@ -150,14 +128,5 @@ void tide__migration_stop(struct tide_ingester *ingester);
 
 /* Starts ingester->size_worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__size_retention_start(struct tide_ingester *ingester);
-
-/* ---- verify.c ---- */
-
-/* Reads the whole file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is
- * corrupted or is another block; TIDE_ERR_UNSUPPORTED, this process lacks its signal; those of
- * reading. */
-TIDE_CHECK_RESULT enum tide_err tide__block_verify(struct tide_ingester *ingester, uint32_t shard,
-                                                   const char *name, struct tide_blob *file,
-                                                   struct tide_diag *diag);
 
 #endif

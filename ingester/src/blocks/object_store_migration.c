@@ -1,7 +1,8 @@
 /* Copies blocks from the previous object store into the new one, for the shards that this node
  * leads. Until that is done, all processes read from both (tide/object/migration.h). A shard is
- * done when the new store has all blocks that its log names. After a crash or a change of leaders
- * the next pass finds what is still missing. The same thread moves blocks to the cold store. */
+ * done when the new store has all its live and restorable blocks. After a crash or a change of
+ * leaders the next pass finds what is still missing. The same thread moves blocks to the cold
+ * store. */
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
@@ -17,7 +18,8 @@
 #include <stdlib.h>
 
 #define POLL_MS 1000
-#define RETRY_MS 30000
+/* Queries and writes must hardly notice it. Checkpoints are sent at the same rate. */
+#define BYTES_PER_S (UINT64_C(64) << 20)
 
 TIDE_GAUGE(blocks_left, "tide_ingester_store_migration_pending_blocks", "",
            "Blocks still to be copied from the previous object store, in shards that this ingester "
@@ -33,16 +35,17 @@ TIDE_COUNTER(failures, "tide_ingester_store_migration_failures_total", "",
 struct migration {
     struct tide_ingester *ingester;
     struct tide_objects *previous, *newest;
-    uint64_t mark;    /* The ownership marker of the previous store. */
-    uint64_t closed;  /* The ownership marker of the last previous store that no node can write
-                         blocks to. */
-    uint64_t failed;  /* The mark for which the last pass failed; 0: it did not. */
-    int64_t retry_ms; /* After a failure: when to try again, by tide_clock_mono_ms(). */
+    uint64_t mark;   /* The ownership marker of the previous store. */
+    uint64_t closed; /* The ownership marker of the last previous store that no node can write
+                        blocks to. */
     struct tide_cluster_map *map; /* The one that names the change; NULL without a cluster. */
-    bool on_ingesters;            /* The new store is the disks of the ingesters. */
-    bool remembers;               /* Shards may know what was copied from a previous store. */
-    struct copier copier;
-    struct tiering tiering;
+    struct tide_worker *worker;
+    struct tide_mover mover;
+    struct tiering tiering; /* It has its own mover, so that neither pauses the other. */
+    char temp_path[4200];
+    bool on_ingesters; /* The new store is the disks of the ingesters. */
+    bool remembers;    /* Shards may know what was copied from a previous store. */
+    _Atomic bool stop;
 };
 
 /* A block that the new store lacks. */
@@ -88,15 +91,14 @@ static bool see_listed(void *context, const char *name, uint64_t size, int64_t m
     return pass->err == TIDE_OK;
 }
 
-/* Implements tide_catalog_sink.block. */
-static void see_named(void *context, const struct tide_block_entry *block)
+/* Implements tide__block_sink. */
+static void see_wanted(void *context, const struct block *wanted)
 {
+    const struct tide_block_entry *block = &wanted->entry;
     struct pass *pass = context;
     struct tide_block_name target;
     struct tide_hash128 hash;
 
-    if (tide_block_name_is_cold(block->name))
-        return;
     (void)tide_block_name_target(block->name, &target);
     hash = tide_hash128(tide_slice_str(target.text), 0);
     if (pass->listed_count > 0 &&
@@ -169,7 +171,6 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
                                  struct tide_shard *shard)
 {
     const struct tide_pin_request select = {.shards = &shard->id, .shard_count = 1};
-    const struct tide_catalog_sink sink = {pass, see_named, NULL};
     const size_t first = pass->pending_count;
     struct tide_pinned pinned;
     uint64_t bytes = 0;
@@ -178,11 +179,8 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
     if (err != TIDE_OK)
         return err;
     pass->shard = shard->id;
-    for (size_t i = 0; i < pinned.count; i++) {
-        pthread_rwlock_rdlock(&pinned.pins[i].state->lock);
-        tide__catalog_list(&pinned.pins[i].state->blocks, &sink);
-        pthread_rwlock_unlock(&pinned.pins[i].state->lock);
-    }
+    for (size_t i = 0; i < pinned.count; i++)
+        tide__blocks_list_wanted(pinned.pins[i].state, see_wanted, pass);
     if (migration->on_ingesters)
         drop_held(migration, pass, shard->id, first);
     if (pass->err == TIDE_OK && pinned.count == 1) {
@@ -248,18 +246,13 @@ static enum tide_err count(struct migration *migration, struct pass *pass, struc
 
 /* ---- Copying ---- */
 
-/* Returns whether the log still names the block. A compaction may have replaced it by another one,
- * which is in the new store. */
-static bool is_named(struct tide_shard *shard, const char *name)
+/* Returns whether the new store still has to have the block, and gets its record. A compaction may
+ * have replaced it by another one, which is in the new store. */
+static bool is_wanted(const struct migration *migration, const struct pending *pending,
+                      struct block_record *out)
 {
-    struct shard_state *state = tide__shard_state(shard);
-    bool named;
-
-    pthread_rwlock_rdlock(&state->lock);
-    named = tide__catalog_has(&state->blocks, tide_slice_str(name));
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
-    return named;
+    tide__block_lookup(migration->ingester, pending->shard, pending->name, out);
+    return tide__block_is_wanted(out->facts);
 }
 
 /* Returns whether the new store has the block by now. It may have been published after the store
@@ -285,20 +278,16 @@ static enum tide_err copy(struct migration *migration, const struct pending *pen
                           struct tide_diag *diag)
 {
     struct tide_shard *shard = tide__shard_use(migration->ingester, pending->shard);
+    struct block_record block;
     enum tide_err err = TIDE_OK;
 
-    if (is_open(migration, shard) && is_named(shard, pending->name) &&
+    if (is_open(migration, shard) && is_wanted(migration, pending, &block) &&
         !is_there(migration, pending)) {
-        const struct block_copy block = {.from = migration->previous,
-                                         .to = migration->newest,
-                                         .name = pending->name,
-                                         .new_name = pending->name,
-                                         .shard = pending->shard};
-
-        err = tide__block_copy(&migration->copier, &block, diag);
+        err = tide_mover_copy(&migration->mover, tide_block_source_of(migration->previous),
+                              &block.entry, migration->newest, pending->name, diag);
         if (err == TIDE_OK)
             tide_metric_add(&copied_bytes, (int64_t)pending->bytes);
-        else if (!is_named(shard, pending->name))
+        else if (!is_wanted(migration, pending, &block))
             err = TIDE_OK; /* It was compacted and removed in the meantime. */
     }
     if (shard != NULL && err == TIDE_OK) {
@@ -331,8 +320,7 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
     if (pass->pending_count > 0)
         tide_log(TIDE_LOG_INFO, "ingester", "migrating blocks from the previous object store",
                  "blocks=%zu bytes=%llu", pass->pending_count, (unsigned long long)bytes);
-    for (size_t i = 0; i < pass->pending_count && !tide_worker_stopping(migration->copier.worker);
-         i++) {
+    for (size_t i = 0; i < pass->pending_count && !migration->stop; i++) {
         struct tide_diag diag = {{0}};
         const enum tide_err err = copy(migration, &pass->pending[i], &diag);
 
@@ -350,7 +338,7 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
                  "shard=%u block=%s error=%s", pass->pending[i].shard, pass->pending[i].name,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
         first = first == TIDE_OK ? err : first;
-        if (err != TIDE_ERR_NOT_FOUND && err != TIDE_ERR_CORRUPT)
+        if (!tide_mover_is_bad_original(err))
             break; /* The other blocks would fail, too. */
     }
     return first;
@@ -384,6 +372,10 @@ static enum tide_err run_pass(struct migration *migration, bool *again)
     if (pass.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     migration->remembers = true;
+    /* A migration to another machine may be what relieves a full disk. */
+    migration->mover.reserve_bytes = tide_objects_is_remote(migration->newest)
+                                         ? 0
+                                         : migration->ingester->options.disk_free_bytes_min;
     /* Blocks that were put into the previous store before the change are published by then. */
     pthread_rwlock_wrlock(&migration->ingester->publish_lock);
     pthread_rwlock_unlock(&migration->ingester->publish_lock);
@@ -425,8 +417,12 @@ static void forget(struct migration *migration)
 static bool find_previous(struct migration *migration)
 {
     const struct tide_ingester *ingester = migration->ingester;
+    const uint64_t last_mark = migration->mark;
 
     migration->previous = tide_objects_previous(ingester->options.objects, &migration->mark);
+    if (migration->previous == NULL || migration->mark != last_mark)
+        tide_mover_note_result(&migration->mover,
+                               TIDE_OK); /* The failures were of another store. */
     if (migration->previous == NULL && migration->remembers)
         forget(migration);
     if (migration->previous == NULL || ingester->replicas == NULL)
@@ -444,11 +440,10 @@ static int64_t migrate(struct migration *migration)
     enum tide_err err = TIDE_OK;
 
     if (find_previous(migration) && any_open(migration)) {
-        if (migration->failed == migration->mark && tide_clock_mono_ms() < migration->retry_ms)
+        if (migration->mover.failures > 0 && tide_mover_delay_ms(&migration->mover) > 0)
             return POLL_MS;
         err = run_pass(migration, &again);
-        migration->failed = err == TIDE_OK ? 0 : migration->mark;
-        migration->retry_ms = tide_clock_mono_ms() + RETRY_MS;
+        tide_mover_note_result(&migration->mover, err);
     } else {
         tide_metric_set(&blocks_left, 0);
         tide_metric_set(&bytes_left, 0);
@@ -466,10 +461,9 @@ static int64_t turn(void *context)
     struct migration *migration = context;
     int64_t wait_ms = migrate(migration);
 
-    if (wait_ms > 0 && !migration->copier.stop)
-        wait_ms =
-            tide_min_i64(wait_ms, tide__tiering_step(&migration->tiering, &migration->copier));
-    return migration->copier.stop ? POLL_MS : wait_ms;
+    if (wait_ms > 0 && !migration->stop)
+        wait_ms = tide_min_i64(wait_ms, tide__tiering_step(&migration->tiering));
+    return migration->stop ? POLL_MS : wait_ms;
 }
 
 enum tide_err tide__migration_start(struct tide_ingester *ingester)
@@ -482,20 +476,26 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
     if (migration == NULL)
         return TIDE_ERR_NO_MEMORY;
     ingester->migration = migration;
-    migration->ingester = migration->copier.ingester = ingester;
+    migration->ingester = ingester;
     migration->newest = tide_objects_current(ingester->options.objects);
     /* After a crash, the flusher removes files of this prefix. */
-    snprintf(migration->copier.path, sizeof(migration->copier.path), "%s/archive/shard-copy",
+    snprintf(migration->temp_path, sizeof(migration->temp_path), "%s/archive/shard-copy",
              ingester->data_dir);
-    return tide_worker_new(turn, migration, 1, &migration->copier.worker);
+    migration->mover = (struct tide_mover){.signals = &ingester->options.signals,
+                                           .temp_path = migration->temp_path,
+                                           .bytes_per_s = BYTES_PER_S,
+                                           .stop = &migration->stop};
+    /* Tiering frees space, so its mover may use the reserve of the disk. */
+    migration->tiering = (struct tiering){.ingester = ingester, .mover = migration->mover};
+    return tide_worker_new(turn, migration, 1, &migration->worker);
 }
 
 void tide__migration_stop(struct tide_ingester *ingester)
 {
     if (ingester->migration == NULL)
         return;
-    ingester->migration->copier.stop = true;
-    tide_worker_free(ingester->migration->copier.worker);
+    ingester->migration->stop = true;
+    tide_worker_free(ingester->migration->worker);
     tide_map_clear(&ingester->migration->tiering.due, tide_mem_free);
     tide_cluster_map_free(ingester->migration->map);
     tide_mem_free(ingester->migration);

@@ -4,8 +4,8 @@
  * that fails can delete what it has uploaded. */
 #include "blocks_private.h"
 
-#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -13,9 +13,6 @@
 
 #include <stdio.h>
 
-/* The pause after a failure doubles between these. */
-#define RETRY_MS_MIN 1000
-#define RETRY_MS_MAX 30000
 /* Leaders change, and another node may be about to claim the store: not worth a warning at once. */
 #define QUIET_FAILURES 3u
 /* A block that cannot be read waits this long, while the others move. */
@@ -40,7 +37,17 @@ struct due_block {
 
 /* ---- Finding blocks ---- */
 
-/* Shared blocks wait until they are rewritten, because each shard would upload the whole file. */
+/* Returns the facts about the copy of a live block in the cold store. Shared blocks wait until they
+ * are rewritten, because each shard would upload the whole file. */
+static struct block_facts cold_facts(const struct tide_block_entry *entry, int64_t before_ms)
+{
+    const bool belongs = entry->max_ms < before_ms && entry->share == 0;
+
+    return (struct block_facts){.status = BLOCK_LIVE,
+                                .place = belongs ? PLACE_HOME : PLACE_AWAY,
+                                .is_missing = tide__tier_of(entry->name) != TIER_COLD};
+}
+
 static void scan_shard(struct tiering *tiering, struct shard_state *state,
                        struct tide_tiering settings)
 {
@@ -50,9 +57,10 @@ static void scan_shard(struct tiering *tiering, struct shard_state *state,
     pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < state->blocks.count; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
+        const struct block_facts facts = cold_facts(entry, before_ms);
         struct due_block *block;
 
-        if (entry->max_ms >= before_ms || entry->share > 0 || tide_block_name_is_cold(entry->name))
+        if (tide__block_decide(&facts) != BLOCK_COPY)
             continue;
         block = tide_map_get(&tiering->due, entry->name);
         if (block == NULL) {
@@ -76,9 +84,10 @@ static void drop(struct tiering *tiering, struct due_block *block)
     tide_mem_free(block);
 }
 
-static void scan(struct tiering *tiering, struct tide_ingester *ingester,
-                 struct tide_tiering settings)
+static void scan(struct tiering *tiering, struct tide_tiering settings)
 {
+    struct tide_ingester *ingester = tiering->ingester;
+
     tiering->scanned_ms = tide_clock_mono_ms();
     for (uint32_t i = 0; settings.after_ms > 0 && i < ingester->shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
@@ -134,20 +143,20 @@ static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *
 }
 
 /* Errors: TIDE_ERR_CONFLICT, it surely was not published; after others it may have been. */
-static enum tide_err publish(struct tide_ingester *ingester, const struct block_copy *copy,
-                             struct tide_diag *diag)
+static enum tide_err publish(struct tide_ingester *ingester, const struct due_block *block,
+                             const char *cold_name, struct tide_diag *diag)
 {
     Store__Move move = STORE__MOVE__INIT;
     bool exists = false;
     enum tide_err err;
 
-    move.name = tide_proto_bytes(tide_slice_str(copy->name));
-    move.cold_name = tide_proto_bytes(tide_slice_str(copy->new_name));
+    move.name = tide_proto_bytes(block->node.key);
+    move.cold_name = tide_proto_bytes(tide_slice_str(cold_name));
     pthread_rwlock_rdlock(&ingester->publish_lock);
     /* Until now it was an unreferenced object, which an operator may have removed. */
-    err = tide__block_exists(ingester, tide_slice_str(copy->new_name), &exists, diag);
+    err = tide__block_exists(ingester, tide_slice_str(cold_name), &exists, diag);
     if (err == TIDE_OK)
-        err = exists ? tide__history_propose(ingester, copy->shard, TIDE__ITEM_MOVE, &move)
+        err = exists ? tide__history_propose(ingester, block->shard, TIDE__ITEM_MOVE, &move)
                      : TIDE_ERR_CONFLICT;
     pthread_rwlock_unlock(&ingester->publish_lock);
     return err;
@@ -155,15 +164,14 @@ static enum tide_err publish(struct tide_ingester *ingester, const struct block_
 
 /* Does not hold the shard while it waits for the store. Errors: TIDE_ERR_CONFLICT, the block is not
  * to be moved by this node now; those of the steps. */
-static enum tide_err move(struct copier *copier, const struct due_block *block,
+static enum tide_err move(struct tiering *tiering, const struct due_block *block,
                           struct tide_diag *diag)
 {
-    struct tide_ingester *ingester = copier->ingester;
+    struct tide_ingester *ingester = tiering->ingester;
     struct tide_objects *objects = ingester->options.objects;
     const uint64_t term = term_of(ingester, block), generation = tide_objects_generation(objects);
     struct tide_block_name name, cold_name;
-    const struct block_copy copy = {objects,        objects,      name.text,
-                                    cold_name.text, block->shard, true};
+    struct block_record record;
     enum tide_err err;
 
     /* A split begins again whenever the catalog changes. */
@@ -173,29 +181,31 @@ static enum tide_err move(struct copier *copier, const struct due_block *block,
     err = tide__ownership_check(ingester, TIER_COLD, diag);
     if (err == TIDE_OK)
         err = tide__history_check_writer(ingester, TIER_COLD, block->shard, diag);
-    if (err == TIDE_OK && term != term_of(ingester, block)) /* A manifest has it already. */
+    tide__block_lookup(ingester, block->shard, name.text, &record);
+    /* The check may have adopted a manifest that has moved it already. */
+    if (err == TIDE_OK && (term != term_of(ingester, block) || !record.has_entry))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
         err = tide_block_name_cold(name.text, &cold_name, diag);
     if (err != TIDE_OK)
         return err;
-    err = tide__block_copy(copier, &copy, diag);
+    err = tide_mover_copy(&tiering->mover, tide_block_source_of(objects), &record.entry, objects,
+                          cold_name.text, diag);
     if (term != term_of(ingester, block) || generation != tide_objects_generation(objects))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK) {
-        err = publish(ingester, &copy, diag);
+        err = publish(ingester, block, cold_name.text, diag);
         if (err != TIDE_ERR_CONFLICT)
             return err;
     }
     /* If the store is unavailable, what is left of the upload stays as an unreferenced object. */
-    if (err != TIDE_ERR_UNAVAILABLE)
-        (void)!tide_objects_remove(objects, cold_name.text, NULL);
+    if (err != TIDE_ERR_UNAVAILABLE && !tide_mover_is_bad_original(err))
+        (void)!tide_block_remove(objects, cold_name.text, "unfinished_upload", NULL);
     return err;
 }
 
 /* Errors: TIDE_END, no block is ready; those after which other blocks would fail, too. */
-static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
-                               struct tide_diag *diag)
+static enum tide_err move_next(struct tiering *tiering, struct tide_diag *diag)
 {
     struct due_block *block = tide_map_first(&tiering->due);
     enum tide_err err;
@@ -204,7 +214,7 @@ static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
         block = tide_map_next(block);
     if (block == NULL)
         return TIDE_END;
-    err = move(copier, block, diag);
+    err = move(tiering, block, diag);
     if (err == TIDE_OK)
         tide_metric_add(&moved_bytes, (int64_t)block->bytes);
     if (err == TIDE_OK || err == TIDE_ERR_CONFLICT) {
@@ -212,7 +222,7 @@ static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
         return TIDE_OK;
     }
     tide_map_touch(&tiering->due, &block->node); /* A smaller one may fit on a full disk. */
-    if (err != TIDE_ERR_NOT_FOUND && err != TIDE_ERR_CORRUPT)
+    if (!tide_mover_is_bad_original(err))
         return err;
     block->ready_ms = tide_clock_mono_ms() + BAD_BLOCK_MS;
     tide_metric_add(&failures, 1);
@@ -224,12 +234,11 @@ static enum tide_err move_next(struct tiering *tiering, struct copier *copier,
 
 /* ---- Steps ---- */
 
-static void back_off(struct tiering *tiering, enum tide_err err, const struct tide_diag *diag)
+static void report_failure(const struct tiering *tiering, enum tide_err err,
+                           const struct tide_diag *diag)
 {
-    tiering->retry_ms =
-        tide_clock_mono_ms() + tide_backoff_ms(tiering->failures++, RETRY_MS_MIN, RETRY_MS_MAX);
     if (err == TIDE_ERR_CANCELED ||
-        (err == TIDE_ERR_NOT_LEADER && tiering->failures <= QUIET_FAILURES))
+        (err == TIDE_ERR_NOT_LEADER && tiering->mover.failures <= QUIET_FAILURES))
         return;
     tide_metric_add(&failures, 1);
     tide_log(TIDE_LOG_WARN, "ingester",
@@ -237,11 +246,12 @@ static void back_off(struct tiering *tiering, enum tide_err err, const struct ti
              diag->text[0] != '\0' ? diag->text : tide_err_text(err));
 }
 
-int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier)
+int64_t tide__tiering_step(struct tiering *tiering)
 {
-    struct tide_ingester *ingester = copier->ingester;
+    struct tide_ingester *ingester = tiering->ingester;
     struct tide_diag diag = {{0}};
     struct tide_tiering settings;
+    int64_t delay_ms;
     enum tide_err err;
 
     pthread_mutex_lock(&ingester->settings_lock);
@@ -249,17 +259,17 @@ int64_t tide__tiering_step(struct tiering *tiering, struct copier *copier)
     pthread_mutex_unlock(&ingester->settings_lock);
     if (settings.after_ms == 0 ||
         tide_clock_mono_ms() - tiering->scanned_ms >= settings.interval_ms)
-        scan(tiering, ingester, settings);
+        scan(tiering, settings);
     if (settings.after_ms == 0)
         return TIDE_WORKER_IDLE;
-    if (tide_clock_mono_ms() < tiering->retry_ms)
-        return settings.interval_ms;
+    delay_ms = tide_mover_delay_ms(&tiering->mover);
+    if (delay_ms > 0)
+        return tide_min_i64(delay_ms, settings.interval_ms);
     if (tide__stores_are_read_only(ingester))
         return settings.interval_ms;
-    err = move_next(tiering, copier, &diag);
-    if (err == TIDE_OK || err == TIDE_END)
-        tiering->failures = 0;
-    else
-        back_off(tiering, err, &diag);
+    err = move_next(tiering, &diag);
+    tide_mover_note_result(&tiering->mover, err == TIDE_END ? TIDE_OK : err);
+    if (err != TIDE_OK && err != TIDE_END)
+        report_failure(tiering, err, &diag);
     return err == TIDE_OK ? 0 : settings.interval_ms;
 }

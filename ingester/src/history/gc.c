@@ -1,5 +1,5 @@
-/* Garbage collection: deletes the objects of marked blocks. tide__gc_decide() is the one place that
- * allows a deletion, and the rest of this file gathers its facts and carries it out.
+/* Garbage collection: deletes the objects of marked blocks. This file gathers the facts about each
+ * mark, and carries out what tide__block_decide() makes of them.
  *
  *   RESTORABLE ── the delay is over, or space is short, or a purge ──▶ FINAL
  *   FINAL ── it is in the manifests, and no query reads the block ──▶ the object is deleted
@@ -14,6 +14,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
+#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 #include <stdio.h>
@@ -32,10 +33,9 @@
 TIDE_COUNTER(deleted, "tide_ingester_gc_deleted_objects_total", "",
              "Objects of marked blocks that garbage collection has deleted.");
 
-/* ---- The decision ---- */
+/* ---- How long marks wait ---- */
 
-/* Returns how long a block stays after it has left the catalog. */
-static int64_t reader_wait_ms(const struct gc_policy *policy, struct mark mark, bool is_read_here)
+int64_t tide__gc_reader_wait_ms(const struct gc_policy *policy, struct mark mark, bool is_read_here)
 {
     if (mark.reason == MARK_SPLIT) /* A recovery may still have to repeat the split. */
         return TIDE_BLOCK_UNREFERENCED_MS;
@@ -46,26 +46,15 @@ static int64_t reader_wait_ms(const struct gc_policy *policy, struct mark mark, 
     return tide_max_i64(QUERIES_MS, policy->query_timeout_ms);
 }
 
-enum gc_action tide__gc_decide(const struct gc_policy *policy, struct mark mark,
-                               const struct gc_facts *facts)
+bool tide__gc_is_delay_over(const struct gc_policy *policy, struct mark mark)
 {
     const int64_t age_ms = tide_max_i64(0, tide_wrapping_sub(policy->uptime_ms, mark.marked_ms));
 
-    TIDE_ASSERT(mark.state != MARK_NONE); /* A live block is never a candidate. */
     TIDE_ASSERT(policy->deletion_delay_ms >= 0);
-    TIDE_ASSERT(facts->waited_ms >= 0);
-    if (mark.state == MARK_RESTORABLE)
-        return age_ms >= policy->deletion_delay_ms || age_ms >= policy->yield_age_ms ? GC_FINALIZE
-                                                                                     : GC_KEEP;
-    if (mark.state != MARK_FINAL || !facts->is_published || facts->is_only_cold_copy)
-        return GC_KEEP;
-    if (facts->is_purged)
-        return GC_DELETE;
-    return facts->waited_ms >= reader_wait_ms(policy, mark, facts->is_read_here) ? GC_DELETE
-                                                                                 : GC_KEEP;
+    return age_ms >= policy->deletion_delay_ms || age_ms >= policy->yield_age_ms;
 }
 
-/* ---- Its facts. All functions are called under the lock of the state. ---- */
+/* ---- The facts. All functions are called under the lock of the state. ---- */
 
 static bool is_in_tier(const struct block *block, enum tier tier)
 {
@@ -134,20 +123,33 @@ static bool has_hot_successor_locked(const struct shard_state *state, const stru
     return false;
 }
 
-static struct gc_facts facts_locked(const struct gc_run *run, const struct shard_state *state,
-                                    const struct block *block, bool is_hot_private)
+static bool may_be_read(const struct gc_run *run, const struct gc_policy *policy,
+                        const struct block *block)
 {
-    struct gc_facts facts = {.waited_ms = tide_max_i64(0, tide_clock_mono_ms() - block->seen_ms),
-                             .is_read_here =
-                                 !tide__readers_gone(&run->ingester->readers, block->readers_epoch),
-                             .is_purged = atomic_load(&block->is_purged),
-                             .is_published = true,
-                             .is_only_cold_copy = run->tier == TIER_COLD && is_hot_private &&
-                                                  has_hot_successor_locked(state, block)};
+    const int64_t waited_ms = tide_max_i64(0, tide_clock_mono_ms() - block->seen_ms);
+    const bool is_read_here = !tide__readers_gone(&run->ingester->readers, block->readers_epoch);
 
+    return !atomic_load(&block->is_purged) &&
+           waited_ms < tide__gc_reader_wait_ms(policy, block->mark, is_read_here);
+}
+
+/* Returns the facts about a final or deleted mark, except what other shards say. */
+static struct block_facts facts_locked(const struct gc_run *run, const struct gc_policy *policy,
+                                       const struct shard_state *state, const struct block *block,
+                                       bool is_hot_private)
+{
+    struct block_facts facts = tide__block_facts(block);
+
+    facts.is_established = run->may_delete;
+    facts.is_in_manifests = true;
+    if (block->mark.state == MARK_DELETED) /* It has passed all checks before. */
+        return facts;
     for (enum tier tier = 0; tier < TIERS; tier++)
         if (run->needs_manifest[tier] && !atomic_load(&block->is_published[tier]))
-            facts.is_published = false;
+            facts.is_in_manifests = false;
+    facts.may_be_read = may_be_read(run, policy, block);
+    facts.is_only_cold_copy =
+        run->tier == TIER_COLD && is_hot_private && has_hot_successor_locked(state, block);
     return facts;
 }
 
@@ -223,7 +225,6 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
     struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
     struct gc_policy policy = policy_of(run);
     const bool lacks_space = tide__tier_lacks_space(run->ingester, run->tier);
-    const struct gc_facts no_facts = {.waited_ms = 0};
     struct tide_buf changes = {0};
     size_t count = 0, early_count = 0;
     uint64_t seen;
@@ -239,11 +240,13 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
         policy.yield_age_ms = yield_age_locked(run, state, lacks_space);
     for (size_t i = 0; i < state->marked.count; i++) {
         const struct block *block = state->marked.list[i];
+        struct block_facts facts = tide__block_facts(block);
         struct mark mark = block->mark;
 
         if (mark.state != MARK_RESTORABLE || !is_in_tier(block, run->tier))
             continue;
-        if (count == BATCH_MAX || tide__gc_decide(&policy, mark, &no_facts) != GC_FINALIZE) {
+        facts.is_delay_over = tide__gc_is_delay_over(&policy, mark);
+        if (count == BATCH_MAX || tide__block_decide(&facts) != BLOCK_FINALIZE) {
             run->restorable_bytes += tide_block_part(&block->entry, block->entry.bytes);
             continue;
         }
@@ -291,8 +294,10 @@ static bool is_deleted_mark_due(const struct gc_run *run, const struct block *bl
             tide_wrapping_sub(uptime_ms, block->mark.marked_ms) >= DELETED_KEPT_MS);
 }
 
-/* Copies the marked blocks that are due into `due`. */
-static enum tide_err find_due(struct gc_run *run, struct shard_state *state, struct catalog *due)
+/* Copies the marked blocks that are due into `due`, and the facts about each to the same position
+ * in due_facts, which has room for BATCH_MAX. */
+static enum tide_err find_due(struct gc_run *run, struct shard_state *state, struct catalog *due,
+                              struct block_facts *due_facts)
 {
     const bool is_hot_private = tide__tier_is_private(run->ingester, TIER_HOT);
     const bool in_peerstore = is_in_peerstore(run);
@@ -304,59 +309,42 @@ static enum tide_err find_due(struct gc_run *run, struct shard_state *state, str
     policy.takes_much_space = takes_much_space_locked(state);
     for (size_t i = 0; err == TIDE_OK && i < state->marked.count && due->count < BATCH_MAX; i++) {
         struct block *block = state->marked.list[i];
-        bool is_due = false;
+        struct block_facts facts;
+        bool is_due;
 
-        if (!is_in_tier(block, run->tier))
+        if (block->mark.state == MARK_RESTORABLE || !is_in_tier(block, run->tier))
             continue;
+        facts = facts_locked(run, &policy, state, block, is_hot_private);
         if (block->mark.state == MARK_DELETED) {
             is_due = is_deleted_mark_due(run, block, policy.uptime_ms);
-        } else if (block->mark.state == MARK_FINAL) {
-            const struct gc_facts facts = facts_locked(run, state, block, is_hot_private);
-
-            is_due = tide__gc_decide(&policy, block->mark, &facts) == GC_DELETE;
+        } else {
+            is_due = tide__block_decide(&facts) == BLOCK_DELETE;
             atomic_store(&block->is_due, is_due);
             if (!is_due && !facts.is_only_cold_copy && block->mark.reason != MARK_SPLIT)
                 run->has_more = true;
             if (run->listing == NULL && may_be_shared(block, in_peerstore))
                 is_due = false; /* Only a sweep asks the other shards. */
         }
-        if (is_due && !tide__catalog_has(&state->blocks, block->entry.name))
-            err = tide__catalog_put(due, &block->entry, block->mark);
+        if (!is_due || tide__catalog_has(&state->blocks, block->entry.name))
+            continue;
+        due_facts[due->count] = facts; /* Both lists are sorted by name, so this one is the last. */
+        err = tide__catalog_put(due, &block->entry, block->mark);
     }
     pthread_rwlock_unlock(&state->lock);
     return err;
 }
 
-static enum tide_err delete_object(const struct gc_run *run, const char *name, struct mark mark,
-                                   struct tide_diag *diag)
-{
-    static const char *const reasons[] = {[MARK_COMPACTED] = "compacted",
-                                          [MARK_MOVED] = "moved",
-                                          [MARK_SPLIT] = "split",
-                                          [MARK_RETENTION] = "retention",
-                                          [MARK_ERASED] = "erased"};
-    const enum tide_err err = tide_objects_remove(run->ingester->options.objects, name, diag);
-
-    TIDE_ASSERT(mark.state >= MARK_FINAL);
-    if (err != TIDE_OK || mark.state == MARK_DELETED)
-        return err;
-    tide_metric_add(&deleted, 1);
-    tide_log(TIDE_LOG_INFO, "ingester", "deleted a block", "block=%s reason=%s", name,
-             reasons[mark.reason]);
-    return TIDE_OK;
-}
-
 /* Deletes one block, and appends what becomes of its mark. */
 static enum tide_err delete_block(const struct gc_run *run, const struct catalog *due, size_t i,
-                                  uint32_t routing_epoch, struct tide_buf *changes,
-                                  struct tide_diag *diag)
+                                  struct block_facts facts, uint32_t routing_epoch,
+                                  struct tide_buf *changes, struct tide_diag *diag)
 {
     const struct block *block = due->list[i];
     const struct mark deleted_mark = {MARK_DELETED, block->mark.reason, due->uptime_ms};
     const bool in_peerstore = is_in_peerstore(run);
     enum link_use use = LINK_UNUSED;
     struct tide_block_name name;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     if (block->mark.state == MARK_DELETED && !tide__listing_has(run->listing, block->entry.name)) {
         tide__changes_remove_block(changes, block->entry.name);
@@ -369,10 +357,14 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
                   ? LINK_PENDING
                   : tide__links_find(run->listing->links, run->shard, routing_epoch, name.text);
     }
-    if (use == LINK_UNUSED)
-        err = delete_object(run, name.text, block->mark, diag);
-    if (err != TIDE_OK || use == LINK_PENDING)
+    facts.is_used_by_other_shard = use != LINK_UNUSED;
+    err = tide__block_delete(run->ingester->options.objects, name.text, &facts, diag);
+    if (err != TIDE_OK && err != TIDE_END)
         return err;
+    if (err == TIDE_END && use != LINK_LIVE) /* A shard that lists it will mark it by itself. */
+        return TIDE_OK;
+    if (err == TIDE_OK && block->mark.state == MARK_FINAL)
+        tide_metric_add(&deleted, 1);
     if (in_peerstore)
         tide__changes_put_block(changes, &block->entry, deleted_mark);
     else
@@ -385,6 +377,7 @@ enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
     struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
     const int64_t until_ms = tide_clock_mono_ms() + BATCH_MS;
     struct catalog due = {.count = 0};
+    struct block_facts *facts;
     struct tide_buf changes = {0};
     enum tide_err err, change_err;
     size_t done = 0;
@@ -392,11 +385,14 @@ enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
 
     if (state == NULL)
         return TIDE_ERR_NOT_LEADER;
-    err = find_due(run, state, &due);
+    facts = tide_mem_array(BATCH_MAX, sizeof(*facts));
+    err = facts == NULL ? TIDE_ERR_NO_MEMORY : find_due(run, state, &due, facts);
     /* Only a sweep deletes some of the blocks, so it does not stop early. */
     while (err == TIDE_OK && done < due.count &&
-           (run->listing != NULL || tide_clock_mono_ms() < until_ms))
-        err = delete_block(run, &due, done++, state->routing_epoch, &changes, diag);
+           (run->listing != NULL || tide_clock_mono_ms() < until_ms)) {
+        err = delete_block(run, &due, done, facts[done], state->routing_epoch, &changes, diag);
+        done++;
+    }
     run->has_more = run->has_more || done < due.count || due.count == BATCH_MAX;
     pthread_rwlock_rdlock(&state->lock);
     seen = state->blocks.last; /* A final mark stays one, whatever has changed meanwhile. */
@@ -404,6 +400,7 @@ enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag)
     change_err = change_marks(run, seen, &changes);
     tide__state_unref(state);
     tide__catalog_deinit(&due);
+    tide_mem_free(facts);
     tide_buf_deinit(&changes);
     return err == TIDE_OK ? change_err : err;
 }

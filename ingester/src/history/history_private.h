@@ -6,6 +6,8 @@
 
 #include "replica/replica_private.h"
 
+#include "tide/mover/mover.h"
+
 /* Returns the tier that has a block. */
 static inline enum tier tide__tier_of(struct tide_slice name)
 {
@@ -255,6 +257,67 @@ bool tide__writer_is_established(const struct manifest_writer *writer);
 /* Frees the memory of the chain, which the writer does not continue. The caller holds its lock. */
 void tide__writer_end_chain(struct manifest_writer *writer);
 
+/* ---- lifecycle.c: what becomes of one copy of a block. Any replica may use this. ---- */
+
+/* What the Raft log of a shard says about a block. */
+enum block_status {
+    BLOCK_UNKNOWN, /* This node does not have the catalog of the shard. */
+    BLOCK_UNLISTED,
+    BLOCK_LIVE,
+    BLOCK_RESTORABLE,
+    BLOCK_FINAL,
+    BLOCK_ABANDONED /* Its upload has expired, so it can never be published. */
+};
+/* What a store or a disk is for a block. */
+enum block_place {
+    PLACE_HOME,   /* The block belongs there. */
+    PLACE_AWAY,   /* It belongs elsewhere. */
+    PLACE_RETIRED /* No block belongs there any more. */
+};
+/* What is known about one copy. All zeros is a copy of which nothing is known, and which stays. */
+struct block_facts {
+    enum block_status status;
+    enum mark_reason reason; /* Of its mark, if it has one. */
+    enum block_place place;
+    bool is_missing;    /* The place has no intact copy. */
+    bool homes_have_it; /* Each home has just confirmed that it has a copy. */
+    bool is_delay_over; /* A restorable mark is old enough, or has to yield. */
+    bool is_requested;  /* An operator has asked for the deletion of an unlisted object. */
+
+    /* What may still hold back a block that its shard does not need. */
+    bool is_established;    /* No other copy of the installation has used the store for an hour. */
+    bool is_in_manifests;   /* Each manifest that an attach could use has it as a final mark. */
+    bool may_be_read;       /* A query that began before its mark may still be running. */
+    bool is_only_cold_copy; /* It is cold, and its successor is still on the ingesters' disks. */
+    bool is_used_by_other_shard; /* After a split, another shard needs the object, or may. */
+};
+enum block_action { BLOCK_KEEP, BLOCK_COPY, BLOCK_FINALIZE, BLOCK_DELETE };
+/* Decides about a copy. Pure. */
+enum block_action tide__block_decide(const struct block_facts *facts);
+/* Returns whether the place would get a copy if it had none. Pure. */
+bool tide__block_is_wanted(struct block_facts facts);
+/* Deletes the object `name` if tide__block_decide() says so, and logs why. Returns TIDE_END if it
+ * stays. Errors with diag: those of the store. */
+TIDE_CHECK_RESULT enum tide_err tide__block_delete(struct tide_objects *store, const char *name,
+                                                   const struct block_facts *facts,
+                                                   struct tide_diag *diag);
+
+/* Returns the facts that follow from the mark of a listed block, for a copy in its home. */
+struct block_facts tide__block_facts(const struct block *block);
+/* What a replica knows about one block. It points into itself, so it must not be copied. */
+struct block_record {
+    struct block_facts facts;
+    struct tide_block_entry entry; /* Borrows the name from the caller. */
+    bool has_entry;                /* The block is live or marked. */
+    uint8_t tenant[TIDE_BLOCK_NAME_BYTES_MAX];
+};
+/* Looks a block up in the replica on this node, which may be behind its leader. */
+void tide__block_lookup(struct tide_ingester *ingester, uint32_t shard, const char *name,
+                        struct block_record *out);
+typedef void (*tide__block_sink)(void *context, const struct block *block);
+/* Gives sink each block that the hot store has to have. The sink runs under state->lock. */
+void tide__blocks_list_wanted(struct shard_state *state, tide__block_sink sink, void *context);
+
 /* ---- gc_links.c ---- */
 
 /* What one sweep has learned about the blocks of other shards. Threads: one at a time. */
@@ -285,18 +348,12 @@ struct gc_policy {
     bool is_local;           /* The store is on local disks. */
     bool takes_much_space;   /* The final marks do, compared with the live blocks. */
 };
-/* What is known about one mark. */
-struct gc_facts {
-    int64_t waited_ms; /* How long this process has had the mark. */
-    bool is_purged;    /* An operator has asked not to wait for anything that may read the block. */
-    bool is_read_here; /* A query on this node may read the block. */
-    bool is_published; /* Each manifest that an attach could use has it as a final mark. */
-    bool is_only_cold_copy; /* It is cold, and its successor is still on the ingesters' disks. */
-};
-enum gc_action { GC_KEEP, GC_FINALIZE, GC_DELETE };
-/* Decides about a mark. No object is deleted by anything else. Pure. */
-enum gc_action tide__gc_decide(const struct gc_policy *policy, struct mark mark,
-                               const struct gc_facts *facts);
+/* Returns whether a restorable mark has waited long enough. Pure. */
+bool tide__gc_is_delay_over(const struct gc_policy *policy, struct mark mark);
+/* Returns how long a block stays for its readers after it has left the catalog. is_read_here: a
+ * query on this node may read it. Pure. */
+int64_t tide__gc_reader_wait_ms(const struct gc_policy *policy, struct mark mark,
+                                bool is_read_here);
 
 /* A listing of a store, for a sweep. */
 struct store_listing {

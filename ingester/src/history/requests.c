@@ -282,31 +282,30 @@ enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard, struct
 static enum tide_err remove_locked(struct tide_ingester *ingester, uint32_t shard, const char *name,
                                    struct tide_diag *diag)
 {
-    const struct tide_slice wanted = tide_slice_str(name);
-    const bool has_own_link =
-        tide__tier_of(wanted) == TIER_HOT && tide_objects_is_peerstore(ingester->options.objects);
+    const bool has_own_link = tide__tier_of(tide_slice_str(name)) == TIER_HOT &&
+                              tide_objects_is_peerstore(ingester->options.objects);
     const _Atomic bool stop = false;
+    struct block_record block;
     struct shard_state *state;
-    bool is_needed;
     enum tide_err err = tide__confirmed_state(ingester, shard, &state, diag);
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&state->lock);
-    is_needed =
-        tide__catalog_has(&state->blocks, wanted) || tide__catalog_has(&state->marked, wanted);
-    pthread_rwlock_unlock(&state->lock);
-    if (!is_needed && !has_own_link && state->routing_epoch != 0) {
+    tide__block_lookup(ingester, shard, name, &block);
+    block.facts.is_requested = true;
+    if (!block.has_entry && !has_own_link && state->routing_epoch != 0) {
         struct links *links = tide__links_new(ingester, &stop);
 
-        is_needed = tide__links_find(links, shard, state->routing_epoch, name) != LINK_UNUSED;
+        block.facts.is_used_by_other_shard =
+            tide__links_find(links, shard, state->routing_epoch, name) != LINK_UNUSED;
         tide__links_free(links);
     }
     tide__state_unref(state);
-    if (is_needed)
+    err = tide__block_delete(ingester->options.objects, name, &block.facts, diag);
+    if (err == TIDE_END)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "%s is not unreferenced: a shard lists it, or may list it", name);
-    return tide_objects_remove(ingester->options.objects, name, diag);
+    return err;
 }
 
 enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester, uint32_t shard,
@@ -329,8 +328,5 @@ enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester, uint32_t
     }
     err = remove_locked(ingester, shard, name, diag);
     pthread_rwlock_unlock(&ingester->publish_lock);
-    if (err == TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "ingester", "deleted a block", "block=%s reason=unreferenced",
-                 name);
     return err;
 }

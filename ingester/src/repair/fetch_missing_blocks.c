@@ -6,15 +6,11 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
-#include <unistd.h>
-
 /* Pause after a failed attempt to copy a block, doubled each time. */
 #define RETRY_MS_MIN 2000
 #define RETRY_MS_MAX 60000
 /* The same for a block that no node has. */
 #define LOST_MS_MAX 600000
-/* Pause of all copying while the disk is full. */
-#define FULL_MS 10000
 /* At most one failure is logged in this time: if one block cannot be copied, others cannot either.
  */
 #define LOG_INTERVAL_MS 60000
@@ -26,58 +22,54 @@ TIDE_COUNTER(copied, "tide_ingester_repair_copied_blocks_total", "",
 TIDE_COUNTER(copied_bytes, "tide_ingester_repair_copied_bytes_total", "",
              "Bytes of blocks copied from other replicas.");
 
-/* Copies the block from one node, checks the whole file and puts it into the folder. */
-static enum tide_err copy_from(struct repair *repair, uint32_t node, uint32_t shard,
-                               const struct repair_task *repair_task, struct tide_diag *diag)
-{
-    const struct tide_ingester_cluster *cluster = &repair->ingester->replicas->cluster;
-    const char *name = (const char *)repair_task->name.ptr;
-    struct tide_blob file;
-    enum tide_err err =
-        cluster->fetch(cluster->context, node, shard, name, repair->copy_path, &repair->stop, diag);
+/* Another node, as the source of a block. */
+struct peer {
+    struct repair *repair;
+    uint32_t node, shard;
+};
 
-    if (err == TIDE_OK)
-        err = tide_blob_open_file(repair->copy_path, &file, diag);
-    if (err == TIDE_OK && file.size != repair_task->bytes) {
-        tide_blob_close(&file);
-        err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                            "the size of %s on node %u does not match the catalog", name, node);
-    } else if (err == TIDE_OK) {
-        err = tide__block_verify(repair->ingester, shard, name, &file, diag);
-    }
-    if (err == TIDE_OK)
-        err = tide_objects_put(repair->folder, name, repair->copy_path, diag);
-    (void)unlink(repair->copy_path);
-    return err;
+/* Implements tide_block_source.fetch. */
+static enum tide_err fetch_from_peer(void *context, const char *name, const char *path,
+                                     struct tide_diag *diag)
+{
+    const struct peer *peer = context;
+    const struct tide_ingester_cluster *cluster = &peer->repair->ingester->replicas->cluster;
+
+    return cluster->fetch(cluster->context, peer->node, peer->shard, name, path,
+                          &peer->repair->stop, diag);
+}
+
+static enum tide_err copy_from(struct peer peer, const struct tide_block_entry *block,
+                               struct tide_diag *diag)
+{
+    const struct tide_block_source source = {.context = &peer, .fetch = fetch_from_peer};
+
+    return tide_mover_copy(&peer.repair->mover, source, block, peer.repair->folder,
+                           (const char *)block->name.ptr, diag);
 }
 
 /* Makes the block a hard link to a file of this node, if that is an intact copy of it. */
-static bool link_from(struct repair *repair, const char *from, uint32_t shard,
-                      const struct repair_task *repair_task)
+static bool link_from(struct repair *repair, const char *from, const struct tide_block_entry *block)
 {
-    const char *name = (const char *)repair_task->name.ptr;
-    struct tide_diag diag = {{0}};
-    struct tide_blob file;
+    const char *name = (const char *)block->name.ptr;
 
-    return strcmp(from, name) != 0 && tide__repair_has(repair->folder, from, repair_task->bytes) &&
-           tide_objects_get(repair->folder, from, &file, &diag) == TIDE_OK &&
-           tide__block_verify(repair->ingester, shard, name, &file, &diag) == TIDE_OK &&
-           tide_objects_copy(repair->folder, from, name, &diag) == TIDE_OK;
+    return strcmp(from, name) != 0 &&
+           tide_mover_verify(&repair->mover, repair->folder, from, block, NULL) == TIDE_OK &&
+           tide_objects_copy(repair->folder, from, name, NULL) == TIDE_OK;
 }
 
 /* Returns whether this node had the block for another shard, and now has it for this one, too. */
-static bool link_from_any(struct repair *repair, uint32_t shard,
-                          const struct repair_task *repair_task)
+static bool link_from_any(struct repair *repair, const struct tide_block_entry *block)
 {
     struct tide_block_name other;
 
-    if (!tide_block_name_target(repair_task->name, &other) && !repair_task->shared)
+    if (!tide_block_name_target(block->name, &other) && block->share == 0)
         return false;
-    if (link_from(repair, other.text, shard, repair_task))
+    if (link_from(repair, other.text, block))
         return true;
     for (uint32_t i = 0; i < repair->map->shard_count; i++)
-        if (tide__repair_holds(repair, i) && tide_block_name_link(repair_task->name, i, &other) &&
-            link_from(repair, other.text, shard, repair_task))
+        if (tide__repair_holds(repair, i) && tide_block_name_link(block->name, i, &other) &&
+            link_from(repair, other.text, block))
             return true;
     return false;
 }
@@ -86,6 +78,7 @@ static bool link_from_any(struct repair *repair, uint32_t shard,
  * which may have had one. Returns TIDE_ERR_NOT_FOUND if none has a good copy. Updates `unreachable`
  * of the task. */
 static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
+                                   const struct tide_block_entry *block,
                                    struct repair_task *repair_task, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = repair->map;
@@ -106,7 +99,7 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
             all_answered = false;
             continue;
         }
-        err = copy_from(repair, node->id, shard, repair_task, diag);
+        err = copy_from((struct peer){repair, node->id, shard}, block, diag);
         if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL || err == TIDE_ERR_CANCELED)
             return err;
         if (err == TIDE_ERR_CORRUPT)
@@ -116,7 +109,7 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
                      diag->text);
         if (err == TIDE_ERR_UNAVAILABLE)
             repair->silent_ms[at] = tide_clock_mono_ms() + SILENT_MS;
-        if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT) {
+        if (tide_mover_is_bad_original(err)) {
             replica_lacks = replica_lacks || i < count;
         } else {
             all_answered = false;
@@ -132,12 +125,14 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
 /* Returns whether a comes before b. */
 static bool is_more_urgent(const struct repair_task *a, const struct repair_task *b)
 {
+    if (a->restorable != b->restorable)
+        return b->restorable;
     if (a->damaged != b->damaged)
         return a->damaged;
     return a->newest_ms > b->newest_ms;
 }
 
-/* Finds the want that is to be fulfilled next. Returns NULL if there is none now. */
+/* Finds the block to copy next. Returns NULL if there is none now. */
 static struct repair_task *choose(struct repair *repair, uint32_t *shard)
 {
     const int64_t now_ms = tide_clock_mono_ms();
@@ -167,7 +162,7 @@ static struct repair_task *choose(struct repair *repair, uint32_t *shard)
 static bool has_lost(const struct repair_list *repairs)
 {
     for (size_t i = 0; i < repairs->count; i++)
-        if (repairs->list[i].lost)
+        if (repairs->list[i].lost && !repairs->list[i].restorable)
             return true;
     return false;
 }
@@ -182,9 +177,13 @@ static void note_failure(struct repair *repair, struct repair_task *repair_task,
 
     repair_task->retry_ms =
         now_ms + tide_backoff_ms(repair_task->failures++, RETRY_MS_MIN, most_ms);
-    if (err == TIDE_ERR_DISK_FULL)
-        repair->free_ms = now_ms + FULL_MS;
-    if (lost && !has_lost(&repair->repairs[shard])) {
+    if (err == TIDE_ERR_DISK_FULL) /* The other blocks would fail, too. */
+        tide_mover_note_result(&repair->mover, err);
+    if (err == TIDE_ERR_NOT_FOUND && repair_task->restorable) {
+        /* Below format level 8, a leader deletes a block without telling its followers. */
+        tide_log(TIDE_LOG_DEBUG, "ingester", "no node has a copy of a marked block",
+                 "shard=%u block=%.*s", shard, TIDE_SLICE_ARGS(repair_task->name));
+    } else if (lost && !has_lost(&repair->repairs[shard])) {
         tide_log(TIDE_LOG_ERROR, "ingester",
                  repair_task->damaged
                      ? "a local block is corrupted and no other node has an intact copy; queries "
@@ -202,28 +201,27 @@ static void note_failure(struct repair *repair, struct repair_task *repair_task,
 
 bool tide__repair_copy(struct repair *repair)
 {
-    const int64_t began_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
+    struct block_record block;
     uint32_t shard = 0;
     struct repair_task *repair_task = choose(repair, &shard);
     enum tide_err err;
 
     if (repair_task == NULL)
         return false;
-    if (link_from_any(repair, shard, repair_task)) {
+    tide__block_lookup(repair->ingester, shard, (const char *)repair_task->name.ptr, &block);
+    if (!tide__block_is_wanted(block.facts) || link_from_any(repair, &block.entry)) {
         tide__repair_copy_done(repair, shard, (size_t)(repair_task - repair->repairs[shard].list),
                                true);
         return true;
     }
-    err = tide__disk_space_check(repair->ingester, repair_task->bytes, "a block", &diag);
-    if (err == TIDE_OK)
-        err = copy_from_any(repair, shard, repair_task, &diag);
+    err = copy_from_any(repair, shard, &block.entry, repair_task, &diag);
     if (err == TIDE_ERR_CANCELED)
         return true;
     if (err == TIDE_OK) {
         tide_metric_add(&copied, 1);
         tide_metric_add(&copied_bytes, (int64_t)repair_task->bytes);
-        tide__repair_throttle(repair, began_ms, repair_task->bytes);
+        tide_mover_note_result(&repair->mover, TIDE_OK);
     } else {
         note_failure(repair, repair_task, shard, err, &diag);
     }

@@ -25,7 +25,6 @@
 #define REWRITE_PER_SHARD_MS 300
 #define REWRITE_BYTES_PER_MS 4096u
 #define REWRITE_MS_MAX 300000
-#define RATE_DEFAULT ((uint64_t)32 << 20)
 
 /* ---- Lists of files ---- */
 
@@ -62,15 +61,14 @@ struct gathering {
     enum tide_err err;
 };
 
-/* Implements tide_catalog_sink.block. */
-static void gather(void *context, const struct tide_block_entry *block)
+/* Implements tide__block_sink. */
+static void gather(void *context, const struct block *wanted)
 {
+    const struct tide_block_entry *block = &wanted->entry;
     struct gathering *g = context;
     struct repair_list *repairs = g->repairs;
     const char *name;
 
-    if (tide_block_name_is_cold(block->name))
-        return;
     if (g->err == TIDE_OK)
         g->err = tide_mem_grow((void **)&repairs->list, &g->capacity, repairs->count + 1,
                                sizeof(*repairs->list));
@@ -80,10 +78,12 @@ static void gather(void *context, const struct tide_block_entry *block)
     if (name == NULL)
         g->err = TIDE_ERR_NO_MEMORY;
     else
-        repairs->list[repairs->count++] = (struct repair_task){.name = tide_slice_str(name),
-                                                               .bytes = block->bytes,
-                                                               .newest_ms = block->max_ms,
-                                                               .shared = block->share > 0};
+        repairs->list[repairs->count++] =
+            (struct repair_task){.name = tide_slice_str(name),
+                                 .bytes = block->bytes,
+                                 .newest_ms = block->max_ms,
+                                 .restorable = wanted->mark.state == MARK_RESTORABLE,
+                                 .shared = block->share > 0};
 }
 
 void tide__repair_list_clear(struct repair_list *repairs)
@@ -93,21 +93,26 @@ void tide__repair_list_clear(struct repair_list *repairs)
     *repairs = (struct repair_list){0};
 }
 
-/* Gets all hot blocks of the shard. */
+static int by_name(const void *a, const void *b)
+{
+    const struct repair_task *x = a, *y = b;
+
+    return tide_slice_cmp(x->name, y->name);
+}
+
+/* Gets all blocks that a replica of the shard has to have. */
 static enum tide_err repairs_all(struct tide_shard *shard, struct repair_list *out)
 {
     struct gathering g = {.repairs = out, .err = TIDE_OK};
-    const struct tide_catalog_sink sink = {&g, gather, NULL};
     struct shard_state *state;
 
     out->names = tide_arena_new(0);
     if (out->names == NULL)
         return TIDE_ERR_NO_MEMORY;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    tide__catalog_list(&state->blocks, &sink);
-    pthread_rwlock_unlock(&state->lock);
+    tide__blocks_list_wanted(state, gather, &g);
     tide__state_unref(state);
+    tide_sort(out->list, out->count, sizeof(*out->list), by_name);
     return g.err;
 }
 
@@ -166,7 +171,7 @@ static void report_missing_blocks(struct repair *repair, uint32_t id, bool compa
 {
     const struct repair_list *repairs = &repair->repairs[id];
     struct tide_shard *shard = tide__shard_use(repair->ingester, id);
-    uint64_t bytes = 0, lost = 0, before;
+    uint64_t count = 0, bytes = 0, lost = 0, before;
     int64_t copying_ms = INT64_MAX, unreachable_ms = INT64_MAX;
 
     if (shard == NULL)
@@ -174,6 +179,9 @@ static void report_missing_blocks(struct repair *repair, uint32_t id, bool compa
     for (size_t i = 0; i < repairs->count; i++) {
         int64_t *due_ms = repairs->list[i].unreachable ? &unreachable_ms : &copying_ms;
 
+        if (repairs->list[i].restorable)
+            continue;
+        count++;
         if (!repairs->list[i].lost)
             *due_ms = tide_min_i64(*due_ms, repairs->list[i].due_ms);
         bytes += repairs->list[i].bytes;
@@ -181,17 +189,18 @@ static void report_missing_blocks(struct repair *repair, uint32_t id, bool compa
     }
     atomic_store_explicit(&shard->missing_bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&shard->lost_blocks, lost, memory_order_relaxed);
-    before = atomic_exchange_explicit(&shard->missing_blocks, repairs->count, memory_order_relaxed);
+    before = atomic_exchange_explicit(&shard->missing_blocks, count, memory_order_relaxed);
     atomic_store(&shard->unreachable_ms, unreachable_ms);
     if (compared || is_checked(shard))
         atomic_store(&shard->copying_ms, copying_ms);
     tide__shard_changed(shard);
     tide__shard_release(shard);
-    if ((before == 0) != (repairs->count == 0))
+    if ((before == 0) != (count == 0))
         tide_log(TIDE_LOG_INFO, "ingester",
                  before == 0 ? "blocks are missing on this node; copying them from other nodes"
                              : "this node has all blocks of the shard again",
-                 "shard=%u blocks=%zu bytes=%llu", id, repairs->count, (unsigned long long)bytes);
+                 "shard=%u blocks=%llu bytes=%llu", id, (unsigned long long)count,
+                 (unsigned long long)bytes);
 }
 
 void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bool copied)
@@ -362,14 +371,4 @@ void tide__repair_forget(struct repair *repair)
         report_missing_blocks(repair, i, false);
     }
     repair->compare_all_ms = 0;
-}
-
-void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes)
-{
-    const uint64_t limit = repair->ingester->options.copy_bytes_per_s;
-    const int64_t until_ms =
-        began_ms + (int64_t)(bytes * 1000 / (limit == 0 ? RATE_DEFAULT : limit));
-
-    if (until_ms > repair->free_ms)
-        repair->free_ms = until_ms;
 }

@@ -28,7 +28,6 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
 {
     struct repair *repair = ingester->repair;
     struct tide_shard *shard = repair == NULL ? NULL : tide__shard_use(ingester, id);
-    struct shard_state *state;
 
     if (shard == NULL || shard->is_discarded || !tide__repair_is_current(shard) ||
         is_clearing(repair)) {
@@ -38,21 +37,19 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
                              "shard %u: this node has no up-to-date replica, or stores no blocks",
                              id);
     }
-    state = tide__shard_state(shard);
     pthread_mutex_lock(&repair->lock);
     for (size_t i = 0; i < count; i++) {
-        bool listed;
+        struct block_record block;
 
-        pthread_rwlock_rdlock(&state->lock);
-        listed = tide__catalog_has(&state->blocks, tide_slice_str(files[i].name));
-        pthread_rwlock_unlock(&state->lock);
-        claims[i] = tide__repair_has(repair->folder, files[i].name, files[i].bytes)
-                        ? TIDE_BLOCK_PRESENT
-                    : listed ? TIDE_BLOCK_MISSING
-                             : TIDE_BLOCK_UNLISTED;
+        tide__block_lookup(ingester, id, files[i].name, &block);
+        if (tide__repair_has(repair->folder, files[i].name, files[i].bytes))
+            claims[i] = TIDE_BLOCK_PRESENT;
+        else if (tide__block_is_wanted(block.facts))
+            claims[i] = TIDE_BLOCK_MISSING;
+        else
+            claims[i] = TIDE_BLOCK_UNLISTED;
     }
     pthread_mutex_unlock(&repair->lock);
-    tide__state_unref(state);
     tide__shard_release(shard);
     return TIDE_OK;
 }
@@ -71,8 +68,8 @@ static int by_shard(const void *a, const void *b)
 struct verdict {
     struct tide_block_file files[TIDE_BLOCKS_STATUS_MAX];
     enum tide_block_presence claims[TIDE_BLOCKS_STATUS_MAX];
-    bool removable[TIDE_BLOCKS_STATUS_MAX]; /* Every replica has it. */
-    bool needed[TIDE_BLOCKS_STATUS_MAX];    /* Some replica lacks it, or may lack it. */
+    bool everywhere[TIDE_BLOCKS_STATUS_MAX]; /* Every replica has it. */
+    bool needed[TIDE_BLOCKS_STATUS_MAX];     /* Some replica lacks it, or may lack it. */
 };
 
 /* Requests the status of count blocks from all replicas of the shard. */
@@ -83,7 +80,7 @@ static void ask(const struct repair *repair, uint32_t id, struct verdict *v, siz
     uint32_t asked = 0;
 
     for (size_t i = 0; i < count; i++) {
-        v->removable[i] = true;
+        v->everywhere[i] = true;
         v->needed[i] = false;
     }
     for (uint32_t r = 0; r < shard->replica_count; r++) {
@@ -95,33 +92,35 @@ static void ask(const struct repair *repair, uint32_t id, struct verdict *v, siz
         err = cluster->blocks_status(cluster->context, TIDE_RAFT_NODE_OF(shard->replicas[r].id), id,
                                      v->files, count, v->claims, NULL);
         for (size_t i = 0; i < count; i++) {
-            v->removable[i] =
-                v->removable[i] && err == TIDE_OK && v->claims[i] == TIDE_BLOCK_PRESENT;
+            v->everywhere[i] =
+                v->everywhere[i] && err == TIDE_OK && v->claims[i] == TIDE_BLOCK_PRESENT;
             v->needed[i] = v->needed[i] || err != TIDE_OK || v->claims[i] == TIDE_BLOCK_MISSING;
         }
     }
     for (size_t i = 0; i < count && asked == 0; i++) {
-        v->removable[i] = false;
+        v->everywhere[i] = false;
         v->needed[i] = true;
     }
 }
 
-/* Removes a block unless a replica has come to this node meanwhile. */
-static void remove_moved(struct repair *repair, uint32_t shard, const char *name)
+/* Deletes a block of a shard that has moved away, if that is allowed. A replica may have come back
+ * to this node since the others were asked. */
+static void hand_off(struct repair *repair, const struct file *file, bool homes_have_it)
 {
+    struct block_facts facts = {.status = BLOCK_UNKNOWN, .homes_have_it = homes_have_it};
     struct tide_diag diag = {{0}};
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
     pthread_mutex_lock(&repair->lock);
-    if (!tide__repair_holds(repair, shard))
-        err = tide_objects_remove(repair->folder, name, &diag);
+    facts.place = tide__repair_holds(repair, file->shard) ? PLACE_HOME : PLACE_AWAY;
+    err = tide__block_delete(repair->folder, file->name, &facts, &diag);
     pthread_mutex_unlock(&repair->lock);
     if (err == TIDE_OK)
         tide_metric_add(&removed, 1);
-    else
+    else if (err != TIDE_END)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "failed to delete a block that was handed off to other nodes", "block=%s error=%s",
-                 name, diag.text);
+                 file->name, diag.text);
 }
 
 static uint32_t count_held(const struct repair *repair)
@@ -158,9 +157,8 @@ bool tide__handoff(struct repair *repair, struct files *files)
             v->files[j] = (struct tide_block_file){first[j].name, first[j].bytes};
         ask(repair, first->shard, v, n);
         for (size_t j = 0; j < n; j++) {
-            TIDE_ASSERT(!v->removable[j] || !v->needed[j]);
-            if (v->removable[j])
-                remove_moved(repair, first->shard, first[j].name);
+            TIDE_ASSERT(!v->everywhere[j] || !v->needed[j]);
+            hand_off(repair, &first[j], v->everywhere[j]);
             kept += v->needed[j];
             kept_bytes += v->needed[j] ? first[j].bytes : 0;
         }

@@ -32,24 +32,18 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
            tide__files_add(&left->files, tide_slice_str(name), size, shard) == TIDE_OK;
 }
 
-/* Returns whether the log of the shard no longer names the block. */
-static bool is_unlisted(struct repair *repair, const struct file *file)
+/* Returns what the shard says about a file. A replica that is behind may not know it yet. */
+static struct block_facts facts_of(struct repair *repair, const struct file *file)
 {
     struct tide_shard *shard = tide__shard_use(repair->ingester, file->shard);
-    struct shard_state *state;
-    bool unlisted = false;
+    struct block_record block = {.facts.status = BLOCK_UNKNOWN};
 
     if (shard == NULL)
-        return false;
-    if (!shard->is_discarded && tide__repair_is_current(shard)) {
-        state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->lock);
-        unlisted = !tide__catalog_has(&state->blocks, tide_slice_str(file->name));
-        pthread_rwlock_unlock(&state->lock);
-        tide__state_unref(state);
-    }
+        return block.facts;
+    if (!shard->is_discarded && tide__repair_is_current(shard))
+        tide__block_lookup(repair->ingester, file->shard, file->name, &block);
     tide__shard_release(shard);
-    return unlisted;
+    return block.facts;
 }
 
 /* Compares a file with an object of the store in use, which has only the targets of links. */
@@ -93,28 +87,29 @@ static bool is_outdated(const struct repair *repair)
     return outdated;
 }
 
-/* Removes the files that are no longer needed, and returns how many. */
-static size_t remove_files(struct repair *repair, const struct leftovers *left)
+/* Removes the files that are no longer needed. */
+static void remove_files(struct repair *repair, const struct leftovers *left)
 {
-    size_t count = 0;
-
     for (size_t i = 0; i < left->files.count && !is_outdated(repair); i++) {
         const struct file *file = &left->files.list[i];
+        struct block_facts facts = facts_of(repair, file);
         struct tide_diag diag = {{0}};
+        enum tide_err err;
 
         if (tide_worker_stopping(repair->worker))
             break;
-        if (!left->is_there[i] && !is_unlisted(repair, file))
+        facts.place = PLACE_RETIRED;
+        facts.homes_have_it = left->is_there[i];
+        err = tide__block_delete(repair->folder, file->name, &facts, &diag);
+        if (err == TIDE_END)
             continue;
-        if (tide_objects_remove(repair->folder, file->name, &diag) != TIDE_OK) {
+        if (err != TIDE_OK) {
             tide_log(TIDE_LOG_WARN, "ingester", "failed to delete a migrated local block",
                      "block=%s error=%s", file->name, diag.text);
             break;
         }
         tide_metric_add(&cleared, 1);
-        count++;
     }
-    return count;
 }
 
 void tide__repair_cleanup(struct repair *repair)
@@ -122,7 +117,6 @@ void tide__repair_cleanup(struct repair *repair)
     struct tide_objects *store = tide_objects_current(repair->ingester->options.objects);
     /* The cluster may just have begun to use the folder again: then its new files must stay. */
     struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS};
-    size_t count = 0;
 
     /* A folder with a mark is the store that is in use, or belongs to another owner. */
     if (tide_objects_list(repair->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
@@ -131,12 +125,8 @@ void tide__repair_cleanup(struct repair *repair)
     if (left.is_there != NULL) {
         qsort(left.files.list, left.files.count, sizeof(left.files.list[0]), by_target);
         if (tide_objects_list(store, "", see_object, &left, NULL) == TIDE_OK)
-            count = remove_files(repair, &left);
+            remove_files(repair, &left);
     }
     tide_mem_free(left.is_there);
     tide__files_clear(&left.files);
-    if (count > 0)
-        tide_log(TIDE_LOG_INFO, "ingester",
-                 "deleted local blocks that were migrated to another object store", "blocks=%zu",
-                 count);
 }

@@ -18,6 +18,7 @@ struct repair_task {
     int64_t retry_ms;  /* Not copied before this time, by tide_clock_mono_ms(). */
     int64_t due_ms;    /* From this time on, the replica is incomplete without it. */
     uint32_t failures; /* Consecutive. */
+    bool restorable;   /* It is marked. No query reads it, so the replica is complete without it. */
     bool shared;       /* It has data of other shards, too. */
     bool damaged;      /* The folder has it, and it is corrupted. */
     bool unreachable;  /* The replicas that respond lack it, too, but some node is silent. */
@@ -73,12 +74,12 @@ struct repair {
     int64_t silent_ms[TIDE_CLUSTER_NODES_MAX]; /* By the index of a node in the map: it gets no
                                                   request before this time. */
     struct repair_list *repairs;               /* One for each shard of the map. */
+    struct tide_mover mover;                   /* Copying and scrubbing share its rate. */
     struct dirty_tracker dirty;
     struct files due;       /* Blocks that are to be read next. */
     int64_t due_ms;         /* Wall clock time up to which due was filled. */
     int64_t look_ms;        /* When to list the folder. */
     int64_t compare_all_ms; /* When to compare all shards, even if their lists have not changed. */
-    int64_t free_ms;        /* No copying or reading before this time. */
     int64_t next_log_ms;    /* No other failure of copying is logged before this time. */
 };
 
@@ -109,7 +110,7 @@ void tide__repair_compare(struct repair *repair);
 /* Notes that the folder has a corrupted block of a shard, so that it is copied again at once. */
 void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name);
 /* Records for the reports an attempt to copy the block at this index in the list of its shard. If
- * the block was copied, it is removed from the list. */
+ * the block was copied, or is no longer needed, it is removed from the list. */
 void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bool copied);
 /* Returns whether the folder has a file of this name and size. */
 bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes);
@@ -124,13 +125,11 @@ void tide__files_clear(struct files *files);
 bool tide__repair_holds(const struct repair *repair, uint32_t shard);
 /* Returns whether a replica of the shard is on this node and will not leave it. */
 bool tide__repair_stays(const struct repair *repair, uint32_t shard);
-/* Makes the worker sleep for as long as this many bytes take at the rate of the node. */
-void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes);
 
 /* ---- fetch_missing_blocks.c ---- */
 
-/* Copies the next block that needs repair: corrupted ones first, then by their newest sample.
- * Returns whether there was one. */
+/* Copies the next block that needs repair: live ones before restorable ones, corrupted ones first,
+ * and then by their newest sample. Returns whether there was one. */
 bool tide__repair_copy(struct repair *repair);
 
 /* ---- scrub.c ---- */
@@ -151,7 +150,7 @@ bool tide__handoff(struct repair *repair, struct files *files);
 
 /* ---- migration_cleanup.c ---- */
 
-/* Removes blocks that the store in use has, too, and those that no catalog lists, if they are an
+/* Removes blocks that the store in use has, too, and those that no shard needs, if they are an
  * hour old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
 void tide__repair_cleanup(struct repair *repair);
 

@@ -18,18 +18,18 @@ TIDE_COUNTER(damaged, "tide_ingester_blocks_corrupted_total", "",
 /* Reads a block of this node, and has it copied again if it is corrupted. */
 static void check(struct repair *repair, uint32_t shard, const char *name)
 {
-    const int64_t began_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
+    struct block_record block;
     struct tide_blob file;
-    uint64_t bytes;
-    enum tide_err err = tide_objects_get(repair->folder, name, &file, &diag);
+    enum tide_err err;
 
-    if (err != TIDE_OK)
+    if (tide_objects_get(repair->folder, name, &file, NULL) != TIDE_OK)
         return; /* It was removed, or the next comparison finds that it is missing. */
-    bytes = file.size;
-    err = tide__block_verify(repair->ingester, shard, name, &file, &diag);
-    tide_metric_add(&checked_bytes, (int64_t)bytes);
-    tide__repair_throttle(repair, began_ms, bytes);
+    tide_metric_add(&checked_bytes, (int64_t)file.size);
+    tide_blob_close(&file);
+    tide__block_lookup(repair->ingester, shard, name, &block);
+    err = tide_mover_verify(&repair->mover, repair->folder, name,
+                            block.has_entry ? &block.entry : NULL, &diag);
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
         return;
     tide_metric_add(&damaged, 1);

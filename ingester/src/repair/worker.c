@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -13,6 +14,8 @@
 #include <stdio.h>
 
 #define POLL_MS 200
+
+#define BYTES_PER_S_DEFAULT ((uint64_t)32 << 20)
 
 /* How often the folder is listed: in any case, and while other nodes may need blocks of it. But
  * listing never takes more than one part of LOOK_SHARE of the time. */
@@ -43,10 +46,9 @@ static bool has_current_replica(const struct repair *repair)
     return is_current;
 }
 
-/* Returns whether a file is a link for a split that was canceled. It has no shard that would remove
- * it. */
-static bool is_abandoned(struct repair *repair, const char *name, uint32_t shard,
-                         int64_t modified_ms)
+/* Returns whether a file is a link for a split that was canceled. Its shard does not exist. */
+static bool is_of_canceled_split(struct repair *repair, const char *name, uint32_t shard,
+                                 int64_t modified_ms)
 {
     struct tide_block_name target;
     struct tide_cluster_map *newer;
@@ -65,11 +67,14 @@ static bool is_abandoned(struct repair *repair, const char *name, uint32_t shard
 static bool see_file(void *context, const char *name, uint64_t size, int64_t modified_ms)
 {
     const struct listing *listing = context;
+    struct block_facts facts = {.status = BLOCK_UNKNOWN};
     uint32_t shard;
 
-    if (!tide_block_name_shard(name, &shard) ||
-        (is_abandoned(listing->repair, name, shard, modified_ms) &&
-         tide_objects_remove(listing->repair->folder, name, NULL) == TIDE_OK))
+    if (!tide_block_name_shard(name, &shard))
+        return true;
+    if (is_of_canceled_split(listing->repair, name, shard, modified_ms))
+        facts = (struct block_facts){.status = BLOCK_UNLISTED, .place = PLACE_RETIRED};
+    if (tide__block_delete(listing->repair->folder, name, &facts, NULL) == TIDE_OK)
         return true;
     return tide__files_add(listing->files, tide_slice_str(name), size, shard) == TIDE_OK;
 }
@@ -186,7 +191,7 @@ static bool follow_map(struct repair *repair)
 static int64_t turn(void *context)
 {
     struct repair *repair = context;
-    int64_t now_ms;
+    int64_t delay_ms;
 
     tide_thread_background_priority();
     if (tide_worker_stopping(repair->worker))
@@ -198,9 +203,9 @@ static int64_t turn(void *context)
     if (tide_clock_mono_ms() >= repair->look_ms)
         look(repair);
     tide__repair_compare(repair);
-    now_ms = tide_clock_mono_ms();
-    if (now_ms < repair->free_ms)
-        return repair->free_ms - now_ms < POLL_MS ? repair->free_ms - now_ms : POLL_MS;
+    delay_ms = tide_mover_delay_ms(&repair->mover);
+    if (delay_ms > 0)
+        return tide_min_i64(delay_ms, POLL_MS);
     return tide__repair_copy(repair) || tide__scrub_next(repair) ? 0 : POLL_MS;
 }
 
@@ -288,6 +293,13 @@ enum tide_err tide__repair_start(struct tide_ingester *ingester)
     repair->folder = ingester->replicas->cluster.own_blocks;
     atomic_init(&repair->needed, true);
     snprintf(repair->copy_path, sizeof(repair->copy_path), "%s/copied-block", ingester->data_dir);
+    repair->mover = (struct tide_mover){.signals = &ingester->options.signals,
+                                        .temp_path = repair->copy_path,
+                                        .bytes_per_s = ingester->options.copy_bytes_per_s,
+                                        .reserve_bytes = ingester->options.disk_free_bytes_min,
+                                        .stop = &repair->stop};
+    if (repair->mover.bytes_per_s == 0)
+        repair->mover.bytes_per_s = BYTES_PER_S_DEFAULT;
     pthread_mutex_init(&repair->lock, NULL);
     ingester->repair = repair;
     tide_metrics_collector_add(collect, repair);

@@ -63,8 +63,10 @@ static void prepare(struct tide_shard *shard, const struct fetch *fetch, uint32_
     tide__state_unref(before);
 }
 
-enum tide_err tide__disk_space_check(const struct tide_ingester *ingester, uint64_t bytes,
-                                     const char *what, struct tide_diag *diag)
+/* Checks that a checkpoint leaves the reserve of the disk. Errors: TIDE_ERR_DISK_FULL, TIDE_ERR_IO.
+ */
+static enum tide_err check_disk_space(const struct tide_ingester *ingester, uint64_t bytes,
+                                      struct tide_diag *diag)
 {
     const uint64_t keep = ingester->options.disk_free_bytes_min;
     uint64_t free_bytes;
@@ -74,8 +76,8 @@ enum tide_err tide__disk_space_check(const struct tide_ingester *ingester, uint6
         return err;
     return tide_diag_err(
         diag, TIDE_ERR_DISK_FULL,
-        "%llu bytes are free; %s of %llu bytes would not leave the reserve of %llu",
-        (unsigned long long)free_bytes, what, (unsigned long long)bytes, (unsigned long long)keep);
+        "%llu bytes are free; a checkpoint of %llu bytes would not leave the reserve of %llu",
+        (unsigned long long)free_bytes, (unsigned long long)bytes, (unsigned long long)keep);
 }
 
 static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fetch,
@@ -90,7 +92,7 @@ static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fe
 
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "the manifest of a checkpoint is corrupted");
-    err = tide__disk_space_check(shard->ingester, manifest.bytes, "a checkpoint", diag);
+    err = check_disk_space(shard->ingester, manifest.bytes, diag);
     if (err != TIDE_OK)
         return err;
     tide__checkpoint_name(fetch->index, name);

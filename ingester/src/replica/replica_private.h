@@ -167,11 +167,6 @@ void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t i
                        struct tide_slice manifest);
 /* Cancels the fetch for a shard, because it is no longer needed. */
 void tide__shard_fetch_cancel(struct tide_shard *shard);
-/* Returns TIDE_ERR_DISK_FULL if a file of this size would use space that is kept free for the log.
- * what names it in diag. */
-TIDE_CHECK_RESULT enum tide_err tide__disk_space_check(const struct tide_ingester *ingester,
-                                                       uint64_t bytes, const char *what,
-                                                       struct tide_diag *diag);
 int64_t tide__fetch_turn(void *context);
 
 #endif

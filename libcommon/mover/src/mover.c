@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/signal/block_name.h"
 #include "tide/signal/block_ops.h"
 
@@ -250,6 +251,18 @@ static enum tide_err download(struct tide_mover *mover, struct tide_block_source
     return err;
 }
 
+/* ---- Deleting ---- */
+
+enum tide_err tide_block_remove(struct tide_objects *store, const char *name, const char *reason,
+                                struct tide_diag *diag)
+{
+    const enum tide_err err = tide_objects_remove(store, name, diag);
+
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "blocks", "deleted a block", "block=%s reason=%s", name, reason);
+    return err;
+}
+
 /* ---- Storing ---- */
 
 /* Compares two blobs. Errors: TIDE_ERR_CANCELED; those of reading. */
@@ -296,7 +309,7 @@ static enum tide_err read_back(const struct tide_mover *mover, struct tide_objec
     if (!differs)
         return TIDE_OK;
     /* Whoever lists the destination would take this object for a good copy. */
-    err = tide_objects_remove(destination, name, NULL);
+    err = tide_block_remove(destination, name, "bad_copy", NULL);
     return tide_diag_err(diag, TIDE_ERR_IO, "the new copy %s differs from the original, and %s",
                          name, err == TIDE_OK ? "was removed" : "could not be removed");
 }

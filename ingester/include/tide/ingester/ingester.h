@@ -62,7 +62,7 @@ struct tide_block_file {
 #define TIDE_BLOCKS_STATUS_MAX 1000u
 /* Whether a replica has a block. */
 enum tide_block_presence {
-    TIDE_BLOCK_MISSING, /* The catalog lists it, but the node has no such file. */
+    TIDE_BLOCK_MISSING, /* It is live or restorable, but the node has no such file. */
     TIDE_BLOCK_PRESENT, /* Its node has a file of this name and size. */
     TIDE_BLOCK_UNLISTED /* Neither. */
 };

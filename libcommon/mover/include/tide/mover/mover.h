@@ -68,6 +68,11 @@ TIDE_CHECK_RESULT enum tide_err tide_mover_verify(struct tide_mover *mover,
                                                   const struct tide_block_entry *block,
                                                   struct tide_diag *diag);
 
+/* Deletes the object of a block, and logs that with the reason, which is one word. No block of a
+ * running installation is deleted in any other way. Errors: those of the store. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide_block_remove(struct tide_objects *store, const char *name,
+                                                  const char *reason, struct tide_diag *diag);
+
 /* Returns whether an error of tide_mover_copy() concerns only that block, so that other blocks can
  * still be copied. */
 static inline bool tide_mover_is_bad_original(enum tide_err err)
