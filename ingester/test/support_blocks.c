@@ -73,6 +73,7 @@ void blocks_init(struct cluster *c)
         m->self.store_mark = mark;
         m->options.objects = store;
         m->options.flush_delay_ms = INT64_C(3600000);
+        m->options.deletion_delay_ms = INT64_C(3600000);
     }
 }
 

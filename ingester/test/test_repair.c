@@ -267,6 +267,49 @@ static void test_repair__a_block_stays_until_its_new_replicas_have_it(void **sta
     cluster_wait(c, is_free, &none, "nobody needs the old node");
 }
 
+static void take_name(void *context, const struct tide_block_entry *block)
+{
+    struct tide_block_name *name = context;
+
+    snprintf(name->text, sizeof(name->text), "%.*s", TIDE_SLICE_ARGS(block->name));
+}
+
+/* Gives the only block of a shard a restorable mark. */
+static void erase_block(struct cluster *c, uint32_t shard)
+{
+    const struct tide_catalog *catalog =
+        tide_ingester_catalog(c->members[cluster_leader(c, shard) - 1].ingester);
+    struct tide_block_name name = {""};
+    const struct tide_catalog_sink sink = {&name, take_name, NULL};
+    Store__Replace change = STORE__REPLACE__INIT;
+    ProtobufCBinaryData bytes;
+
+    assert_int_equal(catalog->list(catalog->context, shard, &sink, &change.seen, NULL), TIDE_OK);
+    bytes = tide_proto_bytes(tide_slice_str(name.text));
+    change.erases = true;
+    change.n_names = 1;
+    change.names = &bytes;
+    assert_int_equal(catalog->replace(catalog->context, shard, &change, NULL), TIDE_OK);
+}
+
+static void test_repair__a_restorable_block_is_handed_off_too(void **state)
+{
+    struct cluster *c = *state;
+    struct seat from = {.node = 1}, to = {.node = 4};
+    struct goal goal = {.node = 4}, none = {.node = 1, .blocks = 0};
+
+    blocks_make(c, first_three, 3);
+    goal.blocks = blocks_all(c);
+    erase_block(c, 0);
+    cluster_open(c, 4);
+    cluster_map_move(c, 1, 4);
+    cluster_wait(c, cluster_is_voter_of_all, &to, "the new replicas vote");
+    cluster_wait(c, cluster_is_member_of_none, &from, "the old replicas are members no more");
+    cluster_map_forget(c, 1);
+    cluster_wait(c, has_blocks, &goal, "the new node has all blocks");
+    cluster_wait(c, has_blocks, &none, "the old node has removed them");
+}
+
 /* Whatever the names, about a seventh of the blocks is due each day, and each of them once. */
 static void test_repair__all_are_read_in_a_week(void **state)
 {
@@ -305,6 +348,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {TEST(a_replica_gets_what_it_lacks_newest_first),
                                        TEST(what_vanished_comes_back),
+                                       TEST(a_restorable_block_is_handed_off_too),
                                        cmocka_unit_test(test_repair__all_are_read_in_a_week),
                                        TEST(damage_that_a_reader_found_is_repaired),
                                        TEST(a_block_stays_until_its_new_replicas_have_it)};

@@ -276,6 +276,18 @@ class History(unittest.TestCase):
         self.assertIn("reason=erased", tide.whole_log())
         self.assertEqual(counts(tide), (COUNT - 11, COUNT, COUNT))
 
+    def test_a_deletion_is_undone_after_a_store_migration(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        flush(tide)
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        self.reload(tide, config(self.folder()))
+        tide.wait_for_log("block store migration is complete")
+        shutil.rmtree(self.store + "/a")
+        self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
+        self.assertEqual(counts(tide), ALL)
+
     def test_a_marked_block_goes_after_the_delay(self):
         tide = self.start(config(self.store, "deletion_delay: 3h"))
         write(tide, OLD_MS)
