@@ -78,7 +78,7 @@ static int64_t yield_age_locked(const struct gc_run *run, const struct shard_sta
 {
     int64_t oldest_ms = 0;
 
-    if (!lacks_space && state->marked.count < TIDE__MARKS_MAX / 2)
+    if (!lacks_space && state->marked.count <= TIDE__MARKS_KEPT_MAX)
         return INT64_MAX;
     for (size_t i = 0; i < state->marked.count; i++) {
         const struct block *block = state->marked.list[i];

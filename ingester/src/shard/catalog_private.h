@@ -18,8 +18,12 @@
 #define TIDE__TOMBSTONES_BYTES_MAX (32u << 20)
 #define TIDE__TOMBSTONES_TENANT_BYTES_MAX (8u << 20)
 
-/* Most deletion marks of one shard. A block that gets none becomes an unreferenced object. */
-#define TIDE__MARKS_MAX 200000u
+/* Above so many deletion marks in one shard, the oldest ones end early. A wrong retention may mark
+ * a whole catalog, so there is room for one beside as many earlier marks. */
+#define TIDE__MARKS_KEPT_MAX (2 * (size_t)TIDE__BLOCKS_MAX)
+/* Most deletion marks, with room for another catalog while the oldest ones end. A block that gets
+ * none becomes an unreferenced object. */
+#define TIDE__MARKS_MAX (TIDE__MARKS_KEPT_MAX + TIDE__BLOCKS_MAX)
 
 /* The object stores of an installation. These numbers are stored, like those of the next two. */
 enum tier { TIER_HOT, TIER_COLD, TIERS };
