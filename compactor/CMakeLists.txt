@@ -1,4 +1,4 @@
-tide_library(compactor DEPS base proto signal object)
+tide_library(compactor DEPS base proto signal object mover)
 
 target_link_libraries(compactor_test_toy_signal PRIVATE tide_backup tide_signal_support)
 # Its stores are split, without a cluster.

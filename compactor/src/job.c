@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/mover/upload.h"
 #include "tide/proto/proto.h"
 
 #include "store.pb-c.h"
@@ -25,6 +26,7 @@ struct run {
     _Atomic uint64_t *bytes_read;
     struct tide_arena *arena;
     struct tide_compaction compaction;
+    struct tide_upload upload; /* All zeros if there are no new blocks. */
     uint64_t duplicates;
     bool erases; /* The new blocks lack data of the sources. */
     struct tide__job_result *result;
@@ -245,6 +247,7 @@ static enum tide_err replace(struct run *run, const struct tide_block_entry *wit
     TIDE_ASSERT(!run->result->from_catalog); /* A job changes the catalog at most once. */
     change.seen = run->planner->index;
     change.erases = run->erases;
+    change.upload = run->upload.id;
     change.n_names = input->count;
     change.names = tide_arena_new_array(run->arena, change.n_names, sizeof(*change.names));
     change.n_with = with_count;
@@ -257,19 +260,33 @@ static enum tide_err replace(struct run *run, const struct tide_block_entry *wit
     return catalog->replace(catalog->context, input->entries[0].shard, &change, diag);
 }
 
-/* Names and uploads the new blocks. *named counts those whose object may exist. */
-static enum tide_err upload(struct run *run, size_t *named, struct tide_diag *diag)
+static enum tide_err announce(struct run *run, struct tide_diag *diag)
+{
+    const struct tide_catalog *catalog = run->env->catalog;
+    enum tide_err err = tide_upload_init(&run->upload, diag);
+
+    if (err != TIDE_OK || run->upload.id == 0 || catalog->announce == NULL)
+        return err;
+    err = catalog->announce(catalog->context, run->compaction.input.entries[0].shard,
+                            run->upload.id, diag);
+    run->result->from_catalog = err != TIDE_OK;
+    return err;
+}
+
+/* Names and uploads the new blocks. */
+static enum tide_err upload(struct run *run, struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = run->result->count > 0 ? announce(run, diag) : TIDE_OK;
 
-    while (err == TIDE_OK && *named < run->result->count) {
-        struct tide__new_block *block = &run->result->blocks[*named];
+    for (size_t i = 0; err == TIDE_OK && i < run->result->count; i++) {
+        struct tide__new_block *block = &run->result->blocks[i];
 
         err = tide_block_name_new(&block->entry, &block->name, diag);
+        if (err == TIDE_OK)
+            err = tide_upload_add(&run->upload, &block->name);
         if (err != TIDE_OK)
             break;
-        ++*named;
         block->entry.name = tide_slice_str(block->name.text);
         err = tide_objects_put(run->env->objects, block->name.text, block->path, diag);
         if (err == TIDE_OK)
@@ -285,11 +302,12 @@ static enum tide_err publish(struct run *run, struct tide_diag *diag)
     const struct tide__job_result *result = run->result;
     struct tide_block_entry *with =
         tide_arena_new_array(run->arena, result->count + 1, sizeof(*with));
-    size_t count = 0, named = 0;
-    enum tide_err err = with == NULL ? TIDE_ERR_NO_MEMORY : upload(run, &named, diag);
+    size_t count = 0;
+    enum tide_err err = with == NULL ? TIDE_ERR_NO_MEMORY : upload(run, diag);
 
     if (err == TIDE_OK) {
-        TIDE_ASSERT(named == result->count); /* The catalog must not list a missing object. */
+        /* The catalog must not list a missing object. */
+        TIDE_ASSERT(run->upload.count == result->count);
         if (run->job->kind == TIDE_COMPACTION_DOWNSAMPLE) { /* The raw block stays. */
             with[count] = run->compaction.input.entries[0];
             with[count++].skipped_resolutions = run->result->skipped_resolutions;
@@ -298,15 +316,10 @@ static enum tide_err publish(struct run *run, struct tide_diag *diag)
             with[count++] = result->blocks[i].entry;
         err = replace(run, with, count, diag);
     }
-    if (err == TIDE_OK || (result->from_catalog && err != TIDE_ERR_CONFLICT))
-        return err;
-    /* The catalog certainly does not list the new objects. */
-    for (size_t i = 0; i < named; i++) {
-        const enum tide_err removed =
-            tide_objects_remove(run->env->objects, result->blocks[i].name.text, NULL);
-
-        (void)removed; /* If this fails, the object is reported as unreferenced. */
-    }
+    /* After any other error of the catalog, only its shard knows whether it lists the objects. */
+    if (err != TIDE_OK && (!result->from_catalog || err == TIDE_ERR_CONFLICT))
+        tide_upload_discard(&run->upload, run->env->objects);
+    tide_upload_deinit(&run->upload);
     return err;
 }
 

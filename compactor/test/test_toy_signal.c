@@ -213,7 +213,7 @@ static void store_init(struct store *s, const char *name, uint32_t shards)
         .client = &s->client, .signals = signals, .identity_seed = 1, .temp_dir = t.dir};
 
     *s = (struct store){.routing = tide_routing_initial(shards),
-                        .catalog = {s, shard_count, list, replace, NULL},
+                        .catalog = {s, shard_count, list, replace, NULL, NULL},
                         .client = {.context = s, .handle = handle},
                         .names = tide_arena_new(0)};
     pthread_mutex_init(&s->lock, NULL);

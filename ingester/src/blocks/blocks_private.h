@@ -73,6 +73,7 @@ struct flush_job {
     int64_t active_since_ms;   /* The same. */
     const char *dir;           /* The folder for blocks that are being written. */
     const _Atomic bool *stop;  /* Set to end early, with TIDE_ERR_CANCELED. */
+    struct tide_upload upload; /* Its seal has announced it. */
 
     /* The result. The caller frees the buffer, also after a failure. */
     struct tide_buf blocks; /* store.Publish messages. Together they can be read as one. */
@@ -82,8 +83,6 @@ struct flush_job {
 /* Makes the blocks of a shard, and puts them into the object store. Errors: those of
  * tide_objects_put() and tide_signal.flush. */
 TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag);
-/* Deletes the uploaded blocks of a flush that has surely not been published. */
-void tide__flush_discard(const struct flush_job *job);
 
 /* ---- compactor_catalog.c ---- */
 

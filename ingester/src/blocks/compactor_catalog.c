@@ -150,11 +150,22 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
                           : tide_diag_err(diag, err, "shard %u: %s", shard_id, tide_err_text(err));
 }
 
+static enum tide_err catalog_announce(void *context, uint32_t shard, uint64_t upload,
+                                      struct tide_diag *diag)
+{
+    const enum tide_err err = tide__history_announce(context, shard, upload, TIDE__UPLOAD_MS);
+
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u: %s", shard, tide_err_text(err));
+}
+
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester)
 {
     return (struct tide_catalog){.context = ingester,
                                  .shard_count = catalog_shard_count,
                                  .list = catalog_list,
                                  .replace = catalog_replace,
-                                 .changed = tide__shard_has_changed};
+                                 .changed = tide__shard_has_changed,
+                                 .announce = catalog_announce};
 }

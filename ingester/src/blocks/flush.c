@@ -61,13 +61,14 @@ struct flusher {
 /* ---- One shard ---- */
 
 static enum tide_err propose_seal(struct tide_shard *shard, enum tide_signal_id signal,
-                                  int64_t cut_ms, uint64_t *index)
+                                  int64_t cut_ms, uint64_t upload, uint64_t *index)
 {
     Store__Seal seal = STORE__SEAL__INIT;
     struct tide_buf item = {0};
 
     seal.signal = signal;
     seal.cut_ms = cut_ms;
+    seal.upload = upload;
     tide__item_write(TIDE__ITEM_SEAL, &seal, &item);
     return tide__shard_propose_wait(shard, &item, index);
 }
@@ -79,6 +80,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
+    publish.upload = m->upload.id;
     publish.evicts = m->evicts;
     publish.is_partial = m->head_bytes_min > 0;
     publish.active_since_ms = m->active_since_ms;
@@ -92,7 +94,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 /* Ends a seal without blocks, so that late samples are no longer kept apart. */
 static void end_seal(struct tide_shard *shard)
 {
-    if (propose_seal(shard, TIDE_SIGNAL_METRICS, INT64_MIN, NULL) != TIDE_OK)
+    if (propose_seal(shard, TIDE_SIGNAL_METRICS, INT64_MIN, 0, NULL) != TIDE_OK)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to abort a flush", "shard=%u", shard->id);
 }
 
@@ -114,7 +116,9 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     if (err == TIDE_OK)
         err = tide__history_check_writer(shard->ingester, TIER_HOT, shard->id, diag);
     if (err == TIDE_OK)
-        err = propose_seal(shard, signal->id, m.cut_ms, &seal);
+        err = tide_upload_init(&m.upload, diag);
+    if (err == TIDE_OK)
+        err = propose_seal(shard, signal->id, m.cut_ms, m.upload.id, &seal);
     if (err != TIDE_OK)
         return err;
     TIDE_ASSERT(m.cut_ms != INT64_MIN); /* That would have ended the seal. */
@@ -135,7 +139,8 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     else
         end_seal(shard);
     if (!may_be_published)
-        tide__flush_discard(&m);
+        tide_upload_discard(&m.upload, flusher->objects);
+    tide_upload_deinit(&m.upload);
     tide__state_unref(m.state);
     tide_buf_deinit(&m.blocks);
     tide_metric_observe(&flush_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);

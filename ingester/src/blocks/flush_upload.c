@@ -58,6 +58,10 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
     entry.shard = m->shard->id;
     entry.index = 0;
     err = tide_block_name_new(&entry, &name, diag);
+    pthread_mutex_lock(&work->lock);
+    if (err == TIDE_OK)
+        err = tide_upload_add(&m->upload, &name);
+    pthread_mutex_unlock(&work->lock);
     if (err == TIDE_OK)
         err = tide_objects_put(m->shard->ingester->options.objects, name.text, flush->path, diag);
     (void)unlink(flush->path);
@@ -173,23 +177,4 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
     }
     tide_mem_free(work.heads);
     return work.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, work.err, "%s", work.diag.text);
-}
-
-void tide__flush_discard(const struct flush_job *job)
-{
-    struct tide_objects *objects = job->shard->ingester->options.objects;
-    struct tide_arena *arena;
-    enum tide_err err;
-    const Store__Publish *publish =
-        tide_proto_read_new(&store__publish__descriptor, tide_buf_view(&job->blocks), &arena, &err);
-
-    /* After an error the others stay as unreferenced objects. */
-    for (size_t i = 0; err == TIDE_OK && i < publish->n_blocks; i++) {
-        struct tide_block_name name;
-
-        snprintf(name.text, sizeof(name.text), "%.*s",
-                 TIDE_SLICE_ARGS(tide_proto_slice(publish->blocks[i]->name)));
-        err = tide_objects_remove(objects, name.text, NULL);
-    }
-    tide_arena_free(arena);
 }

@@ -1,7 +1,7 @@
 /* Moves the old blocks of the shards that this node leads to the cold store (docs/tiering.md). A
  * block is copied under a new name and read back. Then the shard's log renames it, and the hot
- * copies are deleted like the sources of a compaction. Each attempt has its own name, so an attempt
- * that fails can delete what it has uploaded. */
+ * copies are deleted like the sources of a compaction. Each attempt is an upload with its own name,
+ * so what a failed one has written can be deleted. */
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
@@ -17,6 +17,8 @@
 #define QUIET_FAILURES 3u
 /* A block that cannot be read waits this long, while the others move. */
 #define BAD_BLOCK_MS 600000
+/* A store allows a second for each 128 KiB, and a block is both sent and read back. */
+#define SLOWEST_BYTES_PER_MS 64u
 #define NO_TERM UINT64_MAX
 
 TIDE_GAUGE(pending_bytes, "tide_ingester_tiering_pending_bytes", "",
@@ -144,7 +146,7 @@ static uint64_t term_of(struct tide_ingester *ingester, const struct due_block *
 
 /* Errors: TIDE_ERR_CONFLICT, it surely was not published; after others it may have been. */
 static enum tide_err publish(struct tide_ingester *ingester, const struct due_block *block,
-                             const char *cold_name, struct tide_diag *diag)
+                             const char *cold_name, uint64_t upload, struct tide_diag *diag)
 {
     Store__Move move = STORE__MOVE__INIT;
     bool exists = false;
@@ -152,6 +154,7 @@ static enum tide_err publish(struct tide_ingester *ingester, const struct due_bl
 
     move.name = tide_proto_bytes(block->node.key);
     move.cold_name = tide_proto_bytes(tide_slice_str(cold_name));
+    move.upload = upload;
     pthread_rwlock_rdlock(&ingester->publish_lock);
     /* Until now it was an unreferenced object, which an operator may have removed. */
     err = tide__block_exists(ingester, tide_slice_str(cold_name), &exists, diag);
@@ -162,10 +165,25 @@ static enum tide_err publish(struct tide_ingester *ingester, const struct due_bl
     return err;
 }
 
+/* Announces the upload of a block, and gets its cold name. */
+static enum tide_err begin_upload(struct tide_ingester *ingester, const struct due_block *block,
+                                  const char *name, struct tide_upload *upload,
+                                  struct tide_block_name *cold_name, struct tide_diag *diag)
+{
+    const int64_t within_ms = TIDE__UPLOAD_MS + (int64_t)(block->bytes / SLOWEST_BYTES_PER_MS);
+    enum tide_err err = tide_upload_init(upload, diag);
+
+    if (err == TIDE_OK)
+        err = tide__history_announce(ingester, block->shard, upload->id, within_ms);
+    if (err == TIDE_OK)
+        err = tide_block_name_cold(name, cold_name, diag);
+    return err == TIDE_OK ? tide_upload_add(upload, cold_name) : err;
+}
+
 /* Does not hold the shard while it waits for the store. Errors: TIDE_ERR_CONFLICT, the block is not
  * to be moved by this node now; those of the steps. */
 static enum tide_err move(struct tiering *tiering, const struct due_block *block,
-                          struct tide_diag *diag)
+                          struct tide_upload *upload, struct tide_diag *diag)
 {
     struct tide_ingester *ingester = tiering->ingester;
     struct tide_objects *objects = ingester->options.objects;
@@ -186,7 +204,7 @@ static enum tide_err move(struct tiering *tiering, const struct due_block *block
     if (err == TIDE_OK && (term != term_of(ingester, block) || !record.has_entry))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
-        err = tide_block_name_cold(name.text, &cold_name, diag);
+        err = begin_upload(ingester, block, name.text, upload, &cold_name, diag);
     if (err != TIDE_OK)
         return err;
     err = tide_mover_copy(&tiering->mover, tide_block_source_of(objects), &record.entry, objects,
@@ -194,13 +212,13 @@ static enum tide_err move(struct tiering *tiering, const struct due_block *block
     if (term != term_of(ingester, block) || generation != tide_objects_generation(objects))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK) {
-        err = publish(ingester, block, cold_name.text, diag);
+        err = publish(ingester, block, cold_name.text, upload->id, diag);
         if (err != TIDE_ERR_CONFLICT)
             return err;
     }
-    /* If the store is unavailable, what is left of the upload stays as an unreferenced object. */
+    /* If the store is unavailable, a later sweep deletes what is left of the upload. */
     if (err != TIDE_ERR_UNAVAILABLE && !tide_mover_is_bad_original(err))
-        (void)!tide_block_remove(objects, cold_name.text, "unfinished_upload", NULL);
+        tide_upload_discard(upload, objects);
     return err;
 }
 
@@ -208,13 +226,15 @@ static enum tide_err move(struct tiering *tiering, const struct due_block *block
 static enum tide_err move_next(struct tiering *tiering, struct tide_diag *diag)
 {
     struct due_block *block = tide_map_first(&tiering->due);
+    struct tide_upload upload = {.id = 0};
     enum tide_err err;
 
     while (block != NULL && block->ready_ms > tiering->scanned_ms)
         block = tide_map_next(block);
     if (block == NULL)
         return TIDE_END;
-    err = move(tiering, block, diag);
+    err = move(tiering, block, &upload, diag);
+    tide_upload_deinit(&upload);
     if (err == TIDE_OK)
         tide_metric_add(&moved_bytes, (int64_t)block->bytes);
     if (err == TIDE_OK || err == TIDE_ERR_CONFLICT) {

@@ -222,6 +222,18 @@ enum tide_err tide__history_propose(struct tide_ingester *ingester, uint32_t id,
     return err;
 }
 
+enum tide_err tide__history_announce(struct tide_ingester *ingester, uint32_t shard,
+                                     uint64_t upload, int64_t within_ms)
+{
+    History__Upload message = HISTORY__UPLOAD__INIT;
+
+    if (upload == 0)
+        return TIDE_OK;
+    message.id = upload;
+    message.left_ms = within_ms;
+    return tide__history_propose(ingester, shard, TIDE__ITEM_UPLOAD, &message);
+}
+
 enum tide_err tide__history_edit(struct tide_ingester *ingester, uint32_t shard,
                                  const struct history *from, const struct history *to,
                                  History__Edit edit)

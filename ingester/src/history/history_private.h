@@ -7,6 +7,7 @@
 #include "replica/replica_private.h"
 
 #include "tide/mover/mover.h"
+#include "tide/mover/upload.h"
 
 /* Returns the tier that has a block. */
 static inline enum tier tide__tier_of(struct tide_slice name)
@@ -102,6 +103,11 @@ TIDE_CHECK_RESULT enum tide_err tide__history_list_blocks(
 TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *ingester,
                                                       uint32_t shard, uint8_t kind,
                                                       const void *message);
+/* Announces an upload that is published within within_ms or never, unless its id is 0. Errors:
+ * those of tide__history_propose(). */
+TIDE_CHECK_RESULT enum tide_err tide__history_announce(struct tide_ingester *ingester,
+                                                       uint32_t shard, uint64_t upload,
+                                                       int64_t within_ms);
 /* Proposes the edit that turns `from`, a copy of the shard's state, into `to`. The caller has set
  * the fields of an adoption in it, if any. Errors: TIDE_ERR_CONFLICT, the catalog has changed since
  * the copy; those of tide__history_propose(). */
@@ -399,8 +405,9 @@ struct sweep {
  */
 TIDE_CHECK_RESULT enum tide_err tide__sweep_begin(struct sweep *sweep, const _Atomic bool *stop,
                                                   struct tide_diag *diag);
-/* Counts and logs the missing blocks and the unreferenced objects of a shard. */
-void tide__sweep_shard(struct sweep *sweep, uint32_t shard);
+/* Counts and logs the missing blocks and the unreferenced objects of a shard, and deletes its
+ * abandoned uploads. is_established: what its writer has found since the store was listed. */
+void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_established);
 void tide__sweep_end(struct sweep *sweep);
 
 /* ---- worker.c ---- */

@@ -1,5 +1,6 @@
 /* Compares a store with the catalogs: finds listed blocks that are missing from the store, and
- * objects that no catalog lists. It deletes nothing. */
+ * objects that no catalog lists. Of the latter, it deletes those that the shard knows to be its own
+ * abandoned uploads. */
 #include "history_private.h"
 
 #include "tide/base/clock.h"
@@ -132,7 +133,30 @@ static void count_missing(struct sweep *sweep, uint32_t shard, struct shard_stat
     tide__catalog_deinit(&suspects);
 }
 
-static void count_unreferenced(struct sweep *sweep, uint32_t shard, struct shard_state *state)
+/* Deletes an unlisted object if it is of an abandoned upload. Returns whether it is of any upload
+ * that the shard knows, so that no operator has to look at it. */
+static bool collect_upload(const struct sweep *sweep, struct shard_state *state, const char *name,
+                           bool is_established)
+{
+    struct block_facts facts = {.status = BLOCK_UNLISTED, .is_established = is_established};
+    struct tide_diag diag = {{0}};
+    enum upload_state upload;
+    enum tide_err err;
+
+    pthread_rwlock_rdlock(&state->lock);
+    upload = tide__uploads_state(&state->uploads, tide_upload_id_of(name));
+    pthread_rwlock_unlock(&state->lock);
+    if (upload == UPLOAD_ABANDONED)
+        facts.status = BLOCK_ABANDONED;
+    err = tide__block_delete(sweep->ingester->options.objects, name, &facts, &diag);
+    if (err != TIDE_OK && err != TIDE_END)
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to delete an unfinished upload; will retry",
+                 "block=%s error=%s", name, diag.text);
+    return upload != UPLOAD_UNKNOWN;
+}
+
+static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_state *state,
+                           bool is_established)
 {
     const uint32_t epoch = state->routing_epoch;
     const char *first = NULL;
@@ -148,6 +172,8 @@ static void count_unreferenced(struct sweep *sweep, uint32_t shard, struct shard
         if (epoch != 0 && !is_in_peerstore(sweep) &&
             tide__links_find(sweep->listing.links, shard, epoch, name) != LINK_UNUSED)
             continue;
+        if (collect_upload(sweep, state, name, is_established))
+            continue;
         if (count++ == 0)
             first = name;
     }
@@ -159,7 +185,7 @@ static void count_unreferenced(struct sweep *sweep, uint32_t shard, struct shard
     sweep->unreferenced += count;
 }
 
-void tide__sweep_shard(struct sweep *sweep, uint32_t shard)
+void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_established)
 {
     struct shard_state *state;
 
@@ -167,7 +193,7 @@ void tide__sweep_shard(struct sweep *sweep, uint32_t shard)
         return;
     if (!atomic_load(&state->is_attaching)) {
         count_missing(sweep, shard, state);
-        count_unreferenced(sweep, shard, state);
+        judge_unlisted(sweep, shard, state, is_established);
     }
     tide__state_unref(state);
 }

@@ -56,6 +56,7 @@ struct tier_shard {
     _Atomic uint64_t restorable_bytes;
     _Atomic uint32_t failures; /* Consecutive ones. */
     _Atomic bool is_following; /* The last visit was that of a follower. */
+    _Atomic bool may_delete;   /* The last visit has found the writer established. */
 };
 
 struct tier_worker {
@@ -307,6 +308,7 @@ static enum tide_err visit(struct tier_worker *worker, uint32_t id,
         atomic_store(&shard->writer.published_version, version);
     if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)
         collect_err = collect_locked(&shard->writer, err, &run, &cause);
+    atomic_store(&shard->may_delete, run.may_delete);
     if (err != TIDE_OK || collect_err != TIDE_OK) {
         note_failure(shard, err != TIDE_OK ? err : collect_err, &cause);
     } else {
@@ -401,11 +403,11 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
         }
         if (sweep != NULL || is_due(worker, id))
             (void)!visit(worker, id, sweep == NULL ? NULL : &sweep->listing, NULL);
-        if (sweep != NULL)
-            tide__sweep_shard(sweep, id);
         shard = atomic_load(&worker->shards[id]);
         if (shard == NULL)
             continue;
+        if (sweep != NULL)
+            tide__sweep_shard(sweep, id, atomic_load(&shard->may_delete));
         is_fenced = atomic_load(&shard->writer.role) >= WRITER_FENCED;
         atomic_store(&ingester->is_fenced[worker->tier][id], is_fenced);
         fenced_count += atomic_load(&shard->writer.role) == WRITER_FENCED;

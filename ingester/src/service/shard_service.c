@@ -177,6 +177,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         if (request->wants_retention)
             return handle_retention(ingester, request, list, response);
         return handle_catalog(ingester, request, list, response, diag);
+    case SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD:
+        return catalog->announce(catalog->context, request->shard, request->upload, diag);
     case SHARD__REQUEST__METHOD__REPLACE:
         if (request->replace == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the replace request has no blocks");

@@ -168,6 +168,7 @@ static bool shard_uses_reserve(struct tide_slice item)
     case TIDE__ITEM_SETTINGS:
     case TIDE__ITEM_SETTINGS_TOTAL:
     case TIDE__ITEM_EXPIRE:
+    case TIDE__ITEM_UPLOAD:
     case TIDE__ITEM_REPLACE:
     case TIDE__ITEM_MOVE:
     case TIDE__ITEM_LAST_MANIFEST:

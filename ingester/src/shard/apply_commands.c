@@ -86,14 +86,16 @@ static enum tide_err expire_heads(struct shard_state *state)
 
 static enum tide_err apply_clock(struct tide_shard *shard, const Store__Clock *clock)
 {
+    const int64_t passed_ms =
+        tide_max_i64(0, tide_min_i64(clock->passed_ms, TIDE__TIME_STEP_MS_MAX));
     struct shard_state *state = shard->state;
     enum tide_err err;
 
     tide__time_update(&state->time, clock->clock_ms, clock->passed_ms);
     atomic_store_explicit(&state->now_ms, state->time.now_ms, memory_order_relaxed);
     pthread_rwlock_wrlock(&state->lock);
-    state->blocks.uptime_ms +=
-        tide_max_i64(0, tide_min_i64(clock->passed_ms, TIDE__TIME_STEP_MS_MAX));
+    state->blocks.uptime_ms += passed_ms;
+    tide__uploads_advance(&state->uploads, passed_ms);
     pthread_rwlock_unlock(&state->lock);
     tide__published_begin(state);
     tide__grace_advance(shard);
@@ -135,14 +137,28 @@ static void apply_forget(struct tide_shard *shard, const Store__Forget *forget,
     tide__state_prune(state);
 }
 
-static enum tide_err apply_move(struct tide_shard *shard, const Store__Move *move,
-                                enum tide_err *outcome)
+static enum tide_err apply_upload(struct shard_state *state, const History__Upload *upload)
 {
     enum tide_err err;
 
-    pthread_rwlock_wrlock(&shard->state->lock);
-    err = tide__catalog_move(&shard->state->blocks, move);
-    pthread_rwlock_unlock(&shard->state->lock);
+    pthread_rwlock_wrlock(&state->lock);
+    err = tide__uploads_add_message(&state->uploads, upload);
+    pthread_rwlock_unlock(&state->lock);
+    return err;
+}
+
+static enum tide_err apply_move(struct tide_shard *shard, const Store__Move *move,
+                                enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err = TIDE_ERR_CONFLICT;
+
+    pthread_rwlock_wrlock(&state->lock);
+    if (tide__uploads_may_publish(&state->uploads, move->upload))
+        err = tide__catalog_move(&state->blocks, move);
+    if (err == TIDE_OK)
+        tide__uploads_publish(&state->uploads, move->upload);
+    pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
     if (err != TIDE_ERR_CONFLICT)
         return err;
@@ -150,7 +166,8 @@ static enum tide_err apply_move(struct tide_shard *shard, const Store__Move *mov
     return TIDE_OK;
 }
 
-/* The lost replicas may have given out series references, and written manifests. */
+/* The lost replicas may have given out series references, published uploads, and written manifests.
+ */
 static void apply_recovery(struct tide_shard *shard, uint64_t index)
 {
     struct shard_state *state = shard->state;
@@ -158,6 +175,7 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index)
     tide__state_invalidate_refs(state);
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
+    tide__uploads_doubt(&state->uploads);
     pthread_rwlock_unlock(&state->lock);
     tide__history_note_change(shard);
 }
@@ -191,6 +209,8 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_FORGET:
         apply_forget(shard, message, outcome);
         return TIDE_OK;
+    case TIDE__ITEM_UPLOAD:
+        return apply_upload(shard->state, message);
     case TIDE__ITEM_MOVE:
         return apply_move(shard, message, outcome);
     case TIDE__ITEM_RECOVERY:

@@ -11,6 +11,9 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/mover/upload.h"
+
+#include <stdio.h>
 
 /* Limit for one shard. Beyond it, pushes with such samples get TIDE_ERR_OVERLOADED until the blocks
  * are published, and distributors send them again for a while. Putting this many samples back takes
@@ -75,6 +78,7 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
 {
     struct shard_state *state = shard->state;
     const bool ends = seal->cut_ms == INT64_MIN;
+    enum tide_err err;
 
     if (seal->signal >= TIDE_SIGNALS)
         return TIDE_ERR_CORRUPT;
@@ -90,8 +94,10 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     else
         state->blocks.reserved_index = tide__catalog_next_index(&state->blocks);
     TIDE_ASSERT((state->seal.index == 0) == (state->blocks.reserved_index == 0));
+    err = tide__uploads_add(&state->uploads,
+                            (struct upload){.id = seal->upload, .left_ms = TIDE__UPLOAD_MS});
     pthread_rwlock_unlock(&state->lock);
-    return TIDE_OK;
+    return err;
 }
 
 /* Returns TIDE_ERR_CORRUPT if one of the entries is invalid. Then nothing of the item is applied.
@@ -148,6 +154,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     if (err != TIDE_OK)
         return err;
     if (publish->seal == 0 || publish->seal != state->seal.index ||
+        !tide__uploads_may_publish(&state->uploads, publish->upload) ||
         publish->n_blocks > TIDE__BLOCKS_MAX - state->blocks.count) {
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
@@ -158,6 +165,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     err = tide__catalog_add_all(&state->blocks, shard->id, state->blocks.reserved_index,
                                 publish->blocks, publish->n_blocks);
     state->blocks.reserved_index = 0;
+    tide__uploads_publish(&state->uploads, publish->upload);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
     if (err == TIDE_OK)
@@ -185,6 +193,22 @@ static bool replaces_shared(const struct catalog *blocks, const Store__Replace *
     return false;
 }
 
+/* Returns whether the shard has got a block from the upload of a change. That makes the change a
+ * repetition, whose writer must not discard its objects. */
+static bool was_published(const struct shard_state *state, const Store__Replace *change)
+{
+    for (size_t i = 0; i < change->n_with; i++) {
+        const struct tide_slice name = tide_proto_slice(change->with[i]->name);
+        struct tide_block_name text;
+
+        snprintf(text.text, sizeof(text.text), "%.*s", TIDE_SLICE_ARGS(name));
+        if (tide_upload_id_of(text.text) == change->upload &&
+            (tide__catalog_has(&state->blocks, name) || tide__catalog_has(&state->marked, name)))
+            return true;
+    }
+    return false;
+}
+
 enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace *change,
                                   enum tide_err *outcome)
 {
@@ -194,8 +218,15 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
 
     if (err != TIDE_OK)
         return err;
+    if (!tide__uploads_may_publish(&state->uploads, change->upload)) {
+        if (!was_published(state, change))
+            *outcome = TIDE_ERR_CONFLICT;
+        return TIDE_OK;
+    }
     pthread_rwlock_wrlock(&state->lock);
     err = tide__catalog_change(&state->blocks, shard->id, change);
+    if (err == TIDE_OK)
+        tide__uploads_publish(&state->uploads, change->upload);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
     /* The size of a shared block's part was an estimate, and the new blocks may be larger. */

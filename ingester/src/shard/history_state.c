@@ -55,6 +55,9 @@ enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index
         return TIDE_OK;
     }
     pthread_rwlock_wrlock(&state->lock);
+    /* A writer skips numbers only if another copy of the shard has used them. */
+    if (message->id->number > state->manifests[message->tier].id.number + 1)
+        tide__uploads_doubt(&state->uploads);
     last_manifest_set(state, message);
     state->manifests[message->tier].log_index = index;
     pthread_rwlock_unlock(&state->lock);
@@ -74,6 +77,7 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
     tide__tombstones_expire(&state->marked);
     if (edit->adopted != NULL) {
         last_manifest_set(state, edit->adopted);
+        tide__uploads_doubt(&state->uploads);
         blocks->uptime_ms = edit->uptime_ms;
         if (blocks->last < edit->adopted->catalog_index)
             blocks->last = edit->adopted->catalog_index + edit->adopted->catalog_index % 2;
@@ -156,6 +160,7 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
     message.incarnation = state->incarnation;
     message.is_attaching = atomic_load(&state->is_attaching);
     tide_proto_write(&message, out);
+    tide__uploads_write(&state->uploads, out);
     out->failed = out->failed || marked.failed;
     tide_buf_deinit(&marked);
     tide_mem_free(added_ms);
@@ -174,6 +179,9 @@ static enum tide_err restore(struct shard_state *state, uint32_t shard,
     }
     for (size_t i = 0; i < state->blocks.tombstone_count; i++)
         state->blocks.tombstones[i]->added_ms = message->tombstones_added_ms[i];
+    for (size_t i = 0; i < message->n_uploads; i++)
+        if (tide__uploads_add_message(&state->uploads, message->uploads[i]) != TIDE_OK)
+            return TIDE_ERR_NO_MEMORY;
     state->blocks.uptime_ms = message->uptime_ms;
     state->incarnation = message->incarnation;
     atomic_store(&state->is_attaching, message->is_attaching);

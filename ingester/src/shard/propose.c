@@ -56,6 +56,8 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
         return &store__recovery__descriptor;
     case TIDE__ITEM_LAST_MANIFEST:
         return &history__last_manifest__descriptor;
+    case TIDE__ITEM_UPLOAD:
+        return &history__upload__descriptor;
     case TIDE__ITEM_EDIT:
         return &history__edit__descriptor;
     case TIDE__ITEM_PUT:

@@ -70,6 +70,21 @@ struct last_manifest {
     uint64_t catalog_index, log_index;
 };
 
+/* The time within which an upload is published. Its writer gives up after half of that. */
+#define TIDE__UPLOAD_MS TIDE_BLOCK_UNREFERENCED_MS
+/* Most uploads that a shard remembers. A flush that keeps failing needs hours to make so many. */
+#define TIDE__UPLOADS_MAX 1024u
+
+/* The announced uploads that were not published, the oldest first: see uploads.c. */
+struct uploads {
+    struct upload {
+        uint64_t id;
+        int64_t left_ms;  /* The uptime until it expires. */
+        bool is_in_doubt; /* Another copy of the shard may have published it. */
+    } * list;
+    size_t count, capacity;
+};
+
 /* Checkpoints have a ref_base for each bucket, so this is part of their format. */
 #define TIDE__HEAD_BUCKETS 256u
 /* Most series of one tenant in one shard, whatever its limits are. */
@@ -102,6 +117,7 @@ struct shard_state {
     uint32_t head_count;
     uint32_t tenant_counts[TIDE_SIGNALS]; /* Heads of each signal. */
     struct catalog blocks, marked;
+    struct uploads uploads;
     struct last_manifest manifests[TIERS];
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
@@ -678,8 +694,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_MOVE 0x97u               /* Move */
 #define TIDE__ITEM_LAST_MANIFEST 0x98u      /* history.LastManifest */
 #define TIDE__ITEM_EDIT 0x99u               /* history.Edit */
+#define TIDE__ITEM_UPLOAD 0x9au             /* history.Upload */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_EDIT
+#define TIDE__ITEM_LAST TIDE__ITEM_UPLOAD
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -859,6 +876,29 @@ void tide__history_state_write(const struct shard_state *state, struct tide_buf 
  */
 TIDE_CHECK_RESULT enum tide_err
 tide__history_state_restore(struct shard_state *state, uint32_t shard, struct tide_slice bytes);
+
+/* ---- uploads.c. The applier changes the list under state->lock. ---- */
+
+/* These add an upload, unless its id is 0 or on the list. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__uploads_add(struct uploads *uploads, struct upload upload);
+TIDE_CHECK_RESULT enum tide_err tide__uploads_add_message(struct uploads *uploads,
+                                                          const History__Upload *message);
+/* Returns whether a publication may name this upload. It may always name 0, which is none. */
+bool tide__uploads_may_publish(const struct uploads *uploads, uint64_t id);
+/* Takes such an upload off the list. */
+void tide__uploads_publish(struct uploads *uploads, uint64_t id);
+void tide__uploads_advance(struct uploads *uploads, int64_t passed_ms);
+/* Notes that another copy of the shard may have published any upload on the list. */
+void tide__uploads_doubt(struct uploads *uploads);
+enum upload_state {
+    UPLOAD_UNKNOWN, /* The log cannot vouch for it. */
+    UPLOAD_RUNNING,
+    UPLOAD_ABANDONED /* It was not published, and never will be. */
+};
+enum upload_state tide__uploads_state(const struct uploads *uploads, uint64_t id);
+/* Appends the list as a part of a message history.State. */
+void tide__uploads_write(const struct uploads *uploads, struct tide_buf *out);
+void tide__uploads_deinit(struct uploads *uploads);
 
 /* ---- kv.c ---- */
 

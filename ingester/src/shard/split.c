@@ -288,7 +288,8 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
     half->routing_epoch = upper ? 0 : whole->split_shard;
     if (upper) {
         half->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
-        tide__kv_deinit(&half->kv); /* The KV store stays in the initial shards. */
+        tide__kv_deinit(&half->kv);           /* The KV store stays in the initial shards. */
+        tide__uploads_deinit(&half->uploads); /* Their objects have the names of the parent. */
         for (enum tier tier = 0; tier < TIERS; tier++) /* It numbers its own manifests. */
             half->manifests[tier].id = (struct tide_manifest_id){0, 0};
     }

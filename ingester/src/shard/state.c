@@ -103,6 +103,7 @@ void tide__state_unref(struct shard_state *state)
     }
     tide__catalog_deinit(&state->blocks);
     tide__catalog_deinit(&state->marked);
+    tide__uploads_deinit(&state->uploads);
     tide__kv_deinit(&state->kv);
     tide__quotas_deinit(&state->quotas);
     tide__shard_settings_deinit(&state->settings);

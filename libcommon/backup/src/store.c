@@ -6,6 +6,7 @@
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/disk_reserve.h"
+#include "tide/mover/upload.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 #include "tide/tenant/tenant.h"
@@ -237,7 +238,7 @@ static enum tide_err store_read(void *context, const char *name, uint64_t offset
  * since the catalog was read, so it may take several attempts. A split in between also rejects it.
  * Errors: TIDE_ERR_STALE_ROUTING if the shard has been split since it had this epoch. */
 static enum tide_err publish(const struct store *store, const struct tide_block_entry *entry,
-                             uint32_t epoch, struct tide_diag *diag)
+                             uint64_t upload, uint32_t epoch, struct tide_diag *diag)
 {
     const int64_t deadline_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
     struct tide_arena *arena = tide_arena_new(0);
@@ -258,6 +259,7 @@ static enum tide_err publish(const struct store *store, const struct tide_block_
         if (err != TIDE_OK)
             break;
         change.seen = response->index;
+        change.upload = upload;
         change.n_with = 1;
         change.with = tide_block_entries_to_messages(entry, 1, arena);
         request.ask = SHARD__REQUEST__METHOD__REPLACE;
@@ -268,6 +270,40 @@ static enum tide_err publish(const struct store *store, const struct tide_block_
                                     i + 1 < ATTEMPTS_MAX ? NULL : diag);
     }
     tide_arena_free(arena);
+    return err;
+}
+
+static enum tide_err announce(const struct store *store, uint32_t shard, uint64_t upload,
+                              struct tide_diag *diag)
+{
+    Shard__Request request;
+
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD;
+    request.shard = shard;
+    request.upload = upload;
+    return tide_shard_call(store->options.client, &request,
+                           tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS, NULL, NULL, diag);
+}
+
+/* Announces the upload of the file, names it and stores it. Sets *id to that of the upload. If the
+ * block is not published, its shard deletes the object later. */
+static enum tide_err upload_file(const struct store *store, const struct tide_block_entry *entry,
+                                 struct tide_block_name *name, uint64_t *id, struct tide_diag *diag)
+{
+    struct tide_upload upload;
+    enum tide_err err = tide_upload_init(&upload, diag);
+
+    if (err == TIDE_OK && upload.id != 0)
+        err = announce(store, entry->shard, upload.id, diag);
+    if (err == TIDE_OK)
+        err = tide_block_name_new(entry, name, diag);
+    if (err == TIDE_OK)
+        err = tide_upload_add(&upload, name);
+    if (err == TIDE_OK)
+        err = tide_objects_put(store->options.objects, name->text, store->path, diag);
+    *id = upload.id;
+    tide_upload_deinit(&upload);
     return err;
 }
 
@@ -282,6 +318,7 @@ static enum tide_err add_to_shard(const struct store *store, const struct tide_r
     const struct tide_shard_range range = tide_routing_range(routing, shard);
     const struct tide_key_range all = entry.keys;
     struct tide_block_name name;
+    uint64_t upload = 0;
     enum tide_err err;
 
     entry.shard = shard;
@@ -289,14 +326,11 @@ static enum tide_err add_to_shard(const struct store *store, const struct tide_r
     if (!tide_keys_contain(entry.keys, all))
         entry.share = 1 + (uint32_t)((TIDE_BLOCK_SHARE_WHOLE - 1) * tide_keys_count(entry.keys) /
                                      tide_keys_count(all));
-    err = tide_block_name_new(&entry, &name, diag);
-    if (err == TIDE_OK)
-        err = tide_objects_put(store->options.objects, name.text, store->path, diag);
+    err = upload_file(store, &entry, &name, &upload, diag);
     if (err != TIDE_OK)
         return err;
     entry.name = tide_slice_str(name.text);
-    /* After a failure the object stays, and is reported as unreferenced. */
-    err = publish(store, &entry, tide_routing_epoch(routing, shard), diag);
+    err = publish(store, &entry, upload, tide_routing_epoch(routing, shard), diag);
     if (err == TIDE_OK)
         *next = (uint64_t)entry.keys.last + 1;
     return err;

@@ -81,8 +81,27 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
     return err == TIDE_OK ? err : TIDE_ERR_UNAVAILABLE;
 }
 
+static enum tide_err announce(void *context, uint32_t shard, uint64_t upload,
+                              struct tide_diag *diag)
+{
+    const struct tide_cluster_catalog *catalog = context;
+    Shard__Request request;
+    enum tide_err err;
+
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD;
+    request.shard = shard;
+    request.upload = upload;
+    err = tide_shard_call_leader(catalog->view, &request, INT64_MAX,
+                                 tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
+    return err == TIDE_OK ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
+}
+
 struct tide_catalog tide_cluster_catalog(struct tide_cluster_catalog *from)
 {
-    return (struct tide_catalog){
-        .context = from, .shard_count = shard_count, .list = list, .replace = replace};
+    return (struct tide_catalog){.context = from,
+                                 .shard_count = shard_count,
+                                 .list = list,
+                                 .replace = replace,
+                                 .announce = announce};
 }

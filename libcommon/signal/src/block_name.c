@@ -1,6 +1,8 @@
 #include "tide/signal/block_name.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
+#include "tide/base/hex.h"
 #include "tide/base/number.h"
 #include "tide/base/random.h"
 
@@ -11,6 +13,7 @@
 /* Longest file name in a folder, because an object store may be a folder. */
 #define FOLDER_NAME_BYTES_MAX 255u
 #define END ".block"
+#define RANDOM_DIGITS 16u
 #define COLD "cold-"
 #define COLD_BYTES (sizeof(COLD "0123456789abcdef-") - 1)
 /* Longest text for slashes, numbers, the prefixes of links and of cold blocks, and END. */
@@ -171,6 +174,42 @@ struct tide_slice tide_block_name_hot(struct tide_slice name, struct tide_block_
     snprintf(out->text, sizeof(out->text), "%.*s%.*s", (int)at, (const char *)name.ptr,
              (int)(name.len - end), (const char *)name.ptr + end);
     return tide_slice_str(out->text);
+}
+
+/* Returns the position of the digits that tide_block_name_random() reads, or 0 if there are none.
+ */
+static size_t random_at(const char *name)
+{
+    const size_t cold = cold_at(tide_slice_str(name));
+    const char *slash = strrchr(name, '/');
+    struct tide_block_name target;
+    size_t stem_bytes;
+
+    if (slash == NULL || tide_block_name_target(tide_slice_str(name), &target))
+        return 0;
+    if (cold > 0)
+        return cold + strlen(COLD);
+    stem_bytes = strcspn(slash, ".");
+    return stem_bytes > RANDOM_DIGITS ? (size_t)(slash - name) + stem_bytes - RANDOM_DIGITS : 0;
+}
+
+uint64_t tide_block_name_random(const char *name)
+{
+    const size_t at = random_at(name);
+    const struct tide_slice digits = {(const uint8_t *)name + at, RANDOM_DIGITS};
+    uint64_t random = 0;
+
+    return at > 0 && tide_hex_parse_u64(digits, &random) ? random : 0;
+}
+
+void tide_block_name_set_random(struct tide_block_name *name, uint64_t random)
+{
+    const size_t at = random_at(name->text);
+    char digits[RANDOM_DIGITS + 1];
+
+    TIDE_ASSERT(at > 0);
+    snprintf(digits, sizeof(digits), "%016" PRIx64, random);
+    memcpy(name->text + at, digits, RANDOM_DIGITS);
 }
 
 uint32_t tide_block_name_tenant_hash(const char *name)

@@ -224,7 +224,8 @@ int main(int argc, char **argv)
     const uint64_t memory_mib = argc > 4 ? strtoul(argv[4], NULL, 10) : 0;
     struct shape *shapes = tide_mem_array((size_t)targets * SERIES_OF_TARGET, sizeof(*shapes));
     char folder[] = "/tmp/compact_bench.XXXXXX", path[64], store[64];
-    const struct tide_catalog calls = {NULL, shard_count, list, replace, NULL};
+    const struct tide_catalog calls = {
+        .shard_count = shard_count, .list = list, .replace = replace};
     struct tide_compactor *compactor;
     struct tide_diag diag = {""};
     struct rusage use;

@@ -334,7 +334,8 @@ struct world *world_new(uint64_t seed)
              access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
     assert_non_null(mkdtemp(w->folder));
     w->shared = shared_new(w->folder);
-    w->catalog = (struct tide_catalog){w->shared, fake_shard_count, fake_list, fake_replace, NULL};
+    w->catalog =
+        (struct tide_catalog){w->shared, fake_shard_count, fake_list, fake_replace, NULL, NULL};
     snprintf(store, sizeof(store), "%s/store", w->folder);
     assert_int_equal(
         tide_objects_open(&(struct tide_objects_options){.url = store}, &w->objects, &diag),

@@ -229,8 +229,8 @@ static void test_compactor__ends_though_more_blocks_come(void **state)
     for (unsigned tick = 0; tick < 40; tick += 10)
         assert_true(world_bring(w, 0, 0, tick, tick + 10));
     more = (struct more){w, 0};
-    w->catalog =
-        (struct tide_catalog){&catalog, count_as_before, list_as_before, replace_and_bring, NULL};
+    w->catalog = (struct tide_catalog){
+        &catalog, count_as_before, list_as_before, replace_and_bring, NULL, NULL};
     world_merge_all(w);
     assert_in_range(more.brought, 1, MORE_MAX - 1);
     w->catalog = catalog;
@@ -265,8 +265,8 @@ static void test_compactor__ends_though_samples_are_deleted(void **state)
     for (unsigned tick = 0; tick < 80; tick += 10)
         assert_true(world_bring(w, 0, 0, tick, tick + 10));
     more = (struct more){w, 0};
-    w->catalog =
-        (struct tide_catalog){&catalog, count_as_before, list_as_before, delete_and_replace, NULL};
+    w->catalog = (struct tide_catalog){
+        &catalog, count_as_before, list_as_before, delete_and_replace, NULL, NULL};
     while (more.brought < MORE_MAX / 4) {
         world_merge_all(w);
         world_check(w);

@@ -59,6 +59,12 @@ bool tide_block_name_is_cold(struct tide_slice name);
 /* Returns the name without "cold-RANDOM-", which a move does not change. It points into *out. */
 struct tide_slice tide_block_name_hot(struct tide_slice name, struct tide_block_name *out);
 
+/* Returns the RANDOM part of a name; of a cold name, the first one. Returns 0 for a link, and for a
+ * name without such a part. */
+uint64_t tide_block_name_random(const char *name);
+/* Replaces that part in a name from tide_block_name_new() or tide_block_name_cold(). */
+void tide_block_name_set_random(struct tide_block_name *name, uint64_t random);
+
 /* Returns tide_tenant_hash() of the tenant in the name of a block. */
 uint32_t tide_block_name_tenant_hash(const char *name);
 

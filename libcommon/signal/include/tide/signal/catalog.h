@@ -215,6 +215,11 @@ struct tide_catalog {
     /* Returns whether the blocks of a shard, or its compactor, may have changed since the last call
      * with the same *seen, which begins as 0. Takes no lock. NULL: this is not known. */
     bool (*changed)(void *context, uint32_t shard, uint32_t *seen);
+    /* Records the id of an upload (tide/mover/upload.h), which is not 0. `replace` then accepts it
+     * as change->upload for an hour. Errors: TIDE_ERR_UNAVAILABLE. NULL: it keeps no such record.
+     */
+    enum tide_err (*announce)(void *context, uint32_t shard, uint64_t upload,
+                              struct tide_diag *diag);
 };
 
 #endif

@@ -1,0 +1,85 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tide/base/format.h"
+#include "tide/mover/upload.h"
+
+static struct tide_block_name new_name(enum tide_signal_id signal)
+{
+    const struct tide_block_entry entry = {
+        .tenant = TIDE_SLICE("a.b@c"), .signal = signal, .min_ms = -5, .max_ms = 5};
+    struct tide_block_name name;
+
+    assert_int_equal(tide_block_name_new(&entry, &name, NULL), TIDE_OK);
+    return name;
+}
+
+static void test_upload__its_names_differ_and_carry_its_id(void **state)
+{
+    struct tide_block_name first = new_name(TIDE_SIGNAL_LOGS), second = first, link;
+    struct tide_upload upload;
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_MANIFESTS);
+    assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
+    assert_int_not_equal(upload.id, 0);
+    assert_int_equal(tide_upload_add(&upload, &first), TIDE_OK);
+    assert_int_equal(tide_upload_add(&upload, &second), TIDE_OK);
+    assert_string_not_equal(first.text, second.text);
+    assert_int_equal(tide_upload_id_of(first.text), upload.id);
+    assert_int_equal(tide_upload_id_of(second.text), upload.id);
+    assert_int_equal(tide_block_name_signal(first.text), TIDE_SIGNAL_LOGS);
+    assert_true(tide_block_name_link(tide_slice_str(first.text), 3, &link));
+    assert_int_equal(tide_upload_id_of(link.text), 0);
+    assert_int_equal(tide_upload_id_of("t/0/short.block"), 0);
+    tide_upload_deinit(&upload);
+}
+
+static void test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one(void **state)
+{
+    struct tide_block_name hot[2] = {new_name(TIDE_SIGNAL_METRICS)}, cold, room;
+    struct tide_upload upload;
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_MANIFESTS);
+    assert_true(tide_block_name_link(tide_slice_str(hot[0].text), 3, &hot[1]));
+    assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(tide_block_name_cold(hot[i].text, &cold, NULL), TIDE_OK);
+        assert_int_equal(tide_upload_add(&upload, &cold), TIDE_OK);
+        assert_int_equal(tide_upload_id_of(cold.text), upload.id);
+        (void)tide_block_name_hot(tide_slice_str(cold.text), &room);
+        assert_string_equal(room.text, hot[i].text);
+    }
+    tide_upload_deinit(&upload);
+}
+
+static void test_upload__nothing_changes_below_format_level_8(void **state)
+{
+    const struct tide_block_name before = new_name(TIDE_SIGNAL_METRICS);
+    struct tide_block_name name = before;
+    struct tide_upload upload;
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_MANIFESTS - 1);
+    assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
+    assert_int_equal(upload.id, 0);
+    assert_int_equal(tide_upload_add(&upload, &name), TIDE_OK);
+    assert_string_equal(name.text, before.text);
+    tide_upload_deinit(&upload);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_upload__its_names_differ_and_carry_its_id),
+        cmocka_unit_test(test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one),
+        cmocka_unit_test(test_upload__nothing_changes_below_format_level_8),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
