@@ -538,6 +538,7 @@ OPERATIONS = {
                     "restore/block",
                     "restore/push",
                     "restore/rule_state",
+                    "restore/ancestors",
                 )
             ),
             "Internal, for tidemark backup and restore",

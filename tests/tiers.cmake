@@ -80,6 +80,7 @@ set(tide_clients_tests
 set(tide_asan_tests
     api/test_amplification
     api/test_backup
+    api/test_backup_store
     api/test_histograms
     api/test_history
     api/test_http_clients

@@ -404,20 +404,23 @@ static uint64_t back_up_and_restore(struct tide_slice as)
     struct tide_split_table *splits;
     struct tide_buf listed = {0};
     enum tide_err err;
-    char dir[128], name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
+    char dir[128];
+    struct tide_manifest_id id;
     struct tide_backup_result result;
     Backup__Backup *manifest;
     size_t count, bad;
     uint64_t items[TIDE_SIGNALS];
 
     snprintf(dir, sizeof(dir), "%s/backups", t.dir);
-    assert_int_equal(
-        tide_repository_open(&(struct tide_repository_options){.url = dir, .writes = true},
-                             &repository, NULL),
-        TIDE_OK);
+    assert_int_equal(tide_repository_open(&(struct tide_repository_options){.store.url = dir},
+                                          &repository, NULL),
+                     TIDE_OK);
     assert_int_equal(tide_backup_copy(&options, arena, &result, NULL), TIDE_OK);
-    assert_int_equal(tide_manifest_write(&repository, result.manifest, name, NULL), TIDE_OK);
-    assert_int_equal(tide_manifest_read(&repository, name, arena, &manifest, NULL), TIDE_OK);
+    assert_int_equal(tide_backup_write(&repository, result.manifest, &id, NULL), TIDE_OK);
+    assert_int_equal(tide_repository_list(&repository, NULL), TIDE_OK);
+    assert_int_equal(tide_backup_read(&repository, &repository.backups[repository.backup_count - 1],
+                                      arena, &manifest, NULL),
+                     TIDE_OK);
     options.store = t.target.backup;
     assert_int_equal(tide_backup_verify(&options, manifest, &count, &bad, NULL), TIDE_OK);
     assert_int_equal(count, result.copied);

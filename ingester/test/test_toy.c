@@ -290,10 +290,9 @@ static void node_back_up_and_restore(struct node *node)
     char dir[96];
 
     snprintf(dir, sizeof(dir), "%s/backups", node->dir);
-    assert_int_equal(
-        tide_repository_open(&(struct tide_repository_options){.url = dir, .writes = true},
-                             &repository, NULL),
-        TIDE_OK);
+    assert_int_equal(tide_repository_open(&(struct tide_repository_options){.store.url = dir},
+                                          &repository, NULL),
+                     TIDE_OK);
     assert_int_equal(tide_backup_store_new(&store_options, &store), TIDE_OK);
     options.store = store;
     assert_int_equal(tide_backup_copy(&options, arena, &backup, NULL), TIDE_OK);

@@ -1,1 +1,1 @@
-tide_library(backup DEPS base proto tenant signal object mover blockfile shardrpc)
+tide_library(backup DEPS base proto tenant signal object manifest mover blockfile shardrpc)

@@ -11,7 +11,8 @@ import time
 import unittest
 
 import object_store
-from backups import check_steps, run, start
+from backups import check_steps, run, start, titles
+from clocks import YEAR, Clock
 from noise import write_noise
 from steps import Load
 from tidemark import OWN_TENANT, STALE_BITS, Tidemark, block_paths, histogram, v1_metadata, v1_series
@@ -245,9 +246,12 @@ class Backups(unittest.TestCase):
             open(path, "w").close()
         for path in first + others:  # Younger ones may belong to a backup that is not finished.
             os.utime(path, (time.time() - 2 * DAY,) * 2)
-        newest = sorted(glob.glob(self.place + "/backups/*"))[-1]
-        os.rename(newest, self.place + "/backups/2999-01-01T000000.000Z-00000000")  # The clock was wrong.
-        self.assertEqual(run("backup", tide, self.place, "--keep", "1").count("deleting backup"), 3)
+        clock = Clock()
+        self.addCleanup(clock.close)
+        clock.move(9 * YEAR)  # That backup must not stay the newest one.
+        run("backup", tide, self.place, env=clock.env)
+        said = run("backup", tide, self.place, "--keep", "2")
+        self.assertEqual((said.count("deleting backup"), "backup %s has" % titles(self.place)[0] in said), (3, True))
         self.assertEqual({path.split("/")[-3] for path in block_paths(self.place)}, {"b"})
         self.assertEqual([path for path in others if not os.path.exists(path)], [])
         self.assertIn("are intact", run("restore", tide, self.place, "--check"))
@@ -274,10 +278,11 @@ class Backups(unittest.TestCase):
         run("backup", tide, self.place)  # Copies the missing block again.
         run("restore", other, self.place)
         self.assertEqual(samples(other, "b"), samples(tide, "b"))
-        [description] = sorted(glob.glob(self.place + "/backups/*"))[-1:]
+        [description] = sorted(glob.glob(self.place + "/store/manifests/0/*"))[-1:]
         with open(description, "r+b") as f:
-            f.seek(40)
-            f.write(b"xyz")
+            for half in 0, os.path.getsize(description) // 2:
+                f.seek(half + 40)
+                f.write(b"xyz")
         self.assertIn(description + " is damaged", run("restore", other, self.place, code=1))
         self.assertIn(description + " is damaged\n", run("restore", other, self.place, "--list"))
 
@@ -366,7 +371,7 @@ class Backups(unittest.TestCase):
         def hide(status, headers, body):
             """The listing has the blocks of long ago, and instead of the new backup something else."""
             old = rb"(<Contents><Key>[^<]*\.block</Key><LastModified>)\d{4}"
-            return status, headers, re.sub(old, rb"\g<1>2020", body).replace(b"x/backups/", b"x/others/")
+            return status, headers, re.sub(old, rb"\g<1>2020", body).replace(b"x/store/", b"x/other/")
 
         proxy = object_store.Proxy(server.port)
         self.addCleanup(proxy.close)

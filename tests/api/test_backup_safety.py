@@ -139,7 +139,7 @@ class Damage(Case):
 
         env = {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % proxy.port}
         proxy.always["GET"] = object_store.change_answer(spoil)
-        self.assertIn("failed to read back a new copy", run("backup", tide, "s3://blocks/x", env=env, code=1))
+        self.assertIn("differs from the original", run("backup", tide, "s3://blocks/x", env=env, code=1))
         self.assertIn("has no backup", run("restore", tide, "s3://blocks/x", "--list", env=env, code=1))
 
 
@@ -209,7 +209,7 @@ class Target(Case):
         self.backup(tide)
         other = self.start("storage: {min_free_disk_space: 1000TiB}\n")
         said = self.restore(other, "--timeout", "0s", code=1)
-        self.assertIn("are reserved (storage.min_free_disk_space)", said)
+        self.assertIn("(storage.min_free_disk_space)", said)
         self.assertEqual(block_paths(other.data_dir + "/blocks"), [])
 
     def test_backups_of_two_installations(self):
@@ -220,7 +220,7 @@ class Target(Case):
             os.utime(path, (ago(2),) * 2)
         for _ in range(2):
             self.backup(new, "--keep", "1")
-        self.assertEqual(len(glob.glob(self.place + "/backups/*")), 2)
+        self.assertEqual(len(glob.glob(self.place + "/store/manifests/0/*")), 2)
         said = self.restore(new, code=1)
         self.assertIn("different installations", said)
         new_id, old_id = re.findall(r"installation ([0-9a-f]{16})", said)

@@ -40,6 +40,13 @@ def run(*args, code=0, **options):
     return said
 
 
+def titles(place, env=None):
+    """Returns the titles of the backups in a repository, the newest first."""
+    command = [PROGRAM, "restore", "--from", place, "--list"]
+    listed = subprocess.check_output(command, text=True, env=dict(ENV, **(env or {})))
+    return [line.split()[0] for line in listed.splitlines()]
+
+
 def newest_installation(place):
     """Returns the id of the installation that has made the newest backup in a repository."""
     listed = subprocess.check_output([PROGRAM, "restore", "--from", place, "--list"], text=True, env=ENV)

@@ -130,6 +130,21 @@ static enum tide_err store_retention(void *client, struct tide_slice tenant, str
                               TIDE_SLICE("-"), out, diag);
 }
 
+static enum tide_err store_state(void *client, struct tide_slice tenant, struct tide_buf *out,
+                                 struct tide_diag *diag)
+{
+    return backup_client_post(client,
+                              tenant.len == 0 ? "/api/v1/admin/backup/state"
+                                              : "/api/v1/admin/backup/state?tenant=",
+                              tenant, TIDE_SLICE("-"), out, diag);
+}
+
+static enum tide_err store_record_backup(void *client, struct tide_diag *diag)
+{
+    return backup_client_post(client, "/api/v1/admin/backup/done", TIDE_SLICE(""), TIDE_SLICE("-"),
+                              NULL, diag);
+}
+
 enum tide_err backup_client_new(const struct tide_client_options *options,
                                 struct backup_client **out, struct tide_diag *diag)
 {
@@ -139,7 +154,8 @@ enum tide_err backup_client_new(const struct tide_client_options *options,
     if (client == NULL)
         return TIDE_ERR_NO_MEMORY;
     client->store =
-        (struct tide_backup_store){client, store_list, store_read, store_add, store_retention};
+        (struct tide_backup_store){client,          store_list,  store_read,         store_add,
+                                   store_retention, store_state, store_record_backup};
     client->options = *options;
     err = tide_client_new(options, &client->idle[0], diag);
     if (err != TIDE_OK) {

@@ -4,7 +4,6 @@
 #include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
-#include "tide/base/hash.h"
 #include "tide/base/text.h"
 #include "tide/codec/compression.h"
 #include "tide/command/options.h"
@@ -66,16 +65,14 @@ struct restore {
 
 /* ---- Choosing a backup ---- */
 
-/* Returns the name of the installation that a backup is of. The identity seed is random and never
- * changes, but it protects hash tables from chosen keys, so only its hash is shown. */
+/* Returns the name of the installation that a backup is of. */
 static const char *installation_of(const Backup__Backup *backup, char text[INSTALLATION_TEXT_BYTES])
 {
-    snprintf(text, INSTALLATION_TEXT_BYTES, "%016" PRIx64,
-             tide_hash64(TIDE_SLICE("installation"), backup->identity_seed));
+    snprintf(text, INSTALLATION_TEXT_BYTES, "%016" PRIx64, tide_backup_installation(backup));
     return text;
 }
 
-static void print_backup(const char *name, const Backup__Backup *backup)
+static void print_backup(const struct tide_backup_entry *entry, const Backup__Backup *backup)
 {
     uint64_t items[TIDE_SIGNALS], bytes = 0;
     char text[BACKUP_ITEMS_TEXT_BYTES], installation[INSTALLATION_TEXT_BYTES];
@@ -84,11 +81,11 @@ static void print_backup(const char *name, const Backup__Backup *backup)
     for (size_t i = 0; i < backup->n_blocks; i++)
         bytes += backup->blocks[i]->bytes;
     printf("%s  installation %s, %s%.*s: %zu blocks, %s, %" PRIu64 " bytes%s\n",
-           tide_manifest_title(name), installation_of(backup, installation),
+           tide_backup_title(entry, backup).text, installation_of(backup, installation),
            backup->tenant.len == 0 ? "all tenants" : "tenant ",
            TIDE_SLICE_ARGS(tide_proto_slice(backup->tenant)), backup->n_blocks,
            backup_items_text(items, text), bytes,
-           backup->n_missing_blocks > 0 ? ", incomplete" : "");
+           backup->n_missing_blocks + backup->n_damaged_shards > 0 ? ", incomplete" : "");
     fflush(stdout); /* Errors refer to this line, so it must come before them. */
 }
 
@@ -114,9 +111,25 @@ static bool has_selected_blocks(const struct restore *restore, const Backup__Bac
     return false;
 }
 
-/* Fails if another installation has the wanted data in a backup that is among the first `count`
- * objects. After a disaster, a scheduled backup of the new and still empty installation may be the
- * newest one, so only the operator can tell which is meant. */
+/* Returns whether the installation of the chosen backup has restored the wanted data of another
+ * backup, or of a later one of the same installation. It has then taken over from that one. */
+static bool is_superseded(const struct restore *restore, const Backup__Backup *other)
+{
+    for (size_t i = 0; i < restore->backup->n_ancestors; i++) {
+        const Backup__Ancestor *ancestor = restore->backup->ancestors[i];
+
+        if (ancestor->installation == tide_backup_installation(other) &&
+            ancestor->taken_ms >= other->taken_ms &&
+            (ancestor->tenant.len == 0 ||
+             tide_slice_eq(tide_proto_slice(ancestor->tenant), restore->options.tenant)))
+            return true;
+    }
+    return false;
+}
+
+/* Fails if another installation has the wanted data in one of the first `count` backups, unless
+ * that is superseded. After a disaster, a scheduled backup of the new and still empty installation
+ * may be the newest one, so only the operator can tell which is meant. */
 static enum tide_err check_one_installation(struct restore *restore, const struct flags *flags,
                                             size_t count, struct tide_diag *diag)
 {
@@ -124,21 +137,20 @@ static enum tide_err check_one_installation(struct restore *restore, const struc
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = count; err == TIDE_OK && i-- > 0;) {
-        const char *name = restore->repository.list[i].name;
+        const struct tide_backup_entry *entry = &restore->repository.backups[i];
         struct tide_diag cause = {""};
         Backup__Backup *other = NULL;
 
-        if (!tide_is_manifest(&restore->repository.list[i]))
-            continue;
         tide_arena_reset(arena);
-        err = tide_manifest_read(&restore->repository, name, arena, &other, &cause);
+        err = tide_backup_read(&restore->repository, entry, arena, &other, &cause);
         if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NEWER || err == TIDE_ERR_NOT_FOUND) {
             err = TIDE_OK; /* It could not be restored anyway. */
         } else if (err != TIDE_OK) {
             tide_diag_set(diag, "%s", cause.text);
         } else if (other->identity_seed != restore->backup->identity_seed &&
-                   is_wanted(other, flags) && has_selected_blocks(restore, other)) {
-            print_backup(name, other);
+                   is_wanted(other, flags) && has_selected_blocks(restore, other) &&
+                   !is_superseded(restore, other)) {
+            print_backup(entry, other);
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "these backups are of different installations: choose one with "
                                 "--installation ID. Nothing was restored");
@@ -152,19 +164,16 @@ static enum tide_err check_one_installation(struct restore *restore, const struc
 static enum tide_err choose(struct restore *restore, const struct flags *flags,
                             struct tide_diag *diag)
 {
-    size_t count = 0;
+    const size_t count = restore->repository.backup_count;
 
-    for (size_t i = restore->repository.count; i-- > 0;) {
-        const char *name = restore->repository.list[i].name;
+    for (size_t i = count; i-- > 0;) {
+        const struct tide_backup_entry *entry = &restore->repository.backups[i];
         struct tide_diag cause = {""};
         enum tide_err err;
 
-        if (!tide_is_manifest(&restore->repository.list[i]))
-            continue;
-        count++;
         tide_arena_reset(restore->arena);
-        err = tide_manifest_read(&restore->repository, name, restore->arena, &restore->backup,
-                                 &cause);
+        err =
+            tide_backup_read(&restore->repository, entry, restore->arena, &restore->backup, &cause);
         if (err == TIDE_ERR_CORRUPT && flags->lists) {
             printf("%s\n", cause.text);
             continue;
@@ -174,7 +183,7 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
                                  err == TIDE_ERR_CORRUPT ? ": move it away to restore an older one"
                                                          : "");
         if (flags->lists || is_wanted(restore->backup, flags))
-            print_backup(name, restore->backup);
+            print_backup(entry, restore->backup);
         if (flags->lists || !is_wanted(restore->backup, flags))
             continue;
         if (flags->checks || flags->installation != NULL)
@@ -186,7 +195,7 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
     return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                          count == 0 ? "%s has no backup"
                                     : "%s has no backup of this data and time: see --list",
-                         flags->repository.url);
+                         flags->repository.store.url);
 }
 
 /* ---- Blocks ---- */
@@ -212,9 +221,17 @@ static void note_bad_block(void *context, struct tide_slice name, const char *wh
     fprintf(stderr, "tidemark restore: skipped %.*s: %s\n", TIDE_SLICE_ARGS(name), why);
 }
 
-/* Reports the blocks that the source had already lost when the backup was taken. */
+/* Reports the shards whose manifest is damaged, and the blocks that the source had already lost
+ * when the backup was taken. The blocks of such a shard are unknown, so it counts as one. */
 static void note_missing_blocks(struct restore *restore)
 {
+    for (size_t i = 0; i < restore->backup->n_damaged_shards; i++) {
+        char name[sizeof("all of shard 4294967295")];
+
+        snprintf(name, sizeof(name), "all of shard %" PRIu32, restore->backup->damaged_shards[i]);
+        restore->block_count++;
+        note_bad_block(restore, tide_slice_str(name), "its manifest is missing or damaged");
+    }
     for (size_t i = 0; i < restore->backup->n_missing_blocks; i++) {
         const Store__BlockEntry *block = restore->backup->missing_blocks[i];
 
@@ -492,7 +509,60 @@ static enum tide_err restore_dashboards(const struct restore *restore, const str
     return err;
 }
 
+/* ---- Ancestors ---- */
+
+/* Appends a Backup with an ancestor, as far as its data has been restored. */
+static void add_ancestor(const struct restore *restore, Backup__Ancestor ancestor,
+                         struct tide_buf *out)
+{
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    Backup__Ancestor *ancestors = &ancestor;
+
+    if (ancestor.installation == tide_backup_installation(restore->store))
+        return;
+    if (ancestor.tenant.len == 0)
+        ancestor.tenant = tide_proto_bytes(restore->options.tenant);
+    else if (!is_restored(restore, tide_proto_slice(ancestor.tenant)))
+        return;
+    message.n_ancestors = 1;
+    message.ancestors = &ancestors;
+    tide_proto_write(&message, out);
+}
+
+/* Tells the store that it has taken over from the installation of the backup, and from those that
+ * this one had taken over from. The restore is good even if that fails. */
+static void record_ancestors(const struct restore *restore)
+{
+    Backup__Ancestor source = BACKUP__ANCESTOR__INIT;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    source.installation = tide_backup_installation(restore->backup);
+    source.taken_ms = restore->backup->taken_ms;
+    for (size_t i = 0; i < restore->backup->n_ancestors; i++)
+        add_ancestor(restore, *restore->backup->ancestors[i], &body);
+    add_ancestor(restore, source, &body);
+    err = tide_buf_ok(&body);
+    if (err == TIDE_OK && body.len > 0)
+        err = backup_client_post(restore->client, "/api/v1/admin/restore/ancestors", TIDE_SLICE(""),
+                                 tide_buf_view(&body), NULL, &diag);
+    if (err != TIDE_OK)
+        fprintf(stderr,
+                "tidemark restore: the server has not recorded this restore, so later ones may "
+                "need --installation: %s\n",
+                diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    tide_buf_deinit(&body);
+}
+
 /* ---- Command line ---- */
+
+/* Returns whether only some series or times are restored. */
+static bool has_selection(const struct flags *flags)
+{
+    return flags->match != NULL || flags->selection.start_ms > INT64_MIN ||
+           flags->selection.end_ms < INT64_MAX;
+}
 
 /* What a restore has added. */
 struct summary {
@@ -542,8 +612,7 @@ static enum tide_err restore_data(struct restore *restore, const struct flags *f
 static enum tide_err check_not_empty(const struct restore *restore, const struct flags *flags,
                                      const struct summary *summary, struct tide_diag *diag)
 {
-    const bool selects = flags->match != NULL || flags->selection.start_ms > INT64_MIN ||
-                         flags->selection.end_ms < INT64_MAX;
+    const bool selects = has_selection(flags);
 
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (summary->items[i] > 0)
@@ -586,7 +655,10 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
         return err;
     if (rules_err != TIDE_OK)
         return tide_diag_err(diag, rules_err, "%s", rules_diag.text);
-    return check_not_empty(restore, flags, &summary, diag);
+    err = check_not_empty(restore, flags, &summary, diag);
+    if (err == TIDE_OK && flags->as == NULL && !has_selection(flags))
+        record_ancestors(restore);
+    return err;
 }
 
 static int run(const struct flags *flags)
@@ -609,6 +681,8 @@ static int run(const struct flags *flags)
 
     if (err == TIDE_OK)
         err = tide_repository_open(&flags->repository, &restore.repository, &diag);
+    if (err == TIDE_OK)
+        err = tide_repository_list(&restore.repository, &diag);
     if (err == TIDE_OK)
         err = choose(&restore, flags, &diag);
     if (err == TIDE_OK && !flags->lists)
@@ -653,7 +727,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
 {
     struct tide_option_texts matches = {.count = 0};
     const struct tide_option_row rows[] = {
-        {"--from PLACE", TIDE_OPTION_TEXT, &flags->repository.url,
+        {"--from PLACE", TIDE_OPTION_TEXT, &flags->repository.store.url,
          "Where `tidemark backup --to` has put backups."},
         {"--url URL", TIDE_OPTION_TEXT, &flags->client.url,
          "A single process or a querier (default: http://localhost:9009)."},
@@ -677,7 +751,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
          "Restore even if the retention size of the target then deletes its oldest data."},
         {"--list", TIDE_OPTION_FLAG, &flags->lists, "List the backups, and restore nothing."},
         {"--check", TIDE_OPTION_FLAG, &flags->checks, "Check the backup, and restore nothing."},
-        {"--path-style", TIDE_OPTION_FLAG, &flags->repository.path_style,
+        {"--path-style", TIDE_OPTION_FLAG, &flags->repository.store.path_style,
          "For S3 servers that want the bucket in the path."},
         TIDE_CLIENT_LOGIN_OPTION(&flags->client.login),
         {"--timeout DURATION", TIDE_OPTION_TIME, &flags->client.retry_for_ms,
@@ -691,7 +765,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
         err = tide_tenant_check("--as", tide_slice_str(flags->as), diag);
     if (err != TIDE_OK)
         return err;
-    if (flags->repository.url == NULL)
+    if (flags->repository.store.url == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the source is missing: --from DIR or --from s3://BUCKET/PREFIX");
     if (flags->as != NULL && flags->tenant == NULL)

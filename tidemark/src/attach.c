@@ -4,6 +4,7 @@
 #include "tide/cluster/settings.h"
 #include "tide/ingester/attach.h"
 #include "tide/ingester/data_dir.h"
+#include "tide/object/owner.h"
 
 #include <stdio.h>
 
@@ -25,6 +26,20 @@ static enum tide_err open_store(struct tide_objects_options options, struct tide
     return err == TIDE_OK ? tide_objects_lazy_set(*out, &options) : err;
 }
 
+/* Closes a store that holds backups, so that nothing attaches to it. The ingester refuses it. */
+static enum tide_err drop_backups(struct tide_objects **store, struct tide_diag *diag)
+{
+    bool holds_backups = false;
+    const enum tide_err err =
+        *store == NULL ? TIDE_OK : tide_objects_holds_backups(*store, &holds_backups, diag);
+
+    if (err == TIDE_OK && holds_backups) {
+        tide_objects_close(*store);
+        *store = NULL;
+    }
+    return err;
+}
+
 static enum tide_err describe(const struct tide_config *config, struct tide_store_description *out,
                               struct tide_diag *diag)
 {
@@ -43,8 +58,14 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     err = open_store(options, &hot);
     if (err == TIDE_OK)
         err = open_store(config->cold_store, &cold);
+    if (err == TIDE_OK && !config->blocks_read_only)
+        err = drop_backups(&hot, &why);
+    /* An unreachable cold store must not keep a process from attaching to the hot one. If it is
+     * needed, reading its manifests fails in the same way. */
     if (err == TIDE_OK)
-        err = tide_store_describe(hot, cold, out, &why);
+        (void)!drop_backups(&cold, NULL);
+    if (err == TIDE_OK)
+        err = tide_store_describe(hot, cold, config->blocks_backup, out, &why);
     tide_objects_close(hot);
     tide_objects_close(cold);
     if (err == TIDE_END && config->blocks_read_only)

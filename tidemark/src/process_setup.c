@@ -7,10 +7,12 @@
 #include "tide/auth/oidc.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/base/metrics.h"
 #include "tide/blockfile/disk_reserve.h"
 #include "tide/http/client.h"
 #include "tide/ingest/ingest.h"
 #include "tide/logingest/logingest.h"
+#include "tide/object/migration.h"
 #include "tide/traceingest/traceingest.h"
 
 /* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
@@ -29,7 +31,8 @@ static uint32_t loop_threads(uint32_t cores)
 struct tide_ingester_options process_ingester_options(const struct tide_config *config,
                                                       struct tide_objects *objects)
 {
-    static const char *const durable_keys[] = {TIDE_RULER_MANAGED_KEYS, TIDE_DASHBOARDS_KEYS, NULL};
+    static const char *const durable_keys[] = {TIDE_RULER_MANAGED_KEYS, TIDE_DASHBOARDS_KEYS,
+                                               TIDE_BACKUP_ANCESTOR_KEYS, NULL};
 
     return (struct tide_ingester_options){
         .data_dir = config->data_dir,
@@ -43,6 +46,7 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .tiering = config->tiering,
         .deletion_delay_ms = config->blocks_deletion_delay_ms,
         .durable_keys = durable_keys,
+        .backup_title = config->blocks_backup,
         .checkpoint_log_bytes = config->checkpoint_log_bytes,
         .disk_free_bytes_min = config->disk_free_bytes_min,
         .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
@@ -410,6 +414,7 @@ static enum tide_err make_backup(struct process *process)
                   .objects = cluster_settings_objects(process->cluster_settings),
                   .signals = *process_signals(),
                   .identity_seed = process->identity_seed,
+                  .reserve_bytes = process->config->disk_free_bytes_min,
                   .temp_dir = process->config->data_dir},
         .kv = &process->kv,
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),

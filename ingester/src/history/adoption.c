@@ -287,13 +287,13 @@ static enum tide_err list_nearest(const struct adoption *adoption, struct tide_o
 {
     const struct tide_routing routing = tide_ingester_routing(adoption->ingester);
     uint32_t shard = adoption->shard;
-    enum tide_err err = tide_manifests_list(store, shard, out, diag);
+    enum tide_err err = tide__store_manifests(adoption->ingester, store, shard, out, diag);
 
     while (err == TIDE_OK && out->count == 0 && shard >= routing.initial_count) {
         if (shard >= routing.shard_count) /* This node has not routed to it yet. */
             return TIDE_ERR_CONFLICT;
         shard = tide_routing_split(&routing, shard).parent;
-        err = tide_manifests_list(store, shard, out, diag);
+        err = tide__store_manifests(adoption->ingester, store, shard, out, diag);
     }
     return err;
 }

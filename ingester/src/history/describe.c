@@ -4,6 +4,7 @@
 #include "history_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/manifest/backups.h"
 #include "tide/object/owner.h"
 
 #include <stdio.h>
@@ -106,8 +107,8 @@ static enum tide_err check_complete(struct tide_objects *store, uint32_t shard_c
     return err;
 }
 
-static enum tide_err describe_one(struct tide_objects *store, struct tide_store_description *out,
-                                  struct tide_diag *diag)
+static enum tide_err describe_one(struct tide_objects *store, const char *backup_title,
+                                  struct tide_store_description *out, struct tide_diag *diag)
 {
     struct tide_manifest_list manifests = {0};
     struct tide_arena *arena;
@@ -118,7 +119,8 @@ static enum tide_err describe_one(struct tide_objects *store, struct tide_store_
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide_manifests_list(store, TIDE_MANIFEST_ALL_SHARDS, &manifests, diag);
+    err = tide_manifests_list_chosen(store, (struct tide_backup_choice){.title = backup_title},
+                                     TIDE_MANIFEST_ALL_SHARDS, &manifests, diag);
     if (err == TIDE_OK)
         err =
             manifests.count == 0 ? TIDE_END : describe_listed(store, &manifests, arena, out, diag);
@@ -140,13 +142,14 @@ static enum tide_err find_mark(struct tide_objects *hot, struct tide_store_descr
 }
 
 enum tide_err tide_store_describe(struct tide_objects *hot, struct tide_objects *cold,
-                                  struct tide_store_description *out, struct tide_diag *diag)
+                                  const char *backup_title, struct tide_store_description *out,
+                                  struct tide_diag *diag)
 {
     struct tide_store_description description = {.shard_count = 0};
-    enum tide_err err = describe_one(hot, &description, diag);
+    enum tide_err err = describe_one(hot, backup_title, &description, diag);
 
     if (err == TIDE_END) {
-        err = describe_one(cold, &description, diag);
+        err = describe_one(cold, NULL, &description, diag);
     } else if (err == TIDE_OK) {
         err = find_mark(hot, &description, diag);
         if (err == TIDE_OK && description.store_mark == 0)

@@ -31,6 +31,11 @@ bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier ti
 /* Returns whether the store of a tier is in the data directories. A copy of those then has its own
  * copy of the store. */
 bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier);
+/* Lists the manifests of a shard that this process may adopt: see tide_manifests_list_chosen(). */
+TIDE_CHECK_RESULT enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
+                                                      struct tide_objects *store, uint32_t shard,
+                                                      struct tide_manifest_list *out,
+                                                      struct tide_diag *diag);
 /* Returns whether this process only reads the stores. */
 bool tide__stores_are_read_only(const struct tide_ingester *ingester);
 /* Returns whether the store of a tier is on a local disk that is running out of space. */

@@ -2,6 +2,7 @@
 #include "history_private.h"
 
 #include "tide/base/file.h"
+#include "tide/manifest/backups.h"
 #include "tide/object/migration.h"
 
 #include <stdio.h>
@@ -61,6 +62,16 @@ bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier)
         return true;
     return tide_objects_folder(store, folder) && strncmp(folder, ingester->data_dir, len) == 0 &&
            folder[len] == '/' && !leads_elsewhere(folder, ingester->data_dir);
+}
+
+enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
+                                    struct tide_objects *store, uint32_t shard,
+                                    struct tide_manifest_list *out, struct tide_diag *diag)
+{
+    const uint64_t identity_seed = ingester->identity_seed;
+    const struct tide_backup_choice choice = {ingester->options.backup_title, &identity_seed};
+
+    return tide_manifests_list_chosen(store, choice, shard, out, diag);
 }
 
 bool tide__stores_are_read_only(const struct tide_ingester *ingester)

@@ -193,7 +193,9 @@ void tide__sweep_shard(struct sweep *sweep, uint32_t shard, bool is_established)
         return;
     if (!atomic_load(&state->is_attaching)) {
         count_missing(sweep, shard, state);
-        judge_unlisted(sweep, shard, state, is_established);
+        /* A reader lags behind the writer, and earlier backups have blocks of their own. */
+        if (!tide__stores_are_read_only(sweep->ingester))
+            judge_unlisted(sweep, shard, state, is_established);
     }
     tide__state_unref(state);
 }

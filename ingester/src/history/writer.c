@@ -503,8 +503,8 @@ static void update_age(const struct comparison *comparison, int64_t usable_ms)
 static enum tide_err comparison_begin(struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
-    enum tide_err err = tide_manifests_list(comparison->store, writer->shard,
-                                            &comparison->manifests, comparison->diag);
+    enum tide_err err = tide__store_manifests(writer->ingester, comparison->store, writer->shard,
+                                              &comparison->manifests, comparison->diag);
 
     if (err != TIDE_OK)
         return err;

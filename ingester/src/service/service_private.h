@@ -79,6 +79,12 @@ void tide__last_backup_print(struct tide_ingester *ingester, struct tide_buf *ou
 
 /* ---- retention_report.c ---- */
 
+/* Appends a backup.Backup with the settings of a shard that this node leads. Errors with diag:
+ * those of tide__confirmed_state(); TIDE_ERR_NO_MEMORY. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__settings_report(struct tide_ingester *ingester,
+                                                      uint32_t shard, struct tide_buf *out,
+                                                      struct tide_diag *diag);
+
 /* Appends a backup.Backup with the retention of a tenant for each signal, and the current time.
  * Errors: TIDE_ERR_NO_MEMORY. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__retention_report(struct tide_ingester *ingester,

@@ -86,6 +86,21 @@ static enum tide_err handle_catalog(struct tide_ingester *ingester, const Shard_
     return err == TIDE_OK ? tide_buf_ok(list) : err;
 }
 
+static enum tide_err handle_settings(struct tide_ingester *ingester, uint32_t shard,
+                                     struct tide_arena *arena, Shard__Response *response,
+                                     struct tide_diag *diag)
+{
+    struct tide_buf report = {0};
+    enum tide_err err = tide__settings_report(ingester, shard, &report, diag);
+
+    if (err == TIDE_OK)
+        response->settings = tide_proto_bytes(tide_arena_copy(arena, tide_buf_view(&report)));
+    if (err == TIDE_OK && response->settings.data == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    tide_buf_deinit(&report);
+    return err;
+}
+
 /* report gets the bytes that the response borrows. */
 static enum tide_err handle_retention(struct tide_ingester *ingester, const Shard__Request *request,
                                       struct tide_buf *report, Shard__Response *response)
@@ -176,6 +191,13 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
     case SHARD__REQUEST__METHOD__CATALOG:
         if (request->wants_retention)
             return handle_retention(ingester, request, list, response);
+        if (request->wants_settings) {
+            const enum tide_err err =
+                handle_settings(ingester, request->shard, arena, response, diag);
+
+            if (err != TIDE_OK)
+                return err;
+        }
         return handle_catalog(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD:
         return catalog->announce(catalog->context, request->shard, request->upload, diag);

@@ -2,7 +2,6 @@
 #include "scrub_private.h"
 #include "verify_private.h"
 
-#include "tide/base/file.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -13,7 +12,6 @@
 #include "backup.pb-c.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 struct backup {
     const struct tide_backup_options *options;
@@ -25,6 +23,7 @@ struct backup {
     bool lacks_states;
     struct tide_map copied; /* The objects that this backup has added. */
     struct scrub_result scrub;
+    struct tide_mover mover;
 };
 
 /* ---- The list of blocks ---- */
@@ -70,6 +69,8 @@ static enum tide_err list_shards(struct backup *backup, struct tide_backup_listi
 {
     const struct tide_backup_store *store = backup->options->store;
 
+    if (backup->options->stop != NULL && *backup->options->stop)
+        return tide_diag_err(diag, TIDE_ERR_CANCELED, "the backup was canceled");
     listing.tenant = backup->options->tenant;
     tide_buf_reset(&backup->response);
     return store->list(store->context, &listing, &backup->response, diag);
@@ -153,45 +154,65 @@ static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
 
 /* ---- Copying ---- */
 
-static enum tide_err download(struct backup *backup, const char *name, uint64_t bytes,
-                              struct tide_diag *diag)
-{
-    const struct tide_backup_store *store = backup->options->store;
-    struct tide_file_writer *writer;
-    enum tide_err err =
-        tide_file_writer_begin(backup->options->repository->temp_path, &writer, diag);
+/* A block of the running store as a blob. The store responds with more than the mover asks for, so
+ * the last response is kept. */
+struct original {
+    struct backup *backup;
+    const char *name;
+    uint64_t bytes;
+    uint64_t offset; /* Of the response in the block. */
+};
 
-    if (err != TIDE_OK)
-        return err;
-    for (uint64_t at = 0; err == TIDE_OK && at < bytes; at += backup->response.len) {
-        tide_buf_reset(&backup->response);
-        err = store->read(store->context, name, at, &backup->response, diag);
-        if (err == TIDE_OK && backup->response.len == 0)
-            err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server sent an empty response");
-        if (err == TIDE_OK)
-            err = tide_file_writer_add(writer, tide_buf_view(&backup->response), diag);
-    }
-    if (err == TIDE_OK)
-        return tide_file_writer_commit(writer, diag);
-    tide_file_writer_abort(writer);
+/* Makes the response one that has the byte at `offset`. */
+static enum tide_err original_seek(struct original *original, uint64_t offset,
+                                   struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = original->backup->options->store;
+    struct tide_buf *response = &original->backup->response;
+    enum tide_err err;
+
+    if (offset >= original->offset && offset - original->offset < response->len)
+        return TIDE_OK;
+    tide_buf_reset(response);
+    original->offset = offset;
+    err = store->read(store->context, original->name, offset, response, diag);
+    if (err == TIDE_OK && response->len == 0)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server sent an empty response");
     return err;
 }
 
-/* Verifies a new copy as the repository returns it. */
-static enum tide_err read_back(const struct backup *backup, struct tide_block_entry block,
-                               const char *target, struct tide_diag *diag)
+static enum tide_err original_read(void *context, uint64_t offset, size_t len, struct tide_buf *out,
+                                   struct tide_diag *diag)
 {
-    struct tide_diag cause = {""};
-    enum tide_err err;
+    struct original *original = context;
+    const struct tide_buf *response = &original->backup->response;
 
-    block.name = tide_slice_str(target);
-    err = tide__backup_verify_copy(backup->options, &block, &cause);
-    if (err == TIDE_OK)
-        return TIDE_OK;
-    /* The block in the store is intact, so the caller must not skip it as a lost one. */
-    return tide_diag_err(diag, tide__backup_is_damage(err) ? TIDE_ERR_IO : err,
-                         "failed to read back a new copy from %s: %s",
-                         backup->options->repository->url, cause.text);
+    while (len > 0) {
+        const enum tide_err err = original_seek(original, offset, diag);
+        size_t skipped, taken;
+
+        if (err != TIDE_OK)
+            return err;
+        skipped = (size_t)(offset - original->offset);
+        taken = response->len - skipped < len ? response->len - skipped : len;
+        tide_buf_add(out, response->ptr + skipped, taken);
+        offset += taken;
+        len -= taken;
+    }
+    return tide_buf_ok(out);
+}
+
+/* Implements tide_block_source.open. */
+static enum tide_err original_open(void *context, const char *name, struct tide_blob *out,
+                                   struct tide_diag *diag)
+{
+    struct original *original = context;
+
+    (void)diag;
+    tide_buf_reset(&original->backup->response);
+    *out = (struct tide_blob){
+        .context = original, .size = original->bytes, .read = original_read, .name = name};
+    return TIDE_OK;
 }
 
 /* Copies a block to the name `target`, unless the repository has a copy that is not known to be
@@ -204,21 +225,13 @@ static enum tide_err copy_block(struct backup *backup, const struct tide_block_e
     const struct tide_repository_object *existing = tide_repository_find(repository, key);
     const bool is_damaged = existing != NULL && (existing->bytes != block->bytes ||
                                                  tide_map_get(&backup->scrub.damaged, key) != NULL);
-    struct tide_blob file;
+    struct original original = {.backup = backup, .name = name, .bytes = block->bytes};
+    const struct tide_block_source source = {.context = &original, .open = original_open};
     enum tide_err err;
 
     if ((existing != NULL && !is_damaged) || tide_map_get(&backup->copied, key) != NULL)
         return TIDE_OK;
-    err = download(backup, name, block->bytes, diag);
-    if (err == TIDE_OK)
-        err = tide_blob_open_file(repository->temp_path, &file, diag);
-    if (err == TIDE_OK)
-        err = tide__backup_verify_block(&backup->options->signals, &file, block, diag);
-    if (err == TIDE_OK)
-        err = tide_objects_put(repository->objects, target, repository->temp_path, diag);
-    (void)unlink(repository->temp_path);
-    if (err == TIDE_OK)
-        err = read_back(backup, *block, target, diag);
+    err = tide_mover_copy(&backup->mover, source, block, repository->objects, target, diag);
     if (err != TIDE_OK)
         return err;
     backup->result->repaired += is_damaged;
@@ -327,13 +340,20 @@ static enum tide_err manifest_add_cursor(struct backup *backup)
 enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct tide_arena *arena,
                                struct tide_backup_result *out, struct tide_diag *diag)
 {
-    struct backup backup = {.options = options, .arena = arena, .result = out};
+    struct backup backup = {
+        .options = options, .arena = arena, .result = out, .mover = tide__backup_mover(options)};
     enum tide_err err;
 
     *out = (struct tide_backup_result){.manifest = NULL};
+    /* A flush claims the server's store, so the repository is refused if it is the same place. */
     err = flush_shards(&backup, diag);
     if (err == TIDE_OK)
-        err = tide__backup_scrub(options, out->manifest, &backup.scrub, diag);
+        err = tide_repository_claim(options->repository, diag);
+    /* A prune that began before the claim keeps the blocks of an earlier listing than this one. */
+    if (err == TIDE_OK)
+        err = manifest_refresh(&backup, diag);
+    if (err == TIDE_OK)
+        err = tide__backup_scrub(options, &backup.mover, out->manifest, &backup.scrub, diag);
     if (err == TIDE_OK)
         err = copy_blocks(&backup, diag);
     if (err == TIDE_OK)

@@ -107,8 +107,12 @@ static enum tide_err block_verify(struct restore *restore, const struct tide_blo
 {
     const struct tide_backup_options *options = restore->options;
     struct tide_diag cause = {""};
-    const enum tide_err err = tide__backup_verify_copy(options, block, &cause);
+    struct tide_mover mover = tide__backup_mover(options); /* Each thread needs its own. */
+    struct tide_block_name name;
+    enum tide_err err;
 
+    snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->name));
+    err = tide_mover_verify(&mover, options->repository->objects, name.text, block, &cause);
     *is_intact = err == TIDE_OK;
     if (*is_intact)
         return TIDE_OK;

@@ -29,6 +29,7 @@ struct copy {
 
 struct scrub {
     const struct tide_backup_options *options;
+    struct tide_mover *mover;
     struct scrub_result *result;
     struct copy *copies; /* One for each element of the repository's list. */
     uint64_t bytes;      /* Of all copies that the new backup needs. */
@@ -86,7 +87,7 @@ static void note_previous(struct scrub *scrub, const Backup__Backup *previous)
     }
 }
 
-/* Reads the newest intact manifest of the same installation and tenant, if there is one. */
+/* Reads the newest readable backup of the same installation and tenant, if there is one. */
 static enum tide_err read_previous(struct scrub *scrub, const Backup__Backup *listing,
                                    struct tide_diag *diag)
 {
@@ -94,19 +95,17 @@ static enum tide_err read_previous(struct scrub *scrub, const Backup__Backup *li
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    for (size_t i = repository->count; err == TIDE_OK && i-- > 0;) {
+    for (size_t i = repository->backup_count; err == TIDE_OK && i-- > 0;) {
         struct tide_diag cause = {""};
         Backup__Backup *other = NULL;
 
-        if (!tide_is_manifest(&repository->list[i]))
-            continue;
         tide_arena_reset(arena);
-        err = tide_manifest_read(repository, repository->list[i].name, arena, &other, &cause);
+        err = tide_backup_read(repository, &repository->backups[i], arena, &other, &cause);
         if (tide__backup_is_damage(err)) {
             err = TIDE_OK;
         } else if (err != TIDE_OK) {
             tide_diag_set(diag, "%s", cause.text);
-        } else if (tide_manifests_have_same_source(other, listing)) {
+        } else if (tide_backups_have_same_source(other, listing)) {
             note_previous(scrub, other);
             break;
         }
@@ -127,7 +126,8 @@ static enum tide_err copy_verify(const struct scrub *scrub, size_t i, struct tid
         return err;
     entry.name = tide_slice_str(options->repository->list[i].name);
     scrub->result->verified++;
-    err = tide__backup_verify_copy(options, &entry, &cause);
+    err = tide_mover_verify(scrub->mover, options->repository->objects,
+                            options->repository->list[i].name, &entry, &cause);
     if (err == TIDE_OK)
         return TIDE_OK;
     if (!tide__backup_is_damage(err))
@@ -168,10 +168,10 @@ static enum tide_err copies_verify(const struct scrub *scrub, struct tide_diag *
 }
 
 enum tide_err tide__backup_scrub(const struct tide_backup_options *options,
-                                 const Backup__Backup *listing, struct scrub_result *out,
-                                 struct tide_diag *diag)
+                                 struct tide_mover *mover, const Backup__Backup *listing,
+                                 struct scrub_result *out, struct tide_diag *diag)
 {
-    struct scrub scrub = {.options = options, .result = out};
+    struct scrub scrub = {.options = options, .mover = mover, .result = out};
     enum tide_err err = TIDE_OK;
 
     scrub.copies = tide_mem_array(options->repository->count, sizeof(*scrub.copies));

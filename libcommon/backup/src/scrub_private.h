@@ -3,6 +3,7 @@
 
 #include "tide/backup/backup.h"
 #include "tide/base/map.h"
+#include "tide/mover/mover.h"
 #include "tide/signal/block_name.h"
 
 struct scrub_result {
@@ -18,6 +19,7 @@ bool tide__backup_repository_name(struct tide_slice name, struct tide_block_name
 /* Verifies copies that the repository already has of the blocks in a store's listing. *out must be
  * zeroed, and its map cleared also after an error. Errors with diag: those of the repository. */
 TIDE_CHECK_RESULT enum tide_err tide__backup_scrub(const struct tide_backup_options *options,
+                                                   struct tide_mover *mover,
                                                    const struct Backup__Backup *listing,
                                                    struct scrub_result *out,
                                                    struct tide_diag *diag);

@@ -22,6 +22,8 @@
 #define SHARD_MS 3600000
 /* Most attempts to add a block while compactions change the shard's catalog. */
 #define ATTEMPTS_MAX 50
+/* Most attempts to list all shards while they are being split. */
+#define LISTINGS_MAX 10
 /* How long a request waits for the leader of a shard that has just been split off. */
 #define SPLIT_WAIT_MS 10000
 #define SPLIT_POLL_MS 20
@@ -140,8 +142,11 @@ static enum tide_err list_shard(const struct store *store,
     if (err == TIDE_OK && listing->state_bytes > 0)
         err = list_states(store, listing, shard, start, out, diag);
     request.ask = SHARD__REQUEST__METHOD__CATALOG;
+    request.wants_settings = shard == 0; /* All shards have the same. */
     if (err == TIDE_OK)
         err = tide_shard_call(store->options.client, &request, deadline_ms, arena, &response, diag);
+    if (err == TIDE_OK)
+        tide_buf_slice(out, tide_proto_slice(response->settings));
     if (err == TIDE_OK)
         err = tide_catalog_decode(tide_proto_slice(response->catalog), &sink);
     if (err == TIDE_OK)
@@ -150,16 +155,13 @@ static enum tide_err list_shard(const struct store *store,
     return err;
 }
 
-/* If a shard is split after it was listed, the new one may be listed, too. Its data is then in the
- * listing twice, and counts once after a restore. */
-static enum tide_err store_list(void *context, const struct tide_backup_listing *listing,
-                                struct tide_buf *out, struct tide_diag *diag)
+/* Lists the shards of one version of the routing. */
+static enum tide_err list_shards(const struct store *store,
+                                 const struct tide_backup_listing *listing,
+                                 struct tide_routing routing, struct tide_buf *out,
+                                 struct tide_diag *diag)
 {
-    const struct store *store = context;
-    const struct tide_shard_client *client = store->options.client;
     const size_t start = out->len;
-    Backup__Backup message = BACKUP__BACKUP__INIT;
-    struct tide_routing routing = tide_shard_client_routing(client);
     enum tide_err err = routing.shard_count > 0 ? TIDE_OK : not_known(diag);
 
     for (uint32_t i = 0; err == TIDE_OK && i < routing.shard_count; i++) {
@@ -168,8 +170,56 @@ static enum tide_err store_list(void *context, const struct tide_backup_listing 
         err = listing->is_canceled != NULL && listing->is_canceled(listing->context)
                   ? TIDE_ERR_CANCELED
                   : list_shard(store, listing, i, start, out, diag);
-        routing = tide_shard_client_routing(client);
     }
+    return err;
+}
+
+/* A shard that is split after it was listed has keys that the new routing gives to another shard.
+ * A process that attaches to the backup would have that data twice. So a listing of all shards
+ * begins again until the routing has stayed the same. Sets *routing to the one after the listing.
+ */
+static enum tide_err list_consistently(const struct store *store,
+                                       const struct tide_backup_listing *listing,
+                                       struct tide_routing *routing, struct tide_buf *out,
+                                       struct tide_diag *diag)
+{
+    const size_t start = out->len;
+
+    for (int attempt = 0; attempt < LISTINGS_MAX; attempt++) {
+        const struct tide_routing before = tide_shard_client_routing(store->options.client);
+        enum tide_err err;
+
+        out->len = start;
+        err = list_shards(store, listing, before, out, diag);
+        *routing = tide_shard_client_routing(store->options.client);
+        if (err != TIDE_OK || listing->shard != TIDE_BACKUP_ALL_SHARDS ||
+            routing->shard_count == before.shard_count)
+            return err;
+    }
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shards are being split all the time");
+}
+
+static void add_cluster_settings(struct tide_cluster_view *view, struct tide_buf *out)
+{
+    const struct tide_cluster_map *map = view == NULL ? NULL : tide_cluster_view_map(view);
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+
+    if (map == NULL)
+        return;
+    message.cluster_settings = tide_proto_bytes(tide_buf_view(&map->settings));
+    tide_proto_write(&message, out);
+    tide_cluster_view_release(view, map);
+}
+
+static enum tide_err store_list(void *context, const struct tide_backup_listing *listing,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct store *store = context;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_routing routing = {.shard_count = 0};
+    const enum tide_err err = list_consistently(store, listing, &routing, out, diag);
+
+    add_cluster_settings(store->options.client->view, out);
     tide__backup_routing_write(routing, out);
     message.identity_seed = store->options.identity_seed;
     message.shards = routing.shard_count;
@@ -218,7 +268,7 @@ static enum tide_err store_read(void *context, const char *name, uint64_t offset
     if (err != TIDE_OK)
         return err;
     if (offset >= blob.size) {
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s has only %llu bytes", name,
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s has only %llu bytes", name,
                             (unsigned long long)blob.size);
     } else {
         const uint64_t rest = blob.size - offset;
@@ -273,6 +323,30 @@ static enum tide_err publish(const struct store *store, const struct tide_block_
     return err;
 }
 
+/* Implements tide_block_source.open for the file of the block that is being added. */
+static enum tide_err open_added(void *path, const char *name, struct tide_blob *out,
+                                struct tide_diag *diag)
+{
+    (void)name;
+    return tide_blob_open_file(path, out, diag);
+}
+
+/* Copies that file into the object store. */
+static enum tide_err copy_added(const struct store *store, struct tide_block_entry entry,
+                                const char *name, struct tide_diag *diag)
+{
+    char temp_path[sizeof(store->path) + sizeof("-copy")];
+    const struct tide_block_source source = {.context = (void *)(uintptr_t)store->path,
+                                             .open = open_added};
+    struct tide_mover mover = {.signals = &store->options.signals,
+                               .temp_path = temp_path,
+                               .reserve_bytes = store->options.reserve_bytes};
+
+    snprintf(temp_path, sizeof(temp_path), "%s-copy", store->path);
+    entry.name = tide_slice_str(name);
+    return tide_mover_copy(&mover, source, &entry, store->options.objects, name, diag);
+}
+
 static enum tide_err announce(const struct store *store, uint32_t shard, uint64_t upload,
                               struct tide_diag *diag)
 {
@@ -301,7 +375,7 @@ static enum tide_err upload_file(const struct store *store, const struct tide_bl
     if (err == TIDE_OK)
         err = tide_upload_add(&upload, name);
     if (err == TIDE_OK)
-        err = tide_objects_put(store->options.objects, name->text, store->path, diag);
+        err = copy_added(store, *entry, name->text, diag);
     *id = upload.id;
     tide_upload_deinit(&upload);
     return err;
@@ -384,23 +458,6 @@ static enum tide_err inspect(const struct store *store, const struct tide_backup
     return tide_tenant_check("the tenant of the block", entry->tenant, diag);
 }
 
-/* Checks that a block leaves the reserve free, in the data directory and in a store that is a
- * folder. The disks of other ingesters check their own. Errors with diag: TIDE_ERR_DISK_FULL. */
-static enum tide_err reserve_check(const struct store *store, size_t bytes, struct tide_diag *diag)
-{
-    /* The check lets files of less than a MiB pass, but a restore adds any number of them. */
-    const uint64_t counted_bytes = (uint64_t)bytes + ((uint64_t)1 << 20);
-    char folder[TIDE_OBJECT_PATH_BYTES], path[TIDE_OBJECT_PATH_BYTES + sizeof("/" ADDED_BLOCK)];
-    const enum tide_err err = tide_disk_reserve_check(store->path, 0, counted_bytes, diag);
-
-    if (err != TIDE_OK || !tide_objects_folder(store->options.objects, folder))
-        return err;
-    if (access(folder, F_OK) != 0) /* The first object creates it. */
-        return TIDE_OK;
-    snprintf(path, sizeof(path), "%s/" ADDED_BLOCK, folder);
-    return tide_disk_reserve_check(path, 0, counted_bytes, diag);
-}
-
 static enum tide_err store_add(void *context, const struct tide_backup_upload *upload,
                                struct tide_slice block, struct tide_diag *diag)
 {
@@ -412,7 +469,7 @@ static enum tide_err store_add(void *context, const struct tide_backup_upload *u
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_lock(&store->lock);
-    err = reserve_check(store, block.len, diag);
+    err = tide_disk_reserve_check(store->path, 0, block.len, diag);
     if (err == TIDE_OK)
         err = tide_file_save(store->path, block, diag);
     if (err == TIDE_OK)
@@ -434,8 +491,11 @@ enum tide_err tide_backup_store_new(const struct tide_backup_store_options *opti
 
     if (store == NULL)
         return TIDE_ERR_NO_MEMORY;
-    store->interface =
-        (struct tide_backup_store){store, store_list, store_read, store_add, store_retention};
+    store->interface = (struct tide_backup_store){.context = store,
+                                                  .list = store_list,
+                                                  .read = store_read,
+                                                  .add = store_add,
+                                                  .retention = store_retention};
     store->options = *options;
     snprintf(store->path, sizeof(store->path), "%s/" ADDED_BLOCK, options->temp_dir);
     pthread_mutex_init(&store->lock, NULL);

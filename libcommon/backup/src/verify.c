@@ -1,10 +1,5 @@
-/* Verifies the blocks of a backup. */
+/* What a backup and a restore need to copy and verify blocks. */
 #include "verify_private.h"
-
-#include "tide/signal/block_name.h"
-
-#include <inttypes.h>
-#include <stdio.h>
 
 enum tide_err tide__backup_block_ops(const struct tide_signals *signals, enum tide_signal_id signal,
                                      const struct tide_block_ops **out, struct tide_diag *diag)
@@ -16,41 +11,13 @@ enum tide_err tide__backup_block_ops(const struct tide_signals *signals, enum ti
     return TIDE_ERR_UNSUPPORTED;
 }
 
-enum tide_err tide__backup_verify_block(const struct tide_signals *signals, struct tide_blob *file,
-                                        const struct tide_block_entry *entry,
-                                        struct tide_diag *diag)
+struct tide_mover tide__backup_mover(const struct tide_backup_options *options)
 {
-    const struct tide_block_ops *ops;
-    struct tide_diag cause = {""};
-    enum tide_err err = tide__backup_block_ops(signals, entry->signal, &ops, &cause);
-
-    if (err == TIDE_OK && file->size != entry->bytes)
-        err =
-            tide_diag_err(&cause, TIDE_ERR_CORRUPT, "it has %" PRIu64 " bytes instead of %" PRIu64,
-                          file->size, entry->bytes);
-    if (err == TIDE_OK)
-        err = ops->verify(file, entry, 0, &cause);
-    else
-        tide_blob_close(file);
-    if (err == TIDE_OK)
-        return TIDE_OK;
-    return tide_diag_err(diag, err, "%.*s%s: %s", TIDE_SLICE_ARGS(entry->name),
-                         err == TIDE_ERR_CORRUPT ? " is damaged" : "",
-                         cause.text[0] != '\0' ? cause.text : tide_err_text(err));
-}
-
-enum tide_err tide__backup_verify_copy(const struct tide_backup_options *options,
-                                       const struct tide_block_entry *entry, struct tide_diag *diag)
-{
-    struct tide_block_name name;
-    struct tide_blob file;
-    enum tide_err err;
-
-    snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(entry->name));
-    err = tide_objects_get(options->repository->objects, name.text, &file, diag);
-    if (err != TIDE_OK)
-        return err;
-    return tide__backup_verify_block(&options->signals, &file, entry, diag);
+    return (struct tide_mover){.signals = &options->signals,
+                               .temp_path = options->repository->temp_path,
+                               .bytes_per_s = options->bytes_per_s,
+                               .reserve_bytes = options->reserve_bytes,
+                               .stop = options->stop};
 }
 
 bool tide__backup_is_damage(enum tide_err err)

@@ -3,7 +3,6 @@
 
 #include "backup.pb-c.h"
 #include "tide/base/hash.h"
-#include "tide/object/backend.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,25 +18,25 @@
  * write the same file either. */
 static void test_files_are_not_shared(void **state)
 {
-    char folder[] = "/tmp/test-backups-XXXXXX", unfinished[64];
-    const struct tide_repository_options options = {.url = mkdtemp(folder), .writes = true};
+    char folder[] = "/tmp/test-backups-XXXXXX";
+    const struct tide_repository_options options = {.store.url = mkdtemp(folder)};
     struct tide_repository first, second;
 
     (void)state;
-    assert_non_null(options.url);
+    assert_non_null(options.store.url);
     assert_int_equal(tide_repository_open(&options, &first, NULL), TIDE_OK);
     assert_int_equal(tide_repository_open(&options, &second, NULL), TIDE_OK);
     assert_string_not_equal(first.temp_path, second.temp_path);
     tide_repository_close(&first);
     tide_repository_close(&second);
-    (void)snprintf(unfinished, sizeof(unfinished), "%s/" TIDE_OBJECT_UNFINISHED, folder);
-    assert_int_equal(rmdir(unfinished), 0);
     assert_int_equal(rmdir(folder), 0);
 }
 
-/* Reads a manifest with these bytes. If that succeeds, it must have seven shards. */
+/* Reads a backup of 0.2.0 with these bytes. If that succeeds, it must have seven shards. */
 static enum tide_err read_manifest(struct tide_repository *repository, struct tide_slice bytes)
 {
+    const struct tide_repository_object object = {.name = "manifest"};
+    const struct tide_backup_entry entry = {.object = &object, .is_legacy = true};
     Backup__Backup *manifest = NULL;
     char path[64];
     FILE *file;
@@ -48,7 +47,7 @@ static enum tide_err read_manifest(struct tide_repository *repository, struct ti
     assert_non_null(file);
     assert_int_equal(fwrite(bytes.ptr, 1, bytes.len, file), bytes.len);
     assert_int_equal(fclose(file), 0);
-    err = tide_manifest_read(repository, "manifest", repository->arena, &manifest, NULL);
+    err = tide_backup_read(repository, &entry, repository->arena, &manifest, NULL);
     if (err == TIDE_OK)
         assert_int_equal(manifest->shards, 7);
     assert_int_equal(unlink(path), 0);
@@ -61,11 +60,11 @@ static void test_damaged_and_newer_manifests(void **state)
     static const char *const texts[] = {"tidemark-backup 1\n\x28\x07",
                                         "tidemark-backup 9\n\x28\x07"};
     char folder[] = "/tmp/test-backups-XXXXXX";
-    const struct tide_repository_options options = {.url = mkdtemp(folder)};
+    const struct tide_repository_options options = {.store.url = mkdtemp(folder)};
     struct tide_repository repository;
 
     (void)state;
-    assert_non_null(options.url);
+    assert_non_null(options.store.url);
     assert_int_equal(tide_repository_open(&options, &repository, NULL), TIDE_OK);
     for (size_t i = 0; i < 2; i++) {
         struct tide_buf bytes = {0};

@@ -18,7 +18,6 @@
 
 #define MAGIC "TIDEMNFT"
 #define CRC_BYTES 4u
-#define NAME_BYTES 96u
 /* A shard's blocks, marks, tombstones, rules and dashboards take less than half of this. */
 #define OBJECT_BYTES_MAX ((uint64_t)1 << 30)
 /* Numbers and indexes beyond this are corrupt. The limit keeps sums of them from overflowing. */
@@ -28,18 +27,18 @@
 
 /* ---- Names ---- */
 
-static const char *name_of(const struct tide_manifest_object *object, char out[NAME_BYTES])
+const char *tide_manifest_name(const struct tide_manifest_object *object,
+                               char out[TIDE_MANIFEST_NAME_BYTES])
 {
-    snprintf(out, NAME_BYTES, TIDE_MANIFEST_PREFIX "%" PRIu32 "/%020" PRIu64 "-%016" PRIx64 ".%s",
-             object->shard, object->id.number, object->id.chain,
-             object->is_snapshot ? "snapshot" : "delta");
+    snprintf(out, TIDE_MANIFEST_NAME_BYTES,
+             TIDE_MANIFEST_PREFIX "%" PRIu32 "/%020" PRIu64 "-%016" PRIx64 ".%s", object->shard,
+             object->id.number, object->id.chain, object->is_snapshot ? "snapshot" : "delta");
     return out;
 }
 
-/* Returns false unless the name is exactly one that name_of() writes. */
-static bool parse_name(const char *name, struct tide_manifest_object *out)
+bool tide_manifest_parse_name(const char *name, struct tide_manifest_object *out)
 {
-    char again[NAME_BYTES];
+    char again[TIDE_MANIFEST_NAME_BYTES];
 
     /* NOLINTNEXTLINE(cert-err34-c): the comparison below finds any number that was misread. */
     if (sscanf(name, TIDE_MANIFEST_PREFIX "%4" SCNu32 "/%20" SCNu64 "-%16" SCNx64, &out->shard,
@@ -47,7 +46,7 @@ static bool parse_name(const char *name, struct tide_manifest_object *out)
         return false;
     out->is_snapshot = tide_slice_ends(tide_slice_str(name), TIDE_SLICE(".snapshot"));
     return out->shard < TIDE_SHARDS_MAX && out->id.number > 0 && out->id.number < NUMBER_MAX &&
-           strcmp(name, name_of(out, again)) == 0;
+           strcmp(name, tide_manifest_name(out, again)) == 0;
 }
 
 int tide_manifest_id_compare(struct tide_manifest_id a, struct tide_manifest_id b)
@@ -71,7 +70,7 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     struct tide_manifest_object object;
 
     (void)size, (void)modified_ms;
-    if (!parse_name(name, &object))
+    if (!tide_manifest_parse_name(name, &object))
         return true;
     listing->err =
         tide_mem_grow((void **)&out->list, &out->capacity, out->count + 1, sizeof(object));
@@ -93,7 +92,7 @@ enum tide_err tide_manifests_list(struct tide_objects *store, uint32_t shard,
                                   struct tide_manifest_list *out, struct tide_diag *diag)
 {
     struct listing listing = {out, TIDE_OK};
-    char prefix[NAME_BYTES] = TIDE_MANIFEST_PREFIX;
+    char prefix[TIDE_MANIFEST_NAME_BYTES] = TIDE_MANIFEST_PREFIX;
     enum tide_err err;
 
     if (shard != TIDE_MANIFEST_ALL_SHARDS)
@@ -225,7 +224,7 @@ enum tide_err tide_manifest_put(struct tide_objects *store, const History__Manif
                                                 .id = {manifest->id->number, manifest->id->chain},
                                                 .is_snapshot = manifest->description.len > 0};
     struct tide_buf encoded = {0};
-    char name[NAME_BYTES];
+    char name[TIDE_MANIFEST_NAME_BYTES];
     enum tide_err err;
 
     tide_manifest_encode(manifest, &encoded);
@@ -233,7 +232,7 @@ enum tide_err tide_manifest_put(struct tide_objects *store, const History__Manif
     if (err == TIDE_OK)
         err = tide_file_save(temp_path, tide_buf_view(&encoded), diag);
     if (err == TIDE_OK)
-        err = tide_objects_put(store, name_of(&object, name), temp_path, diag);
+        err = tide_objects_put(store, tide_manifest_name(&object, name), temp_path, diag);
     (void)unlink(temp_path);
     *bytes = encoded.len;
     tide_buf_deinit(&encoded);
@@ -244,8 +243,8 @@ static enum tide_err download(struct tide_objects *store, const struct tide_mani
                               struct tide_buf *out, struct tide_diag *diag)
 {
     struct tide_blob blob;
-    char name[NAME_BYTES];
-    enum tide_err err = tide_objects_get(store, name_of(object, name), &blob, diag);
+    char name[TIDE_MANIFEST_NAME_BYTES];
+    enum tide_err err = tide_objects_get(store, tide_manifest_name(object, name), &blob, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -264,16 +263,16 @@ static enum tide_err decode_named(const struct tide_manifest_object *object,
 {
     struct tide_diag why = {{0}};
     const History__Manifest *manifest = NULL;
-    char name[NAME_BYTES];
+    char name[TIDE_MANIFEST_NAME_BYTES];
     const enum tide_err err = tide_manifest_decode(bytes, arena, &manifest, &why);
 
     if (manifest == NULL)
-        return tide_diag_err(diag, err, "%s: %s", name_of(object, name), why.text);
+        return tide_diag_err(diag, err, "%s: %s", tide_manifest_name(object, name), why.text);
     if (manifest->shard != object->shard || manifest->id->number != object->id.number ||
         manifest->id->chain != object->id.chain ||
         (manifest->description.len > 0) != object->is_snapshot)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s has the content of another manifest",
-                             name_of(object, name));
+                             tide_manifest_name(object, name));
     *out = manifest;
     return TIDE_OK;
 }
@@ -295,9 +294,9 @@ enum tide_err tide_manifest_remove(struct tide_objects *store,
                                    const struct tide_manifest_object *object,
                                    struct tide_diag *diag)
 {
-    char name[NAME_BYTES];
+    char name[TIDE_MANIFEST_NAME_BYTES];
 
-    return tide_objects_remove(store, name_of(object, name), diag);
+    return tide_objects_remove(store, tide_manifest_name(object, name), diag);
 }
 
 /* ---- Chains ---- */
@@ -328,7 +327,7 @@ static enum tide_err deliver(const struct receiver *receiver, const struct fetch
 {
     const History__Manifest *manifest = NULL;
     struct tide_arena *arena;
-    char name[NAME_BYTES];
+    char name[TIDE_MANIFEST_NAME_BYTES];
     enum tide_err err;
 
     if (fetched->err != TIDE_OK)
@@ -341,7 +340,8 @@ static enum tide_err deliver(const struct receiver *receiver, const struct fetch
         err = receiver->sink(receiver->context, manifest);
     tide_arena_free(arena);
     if (err != TIDE_OK)
-        tide_diag_set(diag, "%s: %s", name_of(&fetched->object, name), tide_err_text(err));
+        tide_diag_set(diag, "%s: %s", tide_manifest_name(&fetched->object, name),
+                      tide_err_text(err));
     return err;
 }
 
@@ -381,12 +381,12 @@ enum tide_err tide_manifests_read_chain(struct tide_objects *store,
 {
     const struct tide_manifest_object *snapshot = tide_manifests_find_snapshot(manifests, last);
     const struct receiver receiver = {sink, context};
-    char name[NAME_BYTES];
+    char name[TIDE_MANIFEST_NAME_BYTES];
     enum tide_err err = TIDE_OK;
 
     if (snapshot == NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "a manifest before %s is missing",
-                             name_of(last, name));
+                             tide_manifest_name(last, name));
     for (uint64_t number = snapshot->id.number; err == TIDE_OK && number <= last->id.number;
          number += FETCHES_MAX) {
         const uint64_t left = last->id.number - number + 1;

@@ -10,7 +10,7 @@
 
 #define PREFIX "store/identity-"
 #define HEX_DIGITS 16u
-/* The mark of a cluster's own store, if the cluster remembers no other. */
+/* The mark of a cluster's own store, or of backups, if no other is remembered. */
 #define OWN_MARK 1u
 #define NAME_BYTES (sizeof(PREFIX) + (size_t)2 * HEX_DIGITS + 1)
 
@@ -72,6 +72,13 @@ static bool note_any(void *context, const char *name, uint64_t size, int64_t mod
     return false;
 }
 
+enum tide_err tide_objects_holds_backups(struct tide_objects *objects, bool *holds,
+                                         struct tide_diag *diag)
+{
+    *holds = false;
+    return tide_objects_list(objects, TIDE_OBJECTS_REPOSITORY, note_any, holds, diag);
+}
+
 /* A store without an identity may be a repository of backups, whose blocks look like ours. */
 static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag *diag)
 {
@@ -80,9 +87,10 @@ static enum tide_err check_unused(struct tide_objects *objects, struct tide_diag
         tide_objects_list(objects, TIDE_OBJECTS_BACKUPS, note_any, &has_backups, diag);
 
     if (err == TIDE_OK && has_backups)
-        return tide_diag_err(diag, TIDE_ERR_EXISTS,
-                             "the object store holds backups: choose another location for blocks, "
-                             "and fill it with `tidemark restore`");
+        return tide_diag_err(
+            diag, TIDE_ERR_EXISTS,
+            "the object store holds backups: attach to it with blocks.read_only, "
+            "or choose another location for blocks and fill it with `tidemark restore`");
     return err;
 }
 
@@ -91,9 +99,14 @@ enum tide_err tide_objects_check_owner(struct tide_objects *objects,
                                        struct tide_diag *diag)
 {
     struct marks marks = {.wanted = owner->mark};
-    enum tide_err err;
+    bool reads_backups = false;
+    enum tide_err err = TIDE_OK;
 
-    if (tide_objects_is_peerstore(objects)) {
+    if (tide_objects_is_read_only(objects) && !tide_objects_is_peerstore(objects))
+        err = tide_objects_holds_backups(objects, &reads_backups, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (reads_backups || tide_objects_is_peerstore(objects)) {
         *mark = owner->mark != 0 ? owner->mark : OWN_MARK;
         return TIDE_OK;
     }

@@ -19,10 +19,13 @@
 /* Most attempts to write the state of a rule group while its ruler changes it. */
 #define TRIES 50
 #define FORM_BYTES_MAX 4096u
+/* Limits the ancestors of one request, which is enough for thousands. */
+#define ANCESTORS_BYTES_MAX ((size_t)1 << 20)
 
 struct tide_backup_api {
     struct tide_backup_api_options options;
-    struct tide_backup_store *store;
+    struct tide_backup_store *store; /* The part that needs only the shards. */
+    struct tide_backup_store whole;  /* The same with rules, dashboards and metadata. */
     struct tide_metadata_store metadata;
 };
 
@@ -100,6 +103,72 @@ static enum tide_err add_entries(const struct tide_kv *kv, struct tide_slice key
     return err;
 }
 
+static void add_value(void *out, const struct tide_kv_entry *entry)
+{
+    tide_buf_slice(out, entry->value);
+}
+
+/* The following functions implement struct tide_backup_store. */
+
+static enum tide_err whole_list(void *context, const struct tide_backup_listing *listing,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct tide_backup_api *api = context;
+    const struct tide_kv *kv = api->options.kv;
+    enum tide_err err = api->store->list(api->store->context, listing, out, diag);
+
+    if (err == TIDE_OK)
+        err = add_entries(kv, api->options.rules, listing->tenant,
+                          (struct entry_writer){RULES, out}, diag);
+    if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
+        err = add_entries(kv, api->options.dashboards, listing->tenant,
+                          (struct entry_writer){DASHBOARDS, out}, diag);
+    if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
+        err = kv->list(kv->context, TIDE_SLICE(TIDE_BACKUP_ANCESTOR_KEYS), add_value, out, diag);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+static enum tide_err whole_read(void *context, const char *name, uint64_t offset,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = ((const struct tide_backup_api *)context)->store;
+
+    return store->read(store->context, name, offset, out, diag);
+}
+
+static enum tide_err whole_retention(void *context, struct tide_slice tenant, struct tide_buf *out,
+                                     struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = ((const struct tide_backup_api *)context)->store;
+
+    return store->retention(store->context, tenant, out, diag);
+}
+
+static enum tide_err whole_state(void *context, struct tide_slice tenant, struct tide_buf *out,
+                                 struct tide_diag *diag)
+{
+    const struct tide_backup_api *api = context;
+    const enum tide_err err = tenant.len > 0
+                                  ? tide_metadata_backup(&api->metadata, tenant, out, diag)
+                                  : add_entries(api->options.kv, api->options.rule_states, tenant,
+                                                (struct entry_writer){RULE_STATES, out}, diag);
+
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+static enum tide_err whole_record_backup(void *context, struct tide_diag *diag)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_slice value;
+    char now[32];
+
+    snprintf(now, sizeof(now), "%" PRId64, tide_clock_wall_ms());
+    value = tide_slice_str(now);
+    return tide_kv_replace(api->options.kv, TIDE_SLICE(TIDE_LAST_BACKUP_KEY), &value, diag);
+}
+
+/* ---- The endpoints of a backup ---- */
+
 /* Reads the parameter "shard": *out stays as it is if there is none. */
 static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t shard_count, uint32_t *out,
                                  struct tide_diag *diag)
@@ -143,13 +212,7 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK && tide_http_param(x, "tenant", &listing.tenant))
         err = tide_tenant_check("the parameter \"tenant\"", listing.tenant, &diag);
     if (err == TIDE_OK)
-        err = api->store->list(api->store->context, &listing, &body, &diag);
-    if (err == TIDE_OK)
-        err = add_entries(api->options.kv, api->options.rules, listing.tenant,
-                          (struct entry_writer){RULES, &body}, &diag);
-    if (err == TIDE_OK && listing.shard == TIDE_BACKUP_ALL_SHARDS)
-        err = add_entries(api->options.kv, api->options.dashboards, listing.tenant,
-                          (struct entry_writer){DASHBOARDS, &body}, &diag);
+        err = whole_list(context, &listing, &body, &diag);
     respond(x, err, &diag, &body);
 }
 
@@ -158,24 +221,18 @@ static void handle_list(void *context, struct tide_http_exchange *x)
 static void handle_state(void *context, struct tide_http_exchange *x)
 {
     const struct tide_backup_api *api = context;
-    const struct tide_backup_api_options *options = &api->options;
-    const struct tide_kv *kv = options->kv;
     Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_slice tenant = {NULL, 0};
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
-    struct tide_slice tenant;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    if (!tide_http_param(x, "tenant", &tenant)) {
-        err = add_entries(kv, options->rule_states, TIDE_SLICE(""),
-                          (struct entry_writer){RULE_STATES, &body}, &diag);
-    } else {
+    if (tide_http_param(x, "tenant", &tenant))
         err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
-        if (err == TIDE_OK)
-            err = tide_metadata_backup(&api->metadata, tenant, &body, &diag);
-    }
+    if (err == TIDE_OK)
+        err = whole_state(context, tenant, &body, &diag);
     /* So the response is never empty. */
-    message.shards = tide_shard_client_count(options->store.client);
+    message.shards = tide_shard_client_count(api->options.store.client);
     tide_proto_write(&message, &body);
     respond(x, err, &diag, &body);
 }
@@ -203,16 +260,10 @@ static void handle_retention(void *context, struct tide_http_exchange *x)
 /* Records that a complete backup of all tenants has just ended. */
 static void handle_done(void *context, struct tide_http_exchange *x)
 {
-    const struct tide_backup_api *api = context;
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
-    struct tide_slice value;
-    char now[32];
-    enum tide_err err;
+    const enum tide_err err = whole_record_backup(context, &diag);
 
-    snprintf(now, sizeof(now), "%" PRId64, tide_clock_wall_ms());
-    value = tide_slice_str(now);
-    err = tide_kv_replace(api->options.kv, TIDE_SLICE(TIDE_LAST_BACKUP_KEY), &value, &diag);
     respond(x, err, &diag, &body);
 }
 
@@ -322,6 +373,53 @@ static void handle_add_rule_state(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
+/* ---- Ancestors ---- */
+
+/* There is one entry for each installation and tenant, which the next restore of it replaces. */
+static enum tide_err put_ancestor(const struct tide_kv *kv, Backup__Ancestor *ancestor,
+                                  struct tide_diag *diag)
+{
+    const struct tide_slice tenant = tide_proto_slice(ancestor->tenant);
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_buf key = {0}, encoded = {0};
+    struct tide_slice value;
+    enum tide_err err =
+        tenant.len == 0 ? TIDE_OK : tide_tenant_check("the tenant of an ancestor", tenant, diag);
+
+    message.n_ancestors = 1;
+    message.ancestors = &ancestor;
+    tide_proto_write(&message, &encoded);
+    value = tide_buf_view(&encoded);
+    tide_buf_printf(&key, TIDE_BACKUP_ANCESTOR_KEYS "%016" PRIx64 "/", ancestor->installation);
+    tide_buf_slice(&key, tenant);
+    if (err == TIDE_OK && (key.failed || encoded.failed))
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = tide_kv_replace(kv, tide_buf_view(&key), &value, diag);
+    tide_buf_deinit(&key);
+    tide_buf_deinit(&encoded);
+    return err;
+}
+
+/* Records the ancestors in the body, which is a Backup. Later backups list them. */
+static void handle_add_ancestors(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    struct tide_arena *arena = NULL;
+    enum tide_err err = TIDE_OK;
+    const Backup__Backup *message =
+        tide_proto_read_new(&backup__backup__descriptor, tide_http_body(x), &arena, &err);
+
+    if (err == TIDE_ERR_CORRUPT)
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "the body is not a message Backup");
+    for (size_t i = 0; message != NULL && err == TIDE_OK && i < message->n_ancestors; i++)
+        err = put_ancestor(api->options.kv, message->ancestors[i], &diag);
+    tide_arena_free(arena);
+    respond(x, err, &diag, &body);
+}
+
 /* ---- Creating and freeing ---- */
 
 enum tide_err tide_backup_api_new(const struct tide_backup_api_options *options,
@@ -332,6 +430,12 @@ enum tide_err tide_backup_api_new(const struct tide_backup_api_options *options,
     if (api == NULL)
         return TIDE_ERR_NO_MEMORY;
     api->options = *options;
+    api->whole = (struct tide_backup_store){.context = api,
+                                            .list = whole_list,
+                                            .read = whole_read,
+                                            .retention = whole_retention,
+                                            .state = whole_state,
+                                            .record_backup = whole_record_backup};
     api->metadata =
         (struct tide_metadata_store){options->source, options->sink, options->store.identity_seed};
     if (tide_backup_store_new(&options->store, &api->store) != TIDE_OK) {
@@ -348,6 +452,11 @@ void tide_backup_api_free(struct tide_backup_api *api)
         return;
     tide_backup_store_free(api->store);
     tide_mem_free(api);
+}
+
+const struct tide_backup_store *tide_backup_api_store(const struct tide_backup_api *api)
+{
+    return &api->whole;
 }
 
 size_t tide_backup_api_routes(struct tide_backup_api *api,
@@ -370,6 +479,8 @@ size_t tide_backup_api_routes(struct tide_backup_api *api,
          TIDE_PUSH_BYTES_MAX, handle_add_push, api},
         {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          TIDE_KV_VALUE_BYTES_MAX, handle_add_rule_state, api},
+        {"POST", "/api/v1/admin/restore/ancestors", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         ANCESTORS_BYTES_MAX, handle_add_ancestors, api},
     };
     const size_t count = sizeof(all) / sizeof(all[0]);
 

@@ -579,6 +579,10 @@ static const struct config_key keys[] = {
      .help = "[Follows another installation](disaster-recovery.md#read-only) that writes to "
              "`blocks.store` and `tiering.store`, and changes nothing there.",
      .default_help = "`false`"},
+    {"blocks.backup", CONFIG_STRING, AT(blocks_backup), NULL, 0,
+     .help = "With `blocks.read_only` and backups in `blocks.store`: the "
+             "[backup to serve](backup.md#serving-a-backup), as `tidemark restore --list` names it.",
+     .default_help = "the newest one of all tenants"},
     {"blocks.cache_size", CONFIG_SIZE, AT(blocks_cache_bytes_max), "256MiB", 0,
      .help = "The size of the cache for the pages of blocks that queries read. Ingesters have another "
              "quarter of it for logs.",

@@ -148,6 +148,9 @@ struct tide_ingester_options {
     /* The prefixes of the keys in the KV store that manifests have, too. NULL ends the list, which
      * is static. May be NULL. */
     const char *const *durable_keys;
+    /* If the store is read-only and holds backups: the title of the one to serve. NULL: the newest.
+     * Borrowed until close. */
+    const char *backup_title;
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */

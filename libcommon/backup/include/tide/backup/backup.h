@@ -13,6 +13,10 @@ struct tide_backup_selection {
     size_t matcher_count;
 };
 
+/* The usual value of tide_backup_options.verify_bytes_min. Reading this much takes about a second.
+ */
+#define TIDE_BACKUP_VERIFY_BYTES ((uint64_t)64 << 20)
+
 /* Everything is borrowed during a call. */
 struct tide_backup_options {
     struct tide_repository *repository;
@@ -22,6 +26,11 @@ struct tide_backup_options {
     /* A backup verifies a thirtieth of the copies that it shares with earlier ones, or this many
      * bytes if that is more. UINT64_MAX: all. */
     uint64_t verify_bytes_min;
+    /* For a backup: the copies leave this much free on local disks, and are read at this rate at
+     * most. 0: no limit. */
+    uint64_t reserve_bytes, bytes_per_s;
+    uint32_t keep;            /* For tide_backup_run(): see tide_repository_prune(). 0: all stay. */
+    const _Atomic bool *stop; /* Set it to end a call with TIDE_ERR_CANCELED. May be NULL. */
     const struct tide_backup_selection *selection; /* For a restore. NULL: everything. */
 
     /* The callbacks may be NULL. They are never called by two threads at once. */
@@ -32,24 +41,38 @@ struct tide_backup_options {
     void (*bad_block)(void *context, struct tide_slice name, const char *why);
     /* For a backup: reports a damaged copy in the repository, before it is copied again. */
     void (*bad_copy)(void *context, const char *why);
-    /* For a restore: reports what the check of the retention has found or decided. */
+    /* For a backup: reports an old one, before it is deleted. */
+    void (*deleting)(void *context, const char *title);
+    /* Reports what the operator should know, such as what the check of the retention has found. */
     void (*notice)(void *context, const char *text);
 };
 
 struct tide_backup_result {
     /* Lists the blocks that are in the repository, sorted by tenant. The caller may add to it, and
-     * completes the backup with tide_manifest_write(). */
+     * completes the backup with tide_backup_write(). */
     struct Backup__Backup *manifest;
     uint64_t copied, copied_bytes; /* Blocks that the repository did not have yet. */
     uint64_t skipped;              /* Blocks that are missing or corrupt in the store. */
     uint64_t verified;             /* Copies of earlier backups that were read and checked. */
     uint64_t repaired;             /* Damaged copies that were replaced. They count as copied. */
+    /* Set by tide_backup_run(): the backup exists, and has this title. */
+    bool is_written;
+    struct tide_backup_title title;
 };
 
-/* Flushes all shards, and copies the blocks that the repository lacks. All data that was
- * acknowledged before the call is in them. Each new copy is read back. A part of the older copies
- * is verified, and those that are damaged are replaced. The manifest is in arena, which is reset.
- * Errors with diag: those of the store and of the repository. */
+/* Makes a backup: copies the blocks, adds the state of rules and the metadata, and writes the
+ * manifests. Unless blocks were skipped, it then tells the store, and prunes. *out is set also
+ * after an error, which is one of pruning if is_written is set. Errors with diag: those of
+ * tide_backup_copy(), tide_backup_write() and tide_repository_prune(). */
+TIDE_CHECK_RESULT enum tide_err tide_backup_run(const struct tide_backup_options *options,
+                                                struct tide_arena *arena,
+                                                struct tide_backup_result *out,
+                                                struct tide_diag *diag);
+
+/* Flushes all shards, claims the repository, and copies the blocks that the repository lacks. All
+ * data that was acknowledged before the call is in them. Each new copy is read back. A part of the
+ * older copies is verified, and those that are damaged are replaced. The manifest is in arena,
+ * which is reset. Errors with diag: those of the store and of the repository. */
 TIDE_CHECK_RESULT enum tide_err tide_backup_copy(const struct tide_backup_options *options,
                                                  struct tide_arena *arena,
                                                  struct tide_backup_result *out,

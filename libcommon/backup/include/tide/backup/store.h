@@ -39,7 +39,8 @@ struct tide_backup_upload {
 /* All functions describe their errors in diag. Threads: any. */
 struct tide_backup_store {
     void *context;
-    /* Appends an encoded backup.Backup with the blocks, the deletions and the sharding. */
+    /* Appends an encoded backup.Backup with the blocks, the deletions, the settings and the
+     * sharding. A listing of all shards has each key in one of them. */
     enum tide_err (*list)(void *context, const struct tide_backup_listing *listing,
                           struct tide_buf *out, struct tide_diag *diag);
     /* Appends 1 to TIDE_BACKUP_READ_BYTES_MAX bytes of a block. Errors: TIDE_ERR_NOT_FOUND;
@@ -55,6 +56,15 @@ struct tide_backup_store {
      * store's time in taken_ms. It has neither if an ingester of 0.2.0 has responded. */
     enum tide_err (*retention)(void *context, struct tide_slice tenant, struct tide_buf *out,
                                struct tide_diag *diag);
+
+    /* The rest needs more than the shards, so tide_backup_store_new() leaves it NULL. */
+
+    /* Appends an encoded backup.Backup with the metadata and exemplars of a tenant, or with the
+     * states of all rule groups if tenant is empty. */
+    enum tide_err (*state)(void *context, struct tide_slice tenant, struct tide_buf *out,
+                           struct tide_diag *diag);
+    /* Records that a complete backup of all tenants has just ended. */
+    enum tide_err (*record_backup)(void *context, struct tide_diag *diag);
 };
 
 struct tide_backup_store_options {
@@ -62,7 +72,8 @@ struct tide_backup_store_options {
     struct tide_objects *objects;
     struct tide_signals signals;
     uint64_t identity_seed;
-    const char *temp_dir; /* Holds the file of the block that is being added. */
+    uint64_t reserve_bytes; /* An added block leaves this much free on local disks. */
+    const char *temp_dir;   /* Holds the file of the block that is being added. */
 };
 
 /* Everything in options is borrowed until free. Errors: TIDE_ERR_NO_MEMORY. */

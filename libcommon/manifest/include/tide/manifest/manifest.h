@@ -26,6 +26,13 @@ struct tide_manifest_object {
     bool is_snapshot;
 };
 
+#define TIDE_MANIFEST_NAME_BYTES 96u
+/* Writes the name of a manifest's object, and returns `out`. */
+const char *tide_manifest_name(const struct tide_manifest_object *object,
+                               char out[TIDE_MANIFEST_NAME_BYTES]);
+/* Reads such a name. Returns false if it is not exactly that of a manifest. */
+bool tide_manifest_parse_name(const char *name, struct tide_manifest_object *out);
+
 /* The manifests in a store, by rising shard, number and chain. All zeros is an empty list. */
 struct tide_manifest_list {
     struct tide_manifest_object *list;

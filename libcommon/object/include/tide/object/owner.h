@@ -13,16 +13,23 @@
 /* The folder that a repository of backups has, and a store of blocks has not. No tenant's folder
  * has a file with such a name, because its blocks are in folders. */
 #define TIDE_OBJECTS_BACKUPS "backups/"
+/* The object that a repository of backups has in place of an owner's mark. Those that only 0.1.0
+ * and 0.2.0 have written to lack it. */
+#define TIDE_OBJECTS_REPOSITORY TIDE_OBJECTS_BACKUPS "0-repository"
 
 struct tide_objects_owner {
     uint64_t identity; /* Identity seed of the process or cluster that owns the store. */
     uint64_t mark;     /* The remembered mark; 0 if the store has never been used. */
 };
 
-/* Returns TIDE_OK if the store belongs to owner and has the mark. If owner->mark is 0, *mark is set
- * to the one found. Errors, with an explanation in diag: TIDE_ERR_EXISTS, the store belongs to
- * another owner, or holds backups; TIDE_ERR_NOT_FOUND, the store has no mark, or another one; those
+/* Sets *holds to whether the store has the object TIDE_OBJECTS_REPOSITORY. Errors with diag: those
  * of the store. */
+TIDE_CHECK_RESULT enum tide_err tide_objects_holds_backups(struct tide_objects *objects,
+                                                           bool *holds, struct tide_diag *diag);
+/* Returns TIDE_OK if the store belongs to owner and has the mark. If owner->mark is 0, *mark is set
+ * to the one found. A read-only store of backups belongs to anybody, and has any mark. Errors, with
+ * an explanation in diag: TIDE_ERR_EXISTS, the store belongs to another owner, or holds backups;
+ * TIDE_ERR_NOT_FOUND, the store has no mark, or another one; those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_check_owner(struct tide_objects *objects,
                                                          const struct tide_objects_owner *owner,
                                                          uint64_t *mark, struct tide_diag *diag);

@@ -7,6 +7,10 @@
 #include "tide/compact/metadata_backup.h"
 #include "tide/http/server.h"
 
+/* The prefix of the KV entries that say which backups of other installations have been restored.
+ * Each value is an encoded backup.Backup with one ancestor. */
+#define TIDE_BACKUP_ANCESTOR_KEYS "{backup}/ancestors/"
+
 struct tide_backup_api_options {
     struct tide_backup_store_options store;
     const struct tide_kv *kv;
@@ -23,7 +27,11 @@ TIDE_CHECK_RESULT enum tide_err tide_backup_api_new(const struct tide_backup_api
                                                     struct tide_backup_api **out);
 void tide_backup_api_free(struct tide_backup_api *api); /* NULL is allowed. */
 
-#define TIDE_BACKUP_ROUTES_MAX 8
+/* Returns what the endpoints serve, for backups within this process. It lives as long as api, and
+ * has all functions but `add`. */
+const struct tide_backup_store *tide_backup_api_store(const struct tide_backup_api *api);
+
+#define TIDE_BACKUP_ROUTES_MAX 9
 /* Writes the routes, and returns their number. */
 size_t tide_backup_api_routes(struct tide_backup_api *api,
                               struct tide_http_route routes[TIDE_BACKUP_ROUTES_MAX]);

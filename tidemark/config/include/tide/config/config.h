@@ -127,6 +127,7 @@ struct tide_config {
     int64_t blocks_deletion_delay_ms;
     struct tide_objects_options cold_store; /* Its url is NULL without tiering. */
     struct tide_tiering tiering;
+    const char *blocks_backup; /* May be NULL. */
 
     /* These are only meaningful if in_cluster is set. */
     struct tide_config_strings seeds;

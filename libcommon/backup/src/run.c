@@ -1,0 +1,135 @@
+/* The steps of a backup, which the command and the schedule share. */
+#include "tide/backup/backup.h"
+
+#include "tide/base/clock.h"
+#include "tide/proto/proto.h"
+
+#include "backup.pb-c.h"
+#include "ruler.pb-c.h"
+
+/* ---- Metadata, exemplars and states of rules ---- */
+
+/* Appends a tenant's metadata, exemplars and retention to state. */
+static enum tide_err fetch_tenant(const struct tide_backup_store *store, struct tide_slice tenant,
+                                  struct tide_buf *state, struct tide_diag *diag)
+{
+    const enum tide_err err = store->state(store->context, tenant, state, diag);
+
+    return err == TIDE_OK ? store->retention(store->context, tenant, state, diag) : err;
+}
+
+/* Removes the states of other tenants' rules from a backup of one tenant. */
+static enum tide_err keep_own_states(Backup__Backup *backup, struct tide_arena *arena)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < backup->n_rule_states; i++) {
+        enum tide_err err = TIDE_OK;
+        const Ruler__Group *group =
+            tide_proto_read(&ruler__group__descriptor,
+                            tide_proto_slice(backup->rule_states[i]->value), arena, &err);
+
+        if (err == TIDE_ERR_NO_MEMORY)
+            return err;
+        if (group != NULL &&
+            tide_slice_eq(tide_proto_slice(group->tenant), tide_proto_slice(backup->tenant)))
+            backup->rule_states[kept++] = backup->rule_states[i];
+    }
+    backup->n_rule_states = kept;
+    return TIDE_OK;
+}
+
+/* Adds all this to a backup, whose blocks are sorted by tenant. */
+static enum tide_err copy_state(const struct tide_backup_options *options, Backup__Backup *backup,
+                                struct tide_arena *arena, struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = options->store;
+    const Backup__Backup *state = NULL;
+    struct tide_slice last = options->tenant;
+    struct tide_buf bytes = {0};
+    enum tide_err err = store->state(store->context, TIDE_SLICE(""), &bytes, diag);
+
+    if (err == TIDE_OK && last.len > 0)
+        err = fetch_tenant(store, last, &bytes, diag);
+    for (size_t i = 0; err == TIDE_OK && i < backup->n_blocks; i++) {
+        const struct tide_slice tenant = tide_proto_slice(backup->blocks[i]->tenant);
+
+        if (!tide_slice_eq(tenant, last))
+            err = fetch_tenant(store, tenant, &bytes, diag);
+        last = tenant;
+    }
+    if (err == TIDE_OK)
+        state = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes), arena, &err);
+    tide_buf_deinit(&bytes);
+    if (state == NULL)
+        return tide_diag_err(diag, err,
+                             "failed to copy metadata, exemplars and states of alerts: %s",
+                             tide_err_text(err));
+    backup->n_pushes = state->n_pushes;
+    backup->pushes = state->pushes;
+    backup->n_retentions = state->n_retentions;
+    backup->retentions = state->retentions;
+    backup->n_rule_states = state->n_rule_states;
+    backup->rule_states = state->rule_states;
+    return options->tenant.len == 0 ? TIDE_OK : keep_own_states(backup, arena);
+}
+
+/* ---- The whole ---- */
+
+static void notify(const struct tide_backup_options *options, const struct tide_diag *notice)
+{
+    if (options->notice != NULL)
+        options->notice(options->context, notice->text);
+}
+
+/* Tells the store of a complete backup, and reports what does not keep it from being a good one. */
+static void report(const struct tide_backup_options *options,
+                   const struct tide_backup_result *result)
+{
+    const struct tide_backup_store *store = options->store;
+    struct tide_diag cause = {""}, notice = {""};
+
+    if (options->tenant.len == 0 && result->skipped == 0 &&
+        store->record_backup(store->context, &cause) != TIDE_OK) {
+        tide_diag_set(&notice,
+                      "the backup is complete, but the server has not recorded its time: %s",
+                      cause.text);
+        notify(options, &notice);
+    }
+    if (result->manifest->lacks_series_states) {
+        notice.text[0] = '\0';
+        tide_diag_set(&notice,
+                      "sums of deltas and the state of HA deduplication take more than %zu MiB. "
+                      "The backup has all samples, but this state only for some series",
+                      TIDE_BACKUP_STATE_BYTES_MAX >> 20);
+        notify(options, &notice);
+    }
+}
+
+enum tide_err tide_backup_run(const struct tide_backup_options *options, struct tide_arena *arena,
+                              struct tide_backup_result *out, struct tide_diag *diag)
+{
+    const int64_t began_ms = tide_clock_wall_ms();
+    struct tide_prune_options prune = {
+        .keep = options->keep, .context = options->context, .deleting = options->deleting};
+    enum tide_err err = tide_backup_copy(options, arena, out, diag);
+
+    if (err == TIDE_OK)
+        err = copy_state(options, out->manifest, arena, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (options->stop != NULL && *options->stop)
+        return tide_diag_err(diag, TIDE_ERR_CANCELED, "the backup was canceled");
+    out->manifest->taken_ms = began_ms;
+    err = tide_backup_write(options->repository, out->manifest, &prune.id, diag);
+    if (err != TIDE_OK)
+        return err;
+    out->is_written = true;
+    out->title = tide_backup_title(&(struct tide_backup_entry){.id = prune.id}, out->manifest);
+    report(options, out);
+    /* An earlier backup may have the blocks that this one lacks. */
+    if (options->keep == 0 || out->skipped > 0)
+        return TIDE_OK;
+    prune.backup = out->manifest;
+    return tide_repository_prune(options->repository, &prune, diag);
+}

@@ -1,0 +1,276 @@
+"""A backup is a store: a process serves it without a copy, a crash leaves only whole backups, and a schedule keeps it
+up to date."""
+import contextlib
+import glob
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tarfile
+import tempfile
+import threading
+import time
+import unittest
+from datetime import datetime
+
+import backups
+import history
+import object_store
+import tiers
+from backups import run, titles
+from clocks import DAY, MINUTE, PASSED_TIME, Clock
+from tidemark import Tidemark, block_paths
+from tiers import ALL, OLD_MS, admin, counts, write
+from waiting import wait_until
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+QUIET = "self_scrape: {interval: 0s}\n" + tiers.SETTINGS
+NONE = (0, 0, 0)
+LATER_MS = OLD_MS + 5000
+
+
+def files(folder):
+    return {path: path.read_bytes() for path in pathlib.Path(folder).rglob("*") if path.is_file()}
+
+
+def age(folder):
+    """Makes all objects old enough to be pruned."""
+    for path in files(folder):
+        os.utime(path, (time.time() - 2 * DAY,) * 2)
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.place = self.folder()
+
+    def folder(self):
+        return self.enterContext(tempfile.TemporaryDirectory())
+
+    def start(self, config="shards: 2\n", **options):
+        return self.enterContext(Tidemark(config=QUIET + config, **options)).wait_for("/-/ready")
+
+    def serve(self, more="", place=None, **options):
+        return self.start("blocks: {store: '%s', read_only: true, %s}\n" % (place or self.place, more), **options)
+
+    def clock(self, *library):
+        return self.enterContext(contextlib.closing(Clock(*library)))
+
+    def s3(self):
+        """Returns a proxy for a new server, and the environment that leads to it."""
+        server = self.enterContext(contextlib.closing(object_store.Server()))
+        proxy = self.enterContext(contextlib.closing(object_store.Proxy(server.port)))
+        return proxy, dict(object_store.KEYS, AWS_ENDPOINT_URL="http://127.0.0.1:%d" % proxy.port, no_proxy="*")
+
+
+class Serving(Case):
+    def test_a_reader_serves_the_newest_backup_and_follows(self):
+        tide = self.start("shards: 3\n" + "tiering: {store: '%s', interval: 50ms}\n" % self.folder())
+        history.fill(tide)
+        wait_until(lambda: tide.block_stats("a").get("coldBlocks"))
+        run("backup", tide, self.place)
+        write(tide, LATER_MS)
+        run("backup", tide, self.place, "--tenant", "b")  # It is newer, but has nothing.
+        before, clock = files(self.place), self.clock(PASSED_TIME)
+        reader = self.serve(env=clock.env)
+        history.check(reader)
+        self.assertEqual(counts(reader, LATER_MS), NONE)
+        self.assertEqual(files(self.place), before)
+
+        admin(tide, "compact?wait=true")
+        age(self.place)
+        run("backup", tide, self.place, "--keep", "1")
+        run("backup", self.start(), self.place)  # It is newer, but of another installation.
+        clock.move(2 * MINUTE)
+        wait_until(lambda: counts(reader, LATER_MS) == ALL, reader.log)
+        history.check(reader)
+
+    def test_an_earlier_backup_is_served_by_its_title(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        admin(tide, "tsdb/delete_series?match[]=m")
+        run("backup", tide, self.place)
+        self.assertEqual(counts(self.serve())[0], 0)
+        self.assertEqual(counts(self.serve("backup: '%s'" % titles(self.place)[1])), ALL)
+        with self.assertRaisesRegex(Exception, "no complete backup typo"):
+            self.serve("backup: typo")
+
+    def test_a_reader_that_becomes_a_writer_changes_nothing(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        age(self.place)
+        before = files(self.place)
+        reader = self.serve()
+        reader.stop()
+        pathlib.Path(reader.config_path).write_text(QUIET + "blocks: {store: '%s'}\n" % self.place)
+        reader.start().wait_for_log("holds backups")
+        write(reader, LATER_MS)
+        self.assertNotEqual(reader.request("POST", "/api/v1/admin/backup").status, 200)
+        as_cold_store = self.start("tiering: {store: '%s', interval: 50ms}\n" % self.place)
+        self.assertNotIn("attaching", as_cold_store.whole_log())
+        self.assertEqual(files(self.place), before)
+
+    def test_a_store_without_its_identity_is_not_used_for_backups(self):
+        live, other = self.start("blocks: {store: '%s'}\n" % self.place), self.start()
+        write(live, OLD_MS)
+        tiers.flush(live)
+        live.kill()
+        os.remove(*glob.glob(self.place + "/store/identity-*"))
+        before = files(self.place)
+        self.assertIn("may be the block store", run("backup", other, self.place, "--keep", "1", code=1))
+        self.assertEqual(files(self.place), before)
+
+
+class Crashes(Case):
+    def test_a_kill_after_each_write_leaves_only_whole_backups(self):
+        proxy, env = self.s3()
+        tide, place = self.start(), "s3://blocks/x"
+        write(tide, OLD_MS)
+        run("backup", tide, place, env=env)
+        admin(tide, "tsdb/delete_series?match[]=m")
+
+        def back_up_until(last):
+            """Kills a backup when the server has executed so many of its writes. Returns whether it has ended before."""
+            writes = []
+
+            def count(status, headers, body):
+                writes.append(status)
+                if len(writes) == last:
+                    process.kill()
+                    process.wait()
+                return status, headers, body
+
+            proxy.always["PUT"] = proxy.always["DELETE"] = object_store.change_answer(count)
+            with backups.start("backup", tide, place, "--keep", "1", env=env) as process:
+                process.communicate()
+            return process.returncode == 0
+
+        # The writes are the marker, the lock, the manifests of shards 1 and 0, and then the deletions of the lock and of
+        # the older manifests, first those of shard 0.
+        for last, count, samples in (1, 1, 30), (2, 1, 30), (3, 1, 30), (4, 2, 0), (5, 3, 0), (6, 3, 0), (8, 1, 0):
+            self.assertFalse(back_up_until(last))
+            listed = run("restore", tide, place, "--list", env=env)
+            self.assertEqual((len(listed.splitlines()), "incomplete" in listed), (count, False), listed)
+            run("restore", tide, place, "--check", env=env)
+            if last in (3, 6):
+                self.assertEqual(counts(self.serve(place=place, env=env)), (samples, *ALL[1:]))
+        self.assertTrue(back_up_until(None))
+        self.assertEqual(len(titles(place, env)), 1)
+
+    def test_no_block_is_pruned_while_another_backup_runs(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        blocks = set(block_paths(self.place))
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        age(self.place)
+        proxy = self.enterContext(contextlib.closing(object_store.Proxy(tide.port)))
+        has_copied, may_finish = threading.Event(), threading.Event()
+        self.addCleanup(may_finish.set)
+
+        def hold(client, request, ask):
+            if "backup/state" in request.path:
+                has_copied.set()
+                may_finish.wait()
+            return object_store.change_answer(lambda *answer: answer)(client, request, ask)
+
+        proxy.always["POST"] = hold
+        with backups.start("backup", tide, self.place, "--url", "http://127.0.0.1:%d" % proxy.port) as slow:
+            self.addCleanup(slow.kill)
+            wait_until(has_copied.is_set)
+            said = run("backup", tide, self.place, "--keep", "1")
+            kept = set(block_paths(self.place))
+            may_finish.set()
+            self.assertEqual((slow.communicate()[0], slow.returncode)[1], 0)
+        self.assertIn("deleting backup", said)
+        self.assertLessEqual(blocks, kept)
+        run("backup", tide, self.place, "--keep", "1")
+        self.assertFalse(blocks <= set(block_paths(self.place)))
+
+    def test_a_block_that_is_pruned_during_a_backup_is_noticed(self):
+        proxy, env = self.s3()
+        tide, place = self.start(), "s3://blocks/x"
+        write(tide, OLD_MS)
+
+        def hide_blocks(status, headers, body):
+            is_listing = b"ListBucketResult" in body
+            return status, headers, body.replace(b".block<", b".other<") if is_listing else body
+
+        proxy.always["GET"] = object_store.change_answer(hide_blocks)
+        self.assertIn("was deleted during the backup", run("backup", tide, place, env=env, code=1))
+        self.assertIn("has no backup", run("restore", tide, place, "--list", env=env, code=1))
+
+    def test_a_lost_manifest_costs_only_its_shard(self):
+        tide, other = self.start(), self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        os.remove(*glob.glob(self.place + "/store/manifests/1/*"))
+        self.assertIn("skipped all of shard 1", run("restore", other, self.place, code=3))
+        self.assertIn(counts(other)[0], range(1, tiers.COUNT))
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        age(self.place)
+        blocks = set(block_paths(self.place))
+        self.assertIn("no block was deleted", run("backup", tide, self.place, "--keep", "2", code=1))
+        self.assertLessEqual(blocks, set(block_paths(self.place)))
+        run("backup", tide, self.place, "--keep", "2")
+        self.assertEqual(len(titles(self.place)), 2)
+        self.assertFalse(blocks <= set(block_paths(self.place)))
+
+
+class Succession(Case):
+    def test_a_restored_installation_takes_over_the_place(self):
+        first, second, third = self.start(), self.start(), self.start()
+        write(first, OLD_MS)
+        run("backup", first, self.place)
+        run("restore", second, self.place)
+        write(second, LATER_MS)
+        run("backup", second, self.place)
+        run("restore", third, self.place)
+        self.assertEqual((counts(third), counts(third, LATER_MS)), (ALL, ALL))
+        run("backup", third, self.place)
+        run("restore", third, self.place)
+
+        run("backup", first, self.place)  # So the others were only copies of it.
+        run("backup", third, self.place)
+        self.assertIn("different installations", run("restore", third, self.place, code=1))
+
+    def test_a_part_of_a_backup_supersedes_only_that_part(self):
+        first, second = self.start(), self.start()
+        for tenant in "ab":
+            write(first, OLD_MS, tenant)
+        run("backup", first, self.place)
+        run("restore", second, self.place, "--tenant", "a")
+        run("restore", second, self.place, "--tenant", "b", "--match", "m")
+        run("backup", second, self.place)
+        run("restore", second, self.place, "--tenant", "a")
+        for selection in [], ["--tenant", "b"]:
+            self.assertIn("different installations", run("restore", second, self.place, *selection, code=1))
+
+    def test_backups_of_the_previous_release_share_the_place(self):
+        with tarfile.open(ROOT / "tests/golden/0.2.0.tar.gz") as archive:
+            archive.extractall(golden := self.folder())
+        place = golden + "/golden/backup"
+        (old,), blocks = titles(place), set(block_paths(place))
+        tide = self.start()
+        write(tide, OLD_MS)
+        age(place)
+        for _ in range(2):
+            run("backup", tide, place, "--keep", "1")
+        self.assertEqual(titles(place)[1:], [old])
+        self.assertLess(blocks, set(block_paths(place)))
+        self.assertEqual(counts(self.serve(place=place)), ALL)
+
+        # The installation of that backup goes on, so its old backup is one of those that it counts.
+        upgraded = self.start(data_dir=golden + "/golden/data")
+        run("backup", upgraded, place, "--keep", "2")
+        self.assertIn(old, titles(place))
+        self.assertIn("deleting backup " + old, run("backup", upgraded, place, "--keep", "2"))
+        self.assertIn("are intact", run("restore", upgraded, place, "--check"))
+
+
+if __name__ == "__main__":
+    unittest.main()
