@@ -114,10 +114,17 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "A changed retention will delete data within an hour", runbook: "docs/alerts.md#tidemarkretentionwilldelete"}
       - alert: TidemarkBackupTooOld
-        expr: time() - (max(tide_backup_last_success_timestamp_seconds) > 0) > 2 * 86400
+        expr: |
+          time() - max({__name__=~"tide_backup_last_success_timestamp_seconds|tide_backup_schedule_start_timestamp_seconds"} > 0)
+            > (2 * max(tide_backup_interval_seconds > 0) + 3600 or vector(2 * 86400))
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "The last complete backup is more than two days old", runbook: "docs/alerts.md#tidemarkbackuptooold"}
+        annotations: {summary: "There is no recent complete backup", runbook: "docs/alerts.md#tidemarkbackuptooold"}
+      - alert: TidemarkBackupsFailing
+        expr: sum(increase(tide_backup_scheduled_total{outcome="failed"}[3d])) > 2 and sum(increase(tide_backup_scheduled_total{outcome="ok"}[3d])) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Scheduled backups are failing", runbook: "docs/alerts.md#tidemarkbackupsfailing"}
       - alert: TidemarkCompactionsFailing
         expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}

@@ -113,6 +113,7 @@ const sets = {
     config: { otlp: { grpc_listen: ":4317" } },
   },
   "a bucket": { s3 },
+  backups: { s3: { secret: "s3" }, backup: { store: "s3://backups/tidemark" } },
   "a bucket of Amazon's": { s3: { bucket: "metrics", secret: "s3" } },
   "a role for the bucket": role,
   "a single process with a role for the bucket": { mode: "single", ...role },
@@ -369,6 +370,18 @@ for (const [name, [values, change, message]] of Object.entries(planted)) {
     assert.match((await allErrors(objects)).join("\n"), message);
   });
 }
+
+test("backups use the server of the blocks, unless config names another", async () => {
+  const backup = { store: "s3://backups/tidemark", keep: 7 };
+  const config = configOf(await render({ s3, backup, config: { backup: { s3: { region: "eu-2" } } } }));
+  assert.deepEqual(config.backup, {
+    ...backup,
+    interval: "1d",
+    s3: { endpoint: s3.endpoint, region: "eu-2", path_style: true },
+  });
+  assert.equal(config.blocks.s3.region, s3.region);
+  assert.equal(configOf(await render({ s3 })).backup, undefined);
+});
 
 for (const options of [
   "--series 100k --replicas 1 --retention 90d --logs 10GB --spans 1k --tiering-after 7d --s3-bucket cold",

@@ -35,6 +35,12 @@ s3:
   pathStyle: false           # true for many servers other than Amazon's
   secret: ""                 # the name of a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; default: the role of the service account
 
+# Scheduled backups, which one of the queriers makes. The endpoint, region, pathStyle and secret of `s3` apply to them, too.
+backup:
+  store: ""                  # such as s3://backups/tidemark; default: no backups
+  interval: 1d
+  keep: 30                   # 0 keeps all
+
 # The name of a Secret with ca.crt, tls.crt and tls.key, as cert-manager makes them: mutual TLS between all processes.
 # The certificate must be for serverName. A running cluster goes through the modes allow and prefer first (helm/README.md).
 tls: {secret: "", serverName: tidemark, mode: require}

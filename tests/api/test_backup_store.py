@@ -272,5 +272,83 @@ class Succession(Case):
         self.assertIn("are intact", run("restore", upgraded, place, "--check"))
 
 
+class Schedule(Case):
+    def scheduled(self, interval, place=None, **options):
+        config = "shards: 1\nbackup: {store: '%s', interval: %s, keep: 2}\n" % (place or self.place, interval)
+        return self.start(config, **options)
+
+    def outcomes(self, tide, outcome="ok"):
+        return tide.metrics()['tide_backup_scheduled_total{outcome="%s"}' % outcome]
+
+    def test_backups_are_made_and_pruned(self):
+        tide = self.scheduled("1s")
+        history.fill(tide)
+        done = self.outcomes(tide)
+        wait_until(lambda: self.outcomes(tide) >= max(3, done + 2), tide.log)
+        self.assertIn("deleting a backup", tide.whole_log())
+        self.assertGreater(tide.metrics()["tide_backup_last_success_timestamp_seconds"], 0)
+        tide.stop()
+        self.assertIn(len(titles(self.place)), (2, 3))  # It may have been stopped before it had pruned.
+        history.check(self.serve())
+
+    def test_a_restart_does_not_cause_a_backup(self):
+        tide = self.scheduled("3s")
+        wait_until(lambda: self.outcomes(tide), tide.log)
+        tide.stop()
+        tide.start()
+        wait_until(lambda: self.outcomes(tide), tide.log)
+        second, first = (datetime.strptime(title[:21], "%Y-%m-%dT%H%M%S.%f") for title in titles(self.place)[:2])
+        self.assertGreaterEqual((second - first).total_seconds(), 3)
+
+    def test_a_new_installation_leaves_time_for_the_restore(self):
+        old = self.start()
+        write(old, OLD_MS)
+        run("backup", old, self.place)
+        new = self.scheduled("1d")
+        new.wait_for_log("has backups already")
+        run("restore", new, self.place)
+        self.assertEqual(counts(new), ALL)
+
+    def test_failures_are_counted_and_retried(self):
+        pathlib.Path(blocker := self.place + "/mount").touch()
+        tide = self.scheduled("1s", blocker + "/backups")
+        wait_until(lambda: self.outcomes(tide, "failed"), tide.log)
+        self.assertEqual(tide.metrics()["tide_backup_last_success_timestamp_seconds"], 0)
+        os.remove(blocker)
+        wait_until(lambda: self.outcomes(tide), tide.log)
+
+    def test_a_store_of_blocks_is_refused_as_the_place(self):
+        for store, error in (self.place + "/", "is also a store of blocks"), ("relative", "is not an absolute path"):
+            with self.assertRaisesRegex(Exception, error):
+                self.start("blocks: {store: '%s'}\nbackup: {store: '%s'}\n" % (self.place, store))
+
+    def test_the_alert(self):
+        def case(name, hours, fires, **values):
+            series = [{"series": "tide_backup_" + key, "values": "%d+0x1000" % value} for key, value in values.items()]
+            alert = {"labels": 'ALERTS{alertname="TidemarkBackupTooOld", alertstate="firing", severity="warning"}'}
+            check = {"expr": 'ALERTS{alertname="TidemarkBackupTooOld"}', "eval_time": "%dh" % hours}
+            check["exp_samples"] = [dict(alert, value=1)] * fires
+            return {"name": name, "interval": "5m", "input_series": series, "promql_expr_test": [check]}
+
+        never = {"last_success_timestamp_seconds": 0}
+        hourly = {"interval_seconds": 3600, "schedule_start_timestamp_seconds": 1}
+        cases = [
+            case("no backups", 50, False, **never, interval_seconds=0, schedule_start_timestamp_seconds=0),
+            case("the first one may be running", 2, False, **never, **hourly),
+            case("a schedule never succeeded", 4, True, **never, **hourly),
+            case("a schedule works", 4, False, last_success_timestamp_seconds=3 * 3600, **hourly),
+            case("a command has run", 47, False, last_success_timestamp_seconds=1, interval_seconds=0),
+            case("it no longer runs", 50, True, last_success_timestamp_seconds=1),
+        ]
+        rule = re.search(
+            r"(?ms)^ +- alert: TidemarkBackupTooOld.*?(?=^ +- alert)", (ROOT / "docs/alerts.yaml").read_text()
+        )
+        pathlib.Path(self.place, "rules.yml").write_text("groups:\n  - name: g\n    rules:\n" + rule[0])
+        test = pathlib.Path(self.place, "test.yml")
+        test.write_text(json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5m", "tests": cases}))
+        done = subprocess.run(["promtool", "test", "rules", test], capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -11,6 +11,7 @@
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
 #include "tide/admin/blocks_api.h"
+#include "tide/backup/schedule.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/distributor/traces.h"
 #include "tide/ingester/ingester.h"
@@ -61,11 +62,12 @@ struct process {
     struct tide_metric_usage *usage;
     struct tide_ruler *ruler; /* NULL: this process has no rules. */
     struct tide_blocks_api blocks_api;
-    struct tide_backup_api *backup;    /* NULL without the role of a querier. */
-    struct tide_dashboards dashboards; /* Used with the role of a querier. */
-    struct tide_auth *auth;            /* NULL: connections are plain, and there are no users. */
-    struct tide_scraper *scraper;      /* For scrapers and queriers. */
-    struct tide_distributor *writer;   /* `distributor`, or one without routes for a scraper. */
+    struct tide_backup_api *backup;               /* NULL without the role of a querier. */
+    struct tide_backup_schedule *backup_schedule; /* NULL: this process has none. */
+    struct tide_dashboards dashboards;            /* Used with the role of a querier. */
+    struct tide_auth *auth;          /* NULL: connections are plain, and there are no users. */
+    struct tide_scraper *scraper;    /* For scrapers and queriers. */
+    struct tide_distributor *writer; /* `distributor`, or one without routes for a scraper. */
     struct tide_http_server *server;
     struct tide_self_scrape *own_metrics;     /* NULL: they are not stored. */
     struct tide_distributor *own_spans;       /* Writes them. NULL: they are not stored. */
@@ -97,6 +99,8 @@ void process_drop_results_cache(void *engine);
  * TIDE_ERR_CANCELED: the process has been requested to stop. */
 TIDE_CHECK_RESULT enum tide_err process_open_store(struct process *process, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err process_make_roles(struct process *process, struct tide_diag *diag);
+/* Starts the schedule of backups, if the process has one and is a querier. The roles must exist. */
+TIDE_CHECK_RESULT enum tide_err process_start_backups(struct process *process);
 /* Returns TIDE_OK if a load balancer should send requests to the process. diag says what is
  * missing, if anything, also with TIDE_OK. Its text continues a sentence after "Tidemark". */
 enum tide_err process_ready(const struct process *process, struct tide_diag *diag);

@@ -429,6 +429,30 @@ static enum tide_err make_backup(struct process *process)
     return tide_backup_api_new(&options, &process->backup);
 }
 
+enum tide_err process_start_backups(struct process *process)
+{
+    const struct tide_config *c = process->config;
+    struct tide_backup_schedule_options options = {
+        .repository = {.store = c->backup_store, .temp_dir = c->data_dir},
+        .backup = {.signals = *process_signals(),
+                   .verify_bytes_min = TIDE_BACKUP_VERIFY_BYTES,
+                   .reserve_bytes = c->disk_free_bytes_min,
+                   .bytes_per_s = c->backup_bytes_per_s,
+                   .keep = (uint32_t)c->backup_keep},
+        .kv = &process->kv,
+        .interval_ms = c->backup_interval_ms,
+        .is_alone = process->member == NULL};
+
+    tide_metrics_register("tide_backup_");
+    /* A reader has the identity of its original, whose backups it must not displace. */
+    if (c->backup_store.url == NULL || process->backup == NULL || c->blocks_read_only ||
+        tide_objects_is_read_only(
+            tide_objects_current(cluster_settings_objects(process->cluster_settings))))
+        return TIDE_OK;
+    options.backup.store = tide_backup_api_store(process->backup);
+    return tide_backup_schedule_new(&options, &process->backup_schedule);
+}
+
 /* Creates the query engines, and the ruler, which also serves the rules API on queriers. */
 static enum tide_err make_reader(struct process *process, struct tide_diag *diag)
 {

@@ -205,6 +205,7 @@ static void stop_all(struct process *process)
     if (process->cluster_settings !=
         NULL) /* Calls that wait for an unreachable store would delay the stop. */
         tide_objects_cancel(cluster_settings_objects(process->cluster_settings));
+    tide_backup_schedule_free(process->backup_schedule);
     tide_querier_free(process->querier);
     tide_backup_api_free(process->backup);
     memory_reclaimer_remove(process->engine);
@@ -264,6 +265,8 @@ enum tide_err run(const struct tide_config_flags *flags, const struct tide_confi
     }
     if (err == TIDE_OK)
         err = process_span_metrics_start(&process);
+    if (err == TIDE_OK)
+        err = process_start_backups(&process);
     if (err == TIDE_OK && process.scraper != NULL)
         err = tide_scraper_apply(process.scraper, jobs);
     tide_scrape_config_unref(jobs);

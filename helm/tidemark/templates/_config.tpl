@@ -21,11 +21,17 @@
   {{- $_ := set $config "http" (set (default dict $config.http) "web_config_file" "/etc/tidemark/web/web.yaml") -}}
 {{- end -}}
 {{- if .Values.rules }}{{ $_ := set $config "ruler" (dict "rule_files" (list "/etc/tidemark/rules/*")) }}{{ end -}}
-{{- with .Values.s3 }}{{ if .bucket -}}
-  {{- $s3 := dict "path_style" .pathStyle -}}
+{{- $s3 := dict -}}
+{{- with .Values.s3 -}}
+  {{- $_ := set $s3 "path_style" .pathStyle -}}
   {{- with .endpoint }}{{ $_ := set $s3 "endpoint" . }}{{ end -}}
   {{- with .region }}{{ $_ := set $s3 "region" . }}{{ end -}}
-  {{- $_ := set $config "blocks" (dict "store" (printf "s3://%s/%s" .bucket .prefix | trimSuffix "/") "s3" $s3) -}}
+  {{- if .bucket -}}
+    {{- $_ := set $config "blocks" (dict "store" (printf "s3://%s/%s" .bucket .prefix | trimSuffix "/") "s3" $s3) -}}
+  {{- end -}}
+{{- end -}}
+{{- with .Values.backup }}{{ if .store -}}
+  {{- $_ := set $config "backup" (set (deepCopy .) "s3" (deepCopy $s3)) -}}
 {{- end }}{{ end -}}
 {{- mergeOverwrite $config (deepCopy .Values.config) | toYaml -}}
 {{- end }}

@@ -680,6 +680,40 @@ static const struct config_key keys[] = {
      CONFIG_RELOADS_STANDALONE,
      .help = "As `blocks.s3.storage_class`, for the cold store."},
 
+    /* ---- backup ---- */
+
+    {"backup.store", CONFIG_STRING, AT(backup_store.url), NULL, 0,
+     .help = "Where [scheduled backups](backup.md#scheduled-backups) go: the URL of a bucket as in "
+             "`blocks.store`, or an absolute path. In a cluster, one of the queriers that have this "
+             "key makes each backup.",
+     .default_help = "no schedule"},
+    {"backup.interval", CONFIG_DURATION, AT(backup_interval_ms), "1d", 0,
+     .help = "The time from the end of one backup to the start of the next.",
+     .min = 1000, .max = UINT64_C(366) * 86400000},
+    {"backup.keep", CONFIG_INTEGER, AT(backup_keep), "30", 0,
+     .help = "How many backups of this installation are kept there. 0 keeps all.",
+     .max = 1000000},
+    {"backup.rate_limit", CONFIG_SIZE, AT(backup_bytes_per_s), NULL, 0,
+     .help = "The bytes per second that a backup copies and verifies.",
+     .min = 64 * KIB, .default_help = "no limit"},
+    {"backup.s3.endpoint", CONFIG_STRING, AT(backup_store.endpoint), NULL, 0,
+     .help = "As `blocks.s3.endpoint`, for backups."},
+    {"backup.s3.region", CONFIG_STRING, AT(backup_store.region), NULL, 0,
+     .help = "As `blocks.s3.region`, for backups."},
+    {"backup.s3.access_key_id", CONFIG_STRING, AT(backup_store.access_key), NULL, 0,
+     .help = "As `blocks.s3.access_key_id`, for backups."},
+    {"backup.s3.secret_access_key", CONFIG_STRING, AT(backup_store.secret_key), NULL,
+     CONFIG_SECRET,
+     .help = "As `blocks.s3.secret_access_key`, for backups."},
+    {"backup.s3.path_style", CONFIG_BOOL, AT(backup_store.path_style), "false", 0,
+     .help = "As `blocks.s3.path_style`, for backups."},
+    {"backup.s3.sse", CONFIG_STRING, AT(backup_store.sse), NULL, 0,
+     .help = "As `blocks.s3.sse`, for backups."},
+    {"backup.s3.sse_kms_key_id", CONFIG_STRING, AT(backup_store.sse_kms_key_id), NULL, 0,
+     .help = "As `blocks.s3.sse_kms_key_id`, for backups."},
+    {"backup.s3.storage_class", CONFIG_STRING, AT(backup_store.storage_class), NULL, 0,
+     .help = "As `blocks.s3.storage_class`, for backups."},
+
     /* ---- ruler: tide_ruler_settings_load() reads these ---- */
 
     {"ruler.rule_files", CONFIG_STRINGS, NO_MEMBER, NULL, RULER,

@@ -6,6 +6,7 @@
 
 #define STORE "blocks.store"
 #define COLD_STORE "tiering.store"
+#define BACKUP_STORE "backup.store"
 #define DELETION_DELAY_MS (48 * INT64_C(3600000))
 #define TIERING_AFTER_MS (INT64_C(30) * 24 * 3600 * 1000)
 #define TIERING_INTERVAL_MS 60000
@@ -28,6 +29,11 @@ static struct tide_slice without_slashes(const char *path)
     while (s.len > 1 && s.ptr[s.len - 1] == '/')
         s.len--;
     return s;
+}
+
+static bool is_same_place(const char *url, const char *other)
+{
+    return other != NULL && tide_slice_eq(without_slashes(url), without_slashes(other));
 }
 
 /* The store need not be reachable yet: a directory may be mounted later. In a cluster the
@@ -92,11 +98,25 @@ static enum tide_err resolve_tiering(struct tide_config *c, struct tide_diag *di
     if (is_relative(url))
         return tide__config_fail(c->values, COLD_STORE, diag,
                                  "\"%s\" is not an absolute path or the URL of a bucket", url);
-    if (c->blocks_store != NULL &&
-        tide_slice_eq(without_slashes(url), without_slashes(c->blocks_store)))
+    if (is_same_place(url, c->blocks_store))
         return tide__config_fail(c->values, COLD_STORE, diag,
                                  "%s is also " STORE "; use another bucket or prefix", url);
     return check_location(c, COLD_STORE, c->cold_store, diag);
+}
+
+static enum tide_err check_backup_store(const struct tide_config *c, struct tide_diag *diag)
+{
+    const char *url = c->backup_store.url;
+
+    if (url == NULL || c->blocks_read_only) /* A reader makes no backups, and may serve one. */
+        return TIDE_OK;
+    if (is_relative(url))
+        return tide__config_fail(c->values, BACKUP_STORE, diag,
+                                 "\"%s\" is not an absolute path or the URL of a bucket", url);
+    if (is_same_place(url, c->blocks_store) || is_same_place(url, c->cold_store.url))
+        return tide__config_fail(c->values, BACKUP_STORE, diag,
+                                 "%s is also a store of blocks; use another bucket or prefix", url);
+    return check_location(c, BACKUP_STORE, c->backup_store, diag);
 }
 
 enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_diag *diag)
@@ -120,6 +140,8 @@ enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_dia
         err = check_store(c, diag);
     if (err == TIDE_OK)
         err = resolve_tiering(c, diag);
+    if (err == TIDE_OK)
+        err = check_backup_store(c, diag);
     return err == TIDE_OK ? tide__config_resolve_tenants(c, diag) : err;
 }
 

@@ -129,6 +129,10 @@ struct tide_config {
     struct tide_tiering tiering;
     const char *blocks_backup; /* May be NULL. */
 
+    struct tide_objects_options backup_store; /* Its url is NULL without a schedule. */
+    int64_t backup_interval_ms;
+    uint64_t backup_bytes_per_s, backup_keep;
+
     /* These are only meaningful if in_cluster is set. */
     struct tide_config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
