@@ -27,6 +27,7 @@ static struct tide_objects *folder;
 static void (*_Atomic after_get)(void), (*_Atomic before_remove)(void); /* Each runs once. */
 static _Atomic bool loses_responses; /* A put works but reports an error, and a removal fails. */
 static struct tide_block_name last_put;
+static pthread_t test_thread;
 
 static bool is_block(const char *name)
 {
@@ -61,7 +62,8 @@ static enum tide_err hooked_get(struct tide_objects *objects, const char *name,
     const enum tide_err err = tide_objects_get(folder, name, out, diag);
 
     (void)objects;
-    run_once(&after_get, name);
+    if (pthread_equal(pthread_self(), test_thread)) /* A sweep may look at the block, too. */
+        run_once(&after_get, name);
     return err;
 }
 
@@ -503,5 +505,6 @@ int main(void)
         cmocka_unit_test(test_gc__the_oldest_uploads_are_forgotten_and_cannot_be_published),
     };
 
+    test_thread = pthread_self();
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -109,7 +109,7 @@ TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *inge
                                                       uint32_t shard, uint8_t kind,
                                                       const void *message);
 /* Announces an upload that is published within within_ms or never, unless its id is 0. Errors:
- * those of tide__history_propose(). */
+ * TIDE_ERR_UNAVAILABLE below format level 8; those of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_announce(struct tide_ingester *ingester,
                                                        uint32_t shard, uint64_t upload,
                                                        int64_t within_ms);
