@@ -47,6 +47,7 @@ struct store {
     struct tide_split_table *splits;
     struct tide_routing routing;
     unsigned split_in; /* The shard of the nth request from now on is split just before it. */
+    bool splits_first; /* That split is of shard 0, not of the request's. */
     uint64_t split_index;
     struct tide_arena *names;
     struct tide_block_entry blocks[BLOCKS_MAX];
@@ -194,7 +195,7 @@ static enum tide_err handle(void *context, const Shard__Request *request, struct
     shard__response__init(&response);
     pthread_mutex_lock(&s->lock);
     if (s->split_in > 0 && --s->split_in == 0)
-        split_locked(s, request->shard);
+        split_locked(s, s->splits_first ? 0 : request->shard);
     response.routing_epoch = tide_routing_epoch(&s->routing, request->shard);
     pthread_mutex_unlock(&s->lock);
     if (request->ask == SHARD__REQUEST__METHOD__CATALOG)
@@ -391,6 +392,24 @@ static void compact(struct store *s, bool downsamples)
     tide_compactor_free(compactor);
 }
 
+static uint64_t weight_of(uint32_t share)
+{
+    return share == 0 ? TIDE_BLOCK_SHARE_WHOLE : share;
+}
+
+/* Checks that the backup has no more than the source. It would if it had the whole of a block in
+ * one shard, and a part of it in another. */
+static void check_no_overlap(const Backup__Backup *backup)
+{
+    uint64_t in_backup = 0, in_source = 0;
+
+    for (size_t i = 0; i < backup->n_blocks; i++)
+        in_backup += weight_of(backup->blocks[i]->share);
+    for (size_t i = 0; i < t.source.block_count; i++)
+        in_source += weight_of(t.source.blocks[i].share);
+    assert_true(in_backup <= in_source);
+}
+
 /* Backs up the source, reads the manifest back, and restores it into the target as tenant `as`.
  * Returns the number of blocks that were skipped. */
 static uint64_t back_up_and_restore(struct tide_slice as)
@@ -421,6 +440,7 @@ static uint64_t back_up_and_restore(struct tide_slice as)
     assert_int_equal(tide_backup_read(&repository, &repository.backups[repository.backup_count - 1],
                                       arena, &manifest, NULL),
                      TIDE_OK);
+    check_no_overlap(manifest);
     options.store = t.target.backup;
     assert_int_equal(tide_backup_verify(&options, manifest, &count, &bad, NULL), TIDE_OK);
     assert_int_equal(count, result.copied);
@@ -548,14 +568,15 @@ static void test_toy_signal__shared_blocks_are_restored_into_split_shards(void *
     (void)check_model(&t.source, TENANT);
 }
 
-/* Each request of a backup and of a restore meets a split in one of the rounds. */
+/* Each request of a backup and of a restore meets a split in two of the rounds. */
 static void test_toy_signal__is_backed_up_and_restored_during_splits(void **state)
 {
-    for (unsigned round = 1; round <= 15; round++) {
+    for (unsigned round = 1; round <= 30; round++) {
         assert_int_equal(stop(state), 0);
         assert_int_equal(start(state), 0);
         compact(&t.source, false);
-        t.source.split_in = t.target.split_in = round;
+        t.source.split_in = t.target.split_in = (round + 1) / 2;
+        t.source.splits_first = round % 2 == 0; /* It may have been listed already. */
         assert_int_equal(back_up_and_restore(TIDE_SLICE("")), 0);
         assert_int_equal(t.target.split_in, 0);
         (void)check_model(&t.target, TENANT);
