@@ -76,6 +76,9 @@ static enum tide_err check_hot(const struct tide_ingester *ingester, struct tide
 {
     const int64_t until_ms = tide_clock_mono_ms() + FOLLOW_MS;
 
+    /* A reader of a cold store alone has an empty hot store of its own, which it cannot claim. */
+    if (tide__stores_are_read_only(ingester) && tide__tier_is_private(ingester, TIER_HOT))
+        return TIDE_OK;
     while (true) {
         struct tide_diag cause = {{0}};
         const enum tide_err err = check_once(ingester, &cause);
