@@ -62,6 +62,21 @@ static enum tide_err handle_delete(struct tide_ingester *ingester, const Shard__
     return err;
 }
 
+static enum tide_err handle_put(struct tide_ingester *ingester, const Shard__Request *request,
+                                Shard__Response *response, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (request->put == NULL)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the put request has no entry");
+    /* An adoption that is still to come would replace the entry by that of the manifest. */
+    if (tide__kv_key_is_durable(ingester, tide_proto_slice(request->put->key)))
+        err = tide__history_check_current(ingester, request->shard, diag);
+    if (err != TIDE_OK)
+        return err;
+    return tide_ingester_kv_put(ingester, request->shard, request->put, &response->index, diag);
+}
+
 /* list gets the bytes of the catalog and of the marks, which the response borrows. */
 static enum tide_err handle_catalog(struct tide_ingester *ingester, const Shard__Request *request,
                                     struct tide_buf *list, Shard__Response *response,
@@ -219,9 +234,7 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
     case SHARD__REQUEST__METHOD__BLOCKS_STATUS:
         return handle_held(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__KV_PUT:
-        if (request->put == NULL)
-            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the put request has no entry");
-        return tide_ingester_kv_put(ingester, request->shard, request->put, &response->index, diag);
+        return handle_put(ingester, request, response, diag);
     case SHARD__REQUEST__METHOD__KV_LIST:
         return tide_ingester_kv_list(ingester, request->shard, tide_proto_slice(request->prefix),
                                      tide_proto_slice(request->after), request->allows_stale, arena,
