@@ -97,6 +97,31 @@ static void problem_add(struct tide_diag *problems, uint32_t count, const char *
                  count, what);
 }
 
+/* The control group has at least so many voters, if there are as many ingesters. */
+#define CONTROL_VOTERS_MIN 3u
+
+/* Returns whether the control group is changing its members, or has yet to replace those that were
+ * removed. Until it has, the loss of one more ingester can cost the cluster map. */
+static bool is_control_group_changing(const struct tide_cluster_status *status)
+{
+    const struct tide_cluster_map *map = status->map;
+    uint32_t voters = 0, candidates = 0;
+
+    for (uint32_t i = 0; i < map->control.replica_count; i++) {
+        const struct tide_cluster_replica *replica = &map->control.replicas[i];
+        const struct tide_cluster_node *node =
+            tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica->id));
+
+        if (replica->state == TIDE_REPLICA_JOINING || replica->state == TIDE_REPLICA_LEAVING)
+            return true;
+        voters += node != NULL && node->state != TIDE_NODE_REMOVED;
+    }
+    for (uint32_t i = 0; i < map->node_count; i++)
+        candidates +=
+            map->nodes[i].state == TIDE_NODE_ACTIVE && tide__node_alive(status, map->nodes[i].id);
+    return voters < candidates && voters < CONTROL_VOTERS_MIN;
+}
+
 bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = status->map;
@@ -130,6 +155,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, under_replicated, "replicas with missing blocks");
     problem_add(&problems, unchecked, "replicas that have not checked their blocks");
     problem_add(&problems, moving, "shards being moved");
+    problem_add(&problems, is_control_group_changing(status), "control group being moved");
     problem_add(&problems, map->is_splitting || map->planned_split != 0, "shards being split");
     problem_add(&problems, misled, "shards not led by their preferred leader");
     problem_add(&problems, draining, "draining nodes");

@@ -56,6 +56,7 @@ static int start(void **state)
     }
     map = (struct tide_cluster_map){
         .version = 3, .replication = NODES, .nodes = nodes, .node_count = NODES};
+    map.control = shard;
     map.shards = &shard;
     map.shard_count = 1;
     tide_buf_str(&map.settings, "blocks.store=s3://bucket\n");
@@ -87,6 +88,18 @@ static void test_cluster_status__a_whole_cluster_is_settled(void **state)
     assert_false(tide_alarms_any(&status));
     assert_int_equal(tide_shard_state(&status, 0).leader, 1);
     assert_int_equal(tide_shard_state(&status, 0).voters_live, 2);
+}
+
+static void test_cluster_status__the_control_group_must_have_its_voters(void **state)
+{
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    map.control.replicas[1].state = TIDE_REPLICA_JOINING;
+    assert_false(tide_cluster_is_stable(&status, &diag));
+    assert_string_equal(diag.text, "1 control group being moved");
+    map.control.replica_count = 1;
+    assert_false(tide_cluster_is_stable(&status, &diag));
 }
 
 static void test_cluster_status__a_dead_follower_is_a_replica_too_few(void **state)
@@ -361,6 +374,8 @@ int main(void)
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_whole_cluster_is_settled, start,
                                         stop),
+        cmocka_unit_test_setup_teardown(test_cluster_status__the_control_group_must_have_its_voters,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_dead_follower_is_a_replica_too_few,
                                         start, stop),
         cmocka_unit_test_setup_teardown(

@@ -371,9 +371,11 @@ static void change_members(struct tide__group0 *group, const struct tide_cluster
         /* Higher numbers are states of newer versions. */
         if (replica->state >= TIDE_REPLICA_LEAVING)
             continue;
+        /* A promotion blocks all other changes, and that of a learner which does not respond never
+         * ends. After a recovery, the lost replicas are such learners until they are replaced. */
         if (member == NULL)
             err = tide_raft_change(group->raft, TIDE_RAFT_ADD, replica->id, 0);
-        else if (member->role == TIDE_RAFT_LEARNER)
+        else if (member->role == TIDE_RAFT_LEARNER && member->recent)
             err = tide_raft_change(group->raft, TIDE_RAFT_PROMOTE, replica->id, 0);
         else
             continue;
@@ -383,12 +385,13 @@ static void change_members(struct tide__group0 *group, const struct tide_cluster
     for (uint32_t i = 0; i < members->count; i++) {
         const uint64_t replica = members->list[i].replica;
         const struct tide_cluster_replica *wanted = find_replica(&map->control, replica);
+        const bool needs_voters = members->list[i].role == TIDE_RAFT_VOTER && voters_min > 0;
 
         if (wanted == NULL ? !is_dropped(map, replica) : wanted->state != TIDE_REPLICA_LEAVING)
             continue;
         err = replica == group->replica ? transfer_leadership(group, map, members)
                                         : tide_raft_change(group->raft, TIDE_RAFT_REMOVE, replica,
-                                                           voters_min > 0 ? voters_min : 1);
+                                                           needs_voters ? voters_min : 1);
         if (err == TIDE_OK)
             return;
     }
