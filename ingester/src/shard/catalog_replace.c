@@ -11,6 +11,7 @@
  * odd ones between. If two compactions of a tenant read the same list, the second is rejected. */
 #include "catalog_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/signal/block_name.h"
 
 enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard, uint64_t index,
@@ -98,6 +99,24 @@ enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
     return err;
 }
 
+/* A compacted cold block is the only copy in the cold store until its successor has moved there. So
+ * its wait for manifests and for readers, who may still rely on it, begins again at that moment. */
+static void restart_wait_of_sources(const struct catalog *marked,
+                                    const struct tide_block_entry *moved)
+{
+    for (size_t i = 0; marked != NULL && i < marked->count; i++) {
+        struct block *source = marked->list[i];
+
+        if (source->mark.reason != MARK_COMPACTED || source->entry.index >= moved->index ||
+            !tide__blocks_overlap(&source->entry, moved) ||
+            !tide_block_name_is_cold(source->entry.name))
+            continue;
+        source->seen_ms = tide_clock_mono_ms();
+        atomic_store(&source->is_purged, false);
+        atomic_store(&source->is_published[TIER_COLD], false);
+    }
+}
+
 /* The block keeps its index, and with that its tombstones and its downsampled blocks. */
 enum tide_err tide__catalog_move(struct catalog *blocks, const Store__Move *move)
 {
@@ -119,7 +138,9 @@ enum tide_err tide__catalog_move(struct catalog *blocks, const Store__Move *move
     cold = *hot;
     cold.name = cold_name;
     err = tide__catalog_add(blocks, &cold);
-    if (err == TIDE_OK)
-        tide__catalog_retire(blocks, name, MARK_MOVED);
-    return err;
+    if (err != TIDE_OK)
+        return err;
+    restart_wait_of_sources(blocks->marked, &cold);
+    tide__catalog_retire(blocks, name, MARK_MOVED);
+    return TIDE_OK;
 }
