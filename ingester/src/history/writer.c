@@ -547,11 +547,12 @@ static bool only_follows(const struct manifest_writer *writer)
 static enum tide_err step_with(struct comparison *comparison, const struct writer_step *step)
 {
     struct manifest_writer *writer = comparison->writer;
+    const bool has_met_foreign = has_foreign(comparison);
     enum tide_err err = TIDE_OK;
 
     reset_role(comparison);
     update_age(comparison, step->usable_ms);
-    if (has_foreign(comparison) && !only_follows(writer))
+    if (has_met_foreign && !only_follows(writer))
         err = handle_foreign(comparison, step);
     if (err != TIDE_OK)
         return err;
@@ -567,7 +568,9 @@ static enum tide_err step_with(struct comparison *comparison, const struct write
     if (err != TIDE_OK)
         return err;
     note_published_marks(comparison);
-    if (tide__writer_is_established(writer))
+    /* Another copy may be adding a delta to its chain, which could yet become the newest manifest.
+     * So that chain stays until a listing shows that the copy has yielded. */
+    if (tide__writer_is_established(writer) && !has_met_foreign)
         prune(comparison);
     return TIDE_OK;
 }
