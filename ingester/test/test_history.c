@@ -187,6 +187,38 @@ static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **sta
     merge_deinit(&merge, &own, &foreign);
 }
 
+static void test_merge__a_block_that_both_copies_have_moved_is_listed_once(void **state)
+{
+    struct history own = {.live.last = 6}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 6, .exists = exists};
+
+    (void)state;
+    put(&own.live, "cold-0000000000000001-block", 5, live);
+    put(&foreign.live, "cold-0000000000000002-block", 5, live);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(merge.merged.live.count, 1);
+    assert_non_null(find(&merge.merged.marked, "cold-0000000000000001-block"));
+    merge_deinit(&merge, &own, &foreign);
+}
+
+static void test_merge__a_downsampled_block_stays_only_with_its_raw_block(void **state)
+{
+    struct history own = {.live.last = 6}, foreign = {.live.last = 20};
+    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 2, .exists = exists};
+
+    (void)state;
+    put(&own.live, "a-downsampled", 3, live);
+    put(&own.live, "b-downsampled", 5, live);
+    own.live.list[0]->entry.level = own.live.list[1]->entry.level = 5u << 16;
+    put(&own.live, "raw-a-gone", 3, live);
+    put(&own.live, "raw-b", 5, live);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_non_null(find(&merge.merged.marked, "a-downsampled"));
+    assert_int_equal(find(&merge.merged.live, "b-downsampled")->index,
+                     find(&merge.merged.live, "raw-b")->index);
+    merge_deinit(&merge, &own, &foreign);
+}
+
 static void test_merge__a_reader_waits_for_blocks_that_have_not_arrived(void **state)
 {
     struct history own = {.live.last = 2}, foreign = {.live.last = 4};
@@ -209,6 +241,8 @@ int main(void)
         cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),
         cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
+        cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
+        cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),
         cmocka_unit_test(test_merge__a_reader_waits_for_blocks_that_have_not_arrived),
     };
 

@@ -97,6 +97,11 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
 
 /* ---- The blocks that only this copy has ---- */
 
+static bool is_downsampled(const struct tide_block_entry *entry)
+{
+    return tide_level_resolution_ms(entry->level) > 0;
+}
+
 /* Returns whether the manifest has given the index of an own block to other blocks of the tenant.
  * Downsampled blocks are found by their index, so these would be taken for each other's. */
 static bool collides(const struct merge *merge, const struct tide_block_entry *entry)
@@ -108,10 +113,37 @@ static bool collides(const struct merge *merge, const struct tide_block_entry *e
     return tide__catalog_use_index(foreign, entry->tenant, entry->name, entry->index);
 }
 
+/* Returns whether the merged catalog has the file of an own block under another name. Each copy of
+ * the shard gives a block a name of its own when it moves the block to the cold store. */
+static bool has_twin(const struct merge *merge, struct tide_slice name,
+                     const struct tide_map *moved)
+{
+    struct tide_block_name room;
+    const struct tide_slice hot_name = tide_block_name_hot(name, &room);
+
+    return tide_map_get(moved, hot_name) != NULL ||
+           (merge->tier == TIER_HOT && tide__catalog_has(&merge->merged.live, hot_name));
+}
+
+/* Returns whether a catalog has the raw block of a downsampled one. */
+static bool has_raw_block(const struct catalog *blocks, const struct tide_block_entry *rows)
+{
+    for (size_t i = 0; i < blocks->count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
+
+        if (!is_downsampled(entry) && entry->index == rows->index &&
+            tide__blocks_overlap(entry, rows))
+            return true;
+    }
+    return false;
+}
+
 static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entry,
                                const struct tide_map *moved)
 {
     const struct mark moved_mark = {MARK_FINAL, MARK_MOVED, merge->foreign->live.uptime_ms};
+    const struct mark surplus_mark = {MARK_FINAL, MARK_COMPACTED, merge->foreign->live.uptime_ms};
+    const struct tide_block_entry own = entry;
     const bool is_published = entry.index <= merge->published_index ||
                               tide__catalog_has(&merge->foreign->live, entry.name);
     bool exists = true;
@@ -119,8 +151,6 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
 
     if (is_merged(merge, entry.name))
         return TIDE_OK;
-    if (is_private(merge, &entry) && tide_map_get(moved, entry.name) != NULL)
-        return tide__catalog_put(&merge->merged.marked, &entry, moved_mark);
     if (!is_private(merge, &entry)) {
         /* The object of a shared block says nothing: another shard may be what keeps it. */
         if (is_published && (merge->is_read_only || tide__block_is_shared(&entry)))
@@ -129,8 +159,14 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
     }
     if (err != TIDE_OK || !exists)
         return err;
+    if (has_twin(merge, entry.name, moved))
+        return tide__catalog_put(&merge->merged.marked, &entry, moved_mark);
     if (!is_published || collides(merge, &entry))
         entry.index = shifted(merge, entry.index);
+    /* Queries would read a downsampled block without its raw block in place of the samples. */
+    if (is_downsampled(&entry) && has_raw_block(&merge->own->live, &own) &&
+        !has_raw_block(&merge->merged.live, &entry))
+        return tide__catalog_put(&merge->merged.marked, &own, surplus_mark);
     return tide__catalog_put(&merge->merged.live, &entry, no_mark);
 }
 
@@ -154,7 +190,7 @@ static enum tide_err keep_marked(struct merge *merge, const struct block *block)
 /* Collects the names that the merged cold blocks had in the hot store. */
 static enum tide_err find_moved(const struct merge *merge, struct tide_map *out)
 {
-    for (size_t i = 0; merge->tier == TIER_COLD && i < merge->merged.live.count; i++) {
+    for (size_t i = 0; i < merge->merged.live.count; i++) {
         const struct tide_slice name = tide__catalog_at(&merge->merged.live, i)->name;
         struct tide_block_name room;
         const struct tide_slice hot_name = tide_block_name_hot(name, &room);
@@ -178,8 +214,13 @@ static enum tide_err merge_blocks(struct merge *merge)
         err = take_marked(merge, foreign->marked.list[i]);
     if (err == TIDE_OK)
         err = find_moved(merge, &moved);
+    /* Raw blocks come first, because their downsampled blocks share their fate. */
     for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
-        err = keep_live(merge, *tide__catalog_at(&own->live, i), &moved);
+        if (!is_downsampled(tide__catalog_at(&own->live, i)))
+            err = keep_live(merge, *tide__catalog_at(&own->live, i), &moved);
+    for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
+        if (is_downsampled(tide__catalog_at(&own->live, i)))
+            err = keep_live(merge, *tide__catalog_at(&own->live, i), &moved);
     for (size_t i = 0; err == TIDE_OK && i < own->marked.count; i++)
         err = keep_marked(merge, own->marked.list[i]);
     tide_map_clear(&moved, tide_mem_free);
