@@ -436,9 +436,11 @@ TIDE_CHECK_RESULT enum tide_err tide__history_check_writer(struct tide_ingester 
                                                            enum tier tier, uint32_t shard,
                                                            struct tide_diag *diag);
 /* Checks that a shard has been compared with the hot store, so that it lacks none of its blocks.
- * Errors with diag: those of tide__writer_step(). */
+ * For TIER_COLD, also with the cold store if it may adopt from that. Errors with diag: those of
+ * tide__writer_step() and tide__ownership_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_current(struct tide_ingester *ingester,
-                                                            uint32_t shard, struct tide_diag *diag);
+                                                            enum tier tier, uint32_t shard,
+                                                            struct tide_diag *diag);
 /* Returns whether a shard may not add blocks to the hot store, as far as that is known. */
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard);
 /* Writes the manifest of a shard in the hot store now, and deletes what is due. Errors with diag:

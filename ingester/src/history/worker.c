@@ -590,18 +590,33 @@ enum tide_err tide__history_check_writer(struct tide_ingester *ingester, enum ti
     return err == TIDE_OK && tier == TIER_COLD ? check_role(ingester, TIER_COLD, shard, diag) : err;
 }
 
-enum tide_err tide__history_check_current(struct tide_ingester *ingester, uint32_t shard,
-                                          struct tide_diag *diag)
+static enum tide_err check_compared(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
+                                    struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
+    const enum tide_err err = check_role(ingester, tier, shard, &cause);
+
+    return role_of(ingester, tier, shard) != WRITER_UNKNOWN || err == TIDE_OK
+               ? TIDE_OK
+               : tide_diag_err(diag, err, "%s", cause.text);
+}
+
+enum tide_err tide__history_check_current(struct tide_ingester *ingester, enum tier tier,
+                                          uint32_t shard, struct tide_diag *diag)
+{
     enum tide_err err;
 
     if (ingester->history == NULL || shard >= ingester->shard_count)
         return TIDE_OK;
-    err = check_role(ingester, TIER_HOT, shard, &cause);
-    return role_of(ingester, TIER_HOT, shard) != WRITER_UNKNOWN || err == TIDE_OK
-               ? TIDE_OK
-               : tide_diag_err(diag, err, "%s", cause.text);
+    err = check_compared(ingester, TIER_HOT, shard, diag);
+    /* The cold store has news only if the hot one is rolled back together with the shard. */
+    if (err != TIDE_OK || tier == TIER_HOT || !tide__tier_is_private(ingester, TIER_HOT) ||
+        role_of(ingester, TIER_COLD, shard) != WRITER_UNKNOWN ||
+        role_of(ingester, TIER_HOT, shard) == WRITER_FENCED)
+        return err;
+    /* An empty mount point must not be taken for a store without manifests. */
+    err = tide__ownership_check(ingester, TIER_COLD, diag);
+    return err == TIDE_OK ? check_compared(ingester, TIER_COLD, shard, diag) : err;
 }
 
 enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,

@@ -51,7 +51,7 @@ static enum tide_err handle_delete(struct tide_ingester *ingester, const Shard__
                             : tide_tombstone_from_message(request->tombstone, arena, &tombstone);
 
     if (err == TIDE_OK) {
-        err = tide__history_check_current(ingester, request->shard, diag);
+        err = tide__history_check_current(ingester, TIER_COLD, request->shard, diag);
         if (err == TIDE_OK)
             err = tide_ingester_delete(ingester, request->shard, &tombstone, diag);
         tide_tombstone_release(&tombstone);
@@ -71,7 +71,7 @@ static enum tide_err handle_put(struct tide_ingester *ingester, const Shard__Req
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the put request has no entry");
     /* An adoption that is still to come would replace the entry by that of the manifest. */
     if (tide__kv_key_is_durable(ingester, tide_proto_slice(request->put->key)))
-        err = tide__history_check_current(ingester, request->shard, diag);
+        err = tide__history_check_current(ingester, TIER_HOT, request->shard, diag);
     if (err != TIDE_OK)
         return err;
     return tide_ingester_kv_put(ingester, request->shard, request->put, &response->index, diag);
