@@ -36,6 +36,8 @@ TIDE_CHECK_RESULT enum tide_err tide__store_manifests(const struct tide_ingester
                                                       struct tide_objects *store, uint32_t shard,
                                                       struct tide_manifest_list *out,
                                                       struct tide_diag *diag);
+/* Returns whether the store of a tier is a bucket, and so on no disk of this installation. */
+bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier);
 /* Returns whether this process only reads the stores. */
 bool tide__stores_are_read_only(const struct tide_ingester *ingester);
 /* Returns whether the store of a tier is on a local disk that is running out of space. */

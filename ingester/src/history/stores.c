@@ -74,6 +74,13 @@ enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
     return tide_manifests_list_chosen(store, choice, shard, out, diag);
 }
 
+bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *store = tide__tier_store(ingester, tier);
+
+    return store != NULL && tide_objects_is_remote(store) && !tide_objects_is_peerstore(store);
+}
+
 bool tide__stores_are_read_only(const struct tide_ingester *ingester)
 {
     struct tide_objects *store = tide__tier_store(ingester, TIER_HOT);

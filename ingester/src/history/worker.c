@@ -240,8 +240,11 @@ static enum tide_err collect_locked(const struct manifest_writer *writer, enum t
         role_of(ingester, writer->tier, writer->shard) != WRITER_ACTIVE)
         return TIDE_OK;
     run->needs_manifest[TIER_HOT] = tide__tier_has_manifests(ingester, TIER_HOT);
-    /* A full disk has no room for the manifest until something is deleted. */
-    run->needs_manifest[writer->tier] = has_manifests && step_err != TIDE_ERR_DISK_FULL;
+    /* A full disk has no room for the manifest until something is deleted. But deleting in a bucket
+     * makes no room for the manifest's temporary file. */
+    run->needs_manifest[writer->tier] =
+        has_manifests &&
+        (step_err != TIDE_ERR_DISK_FULL || tide__tier_is_bucket(ingester, writer->tier));
     run->may_delete = !has_manifests || tide__writer_is_established(writer);
     if (run->may_delete)
         err = tide__gc_delete(run, diag);
@@ -268,12 +271,10 @@ static void note_failure(struct tier_shard *shard, enum tide_err err, const stru
 /* Returns the time until the next visit of a shard whose catalog does not change. */
 static int64_t pause_ms(const struct tier_worker *worker, const struct gc_run *run)
 {
-    struct tide_objects *store = tide__tier_store(worker->ingester, worker->tier);
-
-    if (!run->has_more || store == NULL)
+    if (!run->has_more || tide__tier_store(worker->ingester, worker->tier) == NULL)
         return CHECK_MS;
     /* Each visit is a request to a bucket. */
-    return tide_objects_is_remote(store) && !tide_objects_is_peerstore(store) ? CHECK_MS : POLL_MS;
+    return tide__tier_is_bucket(worker->ingester, worker->tier) ? CHECK_MS : POLL_MS;
 }
 
 /* The failures of a leader must not delay a follower, nor the other way round. */
