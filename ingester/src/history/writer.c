@@ -47,7 +47,8 @@ struct comparison {
     struct tide_objects *store;
     struct tide_manifest_list manifests;
     struct shard_state *state;
-    struct last_manifest known; /* These two are from the state. */
+    struct last_manifest known; /* These three are from the state. */
+    int64_t witnessed_ms;
     uint64_t incarnation;
     bool is_replicated; /* The store is the folder of this node. */
     bool is_follower;
@@ -58,6 +59,7 @@ static void read_state(struct comparison *comparison)
 {
     pthread_rwlock_rdlock(&comparison->state->lock);
     comparison->known = comparison->state->manifests[comparison->writer->tier];
+    comparison->witnessed_ms = comparison->state->witnessed_ms[comparison->writer->tier];
     comparison->incarnation = comparison->state->incarnation;
     pthread_rwlock_unlock(&comparison->state->lock);
 }
@@ -240,6 +242,19 @@ static enum tide_err begin_chain(const struct comparison *comparison, struct tid
     return err;
 }
 
+/* Returns the present Raft term of the shard, or 0 if this node no longer has it. */
+static uint64_t term_of(const struct manifest_writer *writer)
+{
+    struct tide_shard *shard = tide__shard_use(writer->ingester, writer->shard);
+    struct tide_raft_group_stats stats;
+
+    if (shard == NULL)
+        return 0;
+    tide_raft_group_stats(shard->group, &stats);
+    tide__shard_release(shard);
+    return stats.term;
+}
+
 /* Logs the id of a manifest, stores it, and applies it to the writer's copy. */
 static enum tide_err put(const struct comparison *comparison, struct tide_manifest_id id,
                          const struct history_changes *changes, struct tide_slice description)
@@ -256,6 +271,7 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
 
     TIDE_ASSERT(writer->age_ms > 0); /* In the log, 0 stands for an adopted manifest. */
     tide__last_manifest_to_message(writer->tier, &last, &item, &id_message);
+    item.term = term_of(writer);
     adopted.number = writer->adopted.number;
     adopted.chain = writer->adopted.chain;
     history__manifest__init(&manifest);
@@ -402,10 +418,13 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
                                                       arena, &foreign, comparison->diag);
 
     if (err == TIDE_OK) {
+        /* A replica that has seen the shard write manifests continues that work as its leader.
+         * Otherwise a change of leaders would make a running original adopt those of its clone. */
+        const bool has_started = atomic_load(&comparison->writer->role) == WRITER_UNKNOWN &&
+                                 comparison->witnessed_ms == 0;
         const struct writer_conflict conflict = {
             /* In the folder of a node, only an operator can have put it there. */
-            .is_first = comparison->is_replicated ||
-                        atomic_load(&comparison->writer->role) == WRITER_UNKNOWN,
+            .is_first = comparison->is_replicated || has_started,
             .is_successor = !comparison->is_replicated && comparison->known.writer_age_ms > 0 &&
                             foreign->adopted != NULL &&
                             foreign->adopted->number == comparison->known.id.number &&
@@ -475,6 +494,21 @@ static enum tide_err handle_foreign(struct comparison *comparison, const struct 
 
 /* ---- Steps ---- */
 
+/* Returns the age that the last leader would have by now, as far as this replica has seen it. */
+static int64_t inherited_age_ms(const struct comparison *comparison)
+{
+    const struct tide_manifest_list *manifests = &comparison->manifests;
+    const struct last_manifest *known = &comparison->known;
+
+    if (known->writer_age_ms == 0 || comparison->witnessed_ms == 0)
+        return known->writer_age_ms;
+    for (size_t i = 0; i < manifests->count; i++)
+        if (tide_manifest_id_compare(manifests->list[i].id, known->id) == 0)
+            return tide_saturating_add(known->writer_age_ms,
+                                       tide_clock_mono_ms() - comparison->witnessed_ms);
+    return known->writer_age_ms; /* It was never written, so no other copy could have answered. */
+}
+
 /* Advances the age of the writer. A new leader has that of the last one, but no more than its
  * process has been running: it may be a clone that has started from the very same state. */
 static void update_age(const struct comparison *comparison, int64_t usable_ms)
@@ -489,8 +523,9 @@ static void update_age(const struct comparison *comparison, int64_t usable_ms)
         writer->age_ms += usable_ms - writer->credited_ms;
     } else {
         tide__writer_end_chain(writer);
-        writer->age_ms = known->id.number == 0 ? known->writer_age_ms
-                                               : tide_min_i64(known->writer_age_ms, usable_ms);
+        writer->age_ms = known->id.number == 0
+                             ? known->writer_age_ms
+                             : tide_min_i64(inherited_age_ms(comparison), usable_ms);
         if (known->writer_age_ms == 0)
             writer->adopted = known->id;
     }

@@ -175,6 +175,7 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index)
     tide__state_invalidate_refs(state);
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
+    memset(state->witnessed_ms, 0, sizeof(state->witnessed_ms));
     tide__uploads_doubt(&state->uploads);
     pthread_rwlock_unlock(&state->lock);
     tide__history_note_change(shard);

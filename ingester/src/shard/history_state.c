@@ -3,6 +3,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
@@ -41,6 +42,20 @@ static void last_manifest_set(struct shard_state *state, const History__LastMani
 
 /* ---- Items ---- */
 
+/* Returns whether an item is from the present leader. That leader runs, and has compared the shard
+ * with the store, so this replica is not part of a copy that was rolled back and has yet to adopt.
+ * Items that are replayed after a start are of a term whose leader is gone. */
+static bool is_from_running_leader(const struct tide_shard *shard,
+                                   const History__LastManifest *message)
+{
+    struct tide_raft_group_stats stats;
+
+    if (shard->group == NULL)
+        return false;
+    tide_raft_group_stats(shard->group, &stats);
+    return stats.leader != 0 && stats.term == message->term;
+}
+
 enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index,
                                         const History__LastManifest *message,
                                         enum tide_err *outcome)
@@ -60,6 +75,8 @@ enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index
         tide__uploads_doubt(&state->uploads);
     last_manifest_set(state, message);
     state->manifests[message->tier].log_index = index;
+    if (is_from_running_leader(shard, message))
+        state->witnessed_ms[message->tier] = tide_clock_mono_ms();
     pthread_rwlock_unlock(&state->lock);
     return TIDE_OK;
 }

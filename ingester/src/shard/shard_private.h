@@ -119,6 +119,9 @@ struct shard_state {
     struct catalog blocks, marked;
     struct uploads uploads;
     struct last_manifest manifests[TIERS];
+    /* When this replica last saw a running leader log a manifest, by tide_clock_mono_ms(); 0 if it
+     * has not. It is not replicated. */
+    int64_t witnessed_ms[TIERS];
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
     _Atomic bool is_attaching; /* It has not adopted its first manifest yet, and serves no reads. */
