@@ -210,8 +210,8 @@ step_sim() {
     say "Simulated clusters"
     build release sim_cluster sim_raft
     first=${TEST_SEED:-1}
-    if is_long; then seeds=2000; else seeds=100; fi
-    build/release/bin/sim_cluster --first "$first" --seeds "$seeds"
+    if is_long; then seeds=2000; else seeds=160; fi
+    build/release/bin/sim_cluster --first "$first" --seeds "$seeds" --jobs "$cores"
     build/release/bin/sim_cluster --first "$first" --scenario repair-without-memory
     if is_long; then
         build/release/bin/sim_cluster --first "$first" --scenario ninety-days

@@ -11,7 +11,8 @@ add_library(sim_os STATIC ${os_sources})
 target_link_libraries(sim_os PUBLIC tide_base)
 set(rpc_headers ${CMAKE_SOURCE_DIR}/libcommon/rpc/include ${CMAKE_SOURCE_DIR}/libcommon/rpc/src
     ${CMAKE_SOURCE_DIR}/libcommon/tls/include)
-target_include_directories(sim_os PRIVATE ${rpc_headers})
+target_include_directories(sim_os PRIVATE ${rpc_headers}
+    $<TARGET_PROPERTY:tide_http,INTERFACE_INCLUDE_DIRECTORIES>)
 # The fortified longjmp() refuses to change stacks.
 target_compile_options(sim_os PRIVATE -O2 -U_FORTIFY_SOURCE -D_GNU_SOURCE)
 add_library(sim_image OBJECT image/image.c)

@@ -1,29 +1,90 @@
 #include "cluster.h"
 
+#include "tide/base/assert.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define SEEDS "n0:9095,n1:9095,n2:9095"
+#define SETTINGS_MAX 48
+#define SETTING_BYTES 128
 #define POLL_US (500 * SIM_MS)
 #define REQUEST_US (6 * SIM_SECOND)
 
 int ingester_count;
-static struct tide_buf settings;
-static bool uses_zones, has_all_roles, is_supervised[SIM_MACHINES_MAX];
+static char settings[SETTINGS_MAX][SETTING_BYTES]; /* KEY=VALUE. An empty one ends them. */
+static bool uses_zones, has_all_roles, is_single, is_supervised[SIM_MACHINES_MAX];
 
-/* ---- Processes ---- */
+/* ---- Settings ---- */
 
 void cluster_configure(const char *format, ...)
 {
-    char setting[256];
+    char setting[SETTING_BYTES];
     va_list arguments;
+    size_t place = 0;
 
     va_start(arguments, format);
     vsnprintf(setting, sizeof(setting), format, arguments);
     va_end(arguments);
     sim_log("%s", setting);
-    tide_buf_printf(&settings, " --set %s", setting);
+    while (settings[place][0] != '\0' &&
+           strncmp(settings[place], setting, strcspn(setting, "=") + 1) != 0)
+        place++;
+    TIDE_ASSERT(place + 1 < SETTINGS_MAX);
+    memcpy(settings[place], setting, strlen(setting) + 1);
+}
+
+void cluster_change_setting(const char *setting)
+{
+    const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;
+
+    cluster_configure("%s", setting);
+    if (is_single) {
+        cluster_stop(cluster_entry(), sim_terminate);
+        cluster_start(cluster_entry());
+    }
+    while (!is_single && cluster_command("set %s", setting) != 0) {
+        if (sim_now() > deadline_us)
+            sim_fail("%s cannot be set", setting);
+        sim_sleep(SIM_SECOND);
+    }
+    cluster_await_stable();
+}
+
+void cluster_append_settings(const char *prefix, struct tide_buf *out)
+{
+    for (size_t i = 0; settings[i][0] != '\0'; i++)
+        if (strncmp(settings[i], prefix, strlen(prefix)) == 0)
+            tide_buf_printf(out, " --set %s", settings[i]);
+}
+
+/* ---- Processes ---- */
+
+bool cluster_is_single(void)
+{
+    return is_single;
+}
+
+struct sim_machine *cluster_entry(void)
+{
+    return is_single ? &sim_machines[0] : GATEWAY;
+}
+
+static void append_membership(const struct sim_machine *machine, struct tide_buf *line)
+{
+    /* A clone has no gateway, so it needs all roles to serve requests. */
+    const bool is_all = has_all_roles || machine->network == NETWORK_CLONE;
+
+    tide_buf_str(line, " --seeds " SEEDS);
+    if (machine == GATEWAY) {
+        tide_buf_str(line, " --target distributor,querier");
+        return;
+    }
+    tide_buf_printf(line, " --target %s --advertise %s:9095", is_all ? "all" : "ingester",
+                    machine->name);
+    if (uses_zones)
+        tide_buf_printf(line, " --zone z%d", atoi(machine->name + strlen("n")) % 3);
 }
 
 void cluster_start(struct sim_machine *machine)
@@ -32,15 +93,10 @@ void cluster_start(struct sim_machine *machine)
 
     if (machine->is_running)
         return;
-    tide_buf_str(&line, "run --data-dir /simulated --seeds " SEEDS);
-    if (machine == GATEWAY)
-        tide_buf_str(&line, " --target distributor,querier");
-    else
-        tide_buf_printf(&line, " --target %s --advertise %s:9095",
-                        has_all_roles ? "all" : "ingester", machine->name);
-    if (uses_zones && machine != GATEWAY)
-        tide_buf_printf(&line, " --zone z%td", (machine - sim_machines) % 3);
-    tide_buf_slice(&line, tide_buf_view(&settings));
+    tide_buf_str(&line, "run --data-dir /simulated");
+    if (!is_single)
+        append_membership(machine, &line);
+    cluster_append_settings("", &line);
     tide_buf_byte(&line, '\0');
     sim_log("start %s", machine->name);
     sim_exec(machine, (const char *)line.ptr);
@@ -89,6 +145,7 @@ void cluster_create(int ingesters, bool has_zones)
 {
     const int64_t sync_us = SIM_MS << sim_between(0, 5);
 
+    is_single = ingesters == 1;
     uses_zones = has_zones;
     has_all_roles = sim_one_in(4);
     for (int i = 0; i < SIM_MACHINES_MAX; i++) {
@@ -101,11 +158,14 @@ void cluster_create(int ingesters, bool has_zones)
     }
     snprintf(GATEWAY->name, sizeof(GATEWAY->name), "gateway");
     snprintf(CONSOLE->name, sizeof(CONSOLE->name), "console");
+    snprintf(READER->name, sizeof(READER->name), "reader");
+    READER->network = NETWORK_READER;
     /* These metrics would be most of the load, and come from the real machine. */
     cluster_configure("self_scrape.interval=0s");
     cluster_configure("http.admin=on");
     sim_spawn(supervise, NULL);
-    cluster_start(GATEWAY);
+    if (!is_single)
+        cluster_start(GATEWAY);
     while (ingester_count < ingesters) {
         cluster_start(&sim_machines[ingester_count++]);
         sim_sleep(sim_between(0, 200 * SIM_MS));
@@ -140,19 +200,19 @@ int cluster_command(const char *format, ...)
 
 /* ---- HTTP ---- */
 
-struct response cluster_request(struct sim_machine *machine, const char *tenant, const char *path,
-                                const char *body, int64_t timeout_us)
+struct response cluster_request(struct sim_machine *machine, const struct request *request,
+                                int64_t timeout_us)
 {
     struct response response = {.text = "no response"};
     struct tide_buf out = {0}, in = {0};
 
     /* In HTTP/1.0 a response has no chunks, and ends with the connection. */
     tide_buf_printf(&out, "%s %s HTTP/1.0\r\nHost: localhost\r\nX-Scope-OrgID: %s\r\n",
-                    body == NULL ? "GET" : "POST", path, tenant);
-    if (body != NULL)
-        tide_buf_printf(&out, "Content-Type: %s\r\nContent-Length: %zu\r\n",
-                        body[0] == '{' ? "application/json" : "text/plain", strlen(body));
-    tide_buf_printf(&out, "\r\n%s", body == NULL ? "" : body);
+                    request->method == NULL ? "GET" : request->method, request->path,
+                    request->tenant);
+    tide_buf_printf(&out, "%sContent-Length: %zu\r\n\r\n",
+                    request->headers == NULL ? "" : request->headers, request->body.len);
+    tide_buf_slice(&out, request->body);
     if (sim_exchange(machine, tide_buf_view(&out), timeout_us, &in) && in.len > 0) {
         const char *text;
 
@@ -170,7 +230,8 @@ struct response cluster_request(struct sim_machine *machine, const char *tenant,
 const json_t *cluster_get(const char *tenant, const char *path)
 {
     static json_t *last;
-    const struct response response = cluster_request(GATEWAY, tenant, path, NULL, REQUEST_US);
+    const struct request request = {.tenant = tenant, .path = path};
+    const struct response response = cluster_request(cluster_entry(), &request, REQUEST_US);
 
     json_decref(last);
     last = response.json;
@@ -182,11 +243,12 @@ const json_t *cluster_status(void)
     return cluster_get("operator", "/api/v1/status/cluster");
 }
 
-static void await_success(struct sim_machine *machine, const char *path, const char *body)
+static void await_success(struct sim_machine *machine, const char *method, const char *path)
 {
+    const struct request request = {.tenant = "operator", .method = method, .path = path};
+
     for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;; sim_sleep(POLL_US)) {
-        const struct response response =
-            cluster_request(machine, "operator", path, body, RECOVERY_US_MAX);
+        const struct response response = cluster_request(machine, &request, RECOVERY_US_MAX);
 
         json_decref(response.json);
         if (response.status / 100 == 2)
@@ -196,15 +258,20 @@ static void await_success(struct sim_machine *machine, const char *path, const c
     }
 }
 
+void cluster_post(const char *path)
+{
+    sim_log("POST %s", path);
+    await_success(cluster_entry(), "POST", path);
+}
+
 void cluster_compact(void)
 {
-    sim_log("compact");
-    await_success(GATEWAY, "/api/v1/admin/compact?wait=true", "");
+    cluster_post("/api/v1/admin/compact?wait=true");
 }
 
 void cluster_await_ready(struct sim_machine *machine)
 {
-    await_success(machine, "/-/ready", NULL);
+    await_success(machine, "GET", "/-/ready");
 }
 
 bool cluster_has_alarm(const char *name)
@@ -221,8 +288,10 @@ bool cluster_has_alarm(const char *name)
 void cluster_await_stable(void)
 {
     for (int i = 0; i < SIM_MACHINES_MAX; i++)
-        if (is_supervised[i])
+        if (is_supervised[i] && sim_machines[i].network == NETWORK_ORIGINAL)
             cluster_await_ready(&sim_machines[i]);
+    if (is_single)
+        return;
     for (const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;; sim_sleep(2 * POLL_US)) {
         const json_t *status = cluster_status();
 

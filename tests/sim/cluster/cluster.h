@@ -8,9 +8,12 @@
 #include <jansson.h>
 
 /* The first machines are ingesters. The gateway is a distributor and querier. */
-#define INGESTERS_MAX (SIM_MACHINES_MAX - 2)
+#define INGESTERS_MAX (SIM_MACHINES_MAX - 3)
 #define GATEWAY (&sim_machines[INGESTERS_MAX])
 #define CONSOLE (&sim_machines[INGESTERS_MAX + 1])
+#define READER (&sim_machines[INGESTERS_MAX + 2])
+/* Other installations that use the same buckets have their own networks. */
+enum network { NETWORK_ORIGINAL, NETWORK_CLONE, NETWORK_READER };
 /* For everything that needs no more than a healthy cluster. */
 #define RECOVERY_US_MAX (3 * SIM_MINUTE)
 
@@ -19,8 +22,16 @@ extern int ingester_count;
 
 /* Adds KEY=VALUE to the configuration of all processes that start from now on. */
 void cluster_configure(const char *format, ...) TIDE_PRINTF(1, 2);
-/* Starts the gateway and at least three ingesters, and waits until they are stable. */
+/* Changes a setting of a running cluster, and of the processes that start from now on. */
+void cluster_change_setting(const char *setting);
+/* Appends the options for the configured keys that begin with a prefix. */
+void cluster_append_settings(const char *prefix, struct tide_buf *out);
+/* Starts the gateway and at least three ingesters, and waits until they are stable. One ingester
+ * stands for a single process, which has no gateway. */
 void cluster_create(int ingesters, bool has_zones);
+bool cluster_is_single(void);
+/* Returns the machine to which clients send their requests. */
+struct sim_machine *cluster_entry(void);
 struct sim_machine *cluster_random_ingester(void);
 
 /* Starts the process of a machine, unless it runs. It must not exit by itself, unless its disk has
@@ -34,10 +45,18 @@ struct response {
     json_t *json;   /* The caller owns it. NULL if the body is not JSON. */
     char text[400]; /* The beginning of the body. */
 };
-/* Sends GET, or POST if there is a body. */
-struct response cluster_request(struct sim_machine *machine, const char *tenant, const char *path,
-                                const char *body, int64_t timeout_us);
-/* Returns `data` of a response of the gateway, or NULL. It is valid until the next call returns. */
+struct request {
+    const char *tenant;
+    const char *method; /* NULL: GET. */
+    const char *path;
+    const char *headers; /* NULL, or lines that end with CRLF. */
+    struct tide_slice body;
+};
+struct response cluster_request(struct sim_machine *machine, const struct request *request,
+                                int64_t timeout_us);
+/* Repeats a POST without a body until it succeeds. */
+void cluster_post(const char *path);
+/* Returns `data` of a response, or NULL. It is valid until the next call returns. */
 const json_t *cluster_get(const char *tenant, const char *path);
 const json_t *cluster_status(void);
 /* Runs `tidemark cluster`, and returns its exit status. */

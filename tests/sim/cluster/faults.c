@@ -1,7 +1,9 @@
 #include "faults.h"
 
 #include "cluster.h"
-#include "workload.h"
+#include "model.h"
+#include "requests.h"
+#include "stores.h"
 
 #include <inttypes.h>
 
@@ -36,7 +38,7 @@ static void *operate(void *context)
     const int64_t shard = random_shard(), deadline_us = sim_now() + RECOVERY_US_MAX;
     const char *node = cluster_random_ingester()->name, *other = cluster_random_ingester()->name;
 
-    switch (sim_between(0, 7)) {
+    switch (cluster_is_single() ? -1 : sim_between(0, 7)) {
     case 0:
         cluster_command("transfer-leader %" PRId64 " %s:9095", shard, node);
         break;
@@ -127,7 +129,7 @@ static void set_clock(struct sim_machine *machine)
 {
     static const struct sim_machine *chosen;
 
-    if (chosen == NULL && machine != GATEWAY)
+    if (chosen == NULL && machine != cluster_entry())
         chosen = machine;
     if (machine == chosen)
         machine->clock_offset_us = sim_between(-30 * SIM_DAY, 30 * SIM_DAY);
@@ -163,8 +165,28 @@ static const struct fault *inject(struct sim_machine *machine)
         fault->inject(machine);
     else
         machine->disk_fault = fault->disk;
+    /* On local disks, the deletion delay yields to the need for space. */
+    if (fault->disk == SIM_DISK_FULL && !stores_have_hot_bucket())
+        model_forget_restorable();
     sim_log("fault of %s: %s; cut off from %#x", machine->name, fault->name, machine->cut_off);
     return fault;
+}
+
+void faults_disturb_s3(void)
+{
+    const enum sim_s3_fault fault =
+        sim_one_in(2) ? SIM_S3_FLAKY : (enum sim_s3_fault)sim_between(1, SIM_S3_FAULTS - 1);
+    const bool is_for_all = sim_one_in(2);
+
+    sim_log("fault %d of S3, for %s machines", fault, is_for_all ? "all" : "some");
+    for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
+        machine->s3_fault = is_for_all || sim_one_in(2) ? fault : SIM_S3_HEALTHY;
+}
+
+void faults_heal_s3(void)
+{
+    for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
+        machine->s3_fault = SIM_S3_HEALTHY;
 }
 
 static void heal(struct sim_machine *machine)
@@ -205,10 +227,12 @@ void faults_inject_one(void)
 
 void faults_inject_many(int64_t duration_us)
 {
-    workload_expect_service(false);
+    requests_expect_service(false);
     for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
-        struct sim_machine *machine = sim_one_in(10) ? GATEWAY : cluster_random_ingester();
+        struct sim_machine *machine = sim_one_in(10) ? cluster_entry() : cluster_random_ingester();
 
+        if (stores_have_bucket() && sim_one_in(3))
+            faults_disturb_s3();
         if (operations_running < 2 && !sim_one_in(3))
             start_operation(machine);
         if (sim_one_in(8)) {
@@ -222,13 +246,35 @@ void faults_inject_many(int64_t duration_us)
         for (int i = 0; i < ingester_count; i++)
             if (!sim_one_in(3))
                 heal(&sim_machines[i]);
-        heal(GATEWAY);
+        heal(cluster_entry());
+        if (sim_one_in(2))
+            faults_heal_s3();
         sim_sleep(sim_between(0, 2 * SIM_SECOND));
     }
     for (int i = 0; i < ingester_count; i++)
         heal(&sim_machines[i]);
+    faults_heal_s3();
     settle();
-    workload_expect_service(true);
+    requests_expect_service(true);
+}
+
+void faults_fill_disks(void)
+{
+    const struct request compact = {"operator", "POST", "/api/v1/admin/compact?wait=true",
+                                    .headers = NULL};
+
+    requests_expect_service(false);
+    json_decref(cluster_request(cluster_entry(), &compact, SIM_MS << sim_between(5, 10)).json);
+    sim_log("the disks of all ingesters are full");
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].disk_fault = SIM_DISK_FULL;
+    if (!stores_have_hot_bucket())
+        model_forget_restorable();
+    faults_pass_time(SIM_MINUTE);
+    for (int i = 0; i < ingester_count; i++)
+        heal(&sim_machines[i]);
+    settle();
+    requests_expect_service(true);
 }
 
 void faults_replace(struct sim_machine *machine)
@@ -243,13 +289,18 @@ void faults_replace(struct sim_machine *machine)
     cluster_await_ready(machine);
 }
 
-void faults_fast_forward(int64_t duration_us)
+void faults_pass_time(int64_t duration_us)
 {
-    workload_expect_service(false);
+    requests_expect_service(false);
     for (const int64_t end_us = sim_now() + duration_us; sim_now() < end_us;) {
         sim_suspend(SUSPEND_US);
         sim_sleep(sim_between(2 * SIM_SECOND, 4 * SIM_SECOND));
     }
+}
+
+void faults_fast_forward(int64_t duration_us)
+{
+    faults_pass_time(duration_us);
     cluster_await_stable();
-    workload_expect_service(true);
+    requests_expect_service(true);
 }

@@ -10,11 +10,20 @@ void faults_inject_one(void);
 /* Gives any machines any faults and runs operations for a time, during which the cluster need not
  * serve. Returns when it is stable again. */
 void faults_inject_many(int64_t duration_us);
+/* Fills the disks of all ingesters during a compaction, for a quarter of an hour. Returns when the
+ * cluster is stable again. */
+void faults_fill_disks(void);
 /* Replaces an ingester with an empty machine of the same name, and waits until that is ready. */
 void faults_replace(struct sim_machine *machine);
 /* Splits a random shard, and waits for that. */
 void faults_split(void);
-/* Lets time pass quickly: all machines are suspended for minutes, and run for seconds, in turns. */
+/* Lets time pass quickly: all machines are suspended for minutes, and run for seconds, in turns.
+ * From then on the cluster need not serve. */
+void faults_pass_time(int64_t duration_us);
+/* Does the same, and returns when the cluster is stable and must serve again. */
 void faults_fast_forward(int64_t duration_us);
+/* Gives some or all machines a fault of their requests to S3, and ends all such faults. */
+void faults_disturb_s3(void);
+void faults_heal_s3(void);
 
 #endif

@@ -13,9 +13,11 @@
 
 /* Ends a thread that loops without taking a lock. */
 #define CPU_SECONDS_MAX 600
+#define JOBS_MAX 256
 
 static const char usage[] =
-    "Usage: sim_cluster [--first SEED] [--seeds COUNT] [--scenario NAME] [--verbose]\n";
+    "Usage: sim_cluster [--first SEED] [--seeds COUNT] [--scenario NAME] [--jobs COUNT]\n"
+    "                   [--fail-fast] [--verbose]\n";
 
 static const struct scenario *scenario_of(long seed)
 {
@@ -52,71 +54,131 @@ static void run(long seed, const struct scenario *scenario)
     fflush(stdout);
 }
 
-/* Prints the last line of the run, and returns whether it has passed. */
-static bool run_in_child(long seed, const struct scenario *scenario)
-{
-    FILE *output = tmpfile();
-    char line[2048] = "no output\n";
-    int status = -1;
-    const pid_t child = output == NULL ? -1 : fork();
+/* A seed that runs in another process. */
+struct child {
+    pid_t pid; /* 0: this place is free. */
+    long seed;
+    const struct scenario *scenario;
+    FILE *output;
+};
+static struct child children[JOBS_MAX];
 
-    if (child < 0) {
+static void start_child(long seed, const struct scenario *scenario)
+{
+    struct child *child = children;
+
+    while (child->pid != 0)
+        child++;
+    *child = (struct child){.seed = seed, .scenario = scenario, .output = tmpfile()};
+    child->pid = child->output == NULL ? -1 : fork();
+    if (child->pid < 0) {
         perror("sim_cluster");
         _exit(2);
     }
-    if (child == 0) {
-        dup2(fileno(output), STDOUT_FILENO);
+    if (child->pid == 0) {
+        dup2(fileno(child->output), STDOUT_FILENO);
         run(seed, scenario);
         _exit(0);
     }
-    waitpid(child, &status, 0);
-    rewind(output);
-    while (fgets(line, sizeof(line), output) != NULL)
+}
+
+/* Waits for the next child that ends, prints its last line, and returns whether it has passed. */
+static bool await_child(void)
+{
+    struct child *child = children;
+    char line[2048] = "no output\n";
+    int status = -1;
+    const pid_t pid = wait(&status);
+
+    while (child->pid != pid)
+        child++;
+    rewind(child->output);
+    while (fgets(line, sizeof(line), child->output) != NULL)
         continue;
-    fclose(output);
-    printf("seed %-5ld %-20s %s", seed, scenario->name, line);
+    fclose(child->output);
+    printf("seed %-5ld %-20s %s", child->seed, child->scenario->name, line);
     fflush(stdout);
+    child->pid = 0;
     return status == 0;
+}
+
+struct options {
+    const struct scenario *scenario; /* NULL: each seed has its own. */
+    long first, count, jobs;
+    bool is_verbose, fails_fast;
+};
+
+static const struct scenario *scenario_for(const struct options *options, long seed)
+{
+    return options->scenario != NULL ? options->scenario : scenario_of(seed);
+}
+
+/* Returns whether all seeds have passed. */
+static bool run_all(const struct options *options)
+{
+    long started = 0, ended = 0, failures = 0;
+
+    do {
+        while (started < options->count && started - ended < options->jobs &&
+               !(options->fails_fast && failures > 0)) {
+            const long seed = options->first + started++;
+
+            start_child(seed, scenario_for(options, seed));
+        }
+        failures += !await_child();
+        ended++;
+    } while (ended < started || (ended < options->count && !(options->fails_fast && failures > 0)));
+    printf("%ld of %ld seeds have failed\n", failures, ended);
+    return failures == 0;
+}
+
+/* Returns whether the arguments are valid. */
+static bool parse(int argc, char **argv, struct options *out)
+{
+    static const struct option known[] = {{"first", required_argument, NULL, 'f'},
+                                          {"seeds", required_argument, NULL, 'n'},
+                                          {"scenario", required_argument, NULL, 's'},
+                                          {"jobs", required_argument, NULL, 'j'},
+                                          {"fail-fast", no_argument, NULL, 'x'},
+                                          {"verbose", no_argument, NULL, 'v'},
+                                          {0}};
+
+    for (int option; (option = getopt_long(argc, argv, "", known, NULL)) != -1;) {
+        if (option == 'f')
+            out->first = atol(optarg);
+        else if (option == 'n')
+            out->count = atol(optarg);
+        else if (option == 'j')
+            out->jobs = atol(optarg) < JOBS_MAX ? atol(optarg) : JOBS_MAX;
+        else if (option == 'x')
+            out->fails_fast = true;
+        else if (option == 'v')
+            out->is_verbose = true;
+        else if (option == 's')
+            for (out->scenario = scenarios;
+                 out->scenario->name != NULL && strcmp(out->scenario->name, optarg) != 0;)
+                out->scenario++;
+        else
+            return false;
+    }
+    return optind == argc && out->first >= 1 && out->count >= 1 && out->jobs >= 1 &&
+           !(out->is_verbose && out->count > 1) &&
+           (out->scenario == NULL || out->scenario->name != NULL);
 }
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"first", required_argument, NULL, 'f'},
-                                            {"seeds", required_argument, NULL, 'n'},
-                                            {"scenario", required_argument, NULL, 's'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {0}};
-    const struct scenario *named = NULL;
-    long first = 1, count = 1, failures = 0;
-    bool is_verbose = false, is_valid = true;
+    struct options options = {.first = 1, .count = 1, .jobs = 1};
+    bool has_passed = true;
 
-    for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
-        if (option == 'f')
-            first = atol(optarg);
-        else if (option == 'n')
-            count = atol(optarg);
-        else if (option == 'v')
-            is_verbose = true;
-        else if (option == 's')
-            for (named = scenarios; named->name != NULL && strcmp(named->name, optarg) != 0;)
-                named++;
-        else
-            is_valid = false;
-    }
-    if (!is_valid || optind < argc || first < 1 || count < 1 || (is_verbose && count > 1) ||
-        (named != NULL && named->name == NULL)) {
+    if (!parse(argc, argv, &options)) {
         fputs(usage, stderr);
         return 2;
     }
-    for (long seed = first; seed < first + count; seed++) {
-        const struct scenario *scenario = named != NULL ? named : scenario_of(seed);
-
-        if (is_verbose) /* In this process, for a debugger. */
-            run(seed, scenario);
-        else
-            failures += !run_in_child(seed, scenario);
-    }
-    printf("%ld of %ld seeds have failed\n", failures, count);
+    if (options.is_verbose) /* In this process, for a debugger. */
+        run(options.first, scenario_for(&options, options.first));
+    else
+        has_passed = run_all(&options);
     fflush(stdout);
-    _exit(failures > 0); /* The images have registered destructors of state that is gone. */
+    _exit(!has_passed); /* The images have registered destructors of state that is gone. */
 }

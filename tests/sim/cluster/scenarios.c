@@ -2,47 +2,15 @@
 
 #include "cluster.h"
 #include "faults.h"
+#include "history.h"
+#include "queries.h"
+#include "resources.h"
 #include "workload.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#define KIB INT64_C(1024)
-#define MIB (1024 * KIB)
-
-/* ---- Resources ---- */
-
-static const struct {
-    const char *name;
-    int64_t max;   /* For one machine, in any scenario. */
-    int64_t noise; /* So much growth over a month is no sign of a leak. */
-} resources[SIM_RESOURCES] = {
-    [SIM_HEAP_BYTES] = {"bytes of memory", 128 * MIB, MIB},
-    [SIM_THREADS] = {"threads", 128, 4},
-    [SIM_DESCRIPTORS] = {"file descriptors", 256, 8},
-    [SIM_STREAMS] = {"RPC streams", 128, 8},
-    [SIM_DISK_BYTES] = {"bytes on disk", 128 * MIB, 16 * MIB}, /* A segment of the WAL. */
-    [SIM_INODES] = {"files", 1024, 16},
-};
-
-/* Checks the bounds, and raises peaks[] to the largest usage of a machine. */
-static void check_resources(int64_t peaks[SIM_RESOURCES])
-{
-    for (enum sim_resource resource = 0; resource < SIM_RESOURCES; resource++) {
-        int64_t largest = 0;
-
-        for (const struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++) {
-            const int64_t used = sim_usage(machine, resource);
-
-            if (used > resources[resource].max)
-                sim_fail("%s has %" PRId64 " %s", machine->name, used, resources[resource].name);
-            largest = used > largest ? used : largest;
-        }
-        sim_log("at most %" PRId64 " %s", largest, resources[resource].name);
-        if (largest > peaks[resource])
-            peaks[resource] = largest;
-    }
-}
+#define MIB (INT64_C(1024) * 1024)
 
 /* ---- Shared steps ---- */
 
@@ -64,24 +32,28 @@ static void add_random_clients(void)
     const int64_t interval_us = sim_one_in(4) ? 2 * SIM_SECOND : 700 * SIM_MS;
 
     for (int i = 0; i < 3; i++) {
-        struct client client = {.is_logs = i == 2,
+        struct client client = {.kind = i == 2 ? CLIENT_LINES : CLIENT_SAMPLES,
                                 .series = (int)sim_between(1, i == 0 ? 30 : 5),
                                 .padding_bytes = sim_one_in(3) ? 500 : 0,
                                 .lifetime_us = sim_one_in(2) ? SIM_MINUTE : 0,
-                                .interval_us = interval_us};
+                                .interval_us = interval_us,
+                                .uses_remote_write = sim_one_in(2),
+                                .late_us = sim_one_in(2) ? SIM_DAY : 0,
+                                .choices = i == 1 ? 4 : 0,
+                                .deletes = i == 1 || sim_one_in(3)};
 
         snprintf(client.tenant, sizeof(client.tenant), "tenant-%d", i % 2);
         workload_add(client, sim_between(SIM_HOUR, 3 * SIM_DAY), 4);
     }
 }
 
-static void check_all(void)
+void scenario_check_all(void)
 {
     int64_t peaks[SIM_RESOURCES] = {0};
 
     workload_verify();
-    check_resources(peaks);
-    if (cluster_command("digest") != 0)
+    resources_check(peaks);
+    if (!cluster_is_single() && cluster_command("digest") != 0)
         sim_fail("the replicas differ");
 }
 
@@ -93,7 +65,7 @@ static void single_faults(void)
     add_random_clients();
     faults_inject_one();
     faults_inject_one();
-    check_all();
+    scenario_check_all();
 }
 
 static void many_faults(void)
@@ -101,15 +73,15 @@ static void many_faults(void)
     create_random_cluster((int)sim_between(3, 5));
     add_random_clients();
     faults_inject_many(30 * SIM_SECOND);
-    check_all();
+    scenario_check_all();
 }
 
 /* The low rate of repair stands for a large disk. */
 static void rolling_replacement(void)
 {
     const int64_t pause_us = sim_between(0, 1) * 2 * SIM_SECOND;
-    const struct client archive = {"archive", .is_logs = true, .series = 4, .padding_bytes = 20000,
-                                   .interval_us = SIM_HOUR};
+    const struct client archive = {"archive", .kind = CLIENT_LINES, .series = 4,
+                                   .padding_bytes = 20000, .interval_us = SIM_HOUR};
 
     cluster_configure("storage.repair_rate_limit=64KiB");
     cluster_configure("shards=%" PRId64, sim_between(1, 3));
@@ -124,14 +96,14 @@ static void rolling_replacement(void)
         sim_sleep(pause_us);
     }
     cluster_await_stable();
-    check_all();
+    scenario_check_all();
 }
 
 /* A tenant uses two thirds of its size, all in one stream, while its shards are split. */
 static void retention(void)
 {
-    const struct client lines = {"tenant-0", .is_logs = true, .series = 1, .padding_bytes = 1000,
-                                 .interval_us = 20 * SIM_MINUTE};
+    const struct client lines = {"tenant-0", .kind = CLIENT_LINES, .series = 1,
+                                 .padding_bytes = 1000, .interval_us = 20 * SIM_MINUTE};
     const struct client samples = {"tenant-0", .series = 30, .interval_us = SIM_SECOND,
                                    .retention_us = 2 * SIM_DAY};
 
@@ -146,7 +118,7 @@ static void retention(void)
     faults_fast_forward(2 * SIM_HOUR);
     faults_inject_many(5 * SIM_SECOND);
     faults_fast_forward(2 * SIM_HOUR);
-    check_all();
+    scenario_check_all();
 }
 
 /* Six ingesters in three zones use 70 % of their memory, and one dies. The other one of its zone
@@ -197,7 +169,7 @@ static void repair_without_memory(void)
  * has no faults after the first month, so that a leak can add up. */
 static void ninety_days(void)
 {
-    const struct client *samples, *lines;
+    struct client *samples, *lines;
     int64_t peaks[3][SIM_RESOURCES] = {{0}};
 
     cluster_configure("retention=30d");
@@ -212,7 +184,7 @@ static void ninety_days(void)
         workload_add((struct client){"tenant-0", .series = 20, .lifetime_us = 3 * SIM_DAY,
                                      .interval_us = 15 * SIM_MINUTE, .retention_us = 30 * SIM_DAY},
                      0, 1);
-    lines = workload_add((struct client){"tenant-1", .is_logs = true, .series = 3,
+    lines = workload_add((struct client){"tenant-1", .kind = CLIENT_LINES, .series = 3,
                                          .lifetime_us = SIM_DAY, .interval_us = 30 * SIM_MINUTE,
                                          .retention_us = 7 * SIM_DAY},
                          0, 1);
@@ -221,33 +193,36 @@ static void ninety_days(void)
 
         faults_fast_forward((day + 1) * SIM_DAY - sim_now());
         sim_log("day %d", day + 1);
-        check_resources(peaks[day / 30]);
+        resources_check(peaks[day / 30]);
         workload_verify();
         /* Downsampled sums are exact for whole hours. */
         hour_us = sim_wall() / SIM_HOUR * SIM_HOUR;
-        workload_verify_range(samples, (hour_us - 46 * SIM_DAY + 2 * SIM_HOUR) / SIM_MS,
-                              (hour_us - SIM_DAY) / SIM_MS);
+        queries_verify_range(samples, (hour_us - 46 * SIM_DAY + 2 * SIM_HOUR) / SIM_MS,
+                             (hour_us - SIM_DAY) / SIM_MS);
         if (day == 10 || day == 25)
             faults_split();
         else if (sim_one_in(10))
             faults_replace(&sim_machines[sim_between(day < 30 ? 0 : 1, 2)]);
     }
     /* A block covers up to 14 days, and is deleted as a whole. */
-    workload_verify_deleted(samples, (46 + 15) * SIM_DAY);
-    workload_verify_deleted(lines, (7 + 15) * SIM_DAY);
-    for (int i = 0; i < SIM_RESOURCES; i++)
-        if (peaks[2][i] > peaks[1][i] + peaks[1][i] / 10 + resources[i].noise)
-            sim_fail("the %s have grown from %" PRId64 " to %" PRId64 " in the third month",
-                     resources[i].name, peaks[1][i], peaks[2][i]);
+    queries_verify_expired(samples, (46 + 15) * SIM_DAY);
+    queries_verify_expired(lines, (7 + 15) * SIM_DAY);
+    resources_check_growth(peaks[1], peaks[2]);
     faults_inject_many(SIM_MINUTE);
-    check_all();
+    scenario_check_all();
 }
 
 const struct scenario scenarios[] = {
-    {"single-faults", single_faults, 18},
-    {"many-faults", many_faults, 14},
-    {"rolling-replacement", rolling_replacement, 3},
-    {"retention", retention, 4},
+    {"single-faults", single_faults, 6},
+    {"many-faults", many_faults, 6},
+    {"rolling-replacement", rolling_replacement, 1},
+    {"retention", retention, 1},
+    {"history", history_ordinary, 5},
+    {"all-disks-lost", history_all_disks_lost, 5},
+    {"rollback", history_rollback, 5},
+    {"clone", history_clone, 4},
+    {"recover", history_recover, 4},
+    {"upgrade", history_upgrade, 3},
     {"repair-without-memory", repair_without_memory, 0},
     {"ninety-days", ninety_days, 0},
     {0},

@@ -10,4 +10,7 @@ struct scenario {
 /* Ends with a row of zeros. */
 extern const struct scenario scenarios[];
 
+/* Checks the data of all clients, the resources, and that the replicas are equal. */
+void scenario_check_all(void);
+
 #endif

@@ -1,241 +1,193 @@
 #include "workload.h"
 
-#include "cluster.h"
+#include "queries.h"
+#include "writes.h"
 
 #include "tide/base/assert.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
+#define POLL_US (100 * SIM_MS)
 
-#define CLIENTS_MAX 16
-#define OUTAGE_US_MAX (10 * SIM_SECOND)
-#define ATTEMPT_US (3 * SIM_SECOND)
-#define RETRY_US (200 * SIM_MS)
-
-struct batch {
-    int64_t time_ms;
-    int64_t sum;
+/* What the writing thread of a client remembers. */
+struct writer {
+    struct client *client;
+    /* The times of the deletions that were repeated. An attempt that is still on its way would
+     * delete late samples there, so none are written. */
+    struct tide_buf avoided; /* struct deletion */
+    int64_t first_uid;       /* Dashboards below it are left alone, for the same reason. */
+    bool must_delete, is_deleting;
 };
 
-static struct client clients[CLIENTS_MAX];
-static size_t client_count;
-static int64_t expected_since_us;
+static struct writer writers[CLIENTS_MAX];
+static bool holds_deletions, holds_changes;
 
-void workload_expect_service(bool is_expected)
+static int64_t random_time_ms(const struct client *client)
 {
-    expected_since_us = is_expected ? sim_now() : SIM_NEVER;
+    /* Half of the choices fall on the oldest items, which are far apart, and are in blocks. */
+    const int64_t count = (int64_t)client->item_count, oldest = 16 * (int64_t)client->series;
+
+    return client->items[sim_between(0, (sim_one_in(2) && oldest < count ? oldest : count) - 1)]
+        .time_ms;
 }
 
-static int64_t batch_count(const struct client *client)
+/* ---- Changes ---- */
+
+static bool is_free(const struct writer *writer, int64_t time_ms)
 {
-    return (int64_t)(client->batches.len / sizeof(struct batch));
+    const struct deletion *avoided = (const void *)writer->avoided.ptr;
+
+    for (size_t i = 0; i < writer->avoided.len / sizeof(*avoided); i++)
+        if (time_ms >= avoided[i].min_ms && time_ms <= avoided[i].max_ms)
+            return false;
+    for (size_t i = 0; i < writer->client->item_count; i++)
+        if (writer->client->items[i].time_ms == time_ms)
+            return false;
+    return true;
 }
 
-static struct batch batch_at(const struct client *client, int64_t index)
+/* Returns the present time, or now and then an earlier one: in the heads, or among the blocks. */
+static int64_t next_time_ms(const struct writer *writer)
 {
-    return ((const struct batch *)(const void *)client->batches.ptr)[index];
+    const struct client *client = writer->client;
+    const int64_t now_ms = sim_wall() / SIM_MS;
+    int64_t late_ms;
+
+    if (client->late_us == 0 || !sim_one_in(6))
+        return now_ms;
+    late_ms = (sim_one_in(2) ? now_ms : random_time_ms(client)) - sim_between(1, 10000);
+    return now_ms - late_ms < client->late_us / SIM_MS && is_free(writer, late_ms) ? late_ms
+                                                                                   : now_ms;
 }
 
-/* Retries as Prometheus does. Returns the body of the response that has succeeded. */
-static json_t *request(const struct client *client, const char *path, const char *body)
+/* Deletes around a random item: mostly its series, and for a second or up to a few days. */
+static void delete_items(struct writer *writer)
 {
-    const char *kind = body == NULL ? "query" : "write";
+    struct client *client = writer->client;
+    const int64_t time_ms = random_time_ms(client), now_ms = sim_wall() / SIM_MS;
+    const int64_t span_ms = sim_one_in(3) ? 2 * SIM_DAY / SIM_MS : 10000;
+    struct deletion deletion = {-1, time_ms - sim_between(0, span_ms),
+                                time_ms + sim_between(0, span_ms)};
 
-    for (const int64_t start_us = sim_now();; sim_sleep(RETRY_US)) {
-        /* A query gets the time to go on to other replicas by itself. */
-        const struct response response = cluster_request(GATEWAY, client->tenant, path, body,
-                                                         body == NULL ? OUTAGE_US_MAX : ATTEMPT_US);
-        const int64_t since_us = start_us > expected_since_us ? start_us : expected_since_us;
+    if (deletion.max_ms >= now_ms)
+        deletion.max_ms = now_ms - 1;
+    for (size_t i = 0; span_ms > 10000 && i < client->item_count; i++)
+        if (client->items[i].time_ms == time_ms && (deletion.series < 0 || sim_one_in(2)))
+            deletion.series = client->items[i].series;
+    if (client->choices > 0 && sim_one_in(3)) /* Without blocks, even its head is removed. */
+        deletion = (struct deletion){-1, now_ms - 100 * SIM_DAY / SIM_MS, now_ms - 1};
+    if (writes_delete(client, &deletion))
+        tide_buf_add(&writer->avoided, &deletion, sizeof(deletion));
+    queries_verify_some(client, deletion.min_ms, deletion.max_ms);
+}
 
-        if (sim_now() - since_us >= OUTAGE_US_MAX)
-            sim_fail("no service for 10 s: a %s of %s: %d %s", kind, client->tenant,
-                     response.status, response.text);
-        if (response.status / 100 == 2 && (body != NULL || response.json != NULL))
-            return response.json;
-        if (response.status / 100 == 4 && response.status != 429 && response.status != 408)
-            sim_fail("a %s of %s is rejected: %d %s", kind, client->tenant, response.status,
-                     response.text);
-        sim_log("a %s of %s is retried: %d %s", kind, client->tenant, response.status,
-                response.text);
-        json_decref(response.json);
+static void change_dashboard(struct writer *writer)
+{
+    struct client *client = writer->client;
+    const int64_t uid = writer->first_uid + sim_between(0, client->series - 1);
+    const bool deletes = sim_one_in(4);
+    bool was_repeated = deletes && writes_delete_dashboard(client, uid);
+
+    /* An older copy of the disks may say that there is no such dashboard, and adopt it later. */
+    if (!deletes || !queries_results_are_expected())
+        was_repeated |= writes_put_dashboard(client, uid);
+    if (was_repeated)
+        writer->first_uid += client->series;
+}
+
+static void change(struct writer *writer)
+{
+    struct client *client = writer->client;
+    const bool is_dashboards = client->kind == CLIENT_DASHBOARDS;
+    const bool deletes =
+        is_dashboards || writer->must_delete || (client->deletes && sim_one_in(20));
+
+    if (deletes && !holds_deletions) {
+        writer->is_deleting = true;
+        (is_dashboards ? change_dashboard : delete_items)(writer);
+        writer->is_deleting = writer->must_delete = false;
+    } else if (!is_dashboards) {
+        const int64_t time_ms = next_time_ms(writer);
+
+        writes_send_batch(client, time_ms);
+        if (sim_one_in(2)) /* A stale read is most likely now. */
+            queries_verify_some(client, time_ms, time_ms);
     }
-}
-
-/* ---- Writes ---- */
-
-/* The next two append an item, and return what it adds to the sum. */
-static int64_t add_sample(const struct client *client, int64_t series, int64_t time_ms,
-                          struct tide_buf *body)
-{
-    const int64_t value = sim_between(1, 1000000);
-
-    tide_buf_printf(body, "m{id=\"%0*" PRId64 "\"} %" PRId64 " %" PRId64 "\n",
-                    client->padding_bytes, series, value, time_ms);
-    return value;
-}
-
-static int64_t add_line(const struct client *client, int64_t stream, int64_t time_ms,
-                        struct tide_buf *body)
-{
-    const int64_t len = client->padding_bytes + sim_between(1, 100);
-
-    tide_buf_printf(body,
-                    "%s{\"stream\":{\"job\":\"m\",\"id\":\"%" PRId64 "\"},\"values\":[[\"%" PRId64
-                    "000000\",\"",
-                    body->len == 0 ? "{\"streams\":[" : ",", stream, time_ms);
-    for (int64_t i = 0; i < len; i++)
-        tide_buf_byte(body, (uint8_t)sim_between('a', 'z'));
-    tide_buf_str(body, "\"]]}");
-    return len;
-}
-
-static void write_batch(struct client *client, int64_t time_us)
-{
-    const int64_t first =
-        client->lifetime_us == 0 ? 0 : time_us / (client->lifetime_us / client->series);
-    struct batch batch = {.time_ms = time_us / SIM_MS};
-    struct tide_buf body = {0};
-
-    for (int64_t i = first; i < first + client->series; i++)
-        batch.sum += (client->is_logs ? add_line : add_sample)(client, i, batch.time_ms, &body);
-    tide_buf_str(&body, client->is_logs ? "]}" : "");
-    tide_buf_byte(&body, '\0');
-    client->batches_sent++;
-    json_decref(request(client, client->is_logs ? "/loki/api/v1/push" : "/api/v1/import/prometheus",
-                        (const char *)body.ptr));
-    tide_buf_deinit(&body);
-    tide_buf_add(&client->batches, &batch, sizeof(batch));
-}
-
-/* ---- Queries ---- */
-
-static int64_t value_of(const json_t *point)
-{
-    return point == NULL ? 0 : (int64_t)atof(json_string_value(json_array_get(point, 1)));
-}
-
-/* Sums are pushed down to the ingesters. Raw samples take another path, through the querier. */
-static int64_t query_sum(const struct client *client, int64_t from_ms, int64_t to_ms, bool is_raw)
-{
-    const char *start = client->is_logs ? "/loki/api/v1/query?query=sum(bytes_over_time({job=\"m\"}"
-                        : is_raw        ? "/api/v1/query?query=((m"
-                                        : "/api/v1/query?query=sum(sum_over_time(m";
-    const json_t *result;
-    json_t *response;
-    char path[256];
-    int64_t sum = 0;
-
-    snprintf(path, sizeof(path),
-             client->is_logs ? "%s[%" PRId64 "ms]))&time=%" PRId64 "%03d000000"
-                             : "%s[%" PRId64 "ms]))&time=%" PRId64 ".%03d",
-             start, to_ms - from_ms, to_ms / 1000, (int)(to_ms % 1000));
-    response = request(client, path, NULL);
-    result = json_object_get(json_object_get(response, "data"), "result");
-    for (size_t i = 0; i < json_array_size(result); i++) {
-        const json_t *points = json_object_get(json_array_get(result, i), "values");
-
-        sum += value_of(json_object_get(json_array_get(result, i), "value"));
-        for (size_t k = 0; k < json_array_size(points); k++)
-            sum += value_of(json_array_get(points, k));
-    }
-    json_decref(response);
-    return sum;
-}
-
-static void verify(const struct client *client, int64_t from_ms, int64_t to_ms, bool is_raw,
-                   int64_t retention_us)
-{
-    const int64_t found = query_sum(client, from_ms, to_ms, is_raw);
-    int64_t written = 0, expired = 0;
-
-    for (int64_t i = batch_count(client); i-- > 0 && batch_at(client, i).time_ms > from_ms;) {
-        const struct batch batch = batch_at(client, i);
-
-        if (batch.time_ms > to_ms)
-            continue;
-        written += batch.sum;
-        /* This happens during the query. The second is for the error of the clocks. */
-        if (retention_us != 0 && batch.time_ms * SIM_MS < sim_wall() + SIM_SECOND - retention_us)
-            expired += batch.sum;
-    }
-    if (found > written || found < written - expired)
-        sim_fail("wrong result: the %s of %s in (%" PRId64 ", %" PRId64 "] add up to %" PRId64
-                 ", not %" PRId64,
-                 client->is_logs ? "lines" : "samples", client->tenant, from_ms, to_ms, found,
-                 written);
-}
-
-void workload_verify_range(const struct client *client, int64_t from_ms, int64_t to_ms)
-{
-    verify(client, from_ms, to_ms, false, 0);
-}
-
-static void verify_batches(const struct client *client, int64_t first, int64_t last)
-{
-    while (client->retention_us != 0 && first <= last &&
-           batch_at(client, first).time_ms * SIM_MS < sim_wall() - client->retention_us)
-        first++;
-    if (first <= last)
-        verify(client, batch_at(client, first).time_ms - 1, batch_at(client, last).time_ms,
-               (last - first + 1) * client->series < 100 && sim_one_in(2), client->retention_us);
-}
-
-void workload_verify(void)
-{
-    for (size_t i = 0; i < client_count; i++) {
-        const int64_t sent = clients[i].batches_sent;
-
-        while (batch_count(&clients[i]) < sent)
-            sim_sleep(RETRY_US);
-        verify_batches(&clients[i], 0, sent - 1);
-    }
-}
-
-void workload_verify_deleted(const struct client *client, int64_t age_us)
-{
-    const int64_t from_ms = batch_at(client, 0).time_ms - 1, to_ms = (sim_wall() - age_us) / SIM_MS;
-
-    TIDE_ASSERT(from_ms < to_ms);
-    if (query_sum(client, from_ms, to_ms, false) != 0)
-        sim_fail("%s has items that are older than %" PRId64 " days", client->tenant,
-                 age_us / SIM_DAY);
 }
 
 /* ---- Threads ---- */
 
 static void *write_forever(void *context)
 {
-    for (struct client *client = context;;) {
-        sim_sleep(sim_between(2 * SIM_MS, 2 * client->interval_us));
-        write_batch(client, sim_wall());
-        if (sim_one_in(2)) /* A stale read is most likely now. */
-            verify_batches(client, batch_count(client) - 1, batch_count(client) - 1);
+    for (struct writer *writer = context;;) {
+        sim_sleep(sim_between(2 * SIM_MS, 2 * writer->client->interval_us));
+        if (!holds_changes)
+            change(writer);
     }
     return context;
 }
 
 static void *query_forever(void *context)
 {
-    for (const struct client *client = context;;) {
-        int64_t first;
+    for (struct client *client = context;;) {
+        int64_t time_ms;
 
         sim_sleep(sim_between(0, 8 * client->interval_us));
-        first = sim_between(0, batch_count(client) - 1);
-        verify_batches(client, first, sim_one_in(2) ? first : batch_count(client) - 1);
+        time_ms = random_time_ms(client);
+        queries_verify_some(client, time_ms, sim_one_in(2) ? time_ms : sim_wall() / SIM_MS);
     }
     return context;
 }
 
 struct client *workload_add(struct client client, int64_t history_us, int history_batches)
 {
-    struct client *added = &clients[client_count++];
+    struct writer *writer = &writers[model_client_count];
 
-    TIDE_ASSERT(client_count <= CLIENTS_MAX && history_batches > 0);
-    *added = client;
-    for (int left = history_batches; left > 0; left--)
-        write_batch(added, sim_wall() - history_us / history_batches * left);
-    sim_spawn(write_forever, added);
-    sim_spawn(query_forever, added);
-    return added;
+    TIDE_ASSERT(model_client_count < CLIENTS_MAX && history_batches > 0);
+    writer->client = &model_clients[model_client_count++];
+    *writer->client = client;
+    for (int left = history_batches; left > 0; left--) {
+        if (client.kind == CLIENT_DASHBOARDS)
+            (void)writes_put_dashboard(writer->client, writer->first_uid++);
+        else
+            writes_send_batch(writer->client,
+                              (sim_wall() - history_us / history_batches * left) / SIM_MS);
+    }
+    sim_spawn(write_forever, writer);
+    /* While a shard has no leader, the list of dashboards may be stale. */
+    if (client.kind != CLIENT_DASHBOARDS)
+        sim_spawn(query_forever, writer->client);
+    return writer->client;
+}
+
+void workload_hold_deletions(bool is_held)
+{
+    holds_deletions = is_held;
+    for (size_t i = 0; is_held && i < model_client_count; i++)
+        while (writers[i].is_deleting)
+            sim_sleep(POLL_US);
+}
+
+void workload_hold_changes(bool is_held)
+{
+    holds_changes = is_held;
+}
+
+void workload_await_deletions(void)
+{
+    TIDE_ASSERT(!holds_deletions);
+    for (size_t i = 0; i < model_client_count; i++)
+        writers[i].must_delete = model_clients[i].deletes;
+    for (size_t i = 0; i < model_client_count; i++)
+        while (writers[i].must_delete)
+            sim_sleep(POLL_US);
+}
+
+void workload_verify(void)
+{
+    for (size_t i = 0; i < model_client_count; i++) {
+        struct client *client = &model_clients[i];
+
+        for (const int64_t begun = client->requests_begun; client->requests_ended < begun;)
+            sim_sleep(POLL_US);
+        queries_verify_all(client);
+    }
 }

@@ -234,3 +234,46 @@ void sim_disk_replace(struct sim_machine *machine)
         inode_free(inode);
     *disk = (struct disk){0};
 }
+
+/* ---- Snapshots ---- */
+
+/* Returns the copy of an inode, and makes it at the first call. Hard links share one copy. */
+static struct inode *copy_inode(const struct inode *from, struct disk *to)
+{
+    struct inode *copy;
+
+    EACH (inode, made, to->inodes)
+        if (made->number == from->number)
+            return made;
+    copy = inode_new(to, from->is_directory);
+    copy->number = from->number;
+    copy->modified_us = from->modified_us;
+    copy->hole_bytes = from->hole_bytes;
+    inode_write(copy, 0, from->data.ptr, from->data.len);
+    inode_sync(copy);
+    EACH (entry, entry, from->entries)
+        set_entry(copy, entry->name, copy_inode(entry->inode, to));
+    return copy;
+}
+
+static void copy_disk(const struct disk *from, struct disk *to)
+{
+    TIDE_ASSERT(to->root == NULL);
+    to->root = copy_inode(from->root, to);
+    to->root->links = 1;
+    to->last_number = from->last_number;
+}
+
+struct disk *sim_disk_snapshot(const struct sim_machine *machine)
+{
+    struct disk *snapshot = os_new(sizeof(*snapshot));
+
+    copy_disk(disk_of(machine), snapshot);
+    return snapshot;
+}
+
+void sim_disk_restore(struct sim_machine *machine, const struct disk *snapshot)
+{
+    sim_disk_replace(machine);
+    copy_disk(snapshot, &disks[machine - sim_machines]);
+}

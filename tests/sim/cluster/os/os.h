@@ -5,7 +5,7 @@
 
 #include "tide/base/slice.h"
 
-#define SIM_MACHINES_MAX 9
+#define SIM_MACHINES_MAX 10
 #define SIM_MS INT64_C(1000)
 #define SIM_SECOND (1000 * SIM_MS)
 #define SIM_MINUTE (60 * SIM_SECOND)
@@ -22,17 +22,33 @@ enum sim_disk_fault {
     SIM_DISK_FULL
 };
 
+/* What happens to the requests of a machine to the S3 server. */
+enum sim_s3_fault {
+    SIM_S3_HEALTHY,
+    SIM_S3_FLAKY,  /* Each request may meet one of the faults below, or get an error status. */
+    SIM_S3_SLOW,   /* A request takes seconds. */
+    SIM_S3_DOWN,   /* Connections are refused. */
+    SIM_S3_SILENT, /* Requests are carried out, but the responses are lost. */
+    SIM_S3_LATE,   /* The client sees an error, and the server gets the request later. */
+    SIM_S3_FAULTS
+};
+
 /* A machine has a disk and at most one process. */
 struct sim_machine {
     char name[16];   /* Its host name. */
     bool is_running; /* It has a process. */
     int exit_status; /* Of the last process; 128 + SIGKILL after sim_kill(). */
 
+    /* Scenarios may change these while there is no process. */
+    int network;        /* Machines reach only those of their network, and the S3 server. */
+    bool is_one_behind; /* The program supports all format levels but the last. */
+
     /* Scenarios may change these at any time. */
     bool is_paused;
     bool is_stuck;    /* The threads of Raft groups block. */
     uint32_t cut_off; /* Bit i: no packets pass between this machine and sim_machines[i]. */
     enum sim_disk_fault disk_fault;
+    enum sim_s3_fault s3_fault;
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
     int64_t ballast_bytes;   /* The process sees this as resident memory, besides its heap. */
@@ -72,6 +88,10 @@ void sim_kill(struct sim_machine *machine);
 void sim_power_off(struct sim_machine *machine);
 /* Empties the disk of a machine without a process. */
 void sim_disk_replace(struct sim_machine *machine);
+/* Returns a copy of a disk with all that was written to it, as a snapshot of a volume has it. */
+struct disk *sim_disk_snapshot(const struct sim_machine *machine);
+/* Gives a machine without a process a copy of a snapshot as its disk. */
+void sim_disk_restore(struct sim_machine *machine, const struct disk *snapshot);
 /* Returns just after the process has created, renamed or removed a file, or at the deadline. */
 void sim_await_directory_change(struct sim_machine *machine, int64_t deadline_us);
 /* Breaks about half of the streams and calls of a machine. */
@@ -92,5 +112,29 @@ int64_t sim_usage(const struct sim_machine *machine, enum sim_resource resource)
  * the server has closed the connection in time. Partitions do not affect it. */
 bool sim_exchange(struct sim_machine *machine, struct tide_slice request, int64_t timeout_us,
                   struct tide_buf *response);
+
+/* ---- The S3 server. Every bucket exists. A key is BUCKET/NAME. ---- */
+
+#define SIM_S3_ENDPOINT "http://s3"
+
+struct sim_object {
+    char *key;
+    struct tide_buf bytes;
+    int64_t modified_us; /* Unix time. */
+    int network;         /* That of the machine that has written it. */
+};
+/* Returns NULL if there is no such object. The result is valid until other threads run. */
+const struct sim_object *sim_s3_find(const char *key);
+
+/* Sees each change of the server. The functions do not wait. */
+struct sim_s3_observer {
+    /* Is called after a write. `previous` is the content that it has replaced, or NULL. */
+    void (*written)(const struct sim_object *object, const struct tide_buf *previous);
+    /* Is called before a machine of this network deletes an object. */
+    void (*deleting)(const struct sim_object *object, int network);
+};
+void sim_s3_observe(const struct sim_s3_observer *observer);
+/* Waits until the server has got all requests that SIM_S3_LATE has delayed. */
+void sim_s3_await_late_requests(void);
 
 #endif

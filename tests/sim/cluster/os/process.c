@@ -2,6 +2,7 @@
 #include "../image/image.h"
 #include "disk_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/memory_limit.h"
 
 #include <signal.h>
@@ -203,10 +204,16 @@ static ssize_t sim_getrandom(void *out, size_t len, unsigned flags)
 }
 REPLACE(getrandom);
 
-/* The only variable makes libevent use poll(). */
+/* The first variable makes libevent use poll(). The S3 server accepts any keys. */
 static char *sim_getenv(const char *name)
 {
-    return strcmp(name, "EVENT_NOEPOLL") == 0 ? "1" : NULL;
+    static const char *const variables[] = {"EVENT_NOEPOLL", "AWS_ACCESS_KEY_ID",
+                                            "AWS_SECRET_ACCESS_KEY"};
+
+    for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++)
+        if (strcmp(name, variables[i]) == 0)
+            return "1";
+    return NULL;
 }
 REPLACE(getenv);
 
@@ -249,6 +256,12 @@ static struct tide_memory_use sim_tide_memory_use(void)
     return (struct tide_memory_use){.resident = bytes, .address = bytes};
 }
 REPLACE(tide_memory_use);
+
+static uint32_t sim_tide_format_supported(void)
+{
+    return os_process->machine->is_one_behind ? TIDE_FORMAT_LAST - 1 : TIDE_FORMAT_LAST;
+}
+REPLACE(tide_format_supported);
 
 /* ---- The log is written at once, so that a killed process loses no line ---- */
 

@@ -190,8 +190,10 @@ static enum tide_err sim_tide_rpc_channel_new(struct tide_rpc_env *env, const ch
 
     (void)env;
     *out = sim_calloc(1, sizeof(**out));
+    /* A name that only another network has is resolved, too, but its machine never responds. */
     for (size_t i = 0; i < SIM_MACHINES_MAX; i++)
-        if (tide_slice_eq(host, tide_slice_str(sim_machines[i].name)))
+        if (tide_slice_eq(host, tide_slice_str(sim_machines[i].name)) &&
+            ((*out)->machine == NULL || sim_machines[i].network == os_process->machine->network))
             (*out)->machine = &sim_machines[i];
     if ((*out)->machine == NULL && host.len > 0) /* A channel through a proxy has no address. */
         sim_fail("no machine has the address \"%s\"", address);

@@ -34,6 +34,8 @@ static struct sim_machine *machine_of(const struct tide_rpc_env *env)
 
 static bool is_cut(const struct tide_rpc_env *a, const struct tide_rpc_env *b)
 {
+    if (machine_of(a)->network != machine_of(b)->network)
+        return true;
     return a != b &&
            ((machine_of(a)->cut_off >> (b - envs) | machine_of(b)->cut_off >> (a - envs)) & 1) != 0;
 }

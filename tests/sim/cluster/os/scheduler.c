@@ -87,8 +87,15 @@ void os_trace(const void *bytes, size_t len)
 
 static void print(const char *prefix, const char *format, va_list arguments)
 {
-    printf("%10.3f %-8s %s", (double)now_us / SIM_SECOND,
-           os_process == NULL ? "==" : os_process->machine->name, prefix);
+    char name[32] = "==";
+
+    /* A clone has the name of its original, in another network. */
+    if (os_process != NULL && os_process->machine->network != 0)
+        snprintf(name, sizeof(name), "%s/%d", os_process->machine->name,
+                 os_process->machine->network);
+    else if (os_process != NULL)
+        snprintf(name, sizeof(name), "%s", os_process->machine->name);
+    printf("%10.3f %-8s %s", (double)now_us / SIM_SECOND, name, prefix);
     vprintf(format, arguments);
     putchar('\n');
 }

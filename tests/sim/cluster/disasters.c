@@ -1,0 +1,262 @@
+#include "disasters.h"
+
+#include "cluster.h"
+#include "faults.h"
+#include "operations.h"
+#include "queries.h"
+#include "reader.h"
+#include "requests.h"
+#include "stores.h"
+#include "workload.h"
+
+#include <stdio.h>
+
+/* A clone has up to three ingesters, on the last machines. */
+#define CLONES_MAX 3
+#define CLONES (&sim_machines[INGESTERS_MAX - CLONES_MAX])
+
+/* Sends a request to which any response will do. */
+static void try_post(struct sim_machine *machine, const char *tenant, const char *path,
+                     int64_t timeout_us)
+{
+    const struct request request = {.tenant = tenant, .method = "POST", .path = path};
+    const struct response response = cluster_request(machine, &request, timeout_us);
+
+    sim_log("POST %s at %s: %d %s", path, machine->name, response.status, response.text);
+    json_decref(response.json);
+}
+
+/* Returns at a random moment of a flush and its compactions, or without one. */
+static void await_bad_moment(void)
+{
+    if (sim_one_in(3))
+        sim_sleep(sim_between(0, 3 * SIM_SECOND));
+    else
+        try_post(cluster_entry(), "operator", "/api/v1/admin/compact?wait=true",
+                 sim_between(1, SIM_MS << sim_between(3, 11)));
+}
+
+/* Returns when nothing that the stopped processes have sent is on its way any more. */
+static void await_silence(void)
+{
+    sim_sleep(SIM_SECOND);
+    sim_s3_await_late_requests();
+}
+
+/* The gateway stops, too, and gets an empty disk. */
+static void stop_all(void)
+{
+    requests_expect_service(false);
+    for (int i = 0; i < ingester_count; i++)
+        cluster_stop(&sim_machines[i], sim_power_off);
+    cluster_stop(GATEWAY, sim_power_off);
+    sim_disk_replace(GATEWAY);
+    await_silence();
+}
+
+static void start_all(void)
+{
+    for (int i = 0; i < ingester_count; i++)
+        cluster_start(&sim_machines[i]);
+    cluster_start(cluster_entry());
+    cluster_await_stable();
+}
+
+/* ---- Attaching ---- */
+
+/* A new installation refuses reads until it has adopted, so its results always count. */
+static void attach_anew(void)
+{
+    sim_log("disaster: all disks are lost");
+    stop_all();
+    for (int i = 0; i < ingester_count; i++)
+        sim_disk_replace(&sim_machines[i]);
+    model_lose_disks();
+    if (!stores_have_hot_bucket()) /* The marked blocks on the disks are lost. */
+        model_forget_restorable();
+    if (!cluster_is_single())
+        ingester_count = (int)sim_between(3, 4);
+    start_all();
+    requests_expect_service(true);
+}
+
+void disasters_lose_all_disks(void)
+{
+    if (sim_one_in(2))
+        operations_leave_tombstones();
+    await_bad_moment();
+    attach_anew();
+}
+
+/* ---- Older copies ---- */
+
+static void take_snapshots(struct disk *snapshots[INGESTERS_MAX])
+{
+    sim_log("take snapshots of the disks");
+    for (int i = 0; i < ingester_count; i++)
+        snapshots[i] = sim_disk_snapshot(&sim_machines[i]);
+}
+
+/* Changes the history, and may delete the blocks that an older copy lists. */
+static void move_on(void)
+{
+    for (int64_t rounds = sim_between(0, 2); rounds > 0; rounds--) {
+        operations_delete_and_flush();
+        if (sim_one_in(3))
+            operations_undelete();
+        if (sim_one_in(2))
+            faults_pass_time(2 * SIM_HOUR + 30 * SIM_MINUTE);
+    }
+    if (sim_one_in(3))
+        operations_leave_tombstones();
+}
+
+/* A flush begins by adopting the manifests. */
+static void await_adoption(void)
+{
+    stores_flush();
+    queries_expect_results(true);
+    requests_expect_service(true);
+}
+
+void disasters_roll_back(void)
+{
+    struct disk *snapshots[INGESTERS_MAX] = {0};
+    int64_t snapshot_us;
+
+    /* A deletion that is in the snapshot but in no manifest would be applied after all later
+     * writes, and the model does not follow that. */
+    workload_hold_deletions(true);
+    stores_flush();
+    await_bad_moment();
+    snapshot_us = sim_now();
+    take_snapshots(snapshots);
+    workload_hold_deletions(false);
+    requests_expect_service(false);
+    move_on();
+    await_bad_moment();
+    sim_log("disaster: all disks are rolled back");
+    stop_all();
+    for (int i = 0; i < ingester_count; i++)
+        sim_disk_restore(&sim_machines[i], snapshots[i]);
+    queries_expect_results(false);
+    model_roll_back(snapshot_us, !stores_have_hot_bucket());
+    if (!stores_have_hot_bucket())
+        model_forget_restorable();
+    start_all();
+    await_adoption();
+}
+
+/* ---- Clones ---- */
+
+static void start_clone(struct sim_machine *clone, const struct sim_machine *original,
+                        const struct disk *snapshot)
+{
+    snprintf(clone->name, sizeof(clone->name), "%s", original->name);
+    clone->network = NETWORK_CLONE;
+    clone->clock_offset_us = original->clock_offset_us;
+    sim_disk_restore(clone, snapshot);
+    cluster_start(clone);
+}
+
+static void remove_clone(struct sim_machine *clone)
+{
+    cluster_stop(clone, sim_kill);
+    sim_disk_replace(clone);
+    clone->network = NETWORK_ORIGINAL;
+    snprintf(clone->name, sizeof(clone->name), "n%d", (int)(clone - sim_machines));
+}
+
+/* Somebody takes the clone for a staging system, and empties it. */
+static void empty_clone(void)
+{
+    try_post(CLONES, model_clients[0].tenant, "/api/v1/admin/tsdb/delete_series?match[]=m",
+             3 * SIM_SECOND);
+    try_post(CLONES, "operator", "/api/v1/admin/compact?wait=true", 3 * SIM_SECOND);
+    try_post(CLONES, "operator", "/api/v1/admin/blocks/purge", 3 * SIM_SECOND);
+}
+
+void disasters_clone(void)
+{
+    const int count = ingester_count < CLONES_MAX ? ingester_count : CLONES_MAX;
+    struct disk *snapshots[INGESTERS_MAX] = {0};
+
+    if (sim_machines + ingester_count > CLONES)
+        return;
+    take_snapshots(snapshots);
+    requests_expect_service(false);
+    move_on();
+    /* Until the original has answered, the newest manifests are those of the clone. */
+    reader_hold(true);
+    sim_log("disaster: a clone starts");
+    for (int i = 0; i < count; i++)
+        start_clone(&CLONES[i], &sim_machines[i], snapshots[i]);
+    cluster_await_ready(CLONES);
+    empty_clone();
+    faults_fast_forward(2 * SIM_HOUR + 30 * SIM_MINUTE);
+    empty_clone();
+    stores_flush(); /* The clone has not stopped the original. */
+    faults_fast_forward(30 * SIM_MINUTE);
+    for (int i = 0; i < count; i++)
+        remove_clone(&CLONES[i]);
+    stores_flush();
+    reader_hold(false);
+}
+
+/* ---- Recovery from quorum loss ---- */
+
+/* Returns whether `tidemark cluster recover` has recovered all shards. It may need two runs. */
+static bool recover_without_all_but(const struct sim_machine *survivor)
+{
+    struct tide_buf lost = {0};
+    bool has_recovered = false;
+
+    for (int i = 0; i < ingester_count; i++)
+        if (&sim_machines[i] != survivor)
+            tide_buf_printf(&lost, " %s:9095", sim_machines[i].name);
+    for (int runs = 0; runs < 3 && !has_recovered; runs++) {
+        sim_sleep(5 * SIM_SECOND);
+        has_recovered =
+            cluster_command("recover%.*s --force", TIDE_SLICE_ARGS(tide_buf_view(&lost))) == 0;
+    }
+    tide_buf_deinit(&lost);
+    return has_recovered;
+}
+
+void disasters_recover(void)
+{
+    struct sim_machine *survivor = &sim_machines[sim_between(0, 2)]; /* New nodes need a seed. */
+    int64_t current_us;
+
+    workload_hold_deletions(true); /* See disasters_roll_back(). */
+    stores_flush();
+    current_us = sim_now();
+    sim_sleep(2 * SIM_SECOND); /* A follower of a stable cluster is not further behind. */
+    requests_expect_service(false);
+    survivor->cut_off = UINT32_MAX;
+    workload_hold_deletions(false);
+    move_on();
+    await_bad_moment();
+    sim_log("disaster: all ingesters but %s are lost", survivor->name);
+    for (int i = 0; i < ingester_count; i++) {
+        if (&sim_machines[i] == survivor)
+            continue;
+        cluster_stop(&sim_machines[i], sim_power_off);
+        sim_disk_replace(&sim_machines[i]);
+    }
+    await_silence();
+    survivor->cut_off = 0;
+    queries_expect_results(false);
+    model_roll_back(current_us, false);
+    if (ingester_count > 3) /* It lacks some shards. */
+        model_lose_disks();
+    if (!recover_without_all_but(survivor)) {
+        if (ingester_count == 3)
+            sim_fail("the cluster cannot be recovered");
+        /* The survivor may lack the cluster map. Then a new cluster has to attach. */
+        attach_anew();
+        requests_expect_service(false);
+    }
+    start_all();
+    await_adoption();
+}

@@ -1,0 +1,115 @@
+#include "invariants.h"
+
+#include "cluster.h"
+#include "manifests.h"
+
+#include "tide/base/assert.h"
+
+/* An object of a block that some manifest has listed. */
+struct known_block {
+    struct tide_map_node node;
+    const char *key;
+    bool had_final_mark;
+    bool is_garbage;
+};
+static struct tide_map known_blocks;
+
+/* ---- Writes ---- */
+
+static void check_listed(const struct sim_object *manifest, enum bucket bucket,
+                         struct tide_map *list)
+{
+    TIDE_MAP_EACH (struct listed_block, block, list) {
+        struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(block->key));
+
+        if (!manifests_cover(bucket, block))
+            continue;
+        /* The original may delete a block between the listing and the write of a clone. */
+        if (manifest->network == NETWORK_ORIGINAL && block->state <= BLOCK_RESTORABLE &&
+            sim_s3_find(block->key) == NULL)
+            sim_fail("%s lists %s, which does not exist", manifest->key, block->key);
+        if (known == NULL) {
+            known = tide_map_add(&known_blocks, tide_slice_str(block->key), sizeof(*known));
+            TIDE_ASSERT(known != NULL);
+            known->key = strdup(block->key);
+        }
+        known->had_final_mark |= block->state >= BLOCK_FINAL;
+    }
+}
+
+static void check_write(const struct sim_object *object, const struct tide_buf *previous)
+{
+    struct manifest_id id;
+
+    if (object->network == NETWORK_READER)
+        sim_fail("the reader has written %s", object->key);
+    /* A request may be repeated, and the identity is renewed. */
+    if (previous != NULL && !tide_slice_eq(tide_buf_view(previous), tide_buf_view(&object->bytes)))
+        sim_fail("%s was overwritten", object->key);
+    if (!manifests_parse_key(object->key, &id) || !manifests_note(id))
+        return;
+    for (int i = 0; i < SIM_MACHINES_MAX; i++)
+        if (sim_machines[i].is_running && sim_machines[i].is_one_behind)
+            sim_fail("%s was written while %s is one level behind", object->key,
+                     sim_machines[i].name);
+    check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].live);
+    check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].marked);
+}
+
+/* ---- Deletions ---- */
+
+static void check_manifest_deletion(const struct sim_object *object, struct manifest_id id)
+{
+    const struct newest_manifest *newest = &newest_manifests[id.bucket][id.shard];
+
+    if (id.chain == newest->id.chain && id.number >= newest->snapshot_number)
+        sim_fail("%s is deleted, although it is in the newest chain", object->key);
+}
+
+static void check_deletion(const struct sim_object *object, int network)
+{
+    const struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(object->key));
+    const enum block_state state = manifests_state_of(object->key);
+    struct manifest_id id;
+    const bool is_manifest = manifests_parse_key(object->key, &id);
+    const bool is_own_upload = object->network == network && known == NULL && !is_manifest;
+
+    if (network != NETWORK_ORIGINAL && !is_own_upload)
+        sim_fail("a %s deletes %s", network == NETWORK_CLONE ? "clone" : "reader", object->key);
+    if (is_manifest)
+        check_manifest_deletion(object, id);
+    if (strstr(object->key, "/store/identity-") != NULL)
+        sim_fail("the identity %s is deleted", object->key);
+    if (state <= BLOCK_RESTORABLE)
+        sim_fail("%s is deleted, although a newest manifest lists it as %s", object->key,
+                 state == BLOCK_LIVE ? "live" : "restorable");
+    if (known != NULL && !known->had_final_mark)
+        sim_fail("%s is deleted, although no manifest had a final mark for it", object->key);
+}
+
+void invariants_begin(void)
+{
+    static const struct sim_s3_observer observer = {check_write, check_deletion};
+
+    sim_s3_observe(&observer);
+}
+
+/* ---- Garbage ---- */
+
+void invariants_note_garbage(void)
+{
+    TIDE_MAP_EACH (struct known_block, known, &known_blocks) {
+        const enum block_state state =
+            sim_s3_find(known->key) == NULL ? BLOCK_UNLISTED : manifests_state_of(known->key);
+
+        known->is_garbage = state == BLOCK_RESTORABLE || state == BLOCK_FINAL;
+    }
+}
+
+const char *invariants_garbage_left(void)
+{
+    TIDE_MAP_EACH (struct known_block, known, &known_blocks)
+        if (known->is_garbage && sim_s3_find(known->key) != NULL)
+            return known->key;
+    return NULL;
+}

@@ -1,0 +1,21 @@
+/* Checks each change of the buckets against the invariants of docs/design/history.md:
+ *
+ * - No object is overwritten with other content.
+ * - The newest manifest of a shard has its whole chain, and each block that it lists as live or
+ *   restorable exists, and is not deleted.
+ * - A block that a manifest has listed is deleted only after one had a final mark for it.
+ * - A clone deletes only its own unpublished uploads, and a reader changes nothing.
+ * - No manifest is written while a process runs that does not know them. */
+#ifndef SIM_INVARIANTS_H
+#define SIM_INVARIANTS_H
+
+#include "os/os.h"
+
+void invariants_begin(void);
+
+/* Remembers the objects that the newest manifests list, but only with marks. */
+void invariants_note_garbage(void);
+/* Returns the key of one of those that still exists, or NULL. */
+const char *invariants_garbage_left(void);
+
+#endif

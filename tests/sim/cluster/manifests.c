@@ -1,0 +1,156 @@
+#include "manifests.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/proto/proto.h"
+#include "tide/signal/block_name.h"
+
+#include "history.pb-c.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define MAGIC "TIDEMNFT"
+
+struct newest_manifest newest_manifests[BUCKETS][MANIFEST_SHARDS_MAX];
+static const char *const bucket_names[BUCKETS] = {"hot", "cold"};
+
+bool manifests_parse_key(const char *key, struct manifest_id *out)
+{
+    out->bucket = strncmp(key, "cold/", strlen("cold/")) == 0 ? BUCKET_COLD : BUCKET_HOT;
+    return sscanf(strchr(key, '/'), "/store/manifests/%u/%" SCNu64 "-%" SCNx64, &out->shard,
+                  &out->number, &out->chain) == 3;
+}
+
+static const struct sim_object *find(struct manifest_id id, const char *suffix)
+{
+    char key[KEY_BYTES];
+
+    snprintf(key, sizeof(key), "%s/store/manifests/%u/%020" PRIu64 "-%016" PRIx64 ".%s",
+             bucket_names[id.bucket], id.shard, id.number, id.chain, suffix);
+    return sim_s3_find(key);
+}
+
+static void put_block(struct tide_map *list, const History__Block *message)
+{
+    const struct tide_slice name = tide_proto_slice(message->entry->name);
+    struct listed_block *block = tide_map_get(list, name);
+    struct tide_block_name target;
+
+    if (block == NULL)
+        block = tide_map_add(list, name, sizeof(*block));
+    TIDE_ASSERT(block != NULL);
+    (void)tide_block_name_target(name, &target);
+    block->state = (enum block_state)message->state;
+    block->index = message->entry->index;
+    block->bucket = tide_block_name_is_cold(name) ? BUCKET_COLD : BUCKET_HOT;
+    snprintf(block->key, sizeof(block->key), "%s/%s", bucket_names[block->bucket], target.text);
+}
+
+static void apply_changes(struct tide_map *list, ProtobufCBinaryData bytes,
+                          struct tide_arena *arena)
+{
+    enum tide_err err;
+    const History__Changes *changes =
+        tide_proto_read(&history__changes__descriptor, tide_proto_slice(bytes), arena, &err);
+
+    if (changes == NULL)
+        sim_fail("the changes in a manifest are malformed");
+    for (size_t i = 0; i < changes->n_blocks; i++)
+        put_block(list, changes->blocks[i]);
+    for (size_t i = 0; i < changes->n_removed_blocks; i++) {
+        struct listed_block *block =
+            tide_map_get(list, tide_proto_slice(changes->removed_blocks[i]));
+
+        if (block == NULL)
+            sim_fail("a manifest removes a block that its chain does not have");
+        tide_map_remove(list, &block->node);
+        tide_mem_free(block);
+    }
+}
+
+static void apply(struct newest_manifest *newest, const struct sim_object *object)
+{
+    const struct tide_slice message = {object->bytes.ptr + strlen(MAGIC),
+                                       object->bytes.len / 2 - strlen(MAGIC) - sizeof(uint32_t)};
+    struct tide_arena *arena;
+    enum tide_err err;
+    const History__Manifest *manifest =
+        tide_proto_read_new(&history__manifest__descriptor, message, &arena, &err);
+
+    if (manifest == NULL)
+        sim_fail("%s is malformed", object->key);
+    apply_changes(&newest->live, manifest->live, arena);
+    apply_changes(&newest->marked, manifest->marked, arena);
+    tide_arena_free(arena);
+}
+
+static void read_chain(struct newest_manifest *newest, struct manifest_id last)
+{
+    struct manifest_id id = last;
+
+    while (find(id, "delta") != NULL)
+        id.number--;
+    if (find(id, "snapshot") == NULL)
+        sim_fail("the newest chain of shard %u in the %s bucket lacks manifest %" PRIu64, id.shard,
+                 bucket_names[id.bucket], id.number);
+    newest->snapshot_number = id.number;
+    tide_map_clear(&newest->live, tide_mem_free);
+    tide_map_clear(&newest->marked, tide_mem_free);
+    apply(newest, find(id, "snapshot"));
+    for (id.number++; id.number <= last.number; id.number++)
+        apply(newest, find(id, "delta"));
+}
+
+bool manifests_note(struct manifest_id id)
+{
+    struct newest_manifest *newest;
+
+    TIDE_ASSERT(id.shard < MANIFEST_SHARDS_MAX);
+    newest = &newest_manifests[id.bucket][id.shard];
+    if (id.number < newest->id.number ||
+        (id.number == newest->id.number && id.chain <= newest->id.chain))
+        return false;
+    if (id.chain == newest->id.chain && id.number == newest->id.number + 1)
+        apply(newest, find(id, "delta"));
+    else
+        read_chain(newest, id);
+    newest->id = id;
+    return true;
+}
+
+bool manifests_cover(enum bucket bucket, const struct listed_block *block)
+{
+    return bucket == BUCKET_HOT || block->bucket == BUCKET_COLD;
+}
+
+static enum block_state lowest_state(struct tide_map *list, enum bucket bucket, const char *key,
+                                     enum block_state lowest)
+{
+    TIDE_MAP_EACH (struct listed_block, block, list)
+        if (block->state < lowest && manifests_cover(bucket, block) && strcmp(block->key, key) == 0)
+            lowest = block->state;
+    return lowest;
+}
+
+enum block_state manifests_state_of(const char *key)
+{
+    enum block_state lowest = BLOCK_UNLISTED;
+
+    for (enum bucket bucket = 0; bucket < BUCKETS; bucket++) {
+        for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++) {
+            lowest = lowest_state(&newest_manifests[bucket][shard].live, bucket, key, lowest);
+            lowest = lowest_state(&newest_manifests[bucket][shard].marked, bucket, key, lowest);
+        }
+    }
+    return lowest;
+}
+
+void manifests_print(void)
+{
+    for (enum bucket bucket = 0; bucket < BUCKETS; bucket++)
+        for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++)
+            TIDE_MAP_EACH (struct listed_block, block, &newest_manifests[bucket][shard].live)
+                sim_log("the %s manifest of shard %u lists %s with index %" PRIu64,
+                        bucket_names[bucket], shard, block->key, block->index);
+}

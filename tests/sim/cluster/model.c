@@ -1,0 +1,197 @@
+#include "model.h"
+
+#include "tide/base/mem.h"
+
+/* A request that has failed may still take effect for this long, for example after a pause. */
+#define REPEATED_US (3 * SIM_MINUTE)
+/* A shard's uptime advances in steps, and each suspension is one. So a mark may seem older. */
+#define UPTIME_ERROR_US (40 * SIM_MINUTE)
+
+#define EACH_ITEM(item)                                                                            \
+    for (struct client *owner = model_clients; owner < model_clients + model_client_count;         \
+         owner++)                                                                                  \
+        for (struct item *item = owner->items; item < owner->items + owner->item_count; item++)
+
+struct client model_clients[CLIENTS_MAX];
+size_t model_client_count;
+static int64_t stored_since_us, published_since_us, deletion_delay_us;
+
+static void set(struct item *item, enum presence presence)
+{
+    item->presence = presence;
+    item->changed_us = sim_now();
+}
+
+/* Gives up all that is known about an item. */
+static void forget(struct item *item)
+{
+    set(item, ITEM_UNCERTAIN);
+    item->stored_us = SIM_NEVER;
+    item->restorable_us = 0;
+}
+
+enum presence model_expectation(const struct item *item, int64_t since_us)
+{
+    return item->changed_us >= since_us ? ITEM_UNCERTAIN : item->presence;
+}
+
+bool model_is_expired(const struct client *client, const struct item *item)
+{
+    /* The second is for the error of the clocks. */
+    return client->retention_us != 0 &&
+           item->time_ms * SIM_MS < sim_wall() + SIM_SECOND - client->retention_us;
+}
+
+/* ---- Requests of a client ---- */
+
+void model_add(struct client *client, int64_t series, int64_t time_ms, int64_t weight)
+{
+    if (tide_mem_grow((void **)&client->items, &client->item_capacity, client->item_count + 1,
+                      sizeof(struct item)) != TIDE_OK)
+        sim_fail("out of memory");
+    client->items[client->item_count++] = (struct item){.time_ms = time_ms,
+                                                        .series = series,
+                                                        .weight = weight,
+                                                        .stored_us = SIM_NEVER,
+                                                        .is_in_request = true};
+}
+
+void model_end_write(struct client *client, size_t first, bool was_repeated)
+{
+    for (size_t i = first; i < client->item_count; i++) {
+        struct item *item = &client->items[i];
+
+        set(item, ITEM_PRESENT);
+        item->is_in_request = false;
+        item->repeated_us = was_repeated ? sim_now() + REPEATED_US : 0;
+    }
+}
+
+void model_begin_deletion(struct client *client, size_t count, const struct deletion *deletion)
+{
+    for (struct item *item = client->items; item < client->items + count; item++) {
+        if (item->time_ms < deletion->min_ms || item->time_ms > deletion->max_ms ||
+            (deletion->series >= 0 && item->series != deletion->series) ||
+            item->presence == ITEM_ABSENT)
+            continue;
+        /* Only what was in blocks can be undeleted. */
+        if (item->presence == ITEM_PRESENT && item->stored_us != SIM_NEVER)
+            item->restorable_us = sim_now() + deletion_delay_us - UPTIME_ERROR_US;
+        item->was_deleted = client->kind != CLIENT_DASHBOARDS;
+        item->is_in_request = true;
+        set(item, ITEM_UNCERTAIN);
+    }
+}
+
+void model_end_deletion(struct client *client, size_t count)
+{
+    for (struct item *item = client->items; item < client->items + count; item++) {
+        if (!item->is_in_request)
+            continue;
+        item->is_in_request = false;
+        if (item->changed_us < item->repeated_us)
+            forget(item);
+        else
+            set(item, ITEM_ABSENT);
+    }
+}
+
+void model_observe(struct item *item, bool is_present, int64_t since_us)
+{
+    if (item->presence == ITEM_UNCERTAIN && !item->is_in_request && item->changed_us < since_us &&
+        item->repeated_us < since_us)
+        set(item, is_present ? ITEM_PRESENT : ITEM_ABSENT);
+}
+
+/* ---- The installation ---- */
+
+void model_store(int64_t since_us)
+{
+    stored_since_us = since_us;
+    EACH_ITEM (item)
+        if (model_expectation(item, since_us) == ITEM_PRESENT && item->stored_us == SIM_NEVER)
+            item->stored_us = sim_now();
+}
+
+int64_t model_stored_since(void)
+{
+    return stored_since_us;
+}
+
+void model_publish_deletions(int64_t since_us)
+{
+    published_since_us = since_us;
+}
+
+int64_t model_published_since(void)
+{
+    return published_since_us;
+}
+
+void model_set_deletion_delay(int64_t delay_us)
+{
+    deletion_delay_us = delay_us;
+}
+
+void model_begin_undelete(void)
+{
+    EACH_ITEM (item)
+        if (item->was_deleted && item->presence != ITEM_PRESENT)
+            set(item, ITEM_UNCERTAIN);
+}
+
+void model_end_undelete(void)
+{
+    EACH_ITEM (item) {
+        if (!item->was_deleted || item->presence == ITEM_PRESENT)
+            continue;
+        if (sim_now() < item->restorable_us)
+            set(item, ITEM_PRESENT);
+        else
+            forget(item);
+        item->restorable_us = 0;
+    }
+}
+
+void model_forget_restorable(void)
+{
+    EACH_ITEM (item)
+        item->restorable_us = 0;
+}
+
+void model_undelete_expired(struct client *client)
+{
+    for (struct item *item = client->items; item < client->items + client->item_count; item++) {
+        if (!model_is_expired(client, item) || item->presence == ITEM_ABSENT)
+            continue;
+        if (item->stored_us == SIM_NEVER)
+            forget(item);
+        item->changed_us = sim_now();
+    }
+    client->retention_us = 0;
+}
+
+static bool is_in_store(const struct item *item)
+{
+    return item->changed_us < stored_since_us ||
+           model_expectation(item, published_since_us) == ITEM_ABSENT;
+}
+
+void model_lose_disks(void)
+{
+    EACH_ITEM (item)
+        if (!is_in_store(item))
+            forget(item);
+}
+
+void model_roll_back(int64_t snapshot_us, bool had_blocks)
+{
+    EACH_ITEM (item) {
+        /* The disks keep what they had, even if it was deleted after the snapshot. */
+        const bool was_on_disks = had_blocks || item->stored_us >= snapshot_us;
+        const bool may_be_back = item->presence != ITEM_PRESENT && was_on_disks;
+
+        if (item->changed_us >= snapshot_us && (!is_in_store(item) || may_be_back))
+            forget(item);
+    }
+}

@@ -1,0 +1,30 @@
+/* Queries whose results are compared with the model. A result differs if an item is lost (P1),
+ * counted twice (P2), not visible yet (P3), deleted before its retention, or back after its
+ * deletion. */
+#ifndef SIM_QUERIES_H
+#define SIM_QUERIES_H
+
+#include "model.h"
+
+/* While this is off, results are not compared: an older copy of the disks answers from what it has
+ * until it has adopted the manifests. It begins as on. */
+void queries_expect_results(bool is_expected);
+bool queries_results_are_expected(void);
+
+/* Checks the items from min_ms to max_ms, both inclusive, in a randomly chosen way. */
+void queries_verify_some(struct client *client, int64_t min_ms, int64_t max_ms);
+/* Checks all items of a client in each way. The model learns the items that it did not know. */
+void queries_verify_all(struct client *client);
+/* Checks all items of all clients at the reader. It has read the manifests after the model had
+ * these two times. */
+void queries_verify_reader(int64_t stored_since_us, int64_t published_since_us);
+/* Checks the sum of the items with from_ms < timestamp <= to_ms, whatever the retention is. */
+void queries_verify_range(struct client *client, int64_t from_ms, int64_t to_ms);
+/* Checks that the client has written items that are older than age_us, and that they are gone. */
+void queries_verify_expired(struct client *client, int64_t age_us);
+
+/* The value of a sample, divided by this, is its index. A line and the title of a dashboard begin
+ * with theirs. */
+#define VALUES_PER_ITEM 1000
+
+#endif

@@ -1,0 +1,126 @@
+#include "reader.h"
+
+#include "cluster.h"
+#include "faults.h"
+#include "manifests.h"
+#include "queries.h"
+
+#define POLL_US (200 * SIM_MS)
+#define POLLS_MAX (RECOVERY_US_MAX / POLL_US)
+/* A suspension lets the requests of a starting process time out, and it exits. */
+#define STARTS_MAX 10
+
+static bool is_reserved;
+
+static void reserve(void)
+{
+    while (is_reserved)
+        sim_sleep(POLL_US);
+    is_reserved = true;
+}
+
+static void start(void)
+{
+    static const char *const prefixes[] = {"blocks.store", "blocks.s3.",   "tiering.store",
+                                           "tiering.s3.",  "self_scrape.", NULL};
+    struct tide_buf line = {0};
+
+    tide_buf_str(&line, "run --data-dir /simulated --set blocks.read_only=true");
+    if (!cluster_is_single()) /* Only a cluster can serve shards that were split. */
+        tide_buf_str(&line, " --seeds reader:9095 --advertise reader:9095"
+                            " --set cluster.replication_factor=1");
+    for (const char *const *prefix = prefixes; *prefix != NULL; prefix++)
+        cluster_append_settings(*prefix, &line);
+    tide_buf_byte(&line, '\0');
+    sim_disk_replace(READER);
+    sim_exec(READER, (const char *)line.ptr);
+    tide_buf_deinit(&line);
+}
+
+static int count_shards_with_manifests(void)
+{
+    int count = 0;
+
+    for (enum bucket bucket = 0; bucket < BUCKETS; bucket++)
+        for (int shard = 0; shard < MANIFEST_SHARDS_MAX; shard++)
+            count += newest_manifests[bucket][shard].id.number > 0;
+    return count;
+}
+
+static void attach(void)
+{
+    const struct request ready = {.tenant = "operator", .path = "/-/ready"};
+    int starts = 0, shard_count = 0;
+
+    sim_log("attach a reader");
+    for (int polls = 0; polls < POLLS_MAX; polls++) {
+        struct response response;
+
+        if (shard_count != count_shards_with_manifests()) /* A reader cannot follow a split. */
+            sim_kill(READER);
+        shard_count = count_shards_with_manifests();
+        if (!READER->is_running && starts++ == STARTS_MAX)
+            sim_fail("the reader exits with status %d", READER->exit_status);
+        if (!READER->is_running)
+            start();
+        sim_sleep(POLL_US);
+        response = cluster_request(READER, &ready, SIM_SECOND);
+        json_decref(response.json);
+        if (response.status == 200)
+            return;
+    }
+    sim_fail("the reader does not become ready");
+}
+
+static void compare_and_stop(int64_t stored_since_us, int64_t published_since_us)
+{
+    queries_verify_reader(stored_since_us, published_since_us);
+    sim_log("the reader agrees with the model");
+    sim_kill(READER);
+    is_reserved = false;
+}
+
+void reader_check(void)
+{
+    int64_t stored_since_us, published_since_us;
+
+    reserve();
+    stored_since_us = model_stored_since();
+    published_since_us = model_published_since();
+    attach();
+    compare_and_stop(stored_since_us, published_since_us);
+}
+
+void reader_check_following(void (*meanwhile)(void))
+{
+    reserve();
+    attach();
+    meanwhile();
+    faults_fast_forward(SIM_MINUTE); /* It looks for new manifests once a minute. */
+    sim_sleep(3 * SIM_SECOND);
+    compare_and_stop(model_stored_since(), 0);
+}
+
+static void *check_forever(void *context)
+{
+    for (;;) {
+        /* Suspensions would end a single long sleep at once. */
+        for (int64_t seconds = sim_between(5, 60); seconds > 0; seconds--)
+            sim_sleep(SIM_SECOND);
+        reader_check();
+    }
+    return context;
+}
+
+void reader_check_at_random(void)
+{
+    sim_spawn(check_forever, NULL);
+}
+
+void reader_hold(bool is_held)
+{
+    if (is_held)
+        reserve();
+    else
+        is_reserved = false;
+}

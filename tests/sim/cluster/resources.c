@@ -1,0 +1,46 @@
+#include "resources.h"
+
+#include "cluster.h"
+
+#include <inttypes.h>
+
+#define MIB (INT64_C(1024) * 1024)
+
+static const struct {
+    const char *name;
+    int64_t max;   /* For one machine, in any scenario. */
+    int64_t noise; /* So much growth over a month is no sign of a leak. */
+} resources[SIM_RESOURCES] = {
+    [SIM_HEAP_BYTES] = {"bytes of memory", 128 * MIB, MIB},
+    [SIM_THREADS] = {"threads", 128, 4},
+    [SIM_DESCRIPTORS] = {"file descriptors", 256, 8},
+    [SIM_STREAMS] = {"RPC streams", 128, 8},
+    [SIM_DISK_BYTES] = {"bytes on disk", 128 * MIB, 16 * MIB}, /* A segment of the WAL. */
+    [SIM_INODES] = {"files", 1024, 16},
+};
+
+void resources_check(int64_t peaks[SIM_RESOURCES])
+{
+    for (enum sim_resource resource = 0; resource < SIM_RESOURCES; resource++) {
+        int64_t largest = 0;
+
+        for (const struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++) {
+            const int64_t used = sim_usage(machine, resource);
+
+            if (used > resources[resource].max)
+                sim_fail("%s has %" PRId64 " %s", machine->name, used, resources[resource].name);
+            largest = used > largest ? used : largest;
+        }
+        sim_log("at most %" PRId64 " %s", largest, resources[resource].name);
+        if (largest > peaks[resource])
+            peaks[resource] = largest;
+    }
+}
+
+void resources_check_growth(const int64_t before[SIM_RESOURCES], const int64_t after[SIM_RESOURCES])
+{
+    for (int i = 0; i < SIM_RESOURCES; i++)
+        if (after[i] > before[i] + before[i] / 10 + resources[i].noise)
+            sim_fail("the %s have grown from %" PRId64 " to %" PRId64 " in a month",
+                     resources[i].name, before[i], after[i]);
+}
