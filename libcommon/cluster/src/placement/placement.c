@@ -150,6 +150,20 @@ static void set_leaving(struct tide__placement *p, struct tide_cluster_replica *
     p->changed = true;
 }
 
+/* Returns whether a recovery has taken the vote from a replica on a removed node. The map has it as
+ * a voter until it is replaced, but no majority of the group includes it. */
+static bool was_lost(const struct tide__placement *p, uint32_t number, uint64_t replica)
+{
+    const Cluster__ShardReport *leader = p->leaders[number].report;
+    const uint32_t node = tide__placement_node_of(p->map, replica);
+    const Cluster__Member *member;
+
+    if (leader == NULL || node == UINT32_MAX || p->map->nodes[node].state != TIDE_NODE_REMOVED)
+        return false;
+    member = tide__placement_member(leader, replica);
+    return member != NULL && !member->voter;
+}
+
 /* Returns whether the shard can do without the replica: a majority of the voters that stay is
  * healthy, as its leader reports. Without such a report no replica leaves. */
 static bool may_leave(const struct tide__placement *p, uint32_t number, uint64_t replica)
@@ -160,7 +174,8 @@ static bool may_leave(const struct tide__placement *p, uint32_t number, uint64_t
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         if (shard->replicas[i].state == TIDE_REPLICA_LEAVING)
             return false; /* One at a time. */
-        if (shard->replicas[i].id == replica || !tide__placement_is_voter(&shard->replicas[i]))
+        if (shard->replicas[i].id == replica || !tide__placement_is_voter(&shard->replicas[i]) ||
+            was_lost(p, number, shard->replicas[i].id))
             continue;
         voters++;
         healthy += tide__placement_healthy(p, number, shard->replicas[i].id);
@@ -223,6 +238,26 @@ static void joining_progress(struct tide__placement *p, uint32_t number)
                 shard->replicas[j].replaced = false;
         }
     }
+}
+
+/* Ends the move of a leaving replica that has become the only survivor of a recovery. */
+static void keep_survivor(struct tide__placement *p, uint32_t number)
+{
+    struct tide_cluster_shard *shard = tide__placement_shard(p, number);
+    const Cluster__ShardReport *leader = p->leaders[number].report;
+    struct tide_cluster_replica *survivor = NULL;
+
+    for (uint32_t i = 0; leader != NULL && i < shard->replica_count; i++) {
+        if (shard->replicas[i].id == leader->replica)
+            survivor = &shard->replicas[i];
+        else if (!was_lost(p, number, shard->replicas[i].id))
+            return;
+    }
+    if (survivor == NULL || (survivor->state != TIDE_REPLICA_LEAVING && !survivor->replaced))
+        return;
+    survivor->state = TIDE_REPLICA_VOTER;
+    survivor->replaced = false;
+    p->changed = true;
 }
 
 /* Drops replicas that have left. This runs before others become LEAVING, since a leader must first
@@ -458,6 +493,7 @@ enum tide_err tide_placement_step(const struct tide_cluster_map *map,
         if (nodes[i].report != NULL)
             begun_progress(p, nodes[i].report);
     for (uint32_t s = 0; s <= map->shard_count; s++) {
+        keep_survivor(p, s);
         left_progress(p, s);
         joining_progress(p, s);
         leaving_progress(p, s);
