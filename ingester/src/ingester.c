@@ -6,6 +6,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/ingester/data_dir.h"
 
 #include <stdio.h>
 
@@ -298,6 +299,21 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     return err;
 }
 
+/* A cluster would take the blocks of another installation in a reused directory for its own
+ * garbage. */
+static enum tide_err check_new_member(const struct tide_ingester *ingester, struct tide_diag *diag)
+{
+    struct tide_standalone_dir dir;
+    enum tide_err err;
+
+    if (ingester->options.cluster == NULL)
+        return TIDE_OK;
+    err = tide_ingester_inspect_dir(ingester->data_dir, &dir, diag);
+    if (err != TIDE_OK || !dir.is_new)
+        return err;
+    return tide__replica_manifests_check_owner(ingester->options.cluster, ingester->data_dir, diag);
+}
+
 static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_options *options = &ingester->options;
@@ -308,8 +324,10 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
                                              .disk_free_bytes_min = options->disk_free_bytes_min,
                                              .queue_bytes_max = 32u << 20,
                                              .sync = true};
-    enum tide_err err = tide__data_dir_open(ingester, diag);
+    enum tide_err err = check_new_member(ingester, diag);
 
+    if (err == TIDE_OK)
+        err = tide__data_dir_open(ingester, diag);
     if (err == TIDE_OK)
         err = tide__signals_open(ingester);
     if (err == TIDE_OK && options->cluster != NULL) {

@@ -17,7 +17,7 @@ from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import collect_garbage
 from tidemark import PROGRAM, Tidemark
 from tiers import ALL, OLD_MS, admin, counts, flush, names, write
-from waiting import eventually, wait_until
+from waiting import TIMEOUT_S, eventually, wait_until
 
 RUNBOOK = pathlib.Path(__file__).parents[2] / "docs/disaster-recovery.md"
 QUIET = ONLY_LOAD_OF_TEST + "span_metrics: {interval: 0s}\n"
@@ -45,6 +45,12 @@ def runbook_words(command, cluster, node):
     for pattern, text in replacements.items():
         command = re.sub(pattern, text, command)
     return shlex.split(command, comments=True)
+
+
+def keep_only_blocks(node):
+    for path in pathlib.Path(node.data_dir).iterdir():
+        if path.name != "blocks":
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
 
 
 def newest_manifest(folder, shard):
@@ -147,9 +153,7 @@ class Attach(unittest.TestCase):
             for node in everyone:
                 node.kill()
             for node in everyone:
-                for path in pathlib.Path(node.data_dir).iterdir():
-                    if path.name != "blocks":
-                        shutil.move(path, self.folder())
+                keep_only_blocks(node)
             merged, folders = self.folder(), [node.data_dir + "/blocks/store/manifests" for node in everyone]
             for folder in filter(os.path.exists, folders):
                 shutil.copytree(folder, merged, dirs_exist_ok=True)
@@ -170,7 +174,7 @@ class Attach(unittest.TestCase):
 
             # The manifests of a shard leave a node after its blocks.
             cluster.cli("drain", str(cluster.number_of(everyone[3])), "--wait")
-            wait_until(lambda: collect_garbage(everyone[0]) or not history.manifests(everyone[3].data_dir + "/blocks"))
+            wait_until(lambda: not history.manifests(everyone[3].data_dir + "/blocks"))
             history.check(everyone[0])
 
     def test_a_recovered_survivor_adopts_a_salvaged_folder(self):
@@ -187,6 +191,64 @@ class Attach(unittest.TestCase):
             survivor.launch()
             wait_until(lambda: "The cluster is recovered" in cluster.cli("recover", "--force", *lost, check=False)[1])
             eventually(lambda: history.check(survivor))
+
+    def test_a_salvage_that_comes_too_late_undoes_nothing(self):
+        with cluster_of(1, ONLY_LOAD_OF_TEST + tiers.SETTINGS, shards=1, replication=1) as cluster:
+            (node,) = nodes(cluster)
+            write(node, OLD_MS)
+            flush(node)
+            node.kill()
+            earlier = shutil.copytree(node.data_dir, self.folder() + "/data")
+            cluster.start()
+            for ms in range(1, 13):  # The history that is lost has more manifests than the one that goes on.
+                write(node, OLD_MS + 5000 * ms)
+                flush(node)
+            node.kill()
+            salvaged = shutil.move(node.data_dir, self.folder())
+            shutil.move(earlier, node.data_dir)
+            cluster.start()
+            admin(node, "tsdb/delete_series?match[]=m{n='1'}")
+            shutil.copytree(salvaged + "/blocks", node.data_dir + "/blocks", dirs_exist_ok=True)
+            flush(node)
+            node.wait_for_log("moved them aside")
+            self.assertEqual(counts(node), history.EXPECTED[0])
+
+    def test_the_folder_of_one_ingester_with_split_shards(self):
+        with cluster_of(1, ONLY_LOAD_OF_TEST + tiers.SETTINGS, shards=1, replication=1) as cluster:
+            (node,), tenants = nodes(cluster), "abcdef"
+            for tenant in tenants:
+                write(node, OLD_MS, tenant)
+            flush(node)
+            before = names(node.data_dir + "/blocks")
+            wait_until(lambda: cluster.cli("split", "0", "--wait", check=False)[0] == 0)
+            wait_until(lambda: collect_garbage(node) or before - names(node.data_dir + "/blocks"))
+            flush(node)
+            node.kill()
+            keep_only_blocks(node)
+
+            with self.subTest("a single process reads the links"):
+                copy = shutil.copytree(node.data_dir, self.folder() + "/data")
+                with Tidemark(config=ONLY_LOAD_OF_TEST + tiers.SETTINGS, data_dir=copy) as alone:
+                    alone.wait_for("/-/ready")
+                    self.assertEqual([counts(alone, tenant=tenant) for tenant in tenants], [ALL] * len(tenants))
+
+            with self.subTest("another cluster refuses it"), cluster_of(1, QUIET, replication=1) as other:
+                joining = other.add("a2", "all")
+                shutil.copytree(node.data_dir + "/blocks", joining.data_dir + "/blocks")
+                self.assertEqual(joining.launch().process.wait(TIMEOUT_S), 1)
+                self.assertIn("has the history of another installation", joining.whole_log())
+
+            with self.subTest("the last shard is lost"):
+                last = pathlib.Path(node.data_dir, "blocks/store/manifests/1")
+                shutil.rmtree(last)
+                node.launch().wait_for_log("it has no manifest of shard 1")
+                node.kill()
+                last.mkdir()
+                (last / "lost").touch()
+                cluster.start()
+                self.assertEqual(
+                    {counts(node, tenant=tenant) for tenant in tenants} & {ALL, (0, 0, 0)}, {ALL, (0, 0, 0)}
+                )
 
     def test_recover_creates_lost_shards_again(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()

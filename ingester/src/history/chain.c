@@ -35,3 +35,18 @@ void tide__chain_deinit(struct chain *chain)
     tide_arena_free(chain->arena);
     chain->arena = NULL;
 }
+
+enum tide_err tide__snapshot_description(struct tide_objects *store,
+                                         const struct tide_manifest_object *object,
+                                         struct tide_arena *arena, const History__Description **out,
+                                         struct tide_diag *diag)
+{
+    const History__Manifest *snapshot;
+    enum tide_err err = tide_manifest_get(store, object, arena, &snapshot, diag);
+
+    if (err == TIDE_OK)
+        err = tide_manifest_description(snapshot, arena, out);
+    if (err != TIDE_OK)
+        tide_diag_set(diag, "the snapshot of shard %u: %s", object->shard, tide_err_text(err));
+    return err;
+}

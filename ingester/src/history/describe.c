@@ -19,24 +19,10 @@ static const struct tide_manifest_object *find_snapshot(const struct tide_manife
     return NULL;
 }
 
-static enum tide_err read_description(struct tide_objects *store,
-                                      const struct tide_manifest_object *object,
-                                      struct tide_arena *arena, const History__Description **out,
-                                      struct tide_diag *diag)
-{
-    const History__Manifest *snapshot;
-    enum tide_err err = tide_manifest_get(store, object, arena, &snapshot, diag);
-
-    if (err == TIDE_OK)
-        err = tide_manifest_description(snapshot, arena, out);
-    if (err != TIDE_OK)
-        tide_diag_set(diag, "the snapshot of shard %u: %s", object->shard, tide_err_text(err));
-    return err;
-}
-
 static enum tide_err take_routing(const History__Description *from,
                                   struct tide_store_description *out)
 {
+    tide_mem_free(out->splits);
     out->splits = tide_mem_array(from->n_splits, sizeof(*out->splits));
     if (out->splits == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -61,13 +47,13 @@ static enum tide_err describe_listed(struct tide_objects *store,
 
     if (last == NULL)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the store has manifests, but no snapshot");
-    err = read_description(store, last, arena, &description, diag);
+    err = tide__snapshot_description(store, last, arena, &description, diag);
     if (err == TIDE_OK)
         err = take_routing(description, out);
     if (err != TIDE_OK || first == NULL)
         return err;
     if (first != last)
-        err = read_description(store, first, arena, &description, diag);
+        err = tide__snapshot_description(store, first, arena, &description, diag);
     if (err != TIDE_OK)
         return err;
     tide_buf_slice(&out->cluster_settings, tide_proto_slice(description->cluster_settings));
@@ -87,45 +73,47 @@ static bool is_declared_lost(struct tide_objects *store, uint32_t shard)
     return true;
 }
 
+/* Checks that a shard is of the same installation, and takes its splits if it knows more: the last
+ * shards may be missing. */
+static enum tide_err check_snapshot(struct tide_objects *store,
+                                    const struct tide_manifest_object *snapshot,
+                                    struct tide_store_description *out, struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const History__Description *description = NULL;
+    enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY
+                      : tide__snapshot_description(store, snapshot, arena, &description, diag);
+
+    if (err == TIDE_OK && description->identity_seed != out->identity_seed)
+        err = tide_diag_err(
+            diag, TIDE_ERR_EXISTS,
+            "the newest manifests of shard %u and of the last shard are of different installations",
+            snapshot->shard);
+    if (err == TIDE_OK && description->initial_shards + description->n_splits > out->shard_count)
+        err = take_routing(description, out);
+    tide_arena_free(arena);
+    return err;
+}
+
 /* The folder of an ingester has only the shards of that ingester. The others would begin empty. */
-static enum tide_err check_complete(struct tide_objects *store, uint32_t shard_count,
-                                    struct tide_diag *diag)
+static enum tide_err check_complete(struct tide_objects *store,
+                                    const struct tide_manifest_list *manifests,
+                                    struct tide_store_description *out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t shard = 0; err == TIDE_OK && shard < shard_count; shard++) {
-        struct tide_manifest_list manifests = {0};
+    for (uint32_t shard = 0; err == TIDE_OK && shard < out->shard_count; shard++) {
+        const struct tide_manifest_object *snapshot = find_snapshot(manifests, shard);
 
-        err = tide_manifests_list(store, shard, &manifests, diag);
-        if (err == TIDE_OK && manifests.count == 0 && !is_declared_lost(store, shard))
+        if (snapshot != NULL && snapshot->shard == shard)
+            err = check_snapshot(store, snapshot, out, diag);
+        else if (!is_declared_lost(store, shard))
             err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                                 "it has no manifest of shard %u: add blocks/" TIDE_MANIFEST_PREFIX
                                 " of the other ingesters (docs/disaster-recovery.md)",
                                 shard);
-        tide_mem_free(manifests.list);
     }
-    return err;
-}
-
-static enum tide_err describe_one(struct tide_objects *store, const char *backup_title,
-                                  struct tide_store_description *out, struct tide_diag *diag)
-{
-    struct tide_manifest_list manifests = {0};
-    struct tide_arena *arena;
-    enum tide_err err;
-
-    if (store == NULL)
-        return TIDE_END;
-    arena = tide_arena_new(0);
-    if (arena == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide_manifests_list_chosen(store, (struct tide_backup_choice){.title = backup_title},
-                                     TIDE_MANIFEST_ALL_SHARDS, &manifests, diag);
-    if (err == TIDE_OK)
-        err =
-            manifests.count == 0 ? TIDE_END : describe_listed(store, &manifests, arena, out, diag);
-    tide_mem_free(manifests.list);
-    tide_arena_free(arena);
     return err;
 }
 
@@ -141,20 +129,43 @@ static enum tide_err find_mark(struct tide_objects *hot, struct tide_store_descr
                                                        : tide_diag_err(diag, err, "%s", why.text);
 }
 
+static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
+                                   const char *backup_title, struct tide_store_description *out,
+                                   struct tide_diag *diag)
+{
+    struct tide_manifest_list manifests = {0};
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (store == NULL)
+        return TIDE_END;
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_manifests_list_chosen(store, (struct tide_backup_choice){.title = backup_title},
+                                     TIDE_MANIFEST_ALL_SHARDS, &manifests, diag);
+    if (err == TIDE_OK)
+        err =
+            manifests.count == 0 ? TIDE_END : describe_listed(store, &manifests, arena, out, diag);
+    if (err == TIDE_OK && tier == TIER_HOT)
+        err = find_mark(store, out, diag);
+    if (err == TIDE_OK && tier == TIER_HOT && out->store_mark == 0 &&
+        !tide_objects_is_remote(store))
+        err = check_complete(store, &manifests, out, diag);
+    tide_mem_free(manifests.list);
+    tide_arena_free(arena);
+    return err;
+}
+
 enum tide_err tide_store_describe(struct tide_objects *hot, struct tide_objects *cold,
                                   const char *backup_title, struct tide_store_description *out,
                                   struct tide_diag *diag)
 {
     struct tide_store_description description = {.shard_count = 0};
-    enum tide_err err = describe_one(hot, backup_title, &description, diag);
+    enum tide_err err = describe_tier(hot, TIER_HOT, backup_title, &description, diag);
 
-    if (err == TIDE_END) {
-        err = describe_one(cold, NULL, &description, diag);
-    } else if (err == TIDE_OK) {
-        err = find_mark(hot, &description, diag);
-        if (err == TIDE_OK && description.store_mark == 0)
-            err = check_complete(hot, description.shard_count, diag);
-    }
+    if (err == TIDE_END)
+        err = describe_tier(cold, TIER_COLD, NULL, &description, diag);
     if (err == TIDE_OK)
         *out = description;
     else

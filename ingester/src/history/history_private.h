@@ -138,6 +138,12 @@ TIDE_CHECK_RESULT enum tide_err tide__chain_read(struct tide_objects *store,
                                                  const struct tide_manifest_object *last,
                                                  struct chain *out, struct tide_diag *diag);
 void tide__chain_deinit(struct chain *chain);
+/* Reads only the description in a snapshot, into arena. Errors with diag: those of
+ * tide_manifest_get() and tide_manifest_description(). */
+TIDE_CHECK_RESULT enum tide_err
+tide__snapshot_description(struct tide_objects *store, const struct tide_manifest_object *object,
+                           struct tide_arena *arena, const History__Description **out,
+                           struct tide_diag *diag);
 
 /* ---- merge.c ---- */
 
@@ -184,12 +190,17 @@ TIDE_CHECK_RESULT enum tide_err tide__attach(struct adoption adoption, struct ti
 
 /* ---- replica_manifests.c ---- */
 
-/* Checks that some manifests of one shard in the folder of this node are of this installation.
- * Errors with diag: TIDE_ERR_EXISTS, they are not; those of files. */
+/* Checks that the folder of a node has no manifests of another installation. Errors with diag:
+ * TIDE_ERR_EXISTS, it has; those of files. */
 TIDE_CHECK_RESULT enum tide_err
-tide__replica_manifests_check_owner(const struct tide_ingester *ingester,
-                                    const struct tide_manifest_object *manifests, size_t count,
-                                    struct tide_diag *diag);
+tide__replica_manifests_check_owner(const struct tide_ingester_cluster *cluster,
+                                    const char *data_dir, struct tide_diag *diag);
+/* Moves manifests of one shard to where no reader finds them, and logs that. Errors with diag:
+ * those of files. */
+TIDE_CHECK_RESULT enum tide_err
+tide__replica_manifests_set_aside(struct tide_objects *folder,
+                                  const struct tide_manifest_object *manifests, size_t count,
+                                  struct tide_diag *diag);
 /* Deletes the manifests in that folder whose shards have left this node. */
 void tide__replica_manifests_sweep(struct tide_ingester *ingester, const _Atomic bool *stop);
 

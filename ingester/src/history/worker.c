@@ -71,7 +71,8 @@ struct tier_worker {
 
     /* For the thread alone, apart from the metrics. */
     int64_t turn_ms, renew_ms, local_sweep_ms;
-    uint32_t replica_count, local_sweeps; /* See sweep_local_manifests(). */
+    uint64_t shards_version; /* These two are for sweep_local_manifests(). */
+    uint32_t local_sweeps;
     _Atomic uint64_t unreferenced, restorable_bytes, fenced_count;
 };
 
@@ -443,13 +444,16 @@ static void sweep_store(struct tier_worker *worker)
 static void sweep_local_manifests(struct tier_worker *worker)
 {
     struct tide_ingester *ingester = worker->ingester;
-    const uint32_t replica_count = atomic_load(&ingester->local_count);
+    uint64_t shards_version;
 
-    if (replica_count < worker->replica_count) {
+    pthread_rwlock_rdlock(&ingester->shards_lock);
+    shards_version = ingester->shards_version;
+    pthread_rwlock_unlock(&ingester->shards_lock);
+    if (shards_version != worker->shards_version) {
         worker->local_sweeps = 0;
         worker->local_sweep_ms = 0;
     }
-    worker->replica_count = replica_count;
+    worker->shards_version = shards_version;
     if (tide_clock_mono_ms() < worker->local_sweep_ms)
         return;
     tide__replica_manifests_sweep(ingester, &ingester->history->stop);

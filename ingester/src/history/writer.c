@@ -97,12 +97,17 @@ bool tide__writer_is_established(const struct manifest_writer *writer)
 
 /* ---- The description ---- */
 
-static bool add_splits(const struct manifest_writer *writer, struct tide_arena *arena,
+/* Adds the splits up to the last one that has made or changed the shard. */
+static bool add_splits(const struct comparison *comparison, struct tide_arena *arena,
                        History__Description *out)
 {
-    const struct tide_routing routing = tide_ingester_routing(writer->ingester);
-    const size_t count =
-        writer->shard < routing.initial_count ? 0 : writer->shard + 1 - routing.initial_count;
+    const struct tide_routing routing = tide_ingester_routing(comparison->writer->ingester);
+    const uint32_t last_child = tide__state_last_child(comparison->state);
+    /* check_children() refuses a manifest while this node does not know that child. */
+    const uint32_t last = last_child > comparison->writer->shard && last_child < routing.shard_count
+                              ? last_child
+                              : comparison->writer->shard;
+    const size_t count = last < routing.initial_count ? 0 : last + 1 - routing.initial_count;
     History__Split *splits = tide_arena_new_array(arena, count + 1, sizeof(*splits));
 
     out->initial_shards = routing.initial_count;
@@ -152,7 +157,7 @@ static enum tide_err describe(const struct comparison *comparison, struct tide_b
     description.identity_seed = comparison->writer->ingester->identity_seed;
     copy_cluster_settings(comparison->writer, &settings);
     description.cluster_settings = tide_proto_bytes(tide_buf_view(&settings));
-    out->failed = settings.failed || !add_splits(comparison->writer, arena, &description);
+    out->failed = settings.failed || !add_splits(comparison, arena, &description);
     pthread_rwlock_rdlock(&state->lock);
     description.settings = tide__shard_settings_to_message(&state->settings, 1, arena);
     if (description.settings != NULL)
@@ -210,26 +215,16 @@ static enum tide_err check_children(const struct comparison *comparison)
     return err;
 }
 
-/* Without its own chain, a writer may have another store before it, such as an empty mount point.
- */
-static enum tide_err check_owner(const struct comparison *comparison)
-{
-    const struct manifest_writer *writer = comparison->writer;
-
-    if (is_intact(comparison))
-        return TIDE_OK;
-    if (comparison->is_replicated)
-        return tide__replica_manifests_check_owner(writer->ingester, comparison->manifests.list,
-                                                   comparison->manifests.count, comparison->diag);
-    return tide__ownership_check(writer->ingester, writer->tier, comparison->diag);
-}
-
 /* Gets the id of the snapshot with which a new chain begins. */
 static enum tide_err begin_chain(const struct comparison *comparison, struct tide_manifest_id *out)
 {
     struct manifest_writer *writer = comparison->writer;
     const struct tide_manifest_object *newest = newest_of(comparison);
-    enum tide_err err = check_owner(comparison);
+    /* Without its own chain, this may be another store, such as an empty mount point. */
+    enum tide_err err =
+        is_intact(comparison) || comparison->is_replicated
+            ? TIDE_OK
+            : tide__ownership_check(writer->ingester, writer->tier, comparison->diag);
 
     if (err == TIDE_OK)
         err = check_children(comparison);
@@ -423,10 +418,8 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
         const bool has_started = atomic_load(&comparison->writer->role) == WRITER_UNKNOWN &&
                                  comparison->witnessed_ms == 0;
         const struct writer_conflict conflict = {
-            /* In the folder of a node, only an operator can have put it there. */
-            .is_first = comparison->is_replicated || has_started,
-            .is_successor = !comparison->is_replicated && comparison->known.writer_age_ms > 0 &&
-                            foreign->adopted != NULL &&
+            .is_first = has_started,
+            .is_successor = comparison->known.writer_age_ms > 0 && foreign->adopted != NULL &&
                             foreign->adopted->number == comparison->known.id.number &&
                             foreign->adopted->chain == comparison->known.id.chain &&
                             comparison->known.id.number > 0,
@@ -490,6 +483,34 @@ static enum tide_err handle_foreign(struct comparison *comparison, const struct 
              "shard=%u store=%s", writer->shard, writer->tier == TIER_HOT ? "hot" : "cold");
     writer->age_ms = TIDE__WRITER_AGE_MAX_MS; /* No writer is older, so the other copy yields. */
     return TIDE_OK;
+}
+
+static enum tide_err set_aside(struct comparison *comparison)
+{
+    const enum tide_err err =
+        tide__replica_manifests_set_aside(comparison->store, comparison->manifests.list,
+                                          comparison->manifests.count, comparison->diag);
+
+    if (err == TIDE_OK)
+        comparison->manifests.count = 0;
+    return err;
+}
+
+/* Only an operator can have put a foreign manifest into the folder of a node, from a salvaged disk.
+ * It continues the shard's history only if the shard has written none since its recovery. */
+static enum tide_err handle_salvaged(struct comparison *comparison, const struct writer_step *step)
+{
+    enum tide_err err;
+
+    if (comparison->known.writer_age_ms > 0)
+        return set_aside(comparison);
+    err = take_over(comparison, step);
+    if (err == TIDE_ERR_EXISTS || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NOT_FOUND) {
+        tide_log(TIDE_LOG_WARN, "ingester", "cannot adopt the salvaged manifests of a shard",
+                 "shard=%u error=%s", comparison->writer->shard, comparison->diag->text);
+        return set_aside(comparison);
+    }
+    return err;
 }
 
 /* ---- Steps ---- */
@@ -588,7 +609,8 @@ static enum tide_err step_with(struct comparison *comparison, const struct write
     reset_role(comparison);
     update_age(comparison, step->usable_ms);
     if (has_met_foreign && !only_follows(writer))
-        err = handle_foreign(comparison, step);
+        err = comparison->is_replicated ? handle_salvaged(comparison, step)
+                                        : handle_foreign(comparison, step);
     if (err != TIDE_OK)
         return err;
     if (only_follows(writer)) {
@@ -638,8 +660,32 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
 
 /* ---- Followers ---- */
 
-/* Writes manifests until the folder has the last number of the Raft log. If it has a higher one,
- * the replica is behind its folder, which it then leaves alone. */
+/* Returns whether a follower has applied all that its leader has committed. */
+static bool is_current(const struct manifest_writer *writer)
+{
+    struct tide_shard *shard = tide__shard_use(writer->ingester, writer->shard);
+    struct tide_raft_group_stats stats;
+
+    if (shard == NULL)
+        return false;
+    tide_raft_group_stats(shard->group, &stats);
+    tide__shard_release(shard);
+    return stats.leader != 0 && stats.complete_ms != 0 && stats.applied_index >= stats.commit_index;
+}
+
+/* A follower whose folder has a higher number than its log is usually still replaying. If it is
+ * not, the manifests are salvaged ones that its leader did not have. */
+static enum tide_err handle_higher(struct comparison *comparison)
+{
+    if (!is_current(comparison->writer))
+        return TIDE_END;
+    read_state(comparison);
+    return has_foreign(comparison) && comparison->known.writer_age_ms > 0 ? set_aside(comparison)
+                                                                          : TIDE_END;
+}
+
+/* Writes manifests until the folder has the last number of the Raft log. Returns TIDE_END if it is
+ * too early for that. */
 static enum tide_err catch_up(struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
@@ -652,6 +698,8 @@ static enum tide_err catch_up(struct comparison *comparison)
         comparison->manifests.count = 0;
         err = tide_manifests_list(comparison->store, writer->shard, &comparison->manifests,
                                   comparison->diag);
+        if (err == TIDE_OK && has_foreign(comparison))
+            err = handle_higher(comparison);
         if (err != TIDE_OK)
             return err;
         newest = newest_of(comparison);
@@ -691,5 +739,5 @@ enum tide_err tide__writer_follow(struct manifest_writer *writer, struct tide_di
     }
     tide__state_unref(comparison.state);
     tide_mem_free(comparison.manifests.list);
-    return err;
+    return err == TIDE_END ? TIDE_OK : err;
 }

@@ -118,6 +118,9 @@ void tide__repair_cleanup(struct repair *repair)
     /* The cluster may just have begun to use the folder again: then its new files must stay. */
     struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS};
 
+    /* A reader may be attached to a backup, which lacks the newest blocks in the folder. */
+    if (tide__stores_are_read_only(repair->ingester))
+        return;
     /* A folder with a mark is the store that is in use, or belongs to another owner. */
     if (tide_objects_list(repair->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
         left.files.count > 0)

@@ -46,6 +46,17 @@ static bool has_current_replica(const struct repair *repair)
     return is_current;
 }
 
+/* Returns whether the folder may have manifests of a shard. Then the shard has existed, in a
+ * cluster from before an attach. */
+static bool may_have_manifests(const struct repair *repair, uint32_t shard)
+{
+    struct tide_manifest_list manifests = {0};
+    const enum tide_err err = tide_manifests_list(repair->folder, shard, &manifests, NULL);
+
+    tide_mem_free(manifests.list);
+    return err != TIDE_OK || manifests.count > 0;
+}
+
 /* Returns whether a file is a link for a split that was canceled. Its shard does not exist. */
 static bool is_of_canceled_split(struct repair *repair, const char *name, uint32_t shard,
                                  int64_t modified_ms)
@@ -56,7 +67,7 @@ static bool is_of_canceled_split(struct repair *repair, const char *name, uint32
 
     if (shard != repair->map->shard_count || repair->map->planned_split != 0 ||
         modified_ms >= tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS ||
-        !tide_block_name_target(tide_slice_str(name), &target))
+        !tide_block_name_target(tide_slice_str(name), &target) || may_have_manifests(repair, shard))
         return false;
     newer = tide__map_newer(repair->ingester, repair->map);
     is_current = newer == NULL && has_current_replica(repair);

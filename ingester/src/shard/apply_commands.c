@@ -176,6 +176,7 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index)
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
     memset(state->witnessed_ms, 0, sizeof(state->witnessed_ms));
+    state->manifests[TIER_HOT].writer_age_ms = 0;
     tide__uploads_doubt(&state->uploads);
     pthread_rwlock_unlock(&state->lock);
     tide__history_note_change(shard);

@@ -189,7 +189,8 @@ static bool has_valid_routing(const History__Description *description, uint32_t 
     const uint32_t initial_count = description->initial_shards;
 
     if (initial_count == 0 || initial_count > TIDE_SHARDS_MAX ||
-        description->n_splits != (shard < initial_count ? 0 : shard + 1 - initial_count))
+        description->n_splits > TIDE_SHARDS_MAX - initial_count ||
+        shard >= initial_count + description->n_splits)
         return false;
     for (size_t i = 0; i < description->n_splits; i++)
         if (description->splits[i]->parent >= initial_count + i ||

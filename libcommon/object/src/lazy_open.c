@@ -145,12 +145,19 @@ static enum tide_err lazy_get_sized(struct tide_objects *objects, const char *na
 {
     struct tide_objects *store = NULL;
     struct tide_block_name target;
-    const enum tide_err err = use(objects, &store, diag);
+    struct tide_diag why = {{0}};
+    enum tide_err err = use(objects, &store, diag);
 
     if (store == NULL)
         return err;
-    return tide_objects_backend_get(store, resolve(store, name, &target) ? target.text : name, size,
-                                    out, diag);
+    if (!resolve(store, name, &target))
+        return tide_objects_backend_get(store, name, size, out, diag);
+    err = tide_objects_backend_get(store, target.text, size, out, &why);
+    /* A folder that was part of a peer store has links as files, perhaps without their targets. */
+    if (err == TIDE_ERR_NOT_FOUND && !tide_objects_is_remote(store) &&
+        tide_objects_backend_get(store, name, size, out, NULL) == TIDE_OK)
+        return TIDE_OK;
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
 }
 
 static enum tide_err lazy_get(struct tide_objects *objects, const char *name, struct tide_blob *out,
