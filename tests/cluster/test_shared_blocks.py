@@ -123,7 +123,9 @@ class SharedBlocks(unittest.TestCase):
             paths = {request.path.removeprefix("/blocks/") for request in proxy.seen(method)}
             return {path for path in paths if path.endswith(".block")}
 
-        before = objects("PUT")
+        # A change of leaders may have left uploads that were never published, and that stay for an hour.
+        before = self.backup()
+        self.assertLessEqual(before, objects("PUT"))
         for shard in (0, 1):
             self.split(shard)
         for tenant in self.tenants:
