@@ -96,7 +96,7 @@ enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
 /* ---- The splits that an attached directory has inherited ---- */
 
 #define ATTACHED_HEADER "tidemark-attached 1\n"
-#define ATTACHED_BYTES_MAX (TIDE_SHARDS_MAX * 32u)
+#define ATTACHED_BYTES_MAX ((size_t)TIDE_SHARDS_MAX * 32)
 
 static enum tide_err attached_write(const char *dir, const struct tide_store_description *store,
                                     struct tide_diag *diag)
