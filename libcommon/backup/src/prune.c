@@ -112,7 +112,9 @@ static enum tide_err visit(struct prune *prune, const struct tide_backup_entry *
         *damaged = entry;
         return TIDE_OK;
     }
-    prune->kept_count += has_same_source(prune, entry, backup);
+    /* An earlier backup may have the only copy of a block that this one lacks. */
+    if (backup->n_missing_blocks == 0)
+        prune->kept_count += has_same_source(prune, entry, backup);
     keep_backup(prune, entry, backup);
     return TIDE_OK;
 }
