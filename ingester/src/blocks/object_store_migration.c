@@ -372,10 +372,11 @@ static enum tide_err run_pass(struct migration *migration, bool *again)
     if (pass.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     migration->remembers = true;
-    /* A migration to another machine may be what relieves a full disk. */
-    migration->mover.reserve_bytes = tide_objects_is_remote(migration->newest)
-                                         ? 0
-                                         : migration->ingester->options.disk_free_bytes_min;
+    /* A migration out of the data directory may be what relieves a full disk. */
+    migration->mover.reserve_bytes = 0;
+    if (!tide_objects_is_remote(migration->newest) &&
+        tide__tier_is_private(migration->ingester, TIER_HOT))
+        migration->mover.reserve_bytes = migration->ingester->options.disk_free_bytes_min;
     /* Blocks that were put into the previous store before the change are published by then. */
     pthread_rwlock_wrlock(&migration->ingester->publish_lock);
     pthread_rwlock_unlock(&migration->ingester->publish_lock);
