@@ -326,6 +326,7 @@ static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
     tide_buf_slice(&item, tide_buf_view(&job.blocks));
     assert_int_equal(tide__shard_propose_wait(store.ingester->shards[0], &item, NULL), TIDE_OK);
     tide_buf_deinit(&job.blocks);
+    tide_upload_deinit(&job.upload);
     assert_int_equal(logs_state()->heads.items, 16);
     expect_model();
     flush();
