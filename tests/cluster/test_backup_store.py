@@ -1,8 +1,13 @@
 """The queriers of a cluster share a schedule of backups, and another cluster serves those, also after a split."""
+import contextlib
+import os
 import tempfile
+import threading
 import unittest
+from unittest import mock
 
 import history
+import object_store
 import tiers
 from backups import run, titles
 from cluster import Cluster
@@ -64,6 +69,35 @@ class Backups(unittest.TestCase):
             wait_until(lambda: sum(map(made, cluster.queriers)))
             logs = "".join(node.whole_log() for node in cluster.queriers)
             self.assertEqual((len(titles(place)), logs.count("has backups already")), (1, 0))
+
+    def test_a_reader_that_becomes_a_writer_makes_backups_and_stops_during_one(self):
+        place = self.enterContext(tempfile.TemporaryDirectory())
+        server = self.enterContext(contextlib.closing(object_store.Server()))
+        proxy = self.enterContext(contextlib.closing(object_store.Proxy(server.port)))
+        self.enterContext(mock.patch.dict(os.environ, object_store.KEYS, no_proxy="*"))
+        store = "store: 's3://blocks/x', s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}" % proxy.port
+        with Tidemark(config=QUIET + "shards: 1\nblocks: {%s}\n" % store) as original:
+            tiers.write(original, tiers.OLD_MS)
+            tiers.flush(original)
+        more = QUIET + "backup: {store: '%s', interval: 1s}\nblocks: {%s, read_only: true}\n" % (place, store)
+        is_flushing, has_stopped = threading.Event(), threading.Event()
+        self.addCleanup(has_stopped.set)
+
+        def hold_blocks(client, request, ask):
+            if ".block" in request.path:
+                is_flushing.set()
+                has_stopped.wait()
+            return object_store.change_answer(lambda *answer: answer)(client, request, ask)
+
+        with Cluster(ingesters=1, distributors=1, queriers=1, replication=1, more=more) as cluster:
+            (querier,) = cluster.queriers
+            self.assertEqual(cluster.cli("set", "blocks.read_only=false")[0], 0)
+            wait_until(lambda: made(querier), querier.log)
+            proxy.always["PUT"] = hold_blocks
+            tiers.write(cluster.distributors[0], tiers.OLD_MS + 5000)
+            wait_until(is_flushing.is_set, querier.log)
+            querier.stop()
+            has_stopped.set()
 
 
 if __name__ == "__main__":

@@ -440,14 +440,12 @@ enum tide_err process_start_backups(struct process *process)
                    .bytes_per_s = c->backup_bytes_per_s,
                    .keep = (uint32_t)c->backup_keep},
         .kv = &process->kv,
+        .objects = cluster_settings_objects(process->cluster_settings),
         .interval_ms = c->backup_interval_ms,
         .is_alone = process->member == NULL};
 
     tide_metrics_register("tide_backup_");
-    /* A reader has the identity of its original, whose backups it must not displace. */
-    if (c->backup_store.url == NULL || process->backup == NULL || c->blocks_read_only ||
-        tide_objects_is_read_only(
-            tide_objects_current(cluster_settings_objects(process->cluster_settings))))
+    if (c->backup_store.url == NULL || process->backup == NULL)
         return TIDE_OK;
     options.backup.store = tide_backup_api_store(process->backup);
     return tide_backup_schedule_new(&options, &process->backup_schedule);

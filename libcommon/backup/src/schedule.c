@@ -23,7 +23,9 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
+#include "tide/base/waiter.h"
 #include "tide/base/worker.h"
+#include "tide/object/migration.h"
 #include "tide/proto/proto.h"
 
 #include "backup.pb-c.h"
@@ -43,6 +45,9 @@
 #define SKEW_MS INT64_C(600000)
 /* Most attempts to record the end of a backup. If all fail, another process repeats the backup. */
 #define RELEASE_ATTEMPTS 3
+/* A canceled backup tries for so long to remove its lock, which otherwise delays pruning by a day.
+ */
+#define UNLOCK_MS 3000
 
 TIDE_GAUGE(interval_seconds, "tide_backup_interval_seconds", "",
            "The interval of the scheduled backups that this process takes part in.");
@@ -228,8 +233,16 @@ static int64_t watch(void *context)
     if (!run->schedule->stop && lease_keep(run))
         return WATCH_MS;
     run->is_canceled = true;
-    tide_objects_cancel(run->repository.objects);
     return TIDE_WORKER_IDLE;
+}
+
+/* Implements tide_waiter.check, which ends the waits for shards and object stores. */
+static enum tide_err check_canceled(const void *context, bool stalled)
+{
+    const struct run *run = context;
+
+    (void)stalled;
+    return run->is_canceled ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
 static void log_skipped(void *context, struct tide_slice name, const char *why)
@@ -319,6 +332,8 @@ static void run_leased(const struct tide_backup_schedule *schedule, int64_t leas
 {
     struct run run = {
         .schedule = schedule, .renewed_ms = leased_ms, .renew_ms = leased_ms + schedule->poll_ms};
+    const struct tide_waiter before =
+        tide_waiter_set((struct tide_waiter){.check = check_canceled, .context = &run});
     struct tide_worker *watcher = NULL;
     enum tide_err err =
         tide_repository_open(&schedule->options.repository, &run.repository, &outcome->diag);
@@ -328,7 +343,10 @@ static void run_leased(const struct tide_backup_schedule *schedule, int64_t leas
     if (err == TIDE_OK)
         err = back_up_or_postpone(&run, outcome);
     tide_worker_free(watcher);
+    (void)tide_waiter_set(
+        (struct tide_waiter){.deadline_mono_ms = tide_clock_mono_ms() + UNLOCK_MS});
     tide_repository_close(&run.repository);
+    (void)tide_waiter_set(before);
     outcome->err = err;
 }
 
@@ -385,10 +403,15 @@ static int64_t turn(void *context)
 {
     struct tide_backup_schedule *schedule = context;
     const int64_t lease_ms = schedule->options.is_alone ? 0 : schedule->poll_ms * LEASE_POLLS;
+    const bool is_reader =
+        tide_objects_is_read_only(tide_objects_current(schedule->options.objects));
     struct schedule_record record;
 
     if (schedule->stop)
         return TIDE_WORKER_IDLE;
+    tide_metric_set(&interval_seconds, is_reader ? 0 : schedule->options.interval_ms / 1000);
+    if (is_reader) /* It cannot flush. In a cluster, it may become a writer while it runs. */
+        return schedule->poll_ms;
     /* The shards may be starting. Other alerts fire if they stay unavailable. */
     if (record_read(schedule, &record) != TIDE_OK)
         return schedule->poll_ms;
@@ -413,7 +436,6 @@ enum tide_err tide_backup_schedule_new(const struct tide_backup_schedule_options
     /* Each place has its own record, so a new one gets its first backup at once. */
     snprintf(schedule->key, sizeof(schedule->key), "backup/schedule/%016" PRIx64,
              tide_hash64(tide_slice_str(options->repository.store.url), 0));
-    tide_metric_set(&interval_seconds, options->interval_ms / 1000);
     err = tide_random_bytes(&schedule->id, sizeof(schedule->id), NULL);
     schedule->id |= 1;
     if (err == TIDE_OK)

@@ -65,6 +65,8 @@ static enum tide_err may_wait(const struct prepared *prepared)
     if (now_ms - prepared->begin_ms >= TIDE_WAITER_STALL_MS &&
         now_ms - answered_ms >= TIDE_WAITER_STALL_MS)
         atomic_store_explicit(&bucket->stalled_until_ms, now_ms + STALLED_MS, memory_order_relaxed);
+    if (prepared->request->even_canceled)
+        return TIDE_OK;
     return is_canceled(prepared)
                ? TIDE_ERR_CANCELED
                : tide_waiter_check(now_ms < atomic_load_explicit(&bucket->stalled_until_ms,

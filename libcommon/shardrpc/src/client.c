@@ -3,6 +3,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
+#include "tide/base/waiter.h"
 #include "tide/proto/proto.h"
 
 #include "shard.pb-c.h"
@@ -10,7 +11,8 @@
 #define POLL_MS 20
 /* How long tide_shard_call() waits for a leader. */
 #define LEADER_MS 10000
-/* A KV request without a response checks this often whether its shard has another leader. */
+/* A request without a response checks this often whether its caller still waits, and a KV request
+ * also whether its shard has another leader. */
 #define SUSPECT_MS 250
 
 /* A call that its caller may abandon. */
@@ -71,7 +73,7 @@ static enum tide_err call(struct tide_cluster_view *view, uint32_t node,
     struct tide_rpc_channel *channel = tide_cluster_view_channel(view, node);
     struct tide_buf bytes = {0};
     struct pending *pending;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     if (channel == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no node %u", node);
@@ -86,14 +88,21 @@ static enum tide_err call(struct tide_cluster_view *view, uint32_t node,
     tide_rpc_call(channel, TIDE_SHARD_METHOD, &bytes, timeout_ms, on_response, pending);
     pthread_mutex_lock(&pending->lock);
     while (pending->refs == 2) {
-        if (tide_cond_wait_ms(&pending->done, &pending->lock, SUSPECT_MS) ||
-            !is_kv_at_leader(request))
+        if (tide_cond_wait_ms(&pending->done, &pending->lock, SUSPECT_MS))
+            continue;
+        pthread_mutex_unlock(&pending->lock);
+        err = tide_waiter_check(false);
+        pthread_mutex_lock(&pending->lock);
+        if (err != TIDE_OK)
+            break;
+        if (!is_kv_at_leader(request))
             continue;
         tide_cluster_view_probe(view, node);
         if (is_deposed(view, request->shard, node))
             break;
     }
-    err = pending->err;
+    if (err == TIDE_OK)
+        err = pending->err;
     if (err != TIDE_OK)
         tide_diag_set(diag, "%s",
                       pending->detail.text[0] != '\0' ? pending->detail.text : tide_err_text(err));

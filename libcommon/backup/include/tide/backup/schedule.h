@@ -12,6 +12,7 @@ struct tide_backup_schedule_options {
     /* The options of each backup. The schedule sets the repository, `stop` and the callbacks. */
     struct tide_backup_options backup;
     const struct tide_kv *kv;
+    struct tide_objects *objects; /* The block store. No backup is made while it is read-only. */
     int64_t interval_ms; /* From the end of one backup to the start of the next. At least 1,000. */
     bool is_alone;       /* No other process uses the KV store. */
 };

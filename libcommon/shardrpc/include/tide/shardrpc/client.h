@@ -15,7 +15,7 @@ struct Shard__Response;
 
 /* ---- Requests ----
  * *out is set to the response, which is in arena. Both may be NULL if it is not needed. Errors are
- * described in diag. */
+ * described in diag. In a cluster, they include those of tide_waiter_check(). */
 
 /* Sends a request to one node. Errors: TIDE_ERR_UNAVAILABLE if the node does not respond; those of
  * the node. */
