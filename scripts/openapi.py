@@ -534,6 +534,7 @@ OPERATIONS = {
                     "backup/block",
                     "backup/state",
                     "backup/retention",
+                    "backup/announce",
                     "backup/done",
                     "restore/block",
                     "restore/push",

@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -95,6 +96,30 @@ class Serving(Case):
         self.assertEqual(counts(self.serve("backup: '%s'" % titles(self.place)[1])), ALL)
         with self.assertRaisesRegex(Exception, "no complete backup typo"):
             self.serve("backup: typo")
+
+    def test_an_incomplete_backup_is_neither_served_nor_counted(self):
+        live = self.folder()
+        tide = self.start("shards: 1\nblocks: {store: '%s'}\n" % live)
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        (complete,), copied = titles(self.place), set(block_paths(live))
+        write(tide, LATER_MS)
+        tiers.flush(tide)
+        admin(tide, "compact?wait=true")
+        hidden = set(block_paths(live)) - copied
+        for path in hidden:
+            os.rename(path, path + ".hidden")
+        run("backup", tide, self.place, code=3)
+        reader = self.serve()
+        self.assertEqual(counts(reader), ALL)
+        self.assertIn("newer_but_incomplete=1", reader.whole_log())
+
+        for path in hidden:
+            os.rename(path + ".hidden", path)
+        run("backup", tide, self.place, "--keep", "2")
+        self.assertIn(complete, titles(self.place))
+        run("backup", self.start(), self.place)
+        self.assertIn("of_other_installations=3", self.serve().whole_log())
 
     def test_a_reader_that_becomes_a_writer_changes_nothing(self):
         tide = self.start()
@@ -238,6 +263,42 @@ class Succession(Case):
         run("backup", third, self.place)
         self.assertIn("different installations", run("restore", third, self.place, code=1))
 
+    def check_earlier_backups_are_foreign(self, tide):
+        """The process has the identity of the earlier backups, but lacks their data at LATER_MS."""
+        earlier = set(titles(self.place))
+        age(self.place)
+        for _ in range(2):
+            run("backup", tide, self.place, "--keep", "1")
+        self.assertEqual(set(titles(self.place)[1:]), earlier)
+        self.assertEqual(counts(tide, LATER_MS), NONE)
+        refusal = run("restore", tide, self.place, code=1)
+        run("restore", tide, self.place, "--installation", re.findall(r"installation (\w+),", refusal)[-1])
+        self.assertEqual(counts(tide, LATER_MS), ALL)
+
+    def test_an_attached_installation_keeps_the_backups_of_lost_blocks(self):
+        config = "shards: 1\ntiering: {store: '%s', interval: 50ms}\n" % (cold := self.folder())
+        tide = self.start(config)
+        write(tide, OLD_MS)
+        tiers.flush(tide)
+        tiers.await_cold(tide)
+        tide.stop()
+        shutil.copytree(cold, copy := self.folder(), dirs_exist_ok=True)
+        write(tide.start().wait_for("/-/ready"), LATER_MS)
+        run("backup", tide, self.place)
+        tide.stop()
+        self.check_earlier_backups_are_foreign(self.start(config.replace(cold, copy)))
+
+    def test_a_rolled_back_volume_keeps_the_backups_that_it_does_not_know(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        run("backup", tide, self.place)
+        tide.stop()
+        shutil.copytree(tide.data_dir, snapshot := self.folder(), dirs_exist_ok=True)
+        write(tide.start().wait_for("/-/ready"), LATER_MS)
+        run("backup", tide, self.place)
+        tide.stop()
+        self.check_earlier_backups_are_foreign(self.start(data_dir=snapshot))
+
     def test_a_part_of_a_backup_supersedes_only_that_part(self):
         first, second = self.start(), self.start()
         for tenant in "ab":
@@ -316,6 +377,26 @@ class Schedule(Case):
         self.assertEqual(tide.metrics()["tide_backup_last_success_timestamp_seconds"], 0)
         os.remove(blocker)
         wait_until(lambda: self.outcomes(tide), tide.log)
+
+    def test_a_stop_removes_the_lock_of_a_running_backup(self):
+        proxy, env = self.s3()
+        is_copying, has_stopped, removed = threading.Event(), threading.Event(), []
+        self.addCleanup(has_stopped.set)
+
+        def hold_blocks(client, request, ask):
+            if ".block" in request.path:
+                is_copying.set()
+                has_stopped.wait()
+            if request.method == "DELETE" and is_copying.is_set():
+                removed.append(request.path)
+            return object_store.change_answer(lambda *answer: answer)(client, request, ask)
+
+        proxy.always["PUT"] = proxy.always["DELETE"] = hold_blocks
+        tide = self.scheduled("1s", "s3://blocks/x", env=env)
+        write(tide, OLD_MS)
+        wait_until(is_copying.is_set, tide.log)
+        tide.stop()
+        self.assertIn("backups/running/", " ".join(removed))
 
     def test_a_store_of_blocks_is_refused_as_the_place(self):
         for store, error in (self.place + "/", "is also a store of blocks"), ("relative", "is not an absolute path"):

@@ -10,6 +10,7 @@ import tempfile
 import time
 import unittest
 
+import backups
 import history
 import object_store
 import tiers
@@ -254,6 +255,7 @@ class Attach(unittest.TestCase):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
         with cluster_of(6, more, shards=4) as cluster:
             history.fill(nodes(cluster)[0])
+            backups.run("backup", nodes(cluster)[0], place := self.folder())
             status = cluster.wait_settled()
             copysets = [{replica["node"] for replica in shard["replicas"]} for shard in status["shards"]]
             lost = next(each for each in copysets if status["controlLeader"] not in each)
@@ -269,6 +271,9 @@ class Attach(unittest.TestCase):
             cluster.wait_settled()
             cluster.compare_digests()
             self.assertEqual(counts(node, tenant="b"), ALL)
+            # A recovery may lose blocks, so the earlier backups no longer count as this installation's.
+            backups.run("backup", node, place, "--keep", "1")
+            self.assertEqual(len(backups.titles(place)), 2)
 
     def test_a_recovered_survivor_adopts_what_it_has_missed(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()

@@ -3,6 +3,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
+#include "tide/proto/proto.h"
 
 #include "backup.pb-c.h"
 #include "store.pb-c.h"
@@ -139,6 +140,29 @@ static enum tide_err store_state(void *client, struct tide_slice tenant, struct 
                               tenant, TIDE_SLICE("-"), out, diag);
 }
 
+static enum tide_err store_announce(void *client, uint64_t previous,
+                                    struct tide_timeline_position *out, struct tide_diag *diag)
+{
+    const Backup__Backup *message = NULL;
+    struct tide_arena *arena = NULL;
+    struct tide_buf body = {0};
+    char text[24];
+    enum tide_err err;
+
+    snprintf(text, sizeof(text), "%" PRIu64, previous);
+    err =
+        backup_client_post(client, "/api/v1/admin/backup/announce?previous=", tide_slice_str(text),
+                           TIDE_SLICE("-"), &body, diag);
+    if (err == TIDE_OK)
+        message =
+            tide_proto_read_new(&backup__backup__descriptor, tide_buf_view(&body), &arena, &err);
+    if (message != NULL)
+        *out = (struct tide_timeline_position){message->timeline, message->serial};
+    tide_arena_free(arena);
+    tide_buf_deinit(&body);
+    return err;
+}
+
 static enum tide_err store_record_backup(void *client, struct tide_diag *diag)
 {
     return backup_client_post(client, "/api/v1/admin/backup/done", TIDE_SLICE(""), TIDE_SLICE("-"),
@@ -153,9 +177,14 @@ enum tide_err backup_client_new(const struct tide_client_options *options,
 
     if (client == NULL)
         return TIDE_ERR_NO_MEMORY;
-    client->store =
-        (struct tide_backup_store){client,          store_list,  store_read,         store_add,
-                                   store_retention, store_state, store_record_backup};
+    client->store = (struct tide_backup_store){.context = client,
+                                               .list = store_list,
+                                               .read = store_read,
+                                               .add = store_add,
+                                               .retention = store_retention,
+                                               .state = store_state,
+                                               .announce = store_announce,
+                                               .record_backup = store_record_backup};
     client->options = *options;
     err = tide_client_new(options, &client->idle[0], diag);
     if (err != TIDE_OK) {

@@ -147,7 +147,7 @@ static enum tide_err check_one_installation(struct restore *restore, const struc
             err = TIDE_OK; /* It could not be restored anyway. */
         } else if (err != TIDE_OK) {
             tide_diag_set(diag, "%s", cause.text);
-        } else if (other->identity_seed != restore->backup->identity_seed &&
+        } else if (tide_backup_installation(other) != tide_backup_installation(restore->backup) &&
                    is_wanted(other, flags) && has_selected_blocks(restore, other) &&
                    !is_superseded(restore, other)) {
             print_backup(entry, other);
@@ -518,8 +518,6 @@ static void add_ancestor(const struct restore *restore, Backup__Ancestor ancesto
     Backup__Backup message = BACKUP__BACKUP__INIT;
     Backup__Ancestor *ancestors = &ancestor;
 
-    if (ancestor.installation == tide_backup_installation(restore->store))
-        return;
     if (ancestor.tenant.len == 0)
         ancestor.tenant = tide_proto_bytes(restore->options.tenant);
     else if (!is_restored(restore, tide_proto_slice(ancestor.tenant)))
@@ -530,7 +528,8 @@ static void add_ancestor(const struct restore *restore, Backup__Ancestor ancesto
 }
 
 /* Tells the store that it has taken over from the installation of the backup, and from those that
- * this one had taken over from. The restore is good even if that fails. */
+ * this one had taken over from. That may be the store itself, if it was rolled back and will get a
+ * new ID with its next backup. The restore is good even if this fails. */
 static void record_ancestors(const struct restore *restore)
 {
     Backup__Ancestor source = BACKUP__ANCESTOR__INIT;

@@ -251,8 +251,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
     }
 }
 
-/* Sets the routing epoch of a response, after the request is done. Errors: TIDE_ERR_NOT_LEADER, the
- * replica has gone meanwhile. */
+/* Sets the routing epoch and the incarnation of a response, after the request is done. Errors:
+ * TIDE_ERR_NOT_LEADER, the replica has gone meanwhile. */
 static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Request *request,
                                Shard__Response *response)
 {
@@ -271,6 +271,9 @@ static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Requ
         return TIDE_ERR_NOT_LEADER;
     state = tide__shard_state(shard);
     response->routing_epoch = tide__state_last_child(state);
+    pthread_rwlock_rdlock(&state->lock);
+    response->incarnation = state->incarnation;
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     tide__shard_release(shard);
     return TIDE_OK;

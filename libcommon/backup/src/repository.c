@@ -296,12 +296,13 @@ struct tide_backup_title tide_backup_title(const struct tide_backup_entry *entry
  * only its hash is shown. */
 uint64_t tide_backup_installation(const Backup__Backup *backup)
 {
-    return tide_hash64(TIDE_SLICE("installation"), backup->identity_seed);
+    return tide_hash64(TIDE_SLICE("installation"),
+                       backup->identity_seed ^ backup->incarnation ^ backup->timeline);
 }
 
 bool tide_backups_have_same_source(const Backup__Backup *a, const Backup__Backup *b)
 {
-    return a->identity_seed == b->identity_seed &&
+    return tide_backup_installation(a) == tide_backup_installation(b) &&
            tide_slice_eq(tide_proto_slice(a->tenant), tide_proto_slice(b->tenant));
 }
 
@@ -364,8 +365,8 @@ enum tide_err tide_backup_write(struct tide_repository *repository, const Backup
     if (err != TIDE_OK)
         return err;
     id->number = next_number(repository);
-    id->chain =
-        tide_manifest_backup_chain(backup->identity_seed, tide_proto_slice(backup->tenant), random);
+    id->chain = tide_manifest_backup_chain(backup->identity_seed, tide_proto_slice(backup->tenant),
+                                           backup->n_missing_blocks > 0, random);
     err = tide__snapshots_write(repository, backup, *id, diag);
     unlock(repository);
     return err;

@@ -1,6 +1,8 @@
 /* The steps of a backup, which the command and the schedule share. */
 #include "tide/backup/backup.h"
 
+#include "verify_private.h"
+
 #include "tide/base/clock.h"
 #include "tide/proto/proto.h"
 
@@ -74,6 +76,59 @@ static enum tide_err copy_state(const struct tide_backup_options *options, Backu
     return options->tenant.len == 0 ? TIDE_OK : keep_own_states(backup, arena);
 }
 
+/* ---- The timeline ---- */
+
+/* Gets the serial of the newest backup in the repository that is of the same installation as the
+ * new one, whatever its tenant is. That one was checked against those before it. */
+static enum tide_err find_previous_serial(struct tide_repository *repository,
+                                          const Backup__Backup *backup, uint64_t *serial,
+                                          struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    *serial = 0;
+    for (size_t i = repository->backup_count; err == TIDE_OK && *serial == 0 && i-- > 0;) {
+        struct tide_diag cause = {""};
+        Backup__Backup *other = NULL;
+
+        if (repository->backups[i].is_legacy)
+            continue;
+        tide_arena_reset(arena);
+        err = tide_backup_read(repository, &repository->backups[i], arena, &other, &cause);
+        if (tide__backup_is_damage(err))
+            err = TIDE_OK;
+        else if (err != TIDE_OK)
+            tide_diag_set(diag, "%s", cause.text);
+        else if (tide_backup_installation(other) == tide_backup_installation(backup))
+            *serial = other->serial;
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* Has the store give the backup its timeline and its serial. */
+static enum tide_err announce(const struct tide_backup_options *options, Backup__Backup *backup,
+                              struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = options->store;
+    struct tide_timeline_position position = {0, 0};
+    struct tide_diag cause = {""};
+    uint64_t previous = 0;
+    enum tide_err err = find_previous_serial(options->repository, backup, &previous, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = store->announce(store->context, previous, &position, &cause);
+    if (err == TIDE_ERR_NOT_FOUND)
+        return TIDE_OK;
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "%s", cause.text);
+    backup->timeline = position.timeline;
+    backup->serial = position.serial;
+    return TIDE_OK;
+}
+
 /* ---- The whole ---- */
 
 static void notify(const struct tide_backup_options *options, const struct tide_diag *notice)
@@ -116,6 +171,8 @@ enum tide_err tide_backup_run(const struct tide_backup_options *options, struct 
 
     if (err == TIDE_OK)
         err = copy_state(options, out->manifest, arena, diag);
+    if (err == TIDE_OK)
+        err = announce(options, out->manifest, diag);
     if (err != TIDE_OK)
         return err;
     if (options->stop != NULL && *options->stop)

@@ -3,6 +3,7 @@
 #include "verify_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/disk_reserve.h"
@@ -120,11 +121,25 @@ static enum tide_err list_states(const struct store *store,
     return err;
 }
 
+/* Appends a Backup with a number that changes when any shard gets a new incarnation. Each value
+ * counts once, because both halves of a split have that of their parent. Sorts the list. */
+static void add_incarnation(uint64_t *incarnations, size_t count, struct tide_buf *out)
+{
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+
+    tide_sort(incarnations, count, sizeof(*incarnations), tide_compare_u64);
+    for (size_t i = 0; i < count; i++)
+        if (incarnations[i] != (i == 0 ? 0 : incarnations[i - 1]))
+            message.incarnation += tide_hash64(TIDE_SLICE("incarnation"), incarnations[i]);
+    tide_proto_write(&message, out);
+}
+
 /* Afterwards the routing has all shards that had been split from this one. The states come before
  * the blocks, which then have all samples that HA deduplication counts as stored. */
 static enum tide_err list_shard(const struct store *store,
                                 const struct tide_backup_listing *listing, uint32_t shard,
-                                size_t start, struct tide_buf *out, struct tide_diag *diag)
+                                size_t start, struct tide_buf *out, uint64_t *incarnation,
+                                struct tide_diag *diag)
 {
     struct filter filter = {listing->tenant, tide_catalog_encoder(out)};
     const struct tide_catalog_sink sink = {&filter, filter_block, filter_tombstone};
@@ -145,10 +160,11 @@ static enum tide_err list_shard(const struct store *store,
     request.wants_settings = shard == 0; /* All shards have the same. */
     if (err == TIDE_OK)
         err = tide_shard_call(store->options.client, &request, deadline_ms, arena, &response, diag);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        *incarnation = response->incarnation;
         tide_buf_slice(out, tide_proto_slice(response->settings));
-    if (err == TIDE_OK)
         err = tide_catalog_decode(tide_proto_slice(response->catalog), &sink);
+    }
     if (err == TIDE_OK)
         err = shard_await(store, response->routing_epoch, diag);
     tide_arena_free(arena);
@@ -162,15 +178,24 @@ static enum tide_err list_shards(const struct store *store,
                                  struct tide_diag *diag)
 {
     const size_t start = out->len;
-    enum tide_err err = routing.shard_count > 0 ? TIDE_OK : not_known(diag);
+    uint64_t *incarnations;
+    enum tide_err err = TIDE_OK;
 
+    if (routing.shard_count == 0)
+        return not_known(diag);
+    incarnations = tide_mem_array(routing.shard_count, sizeof(*incarnations));
+    if (incarnations == NULL)
+        return TIDE_ERR_NO_MEMORY;
     for (uint32_t i = 0; err == TIDE_OK && i < routing.shard_count; i++) {
         if (listing->shard != TIDE_BACKUP_ALL_SHARDS && listing->shard != i)
             continue;
         err = listing->is_canceled != NULL && listing->is_canceled(listing->context)
                   ? TIDE_ERR_CANCELED
-                  : list_shard(store, listing, i, start, out, diag);
+                  : list_shard(store, listing, i, start, out, &incarnations[i], diag);
     }
+    if (listing->shard == TIDE_BACKUP_ALL_SHARDS)
+        add_incarnation(incarnations, routing.shard_count, out);
+    tide_mem_free(incarnations);
     return err;
 }
 

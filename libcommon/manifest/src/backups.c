@@ -1,24 +1,30 @@
 #include "tide/manifest/backups.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/object/owner.h"
-
-#include "history.pb-c.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+/* The parts of a chain. Its lower 32 bits are random. */
+#define SOURCE_MASK (UINT64_MAX << 34)
+#define IS_OF_ONE_TENANT ((uint64_t)1 << 33)
+#define IS_INCOMPLETE ((uint64_t)1 << 32)
+
 uint64_t tide_manifest_backup_chain(uint64_t identity_seed, struct tide_slice tenant,
-                                    uint32_t random)
+                                    bool is_incomplete, uint32_t random)
 {
-    return tide_hash64(tenant, identity_seed) >> 32 << 32 | random;
+    return (tide_hash64(tenant, identity_seed) & SOURCE_MASK) |
+           (tenant.len > 0 ? IS_OF_ONE_TENANT : 0) | (is_incomplete ? IS_INCOMPLETE : 0) | random;
 }
 
 bool tide_manifest_is_backup_of(struct tide_manifest_id id, uint64_t identity_seed,
                                 struct tide_slice tenant)
 {
-    return id.chain == tide_manifest_backup_chain(identity_seed, tenant, (uint32_t)id.chain);
+    return (id.chain & ~IS_INCOMPLETE) ==
+           tide_manifest_backup_chain(identity_seed, tenant, false, (uint32_t)id.chain);
 }
 
 /* A title ends with the random half of the chain. */
@@ -30,62 +36,60 @@ static bool has_title(struct tide_manifest_id id, const char *title)
     return tide_slice_ends(tide_slice_str(title), tide_slice_str(end));
 }
 
-static enum tide_err read_identity(struct tide_objects *store,
-                                   const struct tide_manifest_object *object,
-                                   uint64_t *identity_seed, struct tide_diag *diag)
+static bool matches(struct tide_backup_choice choice, struct tide_manifest_id id)
 {
-    struct tide_arena *arena = tide_arena_new(0);
-    const History__Description *description = NULL;
-    const History__Manifest *snapshot = NULL;
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    if (err == TIDE_OK)
-        err = tide_manifest_get(store, object, arena, &snapshot, diag);
-    if (err == TIDE_OK)
-        err = tide_manifest_description(snapshot, arena, &description);
-    if (err == TIDE_OK)
-        *identity_seed = description->identity_seed;
-    tide_arena_free(arena);
-    return err;
+    if (choice.title != NULL)
+        return has_title(id, choice.title);
+    return (id.chain & (IS_OF_ONE_TENANT | IS_INCOMPLETE)) == 0 &&
+           (choice.identity_seed == NULL ||
+            tide_manifest_is_backup_of(id, *choice.identity_seed, TIDE_SLICE("")));
 }
 
-/* Sets *matches to whether a manifest of shard 0 is that of a backup which fits the choice. */
-static enum tide_err match(struct tide_objects *store, struct tide_backup_choice choice,
-                           const struct tide_manifest_object *object, bool *matches,
-                           struct tide_diag *diag)
+/* Tells a new reader of the reasons why the chosen backup may not be the one that is meant. */
+static void warn_of_others(const struct tide_manifest_list *backups, size_t chosen)
 {
-    uint64_t identity_seed = 0;
-    enum tide_err err = TIDE_OK;
+    const uint64_t chain = backups->list[chosen].id.chain;
+    size_t foreign = 0, incomplete = 0;
 
-    if (choice.title != NULL) {
-        *matches = has_title(object->id, choice.title);
-        return TIDE_OK;
+    for (size_t i = 0; i < backups->count; i++) {
+        const uint64_t other = backups->list[i].id.chain;
+
+        if ((other & IS_OF_ONE_TENANT) != 0)
+            continue;
+        if ((other & SOURCE_MASK) != (chain & SOURCE_MASK))
+            foreign++;
+        else if (i > chosen)
+            incomplete++;
     }
-    if (choice.identity_seed != NULL)
-        identity_seed = *choice.identity_seed;
-    else
-        err = read_identity(store, object, &identity_seed, diag);
-    *matches = tide_manifest_is_backup_of(object->id, identity_seed, TIDE_SLICE(""));
-    return err;
+    if (foreign + incomplete > 0)
+        tide_log(TIDE_LOG_WARN, "manifest",
+                 "serving the newest complete backup; blocks.backup chooses another",
+                 "title_ends_with=%08" PRIx32
+                 " of_other_installations=%zu newer_but_incomplete=%zu",
+                 (uint32_t)chain, foreign, incomplete);
 }
 
-/* Gets the id of the newest complete backup that fits the choice. */
+/* Gets the id of the newest backup that fits the choice. */
 static enum tide_err choose(struct tide_objects *store, struct tide_backup_choice choice,
                             struct tide_manifest_id *out, struct tide_diag *diag)
 {
-    struct tide_manifest_list complete = {0};
-    bool matches = false;
-    enum tide_err err = tide_manifests_list(store, 0, &complete, diag);
+    struct tide_manifest_list backups = {0};
+    size_t end;
+    const enum tide_err err = tide_manifests_list(store, 0, &backups, diag);
 
-    for (size_t i = complete.count; err == TIDE_OK && !matches && i-- > 0;) {
-        err = match(store, choice, &complete.list[i], &matches, diag);
-        *out = complete.list[i].id;
-    }
-    tide_mem_free(complete.list);
-    if (err != TIDE_OK || matches)
+    end = err == TIDE_OK ? backups.count : 0;
+    while (end > 0 && !matches(choice, backups.list[end - 1].id))
+        end--;
+    if (end > 0)
+        *out = backups.list[end - 1].id;
+    if (end > 0 && choice.title == NULL && choice.identity_seed == NULL)
+        warn_of_others(&backups, end - 1);
+    tide_mem_free(backups.list);
+    if (err != TIDE_OK || end > 0)
         return err;
     return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the store has no complete backup %s",
-                         choice.title != NULL ? choice.title : "of all tenants");
+                         choice.title != NULL ? choice.title
+                                              : "of all tenants: name another in blocks.backup");
 }
 
 enum tide_err tide_manifests_list_chosen(struct tide_objects *store,

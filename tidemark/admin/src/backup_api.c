@@ -108,6 +108,16 @@ static void add_value(void *out, const struct tide_kv_entry *entry)
     tide_buf_slice(out, entry->value);
 }
 
+static enum tide_err add_timeline(const struct tide_kv *kv, struct tide_buf *out,
+                                  struct tide_diag *diag)
+{
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    const enum tide_err err = tide_timeline_get(kv, &message.timeline, diag);
+
+    tide_proto_write(&message, out);
+    return err;
+}
+
 /* The following functions implement struct tide_backup_store. */
 
 static enum tide_err whole_list(void *context, const struct tide_backup_listing *listing,
@@ -125,6 +135,8 @@ static enum tide_err whole_list(void *context, const struct tide_backup_listing 
                           (struct entry_writer){DASHBOARDS, out}, diag);
     if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
         err = kv->list(kv->context, TIDE_SLICE(TIDE_BACKUP_ANCESTOR_KEYS), add_value, out, diag);
+    if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
+        err = add_timeline(kv, out, diag);
     return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
@@ -154,6 +166,14 @@ static enum tide_err whole_state(void *context, struct tide_slice tenant, struct
                                                 (struct entry_writer){RULE_STATES, out}, diag);
 
     return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+static enum tide_err whole_announce(void *context, uint64_t previous,
+                                    struct tide_timeline_position *out, struct tide_diag *diag)
+{
+    const struct tide_backup_api *api = context;
+
+    return tide_timeline_advance(api->options.kv, previous, out, diag);
 }
 
 static enum tide_err whole_record_backup(void *context, struct tide_diag *diag)
@@ -253,6 +273,25 @@ static void handle_retention(void *context, struct tide_http_exchange *x)
         err = api->store->retention(api->store->context, tenant, &body, &diag);
     /* So the response is never empty. */
     message.shards = tide_shard_client_count(api->options.store.client);
+    tide_proto_write(&message, &body);
+    respond(x, err, &diag, &body);
+}
+
+/* Responds with a Backup that has the timeline and the serial of a new backup. */
+static void handle_announce(void *context, struct tide_http_exchange *x)
+{
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_timeline_position position = {0, 0};
+    const int64_t previous = integer_param(x, "previous", -1);
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    const enum tide_err err =
+        previous < 0
+            ? tide_diag_err(&diag, TIDE_ERR_INVALID, "\"previous\" is not the serial of a backup")
+            : whole_announce(context, (uint64_t)previous, &position, &diag);
+
+    message.timeline = position.timeline;
+    message.serial = position.serial;
     tide_proto_write(&message, &body);
     respond(x, err, &diag, &body);
 }
@@ -435,6 +474,7 @@ enum tide_err tide_backup_api_new(const struct tide_backup_api_options *options,
                                             .read = whole_read,
                                             .retention = whole_retention,
                                             .state = whole_state,
+                                            .announce = whole_announce,
                                             .record_backup = whole_record_backup};
     api->metadata =
         (struct tide_metadata_store){options->source, options->sink, options->store.identity_seed};
@@ -473,6 +513,8 @@ size_t tide_backup_api_routes(struct tide_backup_api *api,
          FORM_BYTES_MAX, handle_state, api},
         {"POST", "/api/v1/admin/backup/retention", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_retention, api},
+        {"POST", "/api/v1/admin/backup/announce", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_announce, api},
         {"POST", "/api/v1/admin/backup/done", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_done, api},
         {"POST", "/api/v1/admin/restore/push", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,

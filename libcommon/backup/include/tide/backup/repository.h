@@ -69,7 +69,8 @@ struct tide_backup_title {
 /* Returns the title of a backup that has been read. */
 struct tide_backup_title tide_backup_title(const struct tide_backup_entry *entry,
                                            const struct Backup__Backup *backup);
-/* Returns the number by which users know the installation that a backup is of. */
+/* Returns the number by which users know the installation that a backup or a listing is of. It
+ * changes whenever that may have lost data: by an attach, a recovery or a rollback. */
 uint64_t tide_backup_installation(const struct Backup__Backup *backup);
 /* Returns whether two backups are of the same installation, and of the same tenant or of all. */
 bool tide_backups_have_same_source(const struct Backup__Backup *a, const struct Backup__Backup *b);

@@ -4,6 +4,7 @@
 #ifndef TIDE_BACKUP_STORE_H
 #define TIDE_BACKUP_STORE_H
 
+#include "tide/backup/timeline.h"
 #include "tide/object/object.h"
 #include "tide/shardrpc/client.h"
 #include "tide/signal/block_ops.h"
@@ -63,6 +64,9 @@ struct tide_backup_store {
      * states of all rule groups if tenant is empty. */
     enum tide_err (*state)(void *context, struct tide_slice tenant, struct tide_buf *out,
                            struct tide_diag *diag);
+    /* Does what tide_timeline_advance() does. Errors: TIDE_ERR_NOT_FOUND, it is of 0.2.0. */
+    enum tide_err (*announce)(void *context, uint64_t previous, struct tide_timeline_position *out,
+                              struct tide_diag *diag);
     /* Records that a complete backup of all tenants has just ended. */
     enum tide_err (*record_backup)(void *context, struct tide_diag *diag);
 };

@@ -31,7 +31,7 @@ void tide_backup_api_free(struct tide_backup_api *api); /* NULL is allowed. */
  * has all functions but `add`. */
 const struct tide_backup_store *tide_backup_api_store(const struct tide_backup_api *api);
 
-#define TIDE_BACKUP_ROUTES_MAX 9
+#define TIDE_BACKUP_ROUTES_MAX 10
 /* Writes the routes, and returns their number. */
 size_t tide_backup_api_routes(struct tide_backup_api *api,
                               struct tide_http_route routes[TIDE_BACKUP_ROUTES_MAX]);
