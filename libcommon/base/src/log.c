@@ -227,7 +227,7 @@ static void value_convert(struct value *value, const struct conversion *conversi
 {
     char *text = value->text + value->len;
     size_t room = sizeof(value->text) - value->len;
-    const char *spec = conversion->spec;
+    const char *spec = conversion->spec, *string;
     bool number = false;
     double v;
     int len;
@@ -244,7 +244,11 @@ static void value_convert(struct value *value, const struct conversion *conversi
         len = format_integer(text, room, conversion, args);
         break;
     case 's':
-    case 'p': /* Strings are pointers, too. */
+        string = va_arg(*args, const char *);
+        /* AddressSanitizer takes a precision of 0 for none, and would read past an empty slice. */
+        len = snprintf(text, room, spec, strcmp(spec, "%.0s") == 0 ? "" : string);
+        break;
+    case 'p':
         len = FORMAT_AS(const void *);
         break;
     case '%':

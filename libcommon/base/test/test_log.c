@@ -49,6 +49,8 @@ static void test_log__writes_logfmt(void **state)
     expect(START_LOGFMT " a=1/2 b=plain c=99.50%\n");
     make("a=%.*s b=%*d|", 2, "xyz", 4, 7);
     expect(START_LOGFMT " a=xy b=\"   7|\"\n");
+    make("a=%.*s", 0, (const char[]){'x'}); /* It has no NUL. */
+    expect(START_LOGFMT " a=\"\"\n");
     make("a=two words b=%lu c=%x d=%"
          "ju",
          5UL, 255U, (uintmax_t)UINT64_MAX);
