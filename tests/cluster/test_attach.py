@@ -256,6 +256,7 @@ class Attach(unittest.TestCase):
         with cluster_of(6, more, shards=4) as cluster:
             history.fill(nodes(cluster)[0])
             backups.run("backup", nodes(cluster)[0], place := self.folder())
+            backups.run("restore", nodes(cluster)[0], place)
             status = cluster.wait_settled()
             copysets = [{replica["node"] for replica in shard["replicas"]} for shard in status["shards"]]
             lost = next(each for each in copysets if status["controlLeader"] not in each)
@@ -274,6 +275,7 @@ class Attach(unittest.TestCase):
             # A recovery may lose blocks, so the earlier backups no longer count as this installation's.
             backups.run("backup", node, place, "--keep", "1")
             self.assertEqual(len(backups.titles(place)), 2)
+            self.assertIn("different installations", backups.run("restore", node, place, code=1))
 
     def test_a_recovered_survivor_adopts_what_it_has_missed(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()

@@ -3,7 +3,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
-#include "tide/proto/proto.h"
 
 #include "backup.pb-c.h"
 #include "store.pb-c.h"
@@ -140,11 +139,9 @@ static enum tide_err store_state(void *client, struct tide_slice tenant, struct 
                               tenant, TIDE_SLICE("-"), out, diag);
 }
 
-static enum tide_err store_announce(void *client, uint64_t previous,
-                                    struct tide_timeline_position *out, struct tide_diag *diag)
+static enum tide_err store_announce(void *client, uint64_t previous, struct tide_timeline *out,
+                                    struct tide_diag *diag)
 {
-    const Backup__Backup *message = NULL;
-    struct tide_arena *arena = NULL;
     struct tide_buf body = {0};
     char text[24];
     enum tide_err err;
@@ -154,11 +151,7 @@ static enum tide_err store_announce(void *client, uint64_t previous,
         backup_client_post(client, "/api/v1/admin/backup/announce?previous=", tide_slice_str(text),
                            TIDE_SLICE("-"), &body, diag);
     if (err == TIDE_OK)
-        message =
-            tide_proto_read_new(&backup__backup__descriptor, tide_buf_view(&body), &arena, &err);
-    if (message != NULL)
-        *out = (struct tide_timeline_position){message->timeline, message->serial};
-    tide_arena_free(arena);
+        err = tide_timeline_read(tide_buf_view(&body), out);
     tide_buf_deinit(&body);
     return err;
 }

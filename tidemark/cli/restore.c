@@ -118,7 +118,8 @@ static bool is_superseded(const struct restore *restore, const Backup__Backup *o
     for (size_t i = 0; i < restore->backup->n_ancestors; i++) {
         const Backup__Ancestor *ancestor = restore->backup->ancestors[i];
 
-        if (ancestor->installation == tide_backup_installation(other) &&
+        if (ancestor->incarnation == restore->backup->incarnation &&
+            ancestor->installation == tide_backup_installation(other) &&
             ancestor->taken_ms >= other->taken_ms &&
             (ancestor->tenant.len == 0 ||
              tide_slice_eq(tide_proto_slice(ancestor->tenant), restore->options.tenant)))
@@ -522,6 +523,7 @@ static void add_ancestor(const struct restore *restore, Backup__Ancestor ancesto
         ancestor.tenant = tide_proto_bytes(restore->options.tenant);
     else if (!is_restored(restore, tide_proto_slice(ancestor.tenant)))
         return;
+    ancestor.incarnation = restore->store->incarnation;
     message.n_ancestors = 1;
     message.ancestors = &ancestors;
     tide_proto_write(&message, out);
@@ -540,7 +542,8 @@ static void record_ancestors(const struct restore *restore)
     source.installation = tide_backup_installation(restore->backup);
     source.taken_ms = restore->backup->taken_ms;
     for (size_t i = 0; i < restore->backup->n_ancestors; i++)
-        add_ancestor(restore, *restore->backup->ancestors[i], &body);
+        if (restore->backup->ancestors[i]->incarnation == restore->backup->incarnation)
+            add_ancestor(restore, *restore->backup->ancestors[i], &body);
     add_ancestor(restore, source, &body);
     err = tide_buf_ok(&body);
     if (err == TIDE_OK && body.len > 0)

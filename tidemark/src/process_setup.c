@@ -31,8 +31,7 @@ static uint32_t loop_threads(uint32_t cores)
 struct tide_ingester_options process_ingester_options(const struct tide_config *config,
                                                       struct tide_objects *objects)
 {
-    static const char *const durable_keys[] = {TIDE_RULER_MANAGED_KEYS, TIDE_DASHBOARDS_KEYS,
-                                               TIDE_BACKUP_ANCESTOR_KEYS, NULL};
+    static const char *const durable_keys[] = {TIDE_RULER_MANAGED_KEYS, TIDE_DASHBOARDS_KEYS, NULL};
 
     return (struct tide_ingester_options){
         .data_dir = config->data_dir,

@@ -82,14 +82,18 @@ static enum tide_err delete_backup(const struct prune *prune, const struct tide_
 }
 
 /* Returns whether a backup is of the same source as the new one. backup is NULL if it cannot be
- * read. Then only the name of a manifest can tell. */
+ * read. Then only the name of a manifest can tell, which is the same for all copies of an
+ * installation. */
 static bool has_same_source(const struct prune *prune, const struct tide_backup_entry *entry,
                             const Backup__Backup *backup)
 {
     const Backup__Backup *newest = prune->options->backup;
 
     if (backup != NULL)
-        return tide_backups_have_same_source(backup, newest);
+        return tide_backups_have_same_source(backup, newest) &&
+               tide_timeline_has(prune->options->timeline, backup->serial);
+    if (newest->incarnation != 0 || newest->timeline != 0)
+        return false;
     return !entry->is_legacy && tide_manifest_is_backup_of(entry->id, newest->identity_seed,
                                                            tide_proto_slice(newest->tenant));
 }

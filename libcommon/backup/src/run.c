@@ -79,13 +79,14 @@ static enum tide_err copy_state(const struct tide_backup_options *options, Backu
 /* ---- The timeline ---- */
 
 /* Gets the serial of the newest backup in the repository that is of the same installation as the
- * new one, whatever its tenant is. That one was checked against those before it. */
+ * new one, whatever its tenant is. The repository is listed again, because copying may have taken
+ * hours. */
 static enum tide_err find_previous_serial(struct tide_repository *repository,
                                           const Backup__Backup *backup, uint64_t *serial,
                                           struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : tide_repository_list(repository, diag);
 
     *serial = 0;
     for (size_t i = repository->backup_count; err == TIDE_OK && *serial == 0 && i-- > 0;) {
@@ -109,23 +110,20 @@ static enum tide_err find_previous_serial(struct tide_repository *repository,
 
 /* Has the store give the backup its timeline and its serial. */
 static enum tide_err announce(const struct tide_backup_options *options, Backup__Backup *backup,
-                              struct tide_diag *diag)
+                              struct tide_timeline *timeline, struct tide_diag *diag)
 {
     const struct tide_backup_store *store = options->store;
-    struct tide_timeline_position position = {0, 0};
     struct tide_diag cause = {""};
     uint64_t previous = 0;
     enum tide_err err = find_previous_serial(options->repository, backup, &previous, diag);
 
     if (err != TIDE_OK)
         return err;
-    err = store->announce(store->context, previous, &position, &cause);
-    if (err == TIDE_ERR_NOT_FOUND)
-        return TIDE_OK;
-    if (err != TIDE_OK)
+    err = store->announce(store->context, previous, timeline, &cause);
+    if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
         return tide_diag_err(diag, err, "%s", cause.text);
-    backup->timeline = position.timeline;
-    backup->serial = position.serial;
+    backup->timeline = timeline->id;
+    backup->serial = timeline->count == 0 ? 0 : timeline->serials[timeline->count - 1];
     return TIDE_OK;
 }
 
@@ -165,14 +163,17 @@ enum tide_err tide_backup_run(const struct tide_backup_options *options, struct 
                               struct tide_backup_result *out, struct tide_diag *diag)
 {
     const int64_t began_ms = tide_clock_wall_ms();
-    struct tide_prune_options prune = {
-        .keep = options->keep, .context = options->context, .deleting = options->deleting};
+    struct tide_timeline timeline = {.id = 0};
+    struct tide_prune_options prune = {.timeline = &timeline,
+                                       .keep = options->keep,
+                                       .context = options->context,
+                                       .deleting = options->deleting};
     enum tide_err err = tide_backup_copy(options, arena, out, diag);
 
     if (err == TIDE_OK)
         err = copy_state(options, out->manifest, arena, diag);
     if (err == TIDE_OK)
-        err = announce(options, out->manifest, diag);
+        err = announce(options, out->manifest, &timeline, diag);
     if (err != TIDE_OK)
         return err;
     if (options->stop != NULL && *options->stop)

@@ -45,9 +45,8 @@
 #define SKEW_MS INT64_C(600000)
 /* Most attempts to record the end of a backup. If all fail, another process repeats the backup. */
 #define RELEASE_ATTEMPTS 3
-/* A canceled backup tries for so long to remove its lock, which otherwise delays pruning by a day.
- */
-#define UNLOCK_MS 3000
+/* A canceled backup tries for so long to remove its lock, and to give up its lease. */
+#define CLEAN_UP_MS 3000
 
 TIDE_GAUGE(interval_seconds, "tide_backup_interval_seconds", "",
            "The interval of the scheduled backups that this process takes part in.");
@@ -167,9 +166,19 @@ static enum tide_err lease_read(const struct tide_backup_schedule *schedule,
     return err == TIDE_OK && out->holder != schedule->id ? TIDE_ERR_EXISTS : err;
 }
 
+/* Gives this thread a waiter that ends in CLEAN_UP_MS, and returns its previous one. */
+static struct tide_waiter limit_waits_to_clean_up(void)
+{
+    return tide_waiter_set(
+        (struct tide_waiter){.deadline_mono_ms = tide_clock_mono_ms() + CLEAN_UP_MS});
+}
+
 /* Gives up the lease. is_done: the next interval begins now. */
 static void lease_release(const struct tide_backup_schedule *schedule, bool is_done)
 {
+    const struct tide_waiter before =
+        schedule->stop ? limit_waits_to_clean_up() : tide_waiter_get();
+
     for (int attempt = 0; attempt < RELEASE_ATTEMPTS; attempt++) {
         struct schedule_record record;
         enum tide_err err = lease_read(schedule, &record);
@@ -180,8 +189,9 @@ static void lease_release(const struct tide_backup_schedule *schedule, bool is_d
         if (err == TIDE_OK)
             err = record_write(schedule, &record);
         if (err == TIDE_OK || err == TIDE_ERR_EXISTS || schedule->stop)
-            return;
+            break;
     }
+    (void)tide_waiter_set(before);
 }
 
 /* ---- One backup ---- */
@@ -343,8 +353,7 @@ static void run_leased(const struct tide_backup_schedule *schedule, int64_t leas
     if (err == TIDE_OK)
         err = back_up_or_postpone(&run, outcome);
     tide_worker_free(watcher);
-    (void)tide_waiter_set(
-        (struct tide_waiter){.deadline_mono_ms = tide_clock_mono_ms() + UNLOCK_MS});
+    (void)limit_waits_to_clean_up();
     tide_repository_close(&run.repository);
     (void)tide_waiter_set(before);
     outcome->err = err;

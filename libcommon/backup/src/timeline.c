@@ -10,115 +10,128 @@
 /* Most attempts to write the entry while other backups change it. */
 #define ATTEMPTS_MAX 50
 
-/* The KV entry: the message backup.Timeline. */
-struct record {
-    uint64_t version; /* Of the entry. 0: there is none. */
-    enum tide_err err;
-    uint64_t timeline;
-    uint64_t serials[TIDE_TIMELINE_SERIALS_MAX]; /* Ascending. */
-    size_t count;
-};
-
-static void take_record(void *context, const struct tide_kv_entry *entry)
+bool tide_timeline_has(const struct tide_timeline *timeline, uint64_t serial)
 {
-    struct record *record = context;
-    struct tide_arena *arena = NULL;
-    const Backup__Timeline *message =
-        tide_proto_read_new(&backup__timeline__descriptor, entry->value, &arena, &record->err);
+    const bool has_forgotten = timeline->count == TIDE_TIMELINE_SERIALS_MAX;
 
-    record->version = entry->version;
-    if (message != NULL && message->n_serials > TIDE_TIMELINE_SERIALS_MAX) {
-        record->err = TIDE_ERR_CORRUPT;
-    } else if (message != NULL) {
-        record->timeline = message->timeline;
-        for (record->count = 0; record->count < message->n_serials; record->count++)
-            record->serials[record->count] = message->serials[record->count];
-    }
-    tide_arena_free(arena);
-}
-
-static enum tide_err record_read(const struct tide_kv *kv, struct record *out,
-                                 struct tide_diag *diag)
-{
-    enum tide_err err;
-
-    *out = (struct record){.err = TIDE_OK};
-    err = kv->get(kv->context, KEY, take_record, out, diag);
-    return err == TIDE_OK ? out->err : err;
-}
-
-static enum tide_err record_write(const struct tide_kv *kv, struct record *record,
-                                  struct tide_diag *diag)
-{
-    Backup__Timeline message = BACKUP__TIMELINE__INIT;
-    struct tide_buf value = {0};
-    enum tide_err err;
-
-    message.timeline = record->timeline;
-    message.n_serials = record->count;
-    message.serials = record->serials;
-    tide_proto_write(&message, &value);
-    err = tide_buf_ok(&value);
-    if (err == TIDE_OK)
-        err = kv->put(kv->context, KEY, tide_buf_view(&value), record->version, &record->version,
-                      diag);
-    tide_buf_deinit(&value);
-    return err;
-}
-
-static bool is_known(const struct record *record, uint64_t serial)
-{
-    if (serial == 0 || (record->count == TIDE_TIMELINE_SERIALS_MAX && serial < record->serials[0]))
+    if (serial == 0 || (has_forgotten && serial < timeline->serials[0]))
         return true;
-    for (size_t i = 0; i < record->count; i++)
-        if (record->serials[i] == serial)
+    for (size_t i = 0; i < timeline->count; i++)
+        if (timeline->serials[i] == serial)
             return true;
     return false;
 }
 
 /* Appends the next serial, in place of the oldest one if there is no room. */
-static uint64_t add_serial(struct record *record, uint32_t random)
+static void add_serial(struct tide_timeline *timeline, uint32_t random)
 {
-    const uint64_t last = record->count == 0 ? 0 : record->serials[record->count - 1];
-    const uint64_t serial = ((last >> 32) + 1) << 32 | random;
+    const uint64_t last = timeline->count == 0 ? 0 : timeline->serials[timeline->count - 1];
 
-    if (record->count == TIDE_TIMELINE_SERIALS_MAX) {
-        record->count--;
-        memmove(record->serials, record->serials + 1, record->count * sizeof(serial));
+    if (timeline->count == TIDE_TIMELINE_SERIALS_MAX) {
+        timeline->count--;
+        memmove(timeline->serials, timeline->serials + 1, timeline->count * sizeof(last));
     }
-    record->serials[record->count++] = serial;
-    return serial;
+    timeline->serials[timeline->count++] = ((last >> 32) + 1) << 32 | random;
 }
 
-enum tide_err tide_timeline_get(const struct tide_kv *kv, uint64_t *timeline,
+/* ---- The message ---- */
+
+void tide_timeline_write(const struct tide_timeline *timeline, struct tide_buf *out)
+{
+    Backup__Timeline message = BACKUP__TIMELINE__INIT;
+
+    message.id = timeline->id;
+    message.n_serials = timeline->count;
+    message.serials = (uint64_t *)(uintptr_t)timeline->serials;
+    tide_proto_write(&message, out);
+}
+
+enum tide_err tide_timeline_read(struct tide_slice bytes, struct tide_timeline *out)
+{
+    struct tide_arena *arena = NULL;
+    enum tide_err err = TIDE_OK;
+    const Backup__Timeline *message =
+        tide_proto_read_new(&backup__timeline__descriptor, bytes, &arena, &err);
+
+    if (message != NULL && message->n_serials > TIDE_TIMELINE_SERIALS_MAX) {
+        err = TIDE_ERR_CORRUPT;
+    } else if (message != NULL) {
+        out->id = message->id;
+        for (out->count = 0; out->count < message->n_serials; out->count++)
+            out->serials[out->count] = message->serials[out->count];
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* ---- The KV entry ---- */
+
+struct reading {
+    struct tide_timeline *timeline;
+    uint64_t version;
+    enum tide_err err;
+};
+
+static void take_entry(void *context, const struct tide_kv_entry *entry)
+{
+    struct reading *reading = context;
+
+    reading->version = entry->version;
+    reading->err = tide_timeline_read(entry->value, reading->timeline);
+}
+
+/* Sets *version to that of the entry, or to 0 if there is none. */
+static enum tide_err entry_read(const struct tide_kv *kv, struct tide_timeline *out,
+                                uint64_t *version, struct tide_diag *diag)
+{
+    struct reading reading = {.timeline = out, .err = TIDE_OK};
+    enum tide_err err;
+
+    *out = (struct tide_timeline){.id = 0};
+    err = kv->get(kv->context, KEY, take_entry, &reading, diag);
+    *version = reading.version;
+    return err == TIDE_OK ? reading.err : err;
+}
+
+static enum tide_err entry_write(const struct tide_kv *kv, const struct tide_timeline *timeline,
+                                 uint64_t version, struct tide_diag *diag)
+{
+    struct tide_buf value = {0};
+    enum tide_err err;
+
+    tide_timeline_write(timeline, &value);
+    err = tide_buf_ok(&value);
+    if (err == TIDE_OK)
+        err = kv->put(kv->context, KEY, tide_buf_view(&value), version, &version, diag);
+    tide_buf_deinit(&value);
+    return err;
+}
+
+enum tide_err tide_timeline_get(const struct tide_kv *kv, struct tide_timeline *out,
                                 struct tide_diag *diag)
 {
-    struct record record;
-    const enum tide_err err = record_read(kv, &record, diag);
+    uint64_t version = 0;
 
-    *timeline = record.timeline;
-    return err;
+    return entry_read(kv, out, &version, diag);
 }
 
 /* Errors: TIDE_ERR_CONFLICT if the entry has changed since it was read. */
 static enum tide_err try_advance(const struct tide_kv *kv, uint64_t previous,
-                                 struct tide_timeline_position *out, struct tide_diag *diag)
+                                 struct tide_timeline *out, struct tide_diag *diag)
 {
-    uint64_t random[2] = {0, 0};
-    struct record record;
+    uint64_t random[2] = {0, 0}, version = 0;
     bool has_diverged;
-    enum tide_err err = record_read(kv, &record, diag);
+    enum tide_err err = entry_read(kv, out, &version, diag);
 
     if (err == TIDE_OK)
         err = tide_random_bytes(random, sizeof(random), diag);
     if (err != TIDE_OK)
         return err;
-    has_diverged = !is_known(&record, previous);
+    has_diverged = !tide_timeline_has(out, previous);
     if (has_diverged)
-        record.timeline = random[0];
-    *out = (struct tide_timeline_position){.timeline = record.timeline,
-                                           .serial = add_serial(&record, (uint32_t)random[1])};
-    err = record_write(kv, &record, diag);
+        out->id = random[0];
+    add_serial(out, (uint32_t)random[1]);
+    err = entry_write(kv, out, version, diag);
     if (err == TIDE_OK && has_diverged)
         tide_log(TIDE_LOG_WARN, "backup",
                  "another copy of this installation has made a backup; this one gets a new ID, and "
@@ -128,7 +141,7 @@ static enum tide_err try_advance(const struct tide_kv *kv, uint64_t previous,
 }
 
 enum tide_err tide_timeline_advance(const struct tide_kv *kv, uint64_t previous,
-                                    struct tide_timeline_position *out, struct tide_diag *diag)
+                                    struct tide_timeline *out, struct tide_diag *diag)
 {
     struct tide_diag cause = {""};
     enum tide_err err = TIDE_ERR_CONFLICT;

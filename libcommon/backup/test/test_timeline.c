@@ -40,16 +40,20 @@ static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink
     return TIDE_OK;
 }
 
-static struct tide_timeline_position back_up(struct volume *volume, uint64_t previous)
+struct position {
+    uint64_t timeline, serial;
+};
+
+static struct position back_up(struct volume *volume, uint64_t previous)
 {
     const struct tide_kv kv = {.context = volume, .put = put, .get = get};
-    struct tide_timeline_position position = {0, 0};
-    uint64_t timeline = 0;
+    struct tide_timeline advanced, stored;
 
-    assert_int_equal(tide_timeline_advance(&kv, previous, &position, NULL), TIDE_OK);
-    assert_int_equal(tide_timeline_get(&kv, &timeline, NULL), TIDE_OK);
-    assert_int_equal(timeline, position.timeline);
-    return position;
+    assert_int_equal(tide_timeline_advance(&kv, previous, &advanced, NULL), TIDE_OK);
+    assert_int_equal(tide_timeline_get(&kv, &stored, NULL), TIDE_OK);
+    assert_int_equal(stored.id, advanced.id);
+    assert_int_equal(stored.count, advanced.count);
+    return (struct position){stored.id, stored.serials[stored.count - 1]};
 }
 
 static void test_timeline__stays_while_a_place_is_rarely_used(void **state)
@@ -71,7 +75,7 @@ static void test_timeline__stays_while_a_place_is_rarely_used(void **state)
 static void test_timeline__changes_after_a_rollback(void **state)
 {
     struct volume volume = {.version = 0}, snapshot;
-    struct tide_timeline_position forked;
+    struct position forked;
     uint64_t lost = back_up(&volume, 0).serial;
 
     (void)state;

@@ -152,6 +152,9 @@ enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard
             waited_ms >= retry_for_ms || tide_clock_mono_ms() >= deadline_ms ||
             (is_kv_at_leader(request) && tide_cluster_view_is_leaderless(view, request->shard)))
             break;
+        err = tide_waiter_check(false);
+        if (err != TIDE_OK)
+            break;
         tide_clock_sleep_ms(POLL_MS);
         waited_ms += POLL_MS;
     }

@@ -19,6 +19,9 @@
 /* Most attempts to write the state of a rule group while its ruler changes it. */
 #define TRIES 50
 #define FORM_BYTES_MAX 4096u
+/* The keys of the KV entries that say which backups have been restored. Each value is an encoded
+ * backup.Backup with one ancestor. */
+#define ANCESTOR_KEYS "{backup}/ancestors/"
 /* Limits the ancestors of one request, which is enough for thousands. */
 #define ANCESTORS_BYTES_MAX ((size_t)1 << 20)
 
@@ -112,8 +115,10 @@ static enum tide_err add_timeline(const struct tide_kv *kv, struct tide_buf *out
                                   struct tide_diag *diag)
 {
     Backup__Backup message = BACKUP__BACKUP__INIT;
-    const enum tide_err err = tide_timeline_get(kv, &message.timeline, diag);
+    struct tide_timeline timeline;
+    const enum tide_err err = tide_timeline_get(kv, &timeline, diag);
 
+    message.timeline = timeline.id;
     tide_proto_write(&message, out);
     return err;
 }
@@ -134,7 +139,7 @@ static enum tide_err whole_list(void *context, const struct tide_backup_listing 
         err = add_entries(kv, api->options.dashboards, listing->tenant,
                           (struct entry_writer){DASHBOARDS, out}, diag);
     if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
-        err = kv->list(kv->context, TIDE_SLICE(TIDE_BACKUP_ANCESTOR_KEYS), add_value, out, diag);
+        err = kv->list(kv->context, TIDE_SLICE(ANCESTOR_KEYS), add_value, out, diag);
     if (err == TIDE_OK && listing->shard == TIDE_BACKUP_ALL_SHARDS)
         err = add_timeline(kv, out, diag);
     return err == TIDE_OK ? tide_buf_ok(out) : err;
@@ -168,8 +173,8 @@ static enum tide_err whole_state(void *context, struct tide_slice tenant, struct
     return err == TIDE_OK ? tide_buf_ok(out) : err;
 }
 
-static enum tide_err whole_announce(void *context, uint64_t previous,
-                                    struct tide_timeline_position *out, struct tide_diag *diag)
+static enum tide_err whole_announce(void *context, uint64_t previous, struct tide_timeline *out,
+                                    struct tide_diag *diag)
 {
     const struct tide_backup_api *api = context;
 
@@ -277,22 +282,19 @@ static void handle_retention(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
-/* Responds with a Backup that has the timeline and the serial of a new backup. */
+/* Responds with a Timeline that ends with the serial of a new backup. */
 static void handle_announce(void *context, struct tide_http_exchange *x)
 {
-    Backup__Backup message = BACKUP__BACKUP__INIT;
-    struct tide_timeline_position position = {0, 0};
+    struct tide_timeline timeline = {.id = 0};
     const int64_t previous = integer_param(x, "previous", -1);
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
     const enum tide_err err =
         previous < 0
             ? tide_diag_err(&diag, TIDE_ERR_INVALID, "\"previous\" is not the serial of a backup")
-            : whole_announce(context, (uint64_t)previous, &position, &diag);
+            : whole_announce(context, (uint64_t)previous, &timeline, &diag);
 
-    message.timeline = position.timeline;
-    message.serial = position.serial;
-    tide_proto_write(&message, &body);
+    tide_timeline_write(&timeline, &body);
     respond(x, err, &diag, &body);
 }
 
@@ -429,7 +431,7 @@ static enum tide_err put_ancestor(const struct tide_kv *kv, Backup__Ancestor *an
     message.ancestors = &ancestor;
     tide_proto_write(&message, &encoded);
     value = tide_buf_view(&encoded);
-    tide_buf_printf(&key, TIDE_BACKUP_ANCESTOR_KEYS "%016" PRIx64 "/", ancestor->installation);
+    tide_buf_printf(&key, ANCESTOR_KEYS "%016" PRIx64 "/", ancestor->installation);
     tide_buf_slice(&key, tenant);
     if (err == TIDE_OK && (key.failed || encoded.failed))
         err = TIDE_ERR_NO_MEMORY;

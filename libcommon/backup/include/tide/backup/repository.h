@@ -4,6 +4,7 @@
 #ifndef TIDE_BACKUP_REPOSITORY_H
 #define TIDE_BACKUP_REPOSITORY_H
 
+#include "tide/backup/timeline.h"
 #include "tide/manifest/manifest.h"
 
 struct Backup__Backup; /* All that one backup has, in memory: proto/backup.proto. */
@@ -93,7 +94,8 @@ TIDE_CHECK_RESULT enum tide_err tide_backup_write(struct tide_repository *reposi
 struct tide_prune_options {
     const struct Backup__Backup *backup; /* It was just written, and has this id. */
     struct tide_manifest_id id;
-    uint32_t keep; /* At least 1. */
+    const struct tide_timeline *timeline; /* Backups that it does not have are left alone. */
+    uint32_t keep;                        /* At least 1. */
     void *context;
     void (*deleting)(void *context, const char *title); /* Called before. May be NULL. */
 };

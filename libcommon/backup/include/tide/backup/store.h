@@ -65,7 +65,7 @@ struct tide_backup_store {
     enum tide_err (*state)(void *context, struct tide_slice tenant, struct tide_buf *out,
                            struct tide_diag *diag);
     /* Does what tide_timeline_advance() does. Errors: TIDE_ERR_NOT_FOUND, it is of 0.2.0. */
-    enum tide_err (*announce)(void *context, uint64_t previous, struct tide_timeline_position *out,
+    enum tide_err (*announce)(void *context, uint64_t previous, struct tide_timeline *out,
                               struct tide_diag *diag);
     /* Records that a complete backup of all tenants has just ended. */
     enum tide_err (*record_backup)(void *context, struct tide_diag *diag);

@@ -7,10 +7,6 @@
 #include "tide/compact/metadata_backup.h"
 #include "tide/http/server.h"
 
-/* The prefix of the KV entries that say which backups of other installations have been restored.
- * Each value is an encoded backup.Backup with one ancestor. */
-#define TIDE_BACKUP_ANCESTOR_KEYS "{backup}/ancestors/"
-
 struct tide_backup_api_options {
     struct tide_backup_store_options store;
     const struct tide_kv *kv;
