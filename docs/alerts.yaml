@@ -1,4 +1,4 @@
-# Alerts and recording rules for Tidemark's own metrics, for rule_files of Tidemark itself or of a Prometheus that scrapes each process.
+# Alerts and recording rules for Tidemark's own metrics. They are built into Tidemark, and also work in a Prometheus that scrapes each process.
 # alerts.md has a runbook for each alert.
 groups:
   - name: tidemark_records

@@ -179,6 +179,7 @@ static enum tide_err read_settings(struct tide_slice text,
     if (err == TIDE_OK && source->prometheus_path != NULL) {
         settings->tenant =
             tide_arena_copy(settings->arena, tide_slice_str(source->prometheus_tenant));
+        settings->prometheus_tenant = settings->tenant;
         err = settings->tenant.ptr == NULL
                   ? TIDE_ERR_NO_MEMORY
                   : read_prometheus(source->prometheus_path, settings, prometheus_diag);
@@ -266,7 +267,8 @@ static enum tide_err read_rules(const char *path, struct tide_buf *known, struct
 struct file_kind {
     const char *key;
     bool is_logql;
-    struct tide_buf *known; /* As for read_rules(). */
+    struct tide_slice tenant; /* Empty: that of the settings. */
+    struct tide_buf *known;   /* As for read_rules(). */
 };
 
 /* Appends a file to the message. */
@@ -285,6 +287,7 @@ static enum tide_err add_file(const char *path, const struct file_kind *kind,
     if (err == TIDE_OK) {
         ruler__files__file__init(file);
         file->is_slo = kind->known != NULL;
+        file->tenant = tide_proto_bytes(kind->tenant);
         file->path = tide_proto_bytes(tide_slice_str(tide_arena_printf(arena, "%s", path)));
         copy = tide_arena_copy(arena, tide_buf_view(&text));
         *(kind->is_logql ? &file->logql_text : &file->text) = tide_proto_bytes(copy);
@@ -344,8 +347,13 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
     const struct file_kind logql = {.key = "logql_rule_files", .is_logql = true};
     const struct file_kind promql = {.key = "rule_files"};
     const struct file_kind slo = {.key = "slo_files", .known = &known};
+    struct file_kind prometheus = promql;
     enum tide_err err = TIDE_OK;
 
+    /* Until 0.2.0, this tenant had to be set for the alerts about Tidemark. It was never meant for
+     * the rules of a prometheus.yml, which would find none of their series there. */
+    if (tide_slice_eq(settings->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
+        prometheus.tenant = settings->prometheus_tenant;
     ruler__files__init(out);
     out->tenant = tide_proto_bytes(settings->tenant);
     out->interval_ms = settings->interval_ms;
@@ -356,7 +364,7 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
     for (size_t i = 0; i < settings->rule_files.count && err == TIDE_OK; i++)
         err = add_files(settings->rule_files.list[i], &promql, arena, out, diag);
     for (size_t i = 0; i < settings->prometheus_files.count && err == TIDE_OK; i++)
-        err = add_files(settings->prometheus_files.list[i], &promql, arena, out, diag);
+        err = add_files(settings->prometheus_files.list[i], &prometheus, arena, out, diag);
     for (size_t i = 0; i < settings->slo_files.count && err == TIDE_OK; i++)
         err = add_files(settings->slo_files.list[i], &slo, arena, out, diag);
     tide_buf_deinit(&known);
@@ -388,11 +396,6 @@ enum tide_err tide_ruler_check(const struct tide_ruler_settings *settings, size_
         *rule_count += set.groups[i]->rule_count;
     tide__rule_set_deinit(&set);
     return err;
-}
-
-struct tide_slice tide_ruler_settings_tenant(const struct tide_ruler_settings *settings)
-{
-    return settings->tenant;
 }
 
 enum tide_err tide_ruler_slo_rules(const char *path, struct tide_buf *out, struct tide_diag *diag)

@@ -7,6 +7,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 #define NS_MS INT64_C(1000000)
 /* The state of a group that no file has any more is removed after this time. */
@@ -317,7 +318,8 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
             apply_settings(ruler, settings);
         resume_runs(ruler);
         if (ruler->options.report_rules != NULL)
-            ruler->options.report_rules(ruler->options.context, ruler->set.group_count > 0);
+            ruler->options.report_rules(ruler->options.context,
+                                        tide__rule_set_has_user_groups(&ruler->set));
         if (ruler->options.evaluates)
             retire_rules(ruler, runs, set.group_count);
         if (ruler->options.evaluates && files != NULL && runs != NULL)
@@ -369,6 +371,12 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
                                 settings, diag);
     if (err == TIDE_OK && ruler->sharding != NULL)
         tide__sharding_publish(ruler->sharding, is_follower ? NULL : &files);
+    if (err == TIDE_OK && tide_slice_eq(settings->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "ruler.tenant is " TIDE_TENANT_INTERNAL
+                 ", so the rule files see only Tidemark's own metrics; "
+                 "remove this key and alerts.yaml, whose rules are built in",
+                 NULL);
     tide__managed_resync(ruler->managed);
     tide_metric_set(&reload_successful, err == TIDE_OK);
     tide_arena_free(arena);

@@ -656,6 +656,7 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
         ruler->options.rules_kv = options->kv;
     if (options->tenant_memory_bytes_max < TENANT_MEMORY_BYTES_MIN)
         ruler->options.tenant_memory_bytes_max = TENANT_MEMORY_BYTES_MIN;
+    ruler->set.options.builtin_interval_ms = options->builtin_interval_ms;
     ruler->api_budget.memory_bytes_max = options->query_memory_bytes_max;
     ruler->started_ms = tide_clock_mono_ms();
     ruler->budget.memory_bytes_max = options->query_memory_bytes_max;

@@ -115,6 +115,12 @@ struct tide__run {
     bool held;                       /* It is not evaluated until the rules have been changed. */
 };
 
+/* A ruler of the cluster, as far as it matters for the assignment of groups. */
+struct tide__peer {
+    uint64_t id;
+    bool has_builtin_rules;
+};
+
 struct tide_ruler {
     struct tide_ruler_options options;
     struct tide__notifier *notifier;
@@ -147,15 +153,15 @@ struct tide_ruler {
     struct tide__eval_context environment;
     struct tide__run **runs; /* One for each group of the set, in its order. */
     struct tide__rule_queue fair_queue;
-    uint32_t busy_regular;  /* Busy threads that are not spare ones. */
-    bool spares_are_awake;  /* The spare ones look for work every second. */
-    bool paused;            /* The set is being changed. */
-    bool is_mixed;          /* The groups are of several tenants. */
-    int64_t begun_ns;       /* Monotonic clock: when a regular thread last began a turn. */
-    int64_t chosen_ns;      /* Wall clock: when a thread looked for work last. */
-    struct tide_map delays; /* The ingestion delays of each tenant: see input_wait.c. */
-    size_t reader_count;    /* Calls that read the set. */
-    uint64_t peers[256];    /* Other rulers of the cluster that are alive. */
+    uint32_t busy_regular;        /* Busy threads that are not spare ones. */
+    bool spares_are_awake;        /* The spare ones look for work every second. */
+    bool paused;                  /* The set is being changed. */
+    bool is_mixed;                /* The groups are of several tenants. */
+    int64_t begun_ns;             /* Monotonic clock: when a regular thread last began a turn. */
+    int64_t chosen_ns;            /* Wall clock: when a thread looked for work last. */
+    struct tide_map delays;       /* The ingestion delays of each tenant: see input_wait.c. */
+    size_t reader_count;          /* Calls that read the set. */
+    struct tide__peer peers[256]; /* Other rulers of the cluster that are alive. */
     size_t peer_count;
     /* Wall clock: the last period in which rulers of the cluster have always reached the store. */
     struct tide__time_range available;

@@ -57,6 +57,7 @@ struct tide__group {
     bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
     uint64_t text_hash; /* Hash of the YAML of a managed group, or of a group's whole file. */
     bool is_slo;        /* It was made from an SLO file. */
+    bool is_builtin;    /* It is a part of the program, and watches Tidemark itself. */
 };
 
 struct tide__rule_file {
@@ -73,9 +74,14 @@ struct tide__rule_defaults {
     struct tide_slice file;
     int64_t interval_ms;
     int64_t offset_ms;
-    bool is_managed; /* The text is a single group, which a client manages over HTTP. */
-    bool is_slo;     /* The text was made from an SLO file. */
-    bool is_logql;   /* Its expressions are LogQL. */
+    bool is_managed;          /* The text is a single group, which a client manages over HTTP. */
+    bool is_slo;              /* The text was made from an SLO file. */
+    bool is_logql;            /* Its expressions are LogQL. */
+    bool is_builtin;          /* The text is that of the built-in rules. */
+    bool ignores_file_tenant; /* `tenant` applies even if the text names another one. */
+    /* Rules with these names are left out, and so are built-in groups without other rules. Each
+     * name is preceded by its length, as tide_buf_bytes() writes it. */
+    struct tide_slice omitted_names;
 };
 
 /* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with

@@ -1,6 +1,9 @@
 /* Rulers of a cluster find each other by KV entries that each of them renews. Of all rulers that
  * have done so lately, a group belongs to the one with the highest weight (rendezvous hashing). If
  * two think that they own a group, they write the same results, and only one can store the state.
+ *
+ * Built-in groups are shared only among the rulers that have them, which an older version or one
+ * with other settings does not.
  */
 #include "ruler_private.h"
 
@@ -27,7 +30,7 @@
 /* A ruler, as this one sees it. */
 struct member {
     struct tide_map_node node; /* By the key of its KV entry. */
-    uint64_t id;
+    struct tide__peer peer;
     uint64_t version;   /* The version of its KV entry. */
     int64_t renewed_ms; /* This process saw a new version then, by the monotonic clock. */
     bool listed;
@@ -61,6 +64,23 @@ static uint64_t weight(uint64_t member, const struct tide__group *group)
     return tide_hash64(tide_slice_str(key), member);
 }
 
+static bool owns(const struct tide_ruler *ruler, const struct tide__group *group)
+{
+    const uint64_t own_weight = weight(ruler->id, group);
+
+    if (!ruler->options.evaluates)
+        return false;
+    for (size_t i = 0; i < ruler->peer_count; i++) {
+        const struct tide__peer *peer = &ruler->peers[i];
+
+        if (group->is_builtin && !peer->has_builtin_rules)
+            continue;
+        if (weight(peer->id, group) >= own_weight)
+            return false;
+    }
+    return true;
+}
+
 void tide__run_disown(struct tide__run *run)
 {
     TIDE_ASSERT(!run->busy);
@@ -74,11 +94,8 @@ void tide__ruler_assign_groups(struct tide_ruler *ruler)
     ruler->is_mixed = false;
     for (size_t i = 0; i < ruler->set.group_count; i++) {
         struct tide__run *run = ruler->runs[i];
-        const uint64_t own = weight(ruler->id, ruler->set.groups[i]);
-        bool owned = ruler->options.evaluates;
+        const bool owned = owns(ruler, ruler->set.groups[i]);
 
-        for (size_t m = 0; m < ruler->peer_count && owned; m++)
-            owned = weight(ruler->peers[m], ruler->set.groups[i]) < own;
         if (!owned && !run->busy && run->loaded)
             tide__run_disown(run);
         /* An attempt from before another ruler had the group would look like an outage. */
@@ -107,19 +124,31 @@ void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t
     atomic_store(&ruler->is_missing, is_missing);
 }
 
+static bool has_peers_locked(const struct tide_ruler *ruler, const struct tide__peer *peers,
+                             size_t count)
+{
+    if (count != ruler->peer_count)
+        return false;
+    for (size_t i = 0; i < count; i++)
+        if (peers[i].id != ruler->peers[i].id ||
+            peers[i].has_builtin_rules != ruler->peers[i].has_builtin_rules)
+            return false;
+    return true;
+}
+
 /* Passes the list of other rulers to the ruler. */
 static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sharding)
 {
-    uint64_t peers[MEMBERS_MAX];
+    struct tide__peer peers[MEMBERS_MAX];
     const int64_t since_ms = tide_clock_mono_ms() - TIDE__RULER_GONE_MS;
     size_t count = 0;
 
     TIDE_MAP_EACH (const struct member, member, &sharding->members)
-        if (member->id != ruler->id && member->renewed_ms >= since_ms)
-            peers[count++] = member->id;
+        if (member->peer.id != ruler->id && member->renewed_ms >= since_ms)
+            peers[count++] = member->peer;
     pthread_mutex_lock(&ruler->lock);
     ruler->available = sharding->available;
-    if (count != ruler->peer_count || memcmp(peers, ruler->peers, count * sizeof(*peers)) != 0) {
+    if (!has_peers_locked(ruler, peers, count)) {
         TIDE_ASSERT(count <= sizeof(ruler->peers) / sizeof(ruler->peers[0]));
         memcpy(ruler->peers, peers, count * sizeof(*peers));
         ruler->peer_count = count;
@@ -137,16 +166,25 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
 
 /* Extends the period in which the store was available by that of another ruler, if they overlap.
  * So a ruler that has just started can tell a rolling restart from an outage. */
-static void join_available(struct tide__time_range *available, struct tide_slice value)
+static void join_available(struct tide__time_range *available, const Ruler__Member *other)
+{
+    if (other->renewed_ms >= available->from_ms && other->available_since_ms < available->from_ms)
+        available->from_ms = other->available_since_ms;
+}
+
+/* Takes over what a ruler says in its KV entry. */
+static void read_member(struct tide__sharding *sharding, struct member *member,
+                        struct tide_slice value)
 {
     struct tide_arena *arena;
     enum tide_err err;
-    const Ruler__Member *other =
+    const Ruler__Member *message =
         tide_proto_read_new(&ruler__member__descriptor, value, &arena, &err);
 
-    if (other != NULL && other->renewed_ms >= available->from_ms &&
-        other->available_since_ms < available->from_ms)
-        available->from_ms = other->available_since_ms;
+    if (message != NULL) {
+        member->peer.has_builtin_rules = message->has_builtin_rules;
+        join_available(&sharding->available, message);
+    }
     tide_arena_free(arena);
 }
 
@@ -168,10 +206,10 @@ static void see_member(void *context, const struct tide_kv_entry *kv_entry)
         sharding->in_standby = !sharding->in_standby;
         sharding->settled_ms = tide_clock_mono_ms() + TIDE__RULER_GONE_MS;
     }
-    member->id = id;
+    member->peer.id = id;
     if (member->version != kv_entry->version)
         member->renewed_ms = tide_clock_mono_ms();
-    join_available(&sharding->available, kv_entry->value);
+    read_member(sharding, member, kv_entry->value);
     member->version = kv_entry->version;
     member->listed = true;
 }
@@ -206,6 +244,7 @@ static enum tide_err renew(struct tide__sharding *sharding)
         return TIDE_OK;
     member.renewed_ms = sharding->available.to_ms;
     member.available_since_ms = sharding->available.from_ms;
+    member.has_builtin_rules = sharding->ruler->options.builtin_interval_ms > 0;
     tide_proto_write(&member, &value);
     err = kv->put(kv->context, tide_slice_str(sharding->own_key), tide_buf_view(&value),
                   sharding->own_version, &sharding->own_version, NULL);
@@ -314,12 +353,12 @@ static void sync_files(struct tide__sharding *sharding)
 
 /* ---- Life ---- */
 
-static bool has_rules(struct tide_ruler *ruler)
+static bool has_user_groups(struct tide_ruler *ruler)
 {
     bool has;
 
     pthread_mutex_lock(&ruler->lock);
-    has = ruler->set.group_count > 0;
+    has = tide__rule_set_has_user_groups(&ruler->set);
     pthread_mutex_unlock(&ruler->lock);
     return has;
 }
@@ -327,17 +366,27 @@ static bool has_rules(struct tide_ruler *ruler)
 static int64_t turn(void *context)
 {
     struct tide__sharding *sharding = context;
+    struct tide_ruler *ruler = sharding->ruler;
+    /* Other processes only list the built-in groups. A cluster needs no ruler because of these. */
+    const bool shares_builtin = ruler->options.evaluates && ruler->options.builtin_interval_ms > 0;
 
     if (tide_worker_stopping(sharding->worker))
         return TIDE_WORKER_IDLE;
-    if (!has_rules(sharding->ruler)) {
-        sharding->ruler->missing_ms = 0; /* Rulers without rules do not report. */
-        sharding->in_standby = false;
-        sync_files(sharding);
-        return has_rules(sharding->ruler) ? 0 : IDLE_MS;
+    if (has_user_groups(ruler)) {
+        if (sync_members(sharding) == TIDE_OK)
+            sync_files(sharding);
+        return PERIOD_MS;
     }
-    if (sync_members(sharding) == TIDE_OK)
-        sync_files(sharding);
+    ruler->missing_ms = 0; /* Rulers without rules may not report. */
+    if (!shares_builtin)
+        sharding->in_standby = false;
+    /* The files come first, so that no ruler hands this one a group that it does not know yet. */
+    sync_files(sharding);
+    if (has_user_groups(ruler))
+        return 0;
+    if (!shares_builtin || tide_worker_stopping(sharding->worker))
+        return IDLE_MS;
+    (void)!sync_members(sharding);
     return PERIOD_MS;
 }
 

@@ -8,6 +8,7 @@ import unittest
 
 from moving import hours_pass
 from tidemark import (
+    NO_BUILTIN_ALERTS,
     OWN_TENANT,
     PROGRAM,
     Tidemark,
@@ -219,7 +220,7 @@ class Blocks(unittest.TestCase):
 class Retention(unittest.TestCase):
     def test_deleted_blocks_are_closed_without_a_query(self):
         now = int(time.time() * 1000)
-        with Tidemark() as tide:
+        with Tidemark(config=NO_BUILTIN_ALERTS) as tide:
             self.assertEqual(tide.write(v1_series({"__name__": "c"}, [(now - 50 * HOUR, 1.0)])).status, 204)
             self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
             self.assertEqual(len(tide.query("sum_over_time(c[3d])", now / 1000)), 1)

@@ -61,7 +61,7 @@ class Docs(unittest.TestCase):
             replication=1,
             more="tracing: {endpoint: 'http://127.0.0.1:9', sampling_fraction: 0}\n"
             "limits: {max_global_series_per_user: 100000, ingestion_rate: 100000, max_total_query_length: 30d}\n"
-            "ruler: {rule_files: ['%s'], tenant: _tidemark}" % (ROOT / "docs/alerts.yaml"),
+            "self_scrape: {evaluation_interval: 5s}",
         )
         cls.addClassCleanup(cls.cluster.close)
         cls.node = cls.cluster.nodes["a1"]

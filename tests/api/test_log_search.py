@@ -7,7 +7,7 @@ import urllib.parse
 
 import logs
 from logs import S
-from tidemark import Tidemark
+from tidemark import NO_BUILTIN_ALERTS, Tidemark
 
 T0 = (int(time.time()) // 86400 - 1) * 86400 * S
 RANGE = {"start": T0, "end": T0 + 700 * S}
@@ -53,7 +53,7 @@ def streams():
 
 class Search(unittest.TestCase):
     def setUp(self):
-        self.tide = Tidemark().start()
+        self.tide = Tidemark(config=NO_BUILTIN_ALERTS).start()
         self.addCleanup(self.tide.close)
         self.push("blocks", streams())
         self.post("/api/v1/admin/compact?wait=true", "blocks")

@@ -1,5 +1,4 @@
 """Processes store their own metrics in the tenant _tidemark, alone and in a cluster."""
-import pathlib
 import re
 import time
 import unittest
@@ -71,24 +70,6 @@ class OwnMetrics(unittest.TestCase):
             # They have been there some seconds before, so without markers the lookback would find them.
             self.assertEqual(tide.query("up", stopped, tenant=OWN_TENANT), [])
             self.assertTrue(tide.query("count_over_time(up[1m])", stopped, tenant=OWN_TENANT))
-
-    def test_the_ruler_evaluates_the_alerts_for_tidemark(self):
-        rules = pathlib.Path(__file__).resolve().parents[2] / "docs/alerts.yaml"
-        config = "ruler: {rule_files: ['%s'], evaluation_interval: 1s, tenant: %s}" % (rules, OWN_TENANT)
-        with Tidemark(config=config, args=OFTEN) as tide:
-            wait_until(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN_TENANT))
-            groups = tide.get("/api/v1/rules", tenant=OWN_TENANT).json()["data"]["groups"]
-            # On a busy machine, the disk may really be slow.
-            faults = [
-                rule
-                for group in groups
-                for rule in group["rules"]
-                if rule["health"] == "err"
-                or rule["type"] == "alerting"
-                and rule["alerts"]
-                and rule["name"] != "TidemarkDiskSlow"
-            ]
-            self.assertEqual((len(groups), faults), (2, []))
 
     def test_each_process_of_a_cluster_stores_its_own(self):
         cluster = Cluster(ingesters=1, distributors=1, queriers=1, replication=1, shards=4)

@@ -44,10 +44,11 @@ class Silences(unittest.TestCase):
                 ).status
                 == 202
             )
-        wait_until(lambda: {one["labels"]["of"] for one in self.manager.listed("alerts")} >= set(tenants))
+        wait_until(lambda: {one["labels"].get("of") for one in self.manager.listed("alerts")} >= set(tenants))
 
     def silenced(self):
-        return {one["labels"]["of"] for one in self.manager.listed("alerts") if one["status"]["silencedBy"]}
+        silenced = [one["labels"] for one in self.manager.listed("alerts") if one["status"]["silencedBy"]]
+        return {labels["of"] for labels in silenced if "of" in labels}  # The built-in alerts lack this label.
 
     def ids(self, tenant):
         return [one["id"] for one in self.call(tenant, "GET")["silences"]]

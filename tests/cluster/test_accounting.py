@@ -2,7 +2,6 @@
 its sender and reason: in one process, and in a cluster."""
 import concurrent.futures
 import json
-import pathlib
 import re
 import struct
 import time
@@ -240,9 +239,7 @@ class OneProcess(Accounting, unittest.TestCase):
             labels = [alert["labels"] for alert in alerts if alert["state"] == "firing"]
             return {(of["alertname"], of["tenant"], of["signal"], of["reason"]) for of in labels if "reason" in of}
 
-        rules = pathlib.Path(__file__).resolve().parents[2] / "docs/alerts.yaml"
-        ruler = json.dumps({"rule_files": [str(rules)], "evaluation_interval": "1s", "tenant": OWN_TENANT})
-        with Tidemark(config=CONFIG + "ruler: " + ruler, args=["--self-scrape.interval", "1s"]) as tide:
+        with Tidemark(config=CONFIG + "self_scrape: {interval: 1s, evaluation_interval: 1s}") as tide:
             tide.write(v1_series({"__name__": "unwanted"}, [(NOW_MS, 1.0)]))
             logs.post(tide, "/v1/logs", b"x" * 20000, PROTOBUF, tenant="a", headers={"User-Agent": "backlog"})
             traces.push(tide, [traces.Span(1, 1, NOW_MS)], "b")

@@ -16,7 +16,7 @@ from alertmanager import Alertmanager
 from cluster import Cluster, namespaces_allowed
 from long_mode import amount
 from seed import SEED
-from tidemark import v1_series
+from tidemark import OWN_TENANT, v1_series
 from waiting import TIMEOUT_S
 
 SECONDS = amount("RULER_SECONDS", short=20, long=300)
@@ -134,7 +134,9 @@ class RulerFaults(unittest.TestCase):
         """Returns {alert: (starts, {start: end} of those that have ended)}."""
         out = {}
         with manager.lock:
-            alerts = list(manager.alerts)
+            alerts = [
+                (at, alert) for at, alert in manager.alerts if alert["labels"].get("tidemark_tenant") != OWN_TENANT
+            ]
         for at, alert in alerts:
             starts, ended = out.setdefault(int(alert["labels"]["alertname"][1:]), (set(), {}))
             start, end = ms(alert["startsAt"]), ms(alert["endsAt"])

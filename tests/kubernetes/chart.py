@@ -32,7 +32,7 @@ from kubernetes import CONDA_PACKAGES, API_PORT, ROUTER, Kubernetes, run
 from release import INGESTERS, NAME, ROOT, WAIT, Release, Service, address_of, is_ready
 from seed import SEED
 from targets import scrape_times, targets_of
-from tidemark import Client
+from tidemark import OWN_TENANT, Client
 from waiting import eventually, wait_until
 
 SOAK_SECONDS = int(os.environ.get("SOAK_SECONDS", "0"))
@@ -399,7 +399,7 @@ class Single(Installed):
 class WithEverything(Installed):
     """Mutual TLS, a join token, HTTPS with users, OTLP/gRPC, S3, rules and dashboards."""
 
-    rules, tenant = RULES, "anonymous"
+    rules = RULES
 
     @classmethod
     def values(cls):
@@ -456,14 +456,14 @@ class WithEverything(Installed):
             "networkPolicy": {"enabled": True},
             "config": {
                 "otlp": {"grpc_listen": ":4317"},
-                "ruler": {"alertmanagers": [cls.alertmanager.url], "tenant": cls.tenant},
+                "ruler": {"alertmanagers": [cls.alertmanager.url]},
             },
         }
 
     def assert_rules_are_evaluated(self):
         since = time.time()
         wait_until(
-            lambda: self.release.querier.query("recorded > %f" % since, time.time(), self.tenant) or time.sleep(1),
+            lambda: self.release.querier.query("recorded > %f" % since, time.time(), "anonymous") or time.sleep(1),
             "no rule is recorded",
         )
         wait_until(lambda: self.alertmanager.told("Always"))
@@ -499,26 +499,12 @@ class Secured(WithEverything):
 
 @unittest.skipUnless(SOAK_SECONDS, "needs SOAK_SECONDS")
 class Soak(WithEverything):
-    """Kills a pod every five minutes, splits a shard, and upgrades after a third of the time. The alerts of
-    docs/alerts.yaml watch the cluster."""
+    """Kills a pod every five minutes, splits a shard, and upgrades after a third of the time. The built-in alerts
+    watch the cluster."""
 
-    tenant = "_tidemark"
     KILL_EVERY_S = 300
     # The load adds a few MiB of samples, lines and spans in an hour, and each restarted process adds its own series.
     GROWTH_MIB_MAX = 32
-
-    @classmethod
-    def values(cls):
-        values = super().values()
-        cls.release.create(
-            "ConfigMap", "alerts", {"alerts.yaml": (ROOT / "docs/alerts.yaml").read_text(encoding="utf-8")}
-        )
-        values["config"]["ruler"]["rule_files"] = ["/etc/tidemark/rules/*", "/etc/alerts/*.yaml"]
-        return {
-            **values,
-            "volumes": [{"name": "alerts", "configMap": {"name": "alerts"}}],
-            "volumeMounts": [{"name": "alerts", "mountPath": "/etc/alerts"}],
-        }
 
     def test_soak(self):
         started = time.time()
@@ -581,7 +567,7 @@ class Soak(WithEverything):
                 SOAK_SECONDS // 6,
             )
             mib = [
-                float(self.release.querier.query(query, started + SOAK_SECONDS * part / 6, self.tenant)[0]["value"][1])
+                float(self.release.querier.query(query, started + SOAK_SECONDS * part / 6, OWN_TENANT)[0]["value"][1])
                 for part in range(1, 7)
             ]
             print("MiB of a %-11s %s" % (role, " ".join("%5.0f" % value for value in mib)))

@@ -23,6 +23,8 @@ SANITIZED = "SANITIZER_REPORTS" in os.environ
 LEAK_CHECK_S = 5
 # The tenant in which each process stores its own metrics. Totals of a process include them, so tests count by tenant.
 OWN_TENANT = "_tidemark"
+# For tests that count all reads of a process. The built-in alerts read its own metrics at any moment.
+NO_BUILTIN_ALERTS = "self_scrape: {evaluation_interval: 0s}\n"
 STALE_BITS = 0x7FF0000000000002
 
 V1 = "application/x-protobuf"

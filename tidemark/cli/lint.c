@@ -12,6 +12,8 @@
 #define ANSWER_BYTES_MAX ((size_t)16 << 20)
 
 struct store {
+    const char *url;
+    char tenant[TIDE_TENANT_BYTES_MAX + 1]; /* That of the client. */
     struct tide_client *client;
     struct tide_buf request, answer;
 };
@@ -65,8 +67,27 @@ static enum tide_err read_error(const struct tide_client_answer *answer, struct 
 
 /* ---- Requests ---- */
 
-static enum tide_err query(void *context, struct tide_slice expr, struct tide_arena *arena,
-                           struct tide_lint_result *out, struct tide_diag *diag)
+/* Makes a client for a tenant, unless the present one is for it. */
+static enum tide_err use_tenant(struct store *store, struct tide_slice tenant,
+                                struct tide_diag *diag)
+{
+    const struct tide_client_options options = {.command = "check-config",
+                                                .url = store->url,
+                                                .tenant = store->tenant,
+                                                .body = TIDE_CLIENT_BODY_FORM,
+                                                .retry_for_ms = QUERY_TRIED_MS};
+
+    if (store->client != NULL && tide_slice_eq(tenant, tide_slice_str(store->tenant)))
+        return TIDE_OK;
+    tide_client_free(store->client);
+    store->client = NULL;
+    (void)snprintf(store->tenant, sizeof(store->tenant), "%.*s", TIDE_SLICE_ARGS(tenant));
+    return tide_client_new(&options, &store->client, diag);
+}
+
+static enum tide_err query(void *context, struct tide_slice tenant, struct tide_slice expr,
+                           struct tide_arena *arena, struct tide_lint_result *out,
+                           struct tide_diag *diag)
 {
     struct store *store = context;
     struct tide_client_buffer body = {&store->answer, 0, ANSWER_BYTES_MAX};
@@ -79,6 +100,8 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
     tide_buf_percent_encoded(&store->request, expr);
     err = tide_buf_ok(&store->request);
     if (err == TIDE_OK)
+        err = use_tenant(store, tenant, diag);
+    if (err == TIDE_OK)
         err = tide_client_post(store->client, "/api/v1/query", tide_buf_view(&store->request),
                                &sink, &answer, diag);
     if (err != TIDE_OK)
@@ -89,22 +112,11 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
 enum tide_err lint_rules(const struct tide_ruler_settings *settings, const char *url,
                          uint64_t *faults, struct tide_diag *diag)
 {
-    const struct tide_slice tenant = tide_ruler_settings_tenant(settings);
-    char tenant_text[TIDE_TENANT_BYTES_MAX + 1];
-    const struct tide_client_options options = {.command = "check-config",
-                                                .url = url,
-                                                .tenant = tenant_text,
-                                                .body = TIDE_CLIENT_BODY_FORM,
-                                                .retry_for_ms = QUERY_TRIED_MS};
-    struct store store = {.client = NULL};
+    struct store store = {.url = url};
     const struct tide_lint_source calls = {&store, query};
     struct tide_buf report = {0};
-    enum tide_err err;
+    const enum tide_err err = tide_ruler_lint(settings, &calls, &report, faults, diag);
 
-    (void)snprintf(tenant_text, sizeof(tenant_text), "%.*s", TIDE_SLICE_ARGS(tenant));
-    err = tide_client_new(&options, &store.client, diag);
-    if (err == TIDE_OK)
-        err = tide_ruler_lint(settings, &calls, &report, faults, diag);
     if (err == TIDE_OK && report.len > 0)
         (void)fwrite(report.ptr, 1, report.len, stdout);
     tide_buf_deinit(&report);

@@ -1,6 +1,8 @@
 /* Creates the ruler of a process, and reloads its rules. */
 #include "process.h"
 
+#include "tide/object/migration.h"
+
 #include <stdio.h>
 
 /* The alerts and results of a tenant may take this part of the memory. While they are evaluated,
@@ -15,6 +17,19 @@ static void report_rules(void *member, bool has_rules)
 static bool write_outage(void *member, int64_t *start_ms, int64_t *end_ms)
 {
     return tide_cluster_view_distributor_outage(member_view(member), start_ms, end_ms);
+}
+
+/* Returns the interval of the built-in rules, or 0. A read-only installation has none, because it
+ * reads the metrics of its original and would repeat the alerts of that one. */
+static int64_t builtin_interval_ms(const struct process *process)
+{
+    const struct tide_config *c = process->config;
+    struct tide_objects *store = cluster_settings_objects(process->cluster_settings);
+
+    if (c->self_scrape_interval_ms == 0 || c->blocks_read_only ||
+        tide_objects_is_read_only(tide_objects_current(store)))
+        return 0;
+    return c->self_scrape_evaluation_interval_ms;
 }
 
 enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag)
@@ -38,6 +53,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .cluster = is_shared ? member_view(process->member) : NULL,
         .is_shared = is_shared,
         .evaluates = (c->roles & TIDE_CONFIG_ROLE_RULER) != 0,
+        .builtin_interval_ms = builtin_interval_ms(process),
         /* In a cluster, evaluations mostly wait for others. One more is kept for other tenants. */
         .threads = c->query_threads * (is_shared ? 4 : 1) + 1,
         .query_timeout_ms = c->query_timeout_ms,

@@ -489,7 +489,8 @@ static enum tide_err run_test(struct run *run, Ruler__Files *rules)
     run->env.external_labels = run->test->external_labels;
     run->env.external_url = run->test->external_url;
     rules->tenant = tide_proto_bytes(run->tenant);
-    err = tide__rule_set_make(&(struct tide__rule_set){0}, rules, NULL, &run->set, run->diag);
+    err = tide__rule_set_make(&(struct tide__rule_set){.options.ignores_file_tenants = true}, rules,
+                              NULL, &run->set, run->diag);
     if (err == TIDE_OK)
         err = make_groups(run);
     if (err == TIDE_OK)

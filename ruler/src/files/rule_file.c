@@ -297,6 +297,16 @@ static enum tide_err read_limit(struct tide_yaml *yaml, const struct yaml_node_s
     return err;
 }
 
+static bool is_omitted(const struct reader *r, const struct tide__rule *rule)
+{
+    struct tide_reader names = tide_reader(r->defaults->omitted_names);
+
+    while (names.rest.len > 0)
+        if (tide_slice_eq(tide_get_bytes(&names), rule->name))
+            return true;
+    return false;
+}
+
 static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node,
                                 struct tide__group *out)
 {
@@ -334,19 +344,24 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         .rules = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->rules)),
         .is_managed = r->defaults->is_managed,
         .is_slo = r->defaults->is_slo,
+        .is_builtin = r->defaults->is_builtin,
     };
     if (err == TIDE_OK && out->rules == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
         const struct yaml_node_s *item = tide_yaml_item(&r->yaml, from.rules, i);
+        struct tide__rule rule = {.alerts = false};
 
         if (tide_yaml_is_null(item))
             continue;
         r->rule_number = i + 1;
         (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
                        "group \"%.*s\", rule %zu: ", TIDE_SLICE_ARGS(from.name), r->rule_number);
-        err = read_rule(r, item, &from.labels, &out->rules[out->rule_count]);
-        out->reads_logs |= out->rules[out->rule_count++].logql.len > 0;
+        err = read_rule(r, item, &from.labels, &rule);
+        if (is_omitted(r, &rule))
+            continue;
+        out->rules[out->rule_count++] = rule;
+        out->reads_logs |= rule.logql.len > 0;
     }
     r->yaml.where[0] = '\0';
     return err;
@@ -372,8 +387,27 @@ static enum tide_err check_names(struct reader *r, const struct yaml_node_s *nod
 }
 
 struct file_node {
-    const struct yaml_node_s *groups, *namespace;
+    const struct yaml_node_s *groups, *tenant, *namespace;
 };
+
+/* Reads the tenant that a file names for its groups. node may be NULL. */
+static enum tide_err read_tenant(struct reader *r, const struct yaml_node_s *node)
+{
+    struct tide_slice tenant = {0};
+    struct tide_diag why = {{0}};
+    enum tide_err err;
+
+    if (tide_yaml_is_null(node))
+        return TIDE_OK;
+    err = tide_yaml_string(&r->yaml, node, &tenant);
+    if (err != TIDE_OK)
+        return err;
+    if (tide_tenant_check("tenant", tenant, &why) != TIDE_OK)
+        return tide_yaml_fail(&r->yaml, node, "%s", why.text);
+    if (!r->defaults->ignores_file_tenant)
+        r->tenant = tenant;
+    return TIDE_OK;
+}
 
 static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *root,
                                  struct tide__rule_file *out)
@@ -381,15 +415,18 @@ static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *roo
     /* Files for lokitool may name a namespace. It is ignored, since the path identifies a file. */
     static const struct tide_yaml_key keys[] = {
         {"groups", tide_yaml_node, offsetof(struct file_node, groups)},
+        {"tenant", tide_yaml_node, offsetof(struct file_node, tenant)},
         {"namespace", tide_yaml_node, offsetof(struct file_node, namespace)},
     };
-    struct file_node from = {NULL, NULL};
+    struct file_node from = {.groups = NULL};
     size_t count = 0;
     enum tide_err err;
 
     if (root == NULL) /* An empty file. */
         return TIDE_OK;
-    err = tide_yaml_keys(&r->yaml, root, keys, r->defaults->is_logql ? 2 : 1, &from);
+    err = tide_yaml_keys(&r->yaml, root, keys, r->defaults->is_logql ? 3 : 2, &from);
+    if (err == TIDE_OK)
+        err = read_tenant(r, from.tenant);
     if (err == TIDE_OK)
         err = tide_yaml_items(&r->yaml, from.groups, &count);
     if (err == TIDE_OK && count > TIDE__RULES_MAX)
@@ -399,9 +436,13 @@ static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *roo
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
         const struct yaml_node_s *item = tide_yaml_item(&r->yaml, from.groups, i);
+        struct tide__group *group = &out->groups[out->group_count];
 
-        if (!tide_yaml_is_null(item))
-            err = read_group(r, item, &out->groups[out->group_count++]);
+        if (tide_yaml_is_null(item))
+            continue;
+        err = read_group(r, item, group);
+        if (!group->is_builtin || group->rule_count > 0)
+            out->group_count++;
     }
     return err == TIDE_OK ? check_names(r, root, out) : err;
 }

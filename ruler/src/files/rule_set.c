@@ -5,8 +5,14 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/proto/proto.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdlib.h>
+
+/* What the API shows as the file of the built-in groups. Their states are stored under it, too. */
+#define BUILTIN_FILE "built-in"
+
+extern const char tide__ruler_alerts_yaml[]; /* The text of docs/alerts.yaml. */
 
 struct tide__set_file {
     struct tide__rule_file file;
@@ -26,6 +32,8 @@ static struct tide_hash128 digest_of(struct tide_slice text,
     tide_buf_byte(&all, defaults->is_managed);
     tide_buf_byte(&all, defaults->is_slo);
     tide_buf_byte(&all, defaults->is_logql);
+    tide_buf_byte(&all, defaults->is_builtin);
+    tide_buf_bytes(&all, defaults->omitted_names);
     tide_buf_bytes(&all, defaults->tenant);
     tide_buf_bytes(&all, defaults->file);
     tide_buf_u64(&all, (uint64_t)defaults->interval_ms);
@@ -104,17 +112,50 @@ static enum tide_err add_files(struct tide__rule_set *set, const struct tide__ru
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the rules have no interval");
     for (size_t i = 0; i < files->n_files && err == TIDE_OK; i++) {
         const Ruler__Files__File *file = files->files[i];
-        const struct tide__rule_defaults defaults = {.tenant = tide_proto_slice(files->tenant),
-                                                     .file = tide_proto_slice(file->path),
-                                                     .interval_ms = files->interval_ms,
-                                                     .offset_ms = files->offset_ms,
-                                                     .is_slo = file->is_slo,
-                                                     .is_logql = file->logql_text.len > 0};
+        const struct tide__rule_defaults defaults = {
+            .tenant = tide_proto_slice(file->tenant.len > 0 ? file->tenant : files->tenant),
+            .ignores_file_tenant = set->options.ignores_file_tenants,
+            .file = tide_proto_slice(file->path),
+            .interval_ms = files->interval_ms,
+            .offset_ms = files->offset_ms,
+            .is_slo = file->is_slo,
+            .is_logql = file->logql_text.len > 0};
 
         err =
             add_text(set, old, tide_proto_slice(defaults.is_logql ? file->logql_text : file->text),
                      &defaults, diag);
     }
+    return err;
+}
+
+/* Adds the built-in groups to a set that has its files, without the rules that these replace. */
+static enum tide_err add_builtin(struct tide__rule_set *set, const struct tide__rule_set *old,
+                                 struct tide_diag *diag)
+{
+    struct tide__rule_defaults defaults = {.tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL),
+                                           .file = TIDE_SLICE(BUILTIN_FILE),
+                                           .interval_ms = set->options.builtin_interval_ms,
+                                           .is_builtin = true};
+    struct tide_buf replaced = {0};
+    enum tide_err err;
+
+    for (size_t f = 0; f < set->file_count; f++) {
+        const struct tide__rule_file *file = &set->files[f]->file;
+
+        for (size_t g = 0; g < file->group_count; g++) {
+            const struct tide__group *group = &file->groups[g];
+
+            if (!tide_slice_eq(group->tenant, defaults.tenant))
+                continue;
+            for (size_t i = 0; i < group->rule_count; i++)
+                tide_buf_bytes(&replaced, group->rules[i].name);
+        }
+    }
+    defaults.omitted_names = tide_buf_view(&replaced);
+    err = tide_buf_ok(&replaced);
+    if (err == TIDE_OK)
+        err = add_text(set, old, tide_slice_str(tide__ruler_alerts_yaml), &defaults, diag);
+    tide_buf_deinit(&replaced);
     return err;
 }
 
@@ -142,7 +183,7 @@ static enum tide_err add_managed(struct tide__rule_set *set, const struct tide__
     return TIDE_OK;
 }
 
-/* Adds the files of the old set of one kind. */
+/* Adds the files of the old set of one kind. The built-in groups go with the rule files. */
 static void keep_files(struct tide__rule_set *set, const struct tide__rule_set *old,
                        bool is_managed)
 {
@@ -192,6 +233,8 @@ static enum tide_err list_groups(struct tide__rule_set *set)
         if (set->group_count == 0 ||
             tide__group_cmp(set->groups[set->group_count - 1], set->groups[i]) != 0)
             set->groups[set->group_count++] = set->groups[i];
+    for (size_t i = 0; i < set->group_count; i++)
+        set->builtin_count += set->groups[i]->is_builtin;
     return TIDE_OK;
 }
 
@@ -262,19 +305,22 @@ enum tide_err tide__rule_set_make(const struct tide__rule_set *old, const Ruler_
                                   struct tide__rule_set *out, struct tide_diag *diag)
 {
     const size_t count = old->file_count + (files == NULL ? 0 : files->n_files) +
-                         (managed == NULL ? 0 : managed->count);
+                         (managed == NULL ? 0 : managed->count) + 1; /* The last one is built in. */
     enum tide_err err = TIDE_OK;
 
-    *out = (struct tide__rule_set){
-        .files = tide_mem_array(count + 1, sizeof(struct tide__set_file *)),
-        .interval_ms = files == NULL ? old->interval_ms : files->interval_ms,
-        .offset_ms = files == NULL ? old->offset_ms : files->offset_ms};
+    *out = (struct tide__rule_set){.options = old->options,
+                                   .files = tide_mem_array(count, sizeof(struct tide__set_file *)),
+                                   .interval_ms =
+                                       files == NULL ? old->interval_ms : files->interval_ms,
+                                   .offset_ms = files == NULL ? old->offset_ms : files->offset_ms};
     if (out->files == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (files == NULL)
         keep_files(out, old, false);
     else
         err = add_files(out, old, files, diag);
+    if (err == TIDE_OK && files != NULL && out->options.builtin_interval_ms > 0)
+        err = add_builtin(out, old, diag);
     if (err == TIDE_OK && managed == NULL)
         keep_files(out, old, true);
     else if (err == TIDE_OK)

@@ -1,4 +1,9 @@
-/* All groups of a ruler: those of rule files, and those that clients manage over HTTP. */
+/* All groups of a ruler: those of rule files, the built-in ones, and those that clients manage over
+ * HTTP.
+ *
+ * The built-in groups belong to TIDE_TENANT_INTERNAL. A rule of a file for this tenant replaces the
+ * built-in rules with its name. So an operator can change a threshold, and an installation that
+ * names a copy of docs/alerts.yaml as a rule file gets each alert once. */
 #ifndef TIDE_RULER_FILES_RULE_SET_PRIVATE_H
 #define TIDE_RULER_FILES_RULE_SET_PRIVATE_H
 
@@ -14,11 +19,19 @@ struct tide__named_rule {
     const struct tide__rule *rule;
 };
 
+/* A set inherits these from the one that it replaces. */
+struct tide__rule_set_options {
+    int64_t builtin_interval_ms; /* 0: there are no built-in groups. */
+    bool ignores_file_tenants; /* No file can name its own tenant. Unit tests of rules need this. */
+};
+
 struct tide__rule_set {
+    struct tide__rule_set_options options;
     struct tide__set_file **files;
     size_t file_count;
     struct tide__group **groups; /* Sorted by tide__group_cmp(). Each occurs once. */
     size_t group_count;
+    size_t builtin_count;           /* How many of the groups are built in. */
     struct tide__named_rule *named; /* All rules, sorted by key. */
     size_t named_count;
     int64_t interval_ms, offset_ms; /* For groups that do not set them. */
@@ -44,6 +57,11 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_set_make(const struct tide__rule_set 
                                                     struct tide__rule_set *out,
                                                     struct tide_diag *diag);
 void tide__rule_set_deinit(struct tide__rule_set *set);
+/* Returns whether a set has other groups than the built-in ones. */
+static inline bool tide__rule_set_has_user_groups(const struct tide__rule_set *set)
+{
+    return set->group_count > set->builtin_count;
+}
 /* Returns whether two sets share all their groups. */
 bool tide__rule_set_same(const struct tide__rule_set *a, const struct tide__rule_set *b);
 

@@ -171,9 +171,10 @@ static bool has_all_groups(struct tide_ruler *ruler, struct tide_slice tenant)
     bool has_all;
 
     pthread_mutex_lock(&ruler->lock);
-    has_all = ruler->set.group_count > 0; /* Else they may not be loaded yet. */
+    has_all = tide__rule_set_has_user_groups(&ruler->set); /* Else they may not be loaded yet. */
     for (size_t i = 0; i < ruler->set.group_count && has_all; i++)
-        has_all = tide_slice_eq(ruler->set.groups[i]->tenant, tenant);
+        has_all =
+            ruler->set.groups[i]->is_builtin || tide_slice_eq(ruler->set.groups[i]->tenant, tenant);
     pthread_mutex_unlock(&ruler->lock);
     return has_all;
 }

@@ -94,6 +94,12 @@ static enum tide_err resolve_server(struct tide_config *c, struct tide_diag *dia
         return tide__config_fail(c->values, "self_scrape.interval", diag,
                                  "\"%s\" is neither 0s nor at least 1s",
                                  tide__config_given(c->values, "self_scrape.interval")->text);
+    if (c->self_scrape_evaluation_interval_ms > 0 &&
+        c->self_scrape_evaluation_interval_ms < SELF_SCRAPE_MS_MIN)
+        return tide__config_fail(
+            c->values, "self_scrape.evaluation_interval", diag,
+            "\"%s\" is neither 0s nor at least 1s",
+            tide__config_given(c->values, "self_scrape.evaluation_interval")->text);
     if (endpoint != NULL && strncmp(endpoint, "http://", 7) != 0 &&
         strncmp(endpoint, "https://", 8) != 0)
         return tide__config_fail(c->values, "tracing.endpoint", diag,

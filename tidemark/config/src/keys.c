@@ -532,6 +532,9 @@ static const struct config_key keys[] = {
      .help = "How often the process stores its own metrics in the tenant `_tidemark`: at least 1s, "
              "or 0 for never.",
      .flag = "--self-scrape.interval", .also_known_as = "metrics"},
+    {"self_scrape.evaluation_interval", CONFIG_DURATION, AT(self_scrape_evaluation_interval_ms), "1m", 0,
+     .help = "How often rulers evaluate the built-in alerts about Tidemark: at least 1s, or 0 for never. "
+             "They are also off if `self_scrape.interval` is 0, and with `blocks.read_only`."},
     {"tracing.endpoint", CONFIG_STRING, AT(tracing_endpoint), NULL, 0,
      .help = "The URL of an OTLP/HTTP collector that receives spans of writes and queries, such as "
              "`http://localhost:4318`.",
@@ -755,7 +758,8 @@ static const struct config_key keys[] = {
     {"ruler.alert_relabel_configs", CONFIG_YAML, NO_MEMBER, NULL, RULER,
      .help = "Relabeling rules that are applied to alerts before they are sent, as in Prometheus."},
     {"ruler.tenant", CONFIG_STRING, NO_MEMBER, "anonymous", RULER,
-     .help = "The tenant whose data the rules of these files read and write."},
+     .help = "The tenant whose data the rules of these files read and write, unless a file names "
+             "another one."},
 
     /* ---- dashboards ---- */
 

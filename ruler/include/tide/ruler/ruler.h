@@ -44,9 +44,6 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_check(const struct tide_ruler_setting
 TIDE_CHECK_RESULT enum tide_err tide_ruler_slo_rules(const char *path, struct tide_buf *out,
                                                      struct tide_diag *diag);
 
-/* Returns the tenant of the rule files. It is borrowed from the settings. */
-struct tide_slice tide_ruler_settings_tenant(const struct tide_ruler_settings *settings);
-
 /* The series of a result. */
 struct tide_lint_result {
     const struct tide_slice *values; /* First label value of each series; empty: no label. */
@@ -55,10 +52,11 @@ struct tide_lint_result {
 /* A store that has the data for rules. */
 struct tide_lint_source {
     void *context;
-    /* Evaluates a query whose result is a vector, now. The result is in arena. Errors with diag:
-     * TIDE_ERR_EXECUTION, the query has failed; any other one ends the check. */
-    enum tide_err (*query)(void *context, struct tide_slice expr, struct tide_arena *arena,
-                           struct tide_lint_result *out, struct tide_diag *diag);
+    /* Evaluates a query of a tenant whose result is a vector, now. The result is in arena. Errors
+     * with diag: TIDE_ERR_EXECUTION, the query has failed; any other one ends the check. */
+    enum tide_err (*query)(void *context, struct tide_slice tenant, struct tide_slice expr,
+                           struct tide_arena *arena, struct tide_lint_result *out,
+                           struct tide_diag *diag);
 };
 /* Looks for rules that cannot work with the data of a store: their metrics, labels or buckets do
  * not exist, for example. Appends a line for each problem, and for what may be one ("note:").
@@ -91,6 +89,8 @@ struct tide_ruler_options {
     struct tide_cluster_view *cluster; /* For requests to other rulers. May be NULL. */
     bool is_shared; /* Other processes have rulers, too: they share the groups. */
     bool evaluates; /* If not, the ruler only serves the API. */
+    /* The interval of the built-in rules, which watch Tidemark's own metrics. 0: there are none. */
+    int64_t builtin_interval_ms;
     uint32_t
         threads; /* At least 2. One tenant never has all of them. Spare threads are additional. */
     int64_t query_timeout_ms;
@@ -102,7 +102,7 @@ struct tide_ruler_options {
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
     char url[288]; /* The default of external_url: the address of this process for users. */
-    /* Called after each change of the rules. May be NULL. */
+    /* Called after each change of the rules. Built-in ones do not count. May be NULL. */
     void (*report_rules)(void *context, bool has_rules);
     /* Gets the last period in which no distributor was available although the shards were, in
      * tide_clock_mono_ms(). Returns false if there was none. May be NULL. */

@@ -104,6 +104,7 @@ struct tide_config {
     const char *tracing_endpoint;
     double tracing_sampling_fraction;
     int64_t self_scrape_interval_ms;
+    int64_t self_scrape_evaluation_interval_ms;
     const char *scraper_tenant;
     uint64_t scraper_buffer_bytes;
 

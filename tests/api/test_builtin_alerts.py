@@ -1,0 +1,147 @@
+"""The alerts about Tidemark itself run beside the user's rules, and a rule file can name its tenant."""
+import json
+import pathlib
+import subprocess
+import tempfile
+import time
+import unittest
+
+from alertmanager import Alertmanager
+from cluster import Cluster
+from history import manifests
+from tidemark import OWN_TENANT, PROGRAM, Tidemark, v1_series
+from waiting import answered, wait_until
+
+SHIPPED = pathlib.Path(__file__).resolve().parents[2] / "docs/alerts.yaml"
+OFTEN = "self_scrape: {interval: 1s, evaluation_interval: 1s}\n"
+# It fires as soon as a process has rejected a write.
+REJECTED = "TidemarkWritesRejected"
+
+
+def rules(tide, tenant=OWN_TENANT):
+    """Returns the rules of a tenant, each with the file of its group."""
+    groups = answered(lambda: tide.get("/api/v1/rules", tenant)).json()["data"]["groups"]
+    return [dict(rule, file=group["file"]) for group in groups for rule in group["rules"]]
+
+
+def files_with(tide, name):
+    return [rule["file"] for rule in rules(tide) if rule["name"] == name]
+
+
+class BuiltinAlerts(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.manager = Alertmanager()
+        self.addCleanup(self.manager.close)
+
+    def rule_file(self, alert, expr, **more):
+        path = self.folder / (alert + ".yml")
+        path.write_text(json.dumps({**more, "groups": [{"name": "g", "rules": [{"alert": alert, "expr": expr}]}]}))
+        return str(path)
+
+    def config(self, *files, **more):
+        ruler = {"rule_files": files, "alertmanagers": [self.manager.url], "evaluation_interval": "1s", **more}
+        return OFTEN + "ruler: %s\n" % json.dumps(ruler)
+
+    def write_down(self, tide, tenant):
+        series = v1_series({"__name__": "up", "job": tenant}, [(int(time.time() * 1000), 0.0)])
+        self.assertEqual(tide.write(series, tenant=tenant).status, 204)
+
+    def labels(self, name):
+        return wait_until(lambda: self.manager.told(name), "no alert " + name)[-1]["labels"]
+
+    def test_they_are_on_unless_a_setting_turns_them_off(self):
+        shipped = SHIPPED.read_text().count("- alert:") + SHIPPED.read_text().count("- record:")
+        for config, count in (
+            ("", shipped),
+            ("self_scrape: {evaluation_interval: 0s}", 0),
+            ("self_scrape: {interval: 0s}", 0),
+        ):
+            with self.subTest(config), Tidemark(config=config) as tide:
+                self.assertEqual(len(rules(tide)), count)
+                self.assertEqual(rules(tide, "anonymous"), [])
+
+    def test_a_read_only_installation_does_not_repeat_the_alerts_of_its_original(self):
+        store = "shards: 1\nblocks: {store: '%s'%%s}\n" % self.folder
+        with Tidemark(config=store % "") as original:
+            self.write_down(original, "shop")
+            self.assertEqual(original.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            wait_until(lambda: manifests(self.folder))
+        with Tidemark(config=store % ", read_only: true") as reader:
+            self.assertEqual(rules(reader), [])
+
+    def test_they_reach_the_alertmanager_beside_the_rules_of_several_tenants(self):
+        files = self.rule_file("Down", "up == 0"), self.rule_file("ShopDown", "up == 0", tenant="shop")
+        with Tidemark(config=self.config(*files)) as tide:
+            wait_until(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN_TENANT))
+            self.assertEqual([rule for rule in rules(tide) if rule["health"] == "err"], [])
+            # On a busy machine, the disk may really be slow.
+            self.assertLessEqual({rule["name"] for rule in rules(tide) if rule.get("alerts")}, {"TidemarkDiskSlow"})
+
+            for tenant in ("anonymous", "shop"):
+                self.write_down(tide, tenant)
+            self.assertEqual(tide.write(b"malformed").status, 400)
+            self.assertEqual(self.labels("Down"), {"alertname": "Down", "job": "anonymous"})
+            self.assertEqual(
+                self.labels("ShopDown"), {"alertname": "ShopDown", "job": "shop", "tidemark_tenant": "shop"}
+            )
+            self.assertEqual(self.labels(REJECTED)["tidemark_tenant"], OWN_TENANT)
+
+    def test_a_rule_of_a_file_replaces_the_one_with_its_name(self):
+        changed = self.rule_file("TidemarkDiskSlow", "vector(1)", tenant=OWN_TENANT)
+        with Tidemark(config=self.config(changed, self.rule_file(REJECTED, "vector(1)"))) as tide:
+            self.assertEqual(files_with(tide, "TidemarkDiskSlow"), [changed])
+            self.assertEqual(files_with(tide, REJECTED), ["built-in"])  # Its namesake has another tenant.
+            pathlib.Path(changed).write_text("groups: []")
+            self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+            self.assertEqual(files_with(tide, "TidemarkDiskSlow"), ["built-in"])
+
+    def test_the_former_setup_neither_repeats_them_nor_mutes_a_prometheus_configuration(self):
+        prometheus = self.folder / "prometheus.yml"
+        prometheus.write_text(json.dumps({"rule_files": [self.rule_file("Down", "up == 0")]}))
+        config = self.config(str(SHIPPED), tenant=OWN_TENANT)
+        with Tidemark(config=config, args=["--prometheus.config", str(prometheus)]) as tide:
+            self.assertEqual({rule["file"] for rule in rules(tide)}, {str(SHIPPED)})
+            tide.wait_for_log("whose rules are built in")
+            self.write_down(tide, "anonymous")
+            self.assertEqual(self.labels("Down")["job"], "anonymous")
+
+    def test_the_commands_for_rule_files_know_their_tenants(self):
+        def run(*words):
+            return subprocess.run([PROGRAM, *words], capture_output=True, text=True)
+
+        files = self.rule_file("Down", "up == 0"), self.rule_file("ShopDown", "up == 0", tenant="shop")
+        with Tidemark() as tide:
+            self.write_down(tide, "shop")
+            linted = run("check-config", *files, "--store", "http://127.0.0.1:%d" % tide.port)
+        self.assertIn('"Down"', linted.stdout)
+        self.assertNotIn('"ShopDown"', linted.stdout)
+
+        expected = {"eval_time": "1m", "alertname": "ShopDown", "exp_alerts": [{"exp_labels": {}}]}
+        test = {"input_series": [{"series": "up", "values": "0 0"}], "alert_rule_test": [expected]}
+        (self.folder / "test.yml").write_text(json.dumps({"rule_files": files, "tests": [test]}))
+        tested = run("test-rules", self.folder / "test.yml")
+        self.assertEqual(tested.returncode, 0, tested)
+
+        self.assertIn("tenant", run("check-config", self.rule_file("Bad", "up", tenant="a/b")).stderr)
+
+    def test_in_a_cluster_the_rulers_that_have_them_evaluate_them(self):
+        """A ruler without them stands for one of 0.2.0."""
+        config = self.config(self.rule_file("Always", "vector(1)"))
+        with Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1, more=config) as cluster:
+            for name in ("r1", "r2", "r3"):
+                cluster.add(name, "ruler").args += ["--set", "self_scrape.evaluation_interval=0s"]
+                cluster.nodes[name].start()
+            cluster.add("r4", "ruler").start().wait_for_log("rulers=4")
+            self.assertEqual(cluster.distributors[0].write(b"malformed").status, 400)
+            self.assertEqual(self.labels(REJECTED)["tidemark_tenant"], OWN_TENANT)
+            wait_until(lambda: {rule["health"] for rule in rules(cluster.queriers[0])} == {"ok"})
+
+    def test_a_cluster_needs_no_ruler_because_of_them(self):
+        with Cluster(ingesters=1, distributors=0, queriers=1, shards=1, replication=1) as cluster:
+            self.assertTrue(rules(cluster.queriers[0]))
+            self.assertNotIn("no_ruler", cluster.alarms())
+
+
+if __name__ == "__main__":
+    unittest.main()
