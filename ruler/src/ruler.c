@@ -564,6 +564,8 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     int64_t due_ns;
     bool owned;
 
+    /* After a jump of the clock all groups are due, so no heartbeat may be awaited. */
+    tide__ruler_check_clock(ruler);
     pthread_mutex_lock(&ruler->lock);
     next = tide__scheduler_next(ruler, now_ns, &due_ns);
     if (next == NULL || atomic_load(&ruler->stop)) {

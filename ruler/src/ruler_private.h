@@ -119,6 +119,7 @@ struct tide__run {
 struct tide__peer {
     uint64_t id;
     bool has_builtin_rules;
+    bool has_wrong_clock;
 };
 
 struct tide_ruler {
@@ -163,6 +164,7 @@ struct tide_ruler {
     size_t reader_count;          /* Calls that read the set. */
     struct tide__peer peers[256]; /* Other rulers of the cluster that are alive. */
     size_t peer_count;
+    bool has_wrong_clock; /* That of this process, when the groups were last assigned. */
     /* Wall clock: the last period in which rulers of the cluster have always reached the store. */
     struct tide__time_range available;
     struct tide__quotas api_quotas; /* The tenants' shares of api_budget. */
@@ -329,6 +331,9 @@ void tide__sharding_free(struct tide__sharding *sharding);
 void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files *files);
 /* Sets which runs this ruler owns. Nothing may be running, or the caller holds the lock. */
 void tide__ruler_assign_groups(struct tide_ruler *ruler);
+/* Assigns the groups again if the clock of this process has become wrong or right. Call it without
+ * the lock. */
+void tide__ruler_check_clock(struct tide_ruler *ruler);
 /* Records how many other rulers are alive, while there are rules. now_ms is by the monotonic clock.
  */
 void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t now_ms);

@@ -4,6 +4,11 @@
  *
  * Built-in groups are shared only among the rulers that have them, which an older version or one
  * with other settings does not.
+ *
+ * A ruler with a wrong clock would read times without data, and send false alerts. So it leaves its
+ * groups to those with a right clock, and keeps them only if there is none. It says so in its KV
+ * entry. Then it stops renewing that, because rulers of 0.2.0 take over only from one that has
+ * gone.
  */
 #include "ruler_private.h"
 
@@ -12,6 +17,7 @@
 #include "tide/base/hex.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/cluster/view.h"
 #include "tide/proto/proto.h"
 
 #include <stdio.h>
@@ -48,6 +54,7 @@ struct tide__sharding {
     struct tide_map members;
     char own_key[sizeof(MEMBERS_PREFIX) + 16];
     uint64_t own_version;
+    bool has_told_wrong_clock; /* The own KV entry says that the clock is wrong. */
     uint64_t files_version;
     bool in_standby;    /* The last list of members came from a standby of the KV store. */
     int64_t settled_ms; /* Monotonic clock: by then, all rulers are in the same list. */
@@ -75,6 +82,10 @@ static bool owns(const struct tide_ruler *ruler, const struct tide__group *group
 
         if (group->is_builtin && !peer->has_builtin_rules)
             continue;
+        if (peer->has_wrong_clock && !ruler->has_wrong_clock)
+            continue;
+        if (ruler->has_wrong_clock && !peer->has_wrong_clock)
+            return false;
         if (weight(peer->id, group) >= own_weight)
             return false;
     }
@@ -107,6 +118,22 @@ void tide__ruler_assign_groups(struct tide_ruler *ruler)
     tide__runs_changed(ruler);
 }
 
+void tide__ruler_check_clock(struct tide_ruler *ruler)
+{
+    bool is_wrong;
+
+    if (ruler->options.cluster == NULL)
+        return;
+    is_wrong = tide_cluster_view_has_wrong_clock(ruler->options.cluster);
+    pthread_mutex_lock(&ruler->lock);
+    if (is_wrong != ruler->has_wrong_clock) {
+        ruler->has_wrong_clock = is_wrong;
+        if (!ruler->paused) /* Else resume_runs() does it. */
+            tide__ruler_assign_groups(ruler);
+    }
+    pthread_mutex_unlock(&ruler->lock);
+}
+
 void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t now_ms)
 {
     bool is_missing;
@@ -131,7 +158,8 @@ static bool has_peers_locked(const struct tide_ruler *ruler, const struct tide__
         return false;
     for (size_t i = 0; i < count; i++)
         if (peers[i].id != ruler->peers[i].id ||
-            peers[i].has_builtin_rules != ruler->peers[i].has_builtin_rules)
+            peers[i].has_builtin_rules != ruler->peers[i].has_builtin_rules ||
+            peers[i].has_wrong_clock != ruler->peers[i].has_wrong_clock)
             return false;
     return true;
 }
@@ -183,7 +211,9 @@ static void read_member(struct tide__sharding *sharding, struct member *member,
 
     if (message != NULL) {
         member->peer.has_builtin_rules = message->has_builtin_rules;
-        join_available(&sharding->available, message);
+        member->peer.has_wrong_clock = message->has_wrong_clock;
+        if (!message->has_wrong_clock)
+            join_available(&sharding->available, message);
     }
     tide_arena_free(arena);
 }
@@ -232,23 +262,40 @@ static void clean_members(struct tide__sharding *sharding)
         }
 }
 
+static bool has_peer_with_right_clock_locked(const struct tide_ruler *ruler)
+{
+    for (size_t i = 0; i < ruler->peer_count; i++)
+        if (!ruler->peers[i].has_wrong_clock)
+            return true;
+    return false;
+}
+
 static enum tide_err renew(struct tide__sharding *sharding)
 {
     const struct tide_kv *kv = sharding->ruler->options.kv;
     Ruler__Member member = RULER__MEMBER__INIT;
     struct tide_buf value = {0};
     const struct member *own;
+    bool has_successor;
     enum tide_err err;
 
     if (!sharding->ruler->options.evaluates)
         return TIDE_OK;
     member.renewed_ms = sharding->available.to_ms;
     member.available_since_ms = sharding->available.from_ms;
+    tide__ruler_check_clock(sharding->ruler);
+    pthread_mutex_lock(&sharding->ruler->lock);
+    member.has_wrong_clock = sharding->ruler->has_wrong_clock;
+    has_successor = has_peer_with_right_clock_locked(sharding->ruler);
+    pthread_mutex_unlock(&sharding->ruler->lock);
+    if (member.has_wrong_clock && has_successor && sharding->has_told_wrong_clock)
+        return TIDE_OK;
     member.has_builtin_rules = sharding->ruler->options.builtin_interval_ms > 0;
     tide_proto_write(&member, &value);
     err = kv->put(kv->context, tide_slice_str(sharding->own_key), tide_buf_view(&value),
                   sharding->own_version, &sharding->own_version, NULL);
     tide_buf_deinit(&value);
+    sharding->has_told_wrong_clock = err == TIDE_OK && member.has_wrong_clock;
     if (err != TIDE_ERR_CONFLICT)
         return err;
     /* An earlier attempt succeeded without a response, or the KV entry was removed. */

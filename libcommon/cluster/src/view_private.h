@@ -22,6 +22,10 @@ void tide__cluster_view_self(struct tide_cluster_view *view, uint32_t node);
 /* Notes that a node has said just now whether a distributor is connected to it. 0: a seed. */
 void tide__cluster_view_distributor(struct tide_cluster_view *view, uint32_t node,
                                     bool is_connected);
+/* Notes the time of the cluster that the control leader has just computed; 0: it has none. */
+void tide__cluster_view_observe_time(struct tide_cluster_view *view, int64_t cluster_time_ms);
+/* Returns the time of the cluster as this process knows it, or 0. */
+int64_t tide__cluster_view_time(struct tide_cluster_view *view);
 /* Returns what this process reports about itself; its id is 0 if it takes no part in the
  * cluster. */
 Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view);

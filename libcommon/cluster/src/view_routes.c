@@ -225,6 +225,7 @@ void tide__view_describe(const struct tide_cluster_view *view, struct tide__proc
     const Cluster__Process process = tide__cluster_view_process(view);
 
     (void)tide__process_copy(&process, out); /* It was checked when the view was made. */
+    out->message.clock_error_ms = view->clock_error_ms;
     for (size_t i = 0; i < view->unreachable_count; i++)
         tide__process_add_unreachable(out, &view->unreachable[i]);
 }

@@ -2,6 +2,7 @@
 #ifndef TIDE_CLUSTER_VIEW_STATE_PRIVATE_H
 #define TIDE_CLUSTER_VIEW_STATE_PRIVATE_H
 
+#include "cluster_time_private.h"
 #include "messages_private.h"
 #include "node_identity_private.h"
 #include "view_private.h"
@@ -87,6 +88,9 @@ struct tide_cluster_view {
     uint32_t self;
     uint32_t differing; /* How many settings of this process differ from those of the cluster. */
     _Atomic bool has_rules; /* Changed under the lock. */
+    struct tide__cluster_time time;
+    int64_t
+        clock_error_ms; /* What this process has reported about its wall clock; 0: it is right. */
     int64_t distributor_ms; /* When an ingester last said that it has a distributor; 0: never. */
     int64_t outage_start_ms, outage_end_ms; /* The last time in which none said so. */
     bool map_is_old; /* The map was read from dir, and no ingester has confirmed its cluster yet. */

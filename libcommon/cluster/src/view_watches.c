@@ -8,6 +8,8 @@
 #include "tide/proto/proto.h"
 #include "tide/rpc/link.h"
 
+#include <stdlib.h>
+
 /* The time between ticks while all nodes send their messages in time. A stream that ends wakes the
  * thread. */
 #define QUIET_TICK_MS 1000
@@ -259,6 +261,8 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
                                          update->leads[i]->term, update->leads[i]->leads);
     if (update != NULL && err == TIDE_OK)
         take_relayed(view, update);
+    if (update != NULL && err == TIDE_OK)
+        tide__cluster_view_observe_time(view, update->cluster_time_ms);
     if (update != NULL && update->question != NULL)
         tide__broadcast_receive(view, watch->channel, update->question);
     if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)
@@ -381,6 +385,57 @@ void tide_cluster_view_set_has_rules(struct tide_cluster_view *view, bool has_ru
     if (atomic_exchange(&view->has_rules, has_rules) != has_rules)
         send_process_locked(view);
     pthread_mutex_unlock(&view->lock);
+}
+
+void tide__cluster_view_observe_time(struct tide_cluster_view *view, int64_t cluster_time_ms)
+{
+    pthread_mutex_lock(&view->lock);
+    tide__cluster_time_observe(&view->time, cluster_time_ms, tide_clock_mono_ms());
+    pthread_mutex_unlock(&view->lock);
+}
+
+int64_t tide__cluster_view_time(struct tide_cluster_view *view)
+{
+    int64_t time_ms;
+
+    pthread_mutex_lock(&view->lock);
+    time_ms = view->time.is_known ? tide_clock_mono_ms() + view->time.offset_ms : 0;
+    pthread_mutex_unlock(&view->lock);
+    return time_ms;
+}
+
+static int64_t clock_error_locked(struct tide_cluster_view *view)
+{
+    return tide__cluster_time_check(&view->time, tide_clock_wall_ms(), tide_clock_mono_ms());
+}
+
+bool tide_cluster_view_has_wrong_clock(struct tide_cluster_view *view)
+{
+    bool is_wrong;
+
+    pthread_mutex_lock(&view->lock);
+    is_wrong = clock_error_locked(view) != 0;
+    pthread_mutex_unlock(&view->lock);
+    return is_wrong;
+}
+
+/* Tells the ingesters and the log if the wall clock has become wrong or right, or has jumped again.
+ */
+static void report_clock_locked(struct tide_cluster_view *view)
+{
+    const int64_t error_ms = clock_error_locked(view);
+
+    if (llabs(error_ms - view->clock_error_ms) < TIDE__CLOCK_RIGHT_MS)
+        return;
+    if (error_ms != 0)
+        tide_log(TIDE_LOG_WARN, "cluster",
+                 "the clock differs from that of most ingesters: correct it", "ahead_seconds=%lld",
+                 (long long)(error_ms / 1000));
+    else
+        tide_log(TIDE_LOG_INFO, "cluster", "the clock agrees with that of most ingesters again",
+                 NULL);
+    view->clock_error_ms = error_ms;
+    send_process_locked(view);
 }
 
 /* Returns whether distributors watch a node. In a large cluster they need only the control leader,
@@ -620,6 +675,7 @@ void tide__view_keep_watches(struct tide_cluster_view *view)
         at = &watch->next;
     }
     count_leaderless_locked(view, now_ms);
+    report_clock_locked(view);
     if (tide__view_list_unreachable(view, now_ms))
         send_process_locked(view);
     pthread_mutex_unlock(&view->lock);

@@ -9,6 +9,8 @@
 #include "cluster.pb-c.h"
 #include "cluster_status_private.h"
 
+#include <stdlib.h>
+
 #define CHECK_MS 2000
 /* The same for a cluster with many shards that is well, because a check then takes milliseconds. */
 #define CHECK_LARGE_MS 10000
@@ -20,6 +22,8 @@
 #define RECONNECT_MS 3000
 /* The alarm for a disk begins this long before it is full. */
 #define FILLING_DISK_MS ((int64_t)30 * 24 * 3600 * 1000)
+/* A group with fewer voters loses its quorum with any one of them. */
+#define ZONE_REPLICAS_MIN 3u
 
 static const struct {
     const char *name, *text;
@@ -53,6 +57,11 @@ static const struct {
                              "processes with rule groups while no ruler is running: start a ruler"},
     [TIDE_ALARM_SETTINGS_MISMATCH] =
         {"settings_mismatch", "processes whose configuration differs from the cluster settings"},
+    [TIDE_ALARM_WRONG_CLOCK] = {"wrong_clock",
+                                "processes whose clock differs from that of most ingesters"},
+    [TIDE_ALARM_QUORUM_IN_ONE_ZONE] =
+        {"quorum_in_one_zone",
+         "shards that would lose their quorum with one zone: add an ingester in another zone"},
     [TIDE_ALARM_INCOMPLETE_REPLICAS] =
         {"incomplete_replicas", "replicas that lack blocks: do not replace another ingester yet"},
     [TIDE_ALARM_DELETED_SAMPLES] = {"deleted_samples",
@@ -76,7 +85,9 @@ ALARM_GAUGE(disk_filling_up);
 ALARM_GAUGE(no_compactor);
 ALARM_GAUGE(no_ruler);
 ALARM_GAUGE(settings_mismatch);
+ALARM_GAUGE(wrong_clock);
 ALARM_GAUGE(incomplete_replicas);
+ALARM_GAUGE(quorum_in_one_zone);
 ALARM_GAUGE(deleted_samples);
 
 static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
@@ -93,7 +104,9 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_NO_COMPACTOR] = &no_compactor,
     [TIDE_ALARM_NO_RULER] = &no_ruler,
     [TIDE_ALARM_SETTINGS_MISMATCH] = &settings_mismatch,
+    [TIDE_ALARM_WRONG_CLOCK] = &wrong_clock,
     [TIDE_ALARM_INCOMPLETE_REPLICAS] = &incomplete_replicas,
+    [TIDE_ALARM_QUORUM_IN_ONE_ZONE] = &quorum_in_one_zone,
     [TIDE_ALARM_DELETED_SAMPLES] = &deleted_samples,
 };
 
@@ -169,6 +182,96 @@ static uint64_t list_foreign_callers(const struct tide_cluster_status *status,
     return count;
 }
 
+/* Does the same for the processes with a wrong clock. */
+static uint64_t list_wrong_clocks(const struct tide_cluster_status *status, struct tide_diag *out)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < status->known->n_processes; i++) {
+        const Cluster__Process *process = status->known->processes[i];
+        const long long error_s = process->clock_error_ms / 1000;
+        const size_t len = strlen(out->text), room = sizeof(out->text) - len;
+
+        if (process->silent_ms != 0 || process->clock_error_ms == 0)
+            continue;
+        count++;
+        if (snprintf(out->text + len, room, "; %s (%s): %lld s %s", process->address,
+                     process->roles, llabs(error_s), error_s > 0 ? "ahead" : "behind") >= (int)room)
+            out->text[len] = '\0';
+    }
+    return count;
+}
+
+/* Returns whether a cluster is meant to survive the loss of a zone. With fewer replicas, no
+ * placement could. */
+static bool spans_zones(const struct tide_cluster_map *map)
+{
+    const char *first = NULL;
+
+    for (uint32_t i = 0; map->replication >= ZONE_REPLICAS_MIN && i < map->node_count; i++) {
+        const struct tide_cluster_node *node = &map->nodes[i];
+
+        if (node->state == TIDE_NODE_REMOVED || node->zone[0] == '\0')
+            continue;
+        if (first != NULL && strcmp(first, node->zone) != 0)
+            return true;
+        first = node->zone;
+    }
+    return false;
+}
+
+/* Returns the zone without which a group has no majority of its voters, or NULL. Voters that are
+ * down count like the others, because another alarm reports them. A group whose members are
+ * changing is not judged, since it has an even number of voters for a moment. */
+static const char *critical_zone(const struct tide_cluster_map *map,
+                                 const struct tide_cluster_shard *group)
+{
+    const char *zones[TIDE_CLUSTER_REPLICAS_MAX];
+    uint32_t voters = 0;
+
+    for (uint32_t i = 0; i < group->replica_count; i++) {
+        const struct tide_cluster_replica *replica = &group->replicas[i];
+        const struct tide_cluster_node *node =
+            tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica->id));
+
+        if (node == NULL || replica->state == TIDE_REPLICA_JOINING ||
+            replica->state == TIDE_REPLICA_LEAVING)
+            return NULL;
+        zones[voters++] = node->zone;
+    }
+    for (uint32_t i = 0; voters >= ZONE_REPLICAS_MIN && i < voters; i++) {
+        uint32_t elsewhere = 0;
+
+        for (uint32_t k = 0; k < voters; k++)
+            elsewhere += strcmp(zones[k], zones[i]) != 0;
+        if (zones[i][0] != '\0' && elsewhere <= voters / 2)
+            return zones[i];
+    }
+    return NULL;
+}
+
+/* Returns the number of shards that depend on one zone, and appends the first such zone to a
+ * description. */
+static uint64_t list_critical_zones(const struct tide_cluster_map *map, struct tide_diag *out)
+{
+    const size_t len = strlen(out->text);
+    uint64_t count = 0;
+
+    if (!spans_zones(map))
+        return 0;
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(map); shard++) {
+        const char *zone = critical_zone(map, &map->shards[shard]);
+
+        if (zone == NULL)
+            continue;
+        if (count == 0)
+            snprintf(out->text + len, sizeof(out->text) - len, "; shard %u depends on the zone %s",
+                     shard, zone);
+        count++;
+    }
+    return count;
+}
+
 struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
                                      enum tide_alarm alarm)
 {
@@ -179,6 +282,10 @@ struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
         (void)list_broken_routes(status, &out);
     if (alarm == TIDE_ALARM_CLUSTER_ID_MISMATCH)
         (void)list_foreign_callers(status, &out);
+    if (alarm == TIDE_ALARM_WRONG_CLOCK)
+        (void)list_wrong_clocks(status, &out);
+    if (alarm == TIDE_ALARM_QUORUM_IN_ONE_ZONE)
+        (void)list_critical_zones(status->map, &out);
     for (size_t i = 0; alarm == TIDE_ALARM_UNHEALTHY_NODE && i < status->known->n_nodes; i++) {
         const Cluster__NodeStatus *node = status->known->nodes[i];
         const size_t len = strlen(out.text);
@@ -265,6 +372,9 @@ void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts
     counts[TIDE_ALARM_UNREACHABLE_NODE] = list_broken_routes(status, &(struct tide_diag){""});
     counts[TIDE_ALARM_CLUSTER_ID_MISMATCH] = list_foreign_callers(status, &(struct tide_diag){""});
     counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);
+    counts[TIDE_ALARM_WRONG_CLOCK] = list_wrong_clocks(status, &(struct tide_diag){""});
+    counts[TIDE_ALARM_QUORUM_IN_ONE_ZONE] =
+        list_critical_zones(status->map, &(struct tide_diag){""});
 }
 
 bool tide_alarms_any(const struct tide_cluster_status *status)

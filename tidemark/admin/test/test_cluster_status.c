@@ -175,6 +175,62 @@ static void test_cluster_status__rules_need_a_ruler(void **state)
     assert_int_equal(alarm_count(TIDE_ALARM_NO_RULER), 0);
 }
 
+static void test_cluster_status__names_the_processes_with_a_wrong_clock(void **state)
+{
+    char ruler[] = "ruler", address[] = "r:9009";
+    Cluster__Process process = CLUSTER__PROCESS__INIT, *list = &process;
+
+    (void)state;
+    known.processes = &list;
+    known.n_processes = 1;
+    process.roles = ruler;
+    process.address = address;
+    assert_int_equal(alarm_count(TIDE_ALARM_WRONG_CLOCK), 0);
+    process.clock_error_ms = -900000;
+    assert_int_equal(alarm_count(TIDE_ALARM_WRONG_CLOCK), 1);
+    assert_true(tide_alarms_any(&status));
+    assert_non_null(strstr(tide_alarm_describe(&status, TIDE_ALARM_WRONG_CLOCK).text,
+                           "; r:9009 (ruler): 900 s behind"));
+    process.silent_ms = 1; /* It has ended. */
+    assert_int_equal(alarm_count(TIDE_ALARM_WRONG_CLOCK), 0);
+}
+
+/* Each letter is the zone of a node, and '-' is none. The first `voters` nodes have the shard. */
+static uint64_t zone_alarm(const char *zones, uint32_t voters)
+{
+    static struct tide_cluster_node zoned[TIDE_CLUSTER_REPLICAS_MAX];
+
+    map.nodes = zoned;
+    map.node_count = (uint32_t)strlen(zones);
+    map.replication = shard.replica_count = voters;
+    for (uint32_t i = 0; i < map.node_count; i++) {
+        zoned[i] = (struct tide_cluster_node){.id = i + 1};
+        if (zones[i] != '-')
+            zoned[i].zone[0] = zones[i];
+        shard.replicas[i].id = TIDE_RAFT_REPLICA(i + 1, 1);
+    }
+    return alarm_count(TIDE_ALARM_QUORUM_IN_ONE_ZONE);
+}
+
+static void test_cluster_status__a_quorum_must_not_depend_on_one_zone(void **state)
+{
+    (void)state;
+    assert_int_equal(zone_alarm("xyz", 3), 0);
+    assert_int_equal(zone_alarm("xxyyz", 5), 0);
+    assert_int_equal(zone_alarm("xxyz", 4), 1);
+    assert_int_equal(zone_alarm("xxxy", 3), 1);
+    assert_int_equal(zone_alarm("yxx", 3), 1);
+    assert_non_null(strstr(tide_alarm_describe(&status, TIDE_ALARM_QUORUM_IN_ONE_ZONE).text,
+                           "shard 0 depends on the zone x"));
+    /* These clusters are not meant to survive the loss of a zone. */
+    assert_int_equal(zone_alarm("---", 3), 0);
+    assert_int_equal(zone_alarm("xxx", 3), 0);
+    assert_int_equal(zone_alarm("xyz", 1), 0);
+    /* A replica moves within its zone. */
+    shard.replicas[1].state = TIDE_REPLICA_JOINING;
+    assert_int_equal(zone_alarm("xxyz", 4), 0);
+}
+
 static void test_cluster_status__a_disk_is_told_a_month_before_it_is_full(void **state)
 {
     const int64_t day_ms = (int64_t)24 * 3600 * 1000;
@@ -383,6 +439,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cluster_status__of_two_leaders_the_later_one_counts,
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__rules_need_a_ruler, start, stop),
+        cmocka_unit_test_setup_teardown(test_cluster_status__names_the_processes_with_a_wrong_clock,
+                                        start, stop),
+        cmocka_unit_test_setup_teardown(test_cluster_status__a_quorum_must_not_depend_on_one_zone,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__deleted_samples_are_for_information,
                                         start, stop),
         cmocka_unit_test_setup_teardown(

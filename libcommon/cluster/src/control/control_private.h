@@ -204,6 +204,9 @@ bool tide__control_lost_quorum(struct tide_control *control);
 /* Returns whether this node has only just begun to lead group 0, and does not know yet which nodes
  * are alive. Call it without locks. */
 bool tide__control_is_new_leader(struct tide_control *control);
+/* Returns what the wall clocks of most ingesters show now. It is 0 if this node does not lead group
+ * 0, or has too few reports. Call it without locks. */
+int64_t tide__control_cluster_time(struct tide_control *control);
 /* Returns what is known about a node. Call it without locks. */
 struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t node);
 /* Fills the request with which this node joins or reports its new address. It borrows from

@@ -86,17 +86,20 @@ static bool has_distributor_locked(const struct tide_control *control)
     return tide__has_role(tide__cluster_view_process(control->view).roles, "distributor");
 }
 
-/* Sends a keepalive if it is due, or if there are leaders to relay. */
-static void send_keepalive_locked(struct tide__watcher *watcher, bool has_distributor, bool is_due)
+/* Sends a keepalive if it is due, or if there are leaders to relay or a time to tell.
+ * cluster_time_ms may be 0. */
+static void send_keepalive_locked(struct tide__watcher *watcher, bool has_distributor,
+                                  int64_t cluster_time_ms, bool is_due)
 {
     struct tide_arena *arena = tide_arena_new(0);
     Cluster__WatchResponse update;
 
     cluster__watch_response__init(&update);
     update.no_distributor = !has_distributor;
+    update.cluster_time_ms = cluster_time_ms;
     if (arena != NULL)
         tide__cluster_view_relay(watcher->control->view, &watcher->relayed, arena, &update);
-    if (is_due || update.n_relayed_leads > 0)
+    if (is_due || update.n_relayed_leads > 0 || cluster_time_ms != 0)
         tide__watcher_send_locked(watcher, &update);
     tide_arena_free(arena);
 }
@@ -136,6 +139,8 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
         note_caller(control, request, true);
         tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, TIDE__OTHER_CLUSTER);
     } else {
+        /* A ruler must know whether its clock is right before it evaluates anything. */
+        const int64_t cluster_time_ms = tide__control_cluster_time(control);
         struct tide_buf update = {0};
 
         if (map == NULL)
@@ -147,7 +152,7 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
             watcher->ready = true;
             send_map_locked(watcher, map, &update);
             send_leads_locked(watcher);
-            send_keepalive_locked(watcher, has_distributor_locked(control), false);
+            send_keepalive_locked(watcher, has_distributor_locked(control), cluster_time_ms, false);
         }
         pthread_mutex_unlock(&control->watch_lock);
         tide_buf_deinit(&update);
@@ -226,7 +231,7 @@ void tide__watch_map(void *context)
         if (!watcher->ready)
             continue;
         send_map_locked(watcher, map, &update);
-        send_keepalive_locked(watcher, has_distributor, false);
+        send_keepalive_locked(watcher, has_distributor, 0, false);
     }
     pthread_mutex_unlock(&control->watch_lock);
     tide_buf_deinit(&update);
@@ -235,8 +240,10 @@ void tide__watch_map(void *context)
 
 void tide__watch_alive(struct tide_control *control)
 {
+    const int64_t cluster_time_ms = tide__control_cluster_time(control);
     bool has_distributor;
 
+    tide__cluster_view_observe_time(control->view, cluster_time_ms); /* It does not watch itself. */
     pthread_mutex_lock(&control->watch_lock);
     has_distributor = has_distributor_locked(control);
     tide__cluster_view_distributor(control->view, control->identity.node, has_distributor);
@@ -245,7 +252,7 @@ void tide__watch_alive(struct tide_control *control)
          watcher = watcher->next)
         /* Messages that still wait are a keepalive already. */
         if (watcher->ready && tide_rpc_stream_queued(watcher->stream) == 0)
-            send_keepalive_locked(watcher, has_distributor, true);
+            send_keepalive_locked(watcher, has_distributor, cluster_time_ms, true);
     pthread_mutex_unlock(&control->watch_lock);
 }
 

@@ -1,5 +1,6 @@
 /* The reports that the control leader has received: the last one of each node, and when it came.
  */
+#include "cluster_time_private.h"
 #include "control_private.h"
 
 #include "tide/base/clock.h"
@@ -148,6 +149,32 @@ struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t n
     out = state_locked(control, find_locked(control, node), tide_clock_mono_ms());
     pthread_mutex_unlock(&control->lock);
     return out;
+}
+
+int64_t tide__control_cluster_time(struct tide_control *control)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
+    int64_t clocks_ms[TIDE_CLUSTER_NODES_MAX];
+    size_t count = 0, all = 0;
+
+    pthread_mutex_lock(&control->lock);
+    for (uint32_t i = 0; map != NULL && tide__control_leads_locked(control) && i < map->node_count;
+         i++) {
+        const struct tide__node_report *entry = find_locked(control, map->nodes[i].id);
+        int64_t age_ms;
+
+        if (map->nodes[i].state == TIDE_NODE_REMOVED)
+            continue;
+        all++;
+        if (entry == NULL)
+            continue;
+        age_ms = tide_clock_mono_ms() - entry->received_ms;
+        if (age_ms < TIDE__ALIVE_MS && tide__clock_is_valid(entry->kept->report->clock_ms))
+            clocks_ms[count++] = entry->kept->report->clock_ms + age_ms;
+    }
+    pthread_mutex_unlock(&control->lock);
+    tide_cluster_view_release(control->view, map);
+    return tide__cluster_time_vote(clocks_ms, count, all, tide__cluster_view_time(control->view));
 }
 
 bool tide__control_is_new_leader(struct tide_control *control)

@@ -93,6 +93,10 @@ const char *tide_cluster_view_zone(const struct tide_cluster_view *view);
 bool tide_cluster_view_distributor_outage(struct tide_cluster_view *view, int64_t *start_ms,
                                           int64_t *end_ms);
 
+/* Returns whether the wall clock of this process differs from that of most ingesters by half a
+ * minute or more. A jump of the clock shows at once. Threads: any. */
+bool tide_cluster_view_has_wrong_clock(struct tide_cluster_view *view);
+
 /* Reports to all ingesters how many settings in the configuration of this process differ from those
  * of the cluster. */
 void tide_cluster_view_set_mismatched_settings(struct tide_cluster_view *view, uint32_t count);
