@@ -176,6 +176,24 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
     return err;
 }
 
+/* Handles an error that says that the checkpoint or the log of a replica is damaged or missing.
+ * Without its state the replica could never serve again, so it is reported as lost. It stays closed
+ * and its files stay as they are, until the map drops it. That happens only while the other voters
+ * have a quorum without it, and so have all committed entries. Its successor is a new member, which
+ * has no vote before it has caught up. */
+static enum tide_err report_damage(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
+                                   struct slot *slot, enum tide_err damage,
+                                   const struct tide_diag *diag)
+{
+    if (replica_check(ingester, id, slot) != TIDE_OK || slot->held != replica)
+        return damage; /* The log does not have it yet, so the error has another cause. */
+    slot->lost = replica;
+    tide_log(TIDE_LOG_ERROR, "ingester",
+             "a replica is damaged; it is replaced once the others have a quorum without it",
+             "shard=%u replica=%u error=%s", id, (uint32_t)replica, diag->text);
+    return TIDE_OK;
+}
+
 static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
                                   struct slot *slot, struct tide_diag *diag)
 {
@@ -201,10 +219,15 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     shard->replica = replica;
     tide__shard_path(shard, "", dir, sizeof(dir));
     err = tide_file_mkdirs(dir, diag);
-    if (err == TIDE_OK)
-        err = group_open(shard, slot, diag);
     if (err != TIDE_OK) {
         tide__shard_free(shard);
+        return err;
+    }
+    err = group_open(shard, slot, diag);
+    if (err != TIDE_OK) {
+        tide__shard_free(shard);
+        if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NOT_FOUND)
+            return report_damage(ingester, id, replica, slot, err, diag);
         if (err != TIDE_ERR_EXISTS)
             return err;
         return replica_check(ingester, id, slot); /* To destroy the old one first. */
@@ -230,9 +253,10 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     return TIDE_OK;
 }
 
-/* Opens a shard only to destroy its replica. */
+/* Opens a shard only to destroy its replica. If that is lost or its log is damaged, its group says
+ * so. */
 static enum tide_err discarded_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                    struct tide_shard **out, struct tide_diag *diag)
+                                    bool is_lost, struct tide_shard **out, struct tide_diag *diag)
 {
     const struct slot nowhere = {.held = 0};
     struct tide_shard *shard;
@@ -242,7 +266,14 @@ static enum tide_err discarded_open(struct tide_ingester *ingester, uint32_t id,
         return err;
     shard->replica = replica;
     shard->is_discarded = true;
-    err = group_open(shard, &nowhere, diag);
+    if (!is_lost)
+        err = group_open(shard, &nowhere, diag);
+    if (is_lost || err == TIDE_ERR_CORRUPT) {
+        const struct tide_raft_group_options options = {
+            .id = id + 1, .replica = replica, .app = tide__shard_app(shard)};
+
+        err = tide_raft_group_open_lost(ingester->node, &options, &shard->group, diag);
+    }
     if (err != TIDE_OK) {
         tide__shard_free(shard);
         return err;
@@ -258,7 +289,7 @@ static enum tide_err dying_take(struct tide_ingester *ingester, uint32_t id, uin
     if (slot->dying != NULL)
         return TIDE_OK;
     if (!slot->open)
-        return discarded_open(ingester, id, replica, &slot->dying, diag);
+        return discarded_open(ingester, id, replica, replica == slot->lost, &slot->dying, diag);
     slot->dying = ingester->shards[id];
     slot->open = false;
     tide__shard_unregister(slot->dying);

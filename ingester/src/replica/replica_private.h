@@ -34,9 +34,9 @@ struct slot {
  * map does not know replicas that were made later. One of these may have samples that no other
  * replica has, so its files must be kept. */
 void tide__slot_note_unknown(struct slot *slot);
-/* Returns the voter that the map has on this node although the log does not know it; 0: there is
- * none. The data directory was restored from a copy that is older than this replica, or has lost
- * its log. */
+/* Returns the replica that the map has on this node although it can never be opened; 0: there is
+ * none. Its checkpoint or its log is damaged, or the log does not know this voter: the data
+ * directory was restored from a copy that is older than it, or has lost its log. */
 uint64_t tide__slot_lost(const struct slot *slot);
 
 /* Transfers of the leadership of one shard. */

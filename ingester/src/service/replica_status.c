@@ -143,8 +143,8 @@ static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_
     return report;
 }
 
-/* Reports a voter that has lost its log, so that the cluster replaces it. Sets *out to NULL if the
- * shard has none here. */
+/* Reports a replica that is damaged or has lost its log, so that the cluster replaces it. Sets *out
+ * to NULL if the shard has none here. */
 static enum tide_err report_lost(struct replicas *replicas, uint32_t shard,
                                  struct tide_arena *arena, Cluster__ShardReport **out)
 {

@@ -21,6 +21,22 @@
 
 /* ---- Handling requests ---- */
 
+/* Returns whether this node has given up opening its replica of a shard. */
+static bool reports_lost(const struct tide_control *control, uint32_t shard)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const Cluster__ShardReport *own = NULL;
+    Cluster__Report report;
+    bool is_lost;
+
+    cluster__report__init(&report);
+    if (arena != NULL && control->report(control->context, arena, &report) == TIDE_OK)
+        own = tide_report_find_shard(&report, shard);
+    is_lost = own != NULL && own->lost;
+    tide_arena_free(arena);
+    return is_lost;
+}
+
 /* Gets the end of a log. Errors: TIDE_ERR_BUSY, the replica is not open yet; TIDE_ERR_NOT_FOUND and
  * TIDE_ERR_CORRUPT, there is none, or none that can be used. */
 static enum tide_err find_end(const struct tide_control *control, uint32_t group,
@@ -33,6 +49,8 @@ static enum tide_err find_end(const struct tide_control *control, uint32_t group
         err = tide_raft_node_group(control->node, group, &replica);
     else if (err != TIDE_ERR_UNAVAILABLE)
         return err;
+    if (err == TIDE_OK && reports_lost(control, group - 1))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "its replica is damaged");
     return err == TIDE_ERR_NOT_FOUND
                ? err
                : tide_diag_err(diag, TIDE_ERR_BUSY, "it has not opened its replica yet");

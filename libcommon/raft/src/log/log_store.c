@@ -343,12 +343,22 @@ static enum tide_err load_records(const struct tide__group_index *content, struc
     return err == TIDE_ERR_CORRUPT ? corrupt_record(diag, group, "checkpoint") : err;
 }
 
+/* Returns the index of the first entry, or of the next one if there is none. `stored` has the
+ * records. */
+static uint64_t first_index(const struct tide__group_index *content,
+                            const struct tide__stored *stored)
+{
+    if (content->count > 0)
+        return content->first;
+    return stored->snapshot == NULL ? 1 : stored->snapshot->index + 1;
+}
+
 static enum tide_err load_bounds(const struct tide__group_index *content, struct tide__stored *out,
                                  struct tide_diag *diag)
 {
     const uint64_t covered = out->snapshot == NULL ? 0 : out->snapshot->index;
 
-    out->first = content->count == 0 ? covered + 1 : content->first;
+    out->first = first_index(content, out);
     out->last = content->count == 0 ? covered : content->first + content->count - 1;
     for (size_t i = 0; i < content->count; i++)
         if (content->locations[content->front + i].bytes == 0)
@@ -450,6 +460,28 @@ enum tide_err tide__db_load(struct tide__db *db, uint32_t group, struct tide__st
     if (err == TIDE_OK && stored.snapshot == NULL && stored.mark_count > 0 &&
         stored.marks[0].type != TIDE__ENTRY_CHANGE)
         err = corrupt(diag, group, "entry", stored.first);
+    if (err != TIDE_OK) {
+        tide__stored_deinit(&stored);
+        return err;
+    }
+    *out = stored;
+    return TIDE_OK;
+}
+
+enum tide_err tide__db_load_records(struct tide__db *db, uint32_t group, struct tide__stored *out,
+                                    struct tide_diag *diag)
+{
+    struct tide__stored stored = {.first = 1};
+    const struct tide__group_index *content;
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&db->lock);
+    content = tide__log_index_find(&db->contents, group);
+    if (content != NULL)
+        err = load_records(content, &stored, diag);
+    if (content != NULL)
+        stored.first = first_index(content, &stored);
+    pthread_mutex_unlock(&db->lock);
     if (err != TIDE_OK) {
         tide__stored_deinit(&stored);
         return err;

@@ -24,6 +24,12 @@ TIDE_CHECK_RESULT enum tide_err tide__db_write(struct tide__db *db, const struct
 TIDE_CHECK_RESULT enum tide_err tide__db_load(struct tide__db *db, uint32_t group,
                                               struct tide__stored *out, struct tide_diag *diag);
 
+/* Loads the term, the vote, the replica, the checkpoint and `first`, and reads no entry. So it also
+ * works for a group whose entries are damaged. */
+TIDE_CHECK_RESULT enum tide_err tide__db_load_records(struct tide__db *db, uint32_t group,
+                                                      struct tide__stored *out,
+                                                      struct tide_diag *diag);
+
 /* Reads entries in order. */
 struct tide__db_reader;
 TIDE_CHECK_RESULT enum tide_err tide__db_reader_open(struct tide__db *db, uint32_t group,

@@ -230,6 +230,12 @@ static void call_run(struct tide__loop *loop, struct tide__call *call)
             tide__replica_close(group, err);
         }
         break;
+    case TIDE__CALL_ATTACH_LOST:
+        group->generation = tide__wal_generation(loop->node->wal);
+        attach(loop, group);
+        *call->out = group;
+        tide__replica_abandon(group);
+        break;
     case TIDE__CALL_RUN:
         call->fn(call->context, group->applied);
         if (group->starved) { /* The application may have ended its pause. */

@@ -285,6 +285,30 @@ fail:
     return err;
 }
 
+enum tide_err tide_raft_group_open_lost(struct tide_raft_node *node,
+                                        const struct tide_raft_group_options *options,
+                                        struct tide_raft_group **out, struct tide_diag *diag)
+{
+    struct tide__call call = {.kind = TIDE__CALL_ATTACH_LOST, .out = out};
+    enum tide_err err = group_options_check(options, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = id_take(node, options->id);
+    if (err == TIDE_OK) {
+        call.group = group_new(node, options);
+        err = call.group == NULL ? TIDE_ERR_NO_MEMORY : tide__loop_call(call.group->loop, &call);
+        if (err != TIDE_OK && call.group != NULL)
+            tide__replica_free(call.group);
+        if (err != TIDE_OK)
+            id_release(node, options->id);
+    }
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "raft: group %u: %s", (unsigned)options->id,
+                             tide_err_text(err));
+    return TIDE_OK;
+}
+
 enum tide_err tide_raft_group_destroy(struct tide_raft_group *group, struct tide_diag *diag)
 {
     struct tide__call call = {.kind = TIDE__CALL_DESTROY, .group = group};
@@ -305,7 +329,7 @@ enum tide_err tide_raft_node_group(struct tide_raft_node *node, uint32_t id, uin
     struct tide__stored stored = {0};
     struct tide_diag diag = {""};
     enum tide_err err =
-        tide__wal_load(node->wal, tide__wal_generation(node->wal), id, &stored, &diag);
+        tide__wal_load_records(node->wal, tide__wal_generation(node->wal), id, &stored, &diag);
 
     if (err == TIDE_OK && stored.term == 0)
         err = TIDE_ERR_NOT_FOUND;

@@ -24,6 +24,7 @@
 /* A call from another thread, which waits until the loop thread has carried it out. */
 enum tide__call_kind {
     TIDE__CALL_ATTACH,
+    TIDE__CALL_ATTACH_LOST,
     TIDE__CALL_RUN,
     TIDE__CALL_CHECKPOINT,
     TIDE__CALL_MEMBERS,

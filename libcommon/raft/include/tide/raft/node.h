@@ -136,6 +136,13 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_group_open(struct tide_raft_node *node
                                                      const struct tide_raft_group_options *options,
                                                      struct tide_raft_group **out,
                                                      struct tide_diag *diag);
+/* Opens a replica that the log has, but in the state after tide_raft_group_abandon(). Reads neither
+ * its entries nor its checkpoint, so that a damaged replica can be dumped and destroyed. Errors
+ * with diag: TIDE_ERR_EXISTS, the group is open; TIDE_ERR_UNAVAILABLE; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide_raft_group_open_lost(struct tide_raft_node *node,
+                          const struct tide_raft_group_options *options,
+                          struct tide_raft_group **out, struct tide_diag *diag);
 /* Closes a group whose replica was removed permanently, and deletes all its data from the log.
  * Pending proposals and reads fail, and no callback comes afterwards. Must not be called from a
  * callback. The group may then be opened again with another replica id. */
