@@ -291,7 +291,11 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
         err = expand_labels(e, &data, &edit);
     for (size_t i = 0; i < rule->annotation_count && err == TIDE_OK; i++)
         err = expand_annotation(e, &rule->annotations[i], &data, &notes[i]);
-    if (e->env->is_incomplete)
+    if (tide__rule_lacks_shards(e->env))
+        notes[note_count++] = (struct tide_label){
+            TIDE_SLICE("incomplete_data"),
+            TIDE_SLICE("Some shards were unavailable, and their data is missing.")};
+    else if (e->env->is_incomplete)
         notes[note_count++] =
             (struct tide_label){TIDE_SLICE("incomplete_data"),
                                 TIDE_SLICE("Some samples arrive later than rules wait for them.")};
@@ -468,6 +472,13 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
                                   e->data_ms, true, &refused, diag);
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
         e->waiting[i]->stored_ns = e->eval_time_ns;
+    /* A group that goes on without some shards does not wait to write to them either. The others
+     * have got their results. */
+    if (err != TIDE_OK && !e->has_deferred && tide__rule_lacks_shards(e->env)) {
+        for (size_t i = 0; i < e->waiting_count; i++)
+            tide__outputs_abort(list[i]);
+        err = TIDE_OK;
+    }
     /* Otherwise the group would stay at this evaluation time, and never find new alerts. */
     if (err != TIDE_OK && records && e->env->defers_results && has_alerting_rules(e->group))
         defer_results(e);

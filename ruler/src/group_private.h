@@ -45,6 +45,9 @@ struct tide__eval_context {
     bool defers_results;
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
     _Atomic uint32_t *queries_begun;       /* Counts them. May be NULL. */
+    /* NULL: a read fails if a shard is unavailable. Otherwise it goes on without that shard, and
+     * sets this. */
+    _Atomic bool *lacks_shards;
     bool is_incomplete;       /* Samples usually arrive later than this evaluation has waited. */
     struct tide_ruler *ruler; /* Only needed for groups that have had an outage. */
 };
@@ -108,6 +111,11 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_sta
 
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
 int64_t tide__rule_deadline(const struct tide__eval_context *env);
+/* Lets a read with these limits leave out unavailable shards, if the evaluation allows that. */
+void tide__rule_allow_partial(const struct tide__eval_context *env,
+                              struct tide_query_limits *limits);
+/* Returns whether a read of the evaluation has done so. */
+bool tide__rule_lacks_shards(const struct tide__eval_context *env);
 /* Sets the limits of a query that begins now. Errors: TIDE_ERR_CANCELED, the ruler stops;
  * TIDE_ERR_TIMEOUT, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,

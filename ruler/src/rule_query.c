@@ -22,6 +22,29 @@ static bool has_to_share(const struct tide_query_limits *limits)
            refused <= limits->memory_bytes_max - most;
 }
 
+static void note_missing(void *lacks_shards, uint32_t shard, enum tide_err why, const char *detail)
+{
+    (void)shard, (void)why, (void)detail;
+    /* Relaxed: it is read after the threads of the query have finished. */
+    atomic_store_explicit((_Atomic bool *)lacks_shards, true, memory_order_relaxed);
+}
+
+void tide__rule_allow_partial(const struct tide__eval_context *env,
+                              struct tide_query_limits *limits)
+{
+    if (env->lacks_shards == NULL)
+        return;
+    /* The engine neither reads nor fills its results cache for such a query. */
+    limits->missing = note_missing;
+    limits->missing_context = (void *)env->lacks_shards;
+}
+
+bool tide__rule_lacks_shards(const struct tide__eval_context *env)
+{
+    return env->lacks_shards != NULL &&
+           atomic_load_explicit(env->lacks_shards, memory_order_relaxed);
+}
+
 enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
                                      struct tide_query_limits *limits, struct tide_diag *diag)
 {
@@ -37,6 +60,7 @@ enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
     }
     limits->memory_bytes_max = env->memory_bytes_max;
     limits->budget = env->budget;
+    tide__rule_allow_partial(env, limits);
     return TIDE_OK;
 }
 

@@ -50,6 +50,8 @@ TIDE_COUNTER(late_evaluations, "tide_ruler_group_evaluations_late_total", "",
              "Rule group evaluations that ran more than one interval late.");
 TIDE_COUNTER(partial_evaluations, "tide_ruler_group_evaluations_partial_total", "",
              "Rule group evaluations that ran before all samples could have arrived.");
+TIDE_COUNTER(partial_responses, "tide_ruler_partial_responses_total", "",
+             "Rule group evaluations that went on without unavailable shards.");
 TIDE_COUNTER(missed_evaluations, "tide_ruler_group_evaluations_missed_total", "",
              "Rule group evaluations skipped because no ruler was running for too long.");
 
@@ -317,6 +319,20 @@ struct tide__eval_context tide__run_eval_context(struct tide_ruler *ruler, struc
     return env;
 }
 
+/* Counts an evaluation that has gone on without some shards, and logs the first of several. */
+static void note_partial_response(struct tide__run *run, bool lacks_shards)
+{
+    const struct tide__group *group = run->state.group;
+
+    tide_metric_add(&partial_responses, lacks_shards);
+    if (lacks_shards && !run->lacked_shards)
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "evaluating a rule group without the data of unavailable shards",
+                 "file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->file),
+                 TIDE_SLICE_ARGS(group->name));
+    run->lacked_shards = lacks_shards;
+}
+
 /* Evaluates the group, stores its state, and notifies Alertmanagers, in this order. So the next
  * ruler knows every alert that was sent. If the state cannot be stored, alerts are sent
  * anyway, because they may be about that failure. */
@@ -324,6 +340,7 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
                               struct tide_diag *diag)
 {
     struct tide__eval_context env = tide__run_eval_context(ruler, run);
+    _Atomic bool lacks_shards = false;
     enum tide_err err = TIDE_OK;
     bool sends;
 
@@ -333,12 +350,17 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     TIDE_ASSERT(eval_time_ns > run->state.eval_time_ns);
     if (run->state.group->is_managed)
         env.deadline_mono_ms = tide_clock_mono_ms() + GROUP_TIMEOUTS * env.timeout_ms;
+    /* Backfills never get this, since they can wait for complete data. */
+    if (run->state.group->partial_strategy == TIDE__PARTIAL_WARN)
+        env.lacks_shards = &lacks_shards;
     if (!run->state.series_restored)
         err = tide__rule_group_restore_series(&run->state, &env, diag);
     if (err == TIDE_OK)
         err = tide__rule_group_evaluate(&run->state, &env, eval_time_ns, diag);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
         run->state.owner = ruler->id;
+        note_partial_response(run, tide__rule_lacks_shards(&env));
+    }
     tide__quarantine_end(ruler, run);
     if (err != TIDE_ERR_CANCELED)
         choose_outgoing(ruler, &run->state, eval_time_ns);

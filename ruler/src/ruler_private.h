@@ -104,6 +104,7 @@ struct tide__run {
     _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
     bool hands_over;       /* It has another owner, but its alerts are still sent from here. */
     bool is_incomplete;    /* See struct tide__eval_context. */
+    bool lacked_shards;    /* Its last evaluation has gone on without unavailable shards. */
     int64_t inputs_ns;     /* The groups whose results it reads have evaluated all earlier times. */
     bool waits_for_inputs; /* That was not far enough at its last turn. */
 

@@ -41,6 +41,14 @@ static inline uint64_t tide__name_hash(struct tide_slice name)
     return tide_hash64(name, 0);
 }
 
+/* What a group does while shards are unavailable: its key partial_response_strategy.
+ * Source: Thanos documentation, "Rule", section "Partial Response". */
+enum tide__partial_strategy {
+    TIDE__PARTIAL_UNSET, /* The key is not given. The group does the same as with ABORT. */
+    TIDE__PARTIAL_ABORT, /* The evaluation fails, and is retried. */
+    TIDE__PARTIAL_WARN,  /* It goes on with the other shards. */
+};
+
 struct tide__group {
     struct tide_slice tenant;
     struct tide_slice file; /* The path that the user wrote, or the namespace. */
@@ -52,6 +60,7 @@ struct tide__group {
     int64_t interval_ms;
     int64_t offset_ms; /* The data is read this long before its evaluation time. */
     uint32_t limit;    /* Maximum number of results of a rule; 0: none. */
+    enum tide__partial_strategy partial_strategy;
     struct tide__rule *rules;
     size_t rule_count;
     bool is_managed;    /* A client manages it over HTTP; else it is from a file. */

@@ -78,6 +78,7 @@ enum tide_err tide__results_read(const struct tide__group *group, const struct t
                             ? TIDE_ERR_NO_MEMORY
                             : make_matchers(rule, arena, matchers, &select.matcher_count, diag);
 
+    tide__rule_allow_partial(env, &limits);
     if (err == TIDE_OK)
         err = tide_source_read_series(env->source, &select, &limits, take, context, diag);
     tide_matchers_release(matchers, select.matcher_count);

@@ -5,9 +5,10 @@ import json
 import time
 import unittest
 
+from alertmanager import Alertmanager
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import eventually, wait_until
+from waiting import answered, eventually, wait_until
 
 AT_MS = 1_700_000_000_000
 SERIES = 300
@@ -107,6 +108,54 @@ class MissingShards(unittest.TestCase):
             # As if it were cut off from the network.
             for node in (distributor, querier):
                 self.wait_readiness(node, 503, "8 of 8 shards have no known leader")
+
+    def test_a_rule_group_goes_on_only_if_it_asks_for_partial_responses(self):
+        manager = Alertmanager()
+        self.addCleanup(manager.close)
+        more = "ruler: {alertmanagers: ['%s'], resend_delay: 1s}" % manager.url
+        cluster = self.enterContext(
+            Cluster(ingesters=2, distributors=1, queriers=1, replication=1, shards=4, more=more)
+        )
+        querier, victim = cluster.nodes["q1"], cluster.nodes["i2"]
+        cluster.wait_settled()
+        self.assertEqual(cluster.nodes["d1"].write(body(1)).status, 204)
+        there = SERIES - wait_until(lambda: self.series_by_node(cluster))[victim]
+        ruler = cluster.add("r1", "ruler").start()
+
+        def put(name, **keys):
+            """The alert fires if some series are missing. The results of the other rule belong to all shards."""
+            series = "x @ %d" % (AT_MS // 1000 + 1)
+            rules = [
+                {"record": name + ":x", "expr": "%s * 0 + time()" % series},
+                {"alert": name, "expr": "count(%s) < %d" % (series, SERIES), "annotations": {"count": "{{ $value }}"}},
+            ]
+            group = json.dumps({"name": name, "interval": "1s", "rules": rules, **keys})
+            return answered(lambda: querier.request("POST", "/config/v1/rules/n", group))
+
+        def recorded_after(name, at):
+            """Returns how many results of a group that are newer than `at` the available shards have."""
+            query = "count(%s:x > %f)" % (name, at)
+            reply = querier.get("/api/v1/query", query=query, partial_response="true")
+            return sum(int(one["value"][1]) for one in reply.json().get("data", {}).get("result", []))
+
+        self.assertIn(b"abort or warn", put("Wrong", partial_response_strategy="ignore").body)
+        self.assertEqual(put("Partial", partial_response_strategy="WARN").status, 202)
+        self.assertEqual(put("Whole").status, 202)
+        wait_until(lambda: recorded_after("Partial", 0) == recorded_after("Whole", 0) == SERIES)
+
+        victim.kill()
+        killed = time.time()
+        wait_until(
+            lambda: [one for one in manager.told("Partial") if one["annotations"]["count"] == str(there)], ruler.log
+        )
+        self.assertIn("shards were unavailable", manager.told("Partial")[0]["annotations"]["incomplete_data"])
+        wait_until(lambda: recorded_after("Partial", killed + 3), ruler.log)
+        self.assertGreater(ruler.metrics()["tide_ruler_partial_responses_total"], 0)
+        self.assertEqual((manager.told("Whole"), recorded_after("Whole", killed)), ([], 0))
+
+        victim.launch()
+        wait_until(lambda: manager.ended("Partial") and recorded_after("Whole", killed) == SERIES, ruler.log)
+        self.assertEqual(manager.told("Whole"), [])
 
 
 if __name__ == "__main__":

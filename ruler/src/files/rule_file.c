@@ -4,6 +4,7 @@
 #include "logs/logs_private.h"
 #include "yaml_fields_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"
@@ -279,6 +280,7 @@ struct group_node {
     struct tide_slice name;
     int64_t interval_ms, offset_ms;
     uint32_t limit;
+    enum tide__partial_strategy partial_strategy;
     struct tide__named_texts labels;
     const struct yaml_node_s *rules;
 };
@@ -295,6 +297,25 @@ static enum tide_err read_limit(struct tide_yaml *yaml, const struct yaml_node_s
         return tide_yaml_fail(yaml, node, "expected an integer");
     *(uint32_t *)out = value < 0 || value > UINT32_MAX ? 0 : (uint32_t)value;
     return err;
+}
+
+/* Thanos ignores the case of the value. */
+static enum tide_err read_partial_strategy(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                           void *out)
+{
+    enum tide__partial_strategy *strategy = out;
+    struct tide_slice text = {0};
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
+
+    if (err != TIDE_OK)
+        return err;
+    if (tide_equal_fold_str(text, "warn"))
+        *strategy = TIDE__PARTIAL_WARN;
+    else if (text.len == 0 || tide_equal_fold_str(text, "abort"))
+        *strategy = TIDE__PARTIAL_ABORT;
+    else
+        return tide_yaml_fail(yaml, node, "partial_response_strategy must be abort or warn");
+    return TIDE_OK;
 }
 
 static bool is_omitted(const struct reader *r, const struct tide__rule *rule)
@@ -316,6 +337,8 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         {"query_offset", tide_yaml_duration, offsetof(struct group_node, offset_ms)},
         {"evaluation_delay", tide_yaml_duration, offsetof(struct group_node, offset_ms)},
         {"limit", read_limit, offsetof(struct group_node, limit)},
+        {"partial_response_strategy", read_partial_strategy,
+         offsetof(struct group_node, partial_strategy)},
         {"labels", tide__yaml_named_texts, offsetof(struct group_node, labels)},
         {"rules", tide_yaml_node, offsetof(struct group_node, rules)},
     };
@@ -341,6 +364,7 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         .interval_ms = from.interval_ms > 0 ? from.interval_ms : r->defaults->interval_ms,
         .offset_ms = from.offset_ms,
         .limit = from.limit,
+        .partial_strategy = from.partial_strategy,
         .rules = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->rules)),
         .is_managed = r->defaults->is_managed,
         .is_slo = r->defaults->is_slo,
