@@ -219,10 +219,18 @@ static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
 
     tide__fetched_path(shard, index, fetched, sizeof(fetched));
     *out = take_prepared(shard, index, manifest->crc);
-    if (*out == NULL &&
-        (access(fetched, F_OK) != 0 ||
-         tide__checkpoint_read(shard, index, manifest, fetched, out, NULL) != TIDE_OK))
-        return tide__checkpoint_read(shard, index, manifest, path, out, diag);
+    if (*out == NULL) {
+        struct tide_diag cause = {{0}};
+
+        err = access(fetched, F_OK) != 0
+                  ? TIDE_ERR_NOT_FOUND
+                  : tide__checkpoint_read(shard, index, manifest, fetched, out, &cause);
+        if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
+            return tide__checkpoint_read(shard, index, manifest, path, out, diag);
+        if (err !=
+            TIDE_OK) /* It may be the right file, so the replica must not count as damaged. */
+            return tide_diag_err(diag, err, "%s", cause.text);
+    }
     err = tide_file_rename(fetched, path, diag);
     if (err != TIDE_OK)
         tide__state_unref(*out);
