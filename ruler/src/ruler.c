@@ -498,6 +498,18 @@ static bool is_admitted(struct tide_ruler *ruler, struct tide__run *run, int64_t
     return admission == TIDE__ADMITTED;
 }
 
+/* Returns whether this ruler has a run even after another look at its clock. */
+static bool is_still_owned(struct tide_ruler *ruler, const struct tide__run *run)
+{
+    bool is_owned;
+
+    tide__ruler_check_clock(ruler);
+    pthread_mutex_lock(&ruler->lock);
+    is_owned = run->owned;
+    pthread_mutex_unlock(&ruler->lock);
+    return is_owned;
+}
+
 /* Does what is due for a run, and sets when it is due again. */
 static void work(struct tide_ruler *ruler, struct tide__run *run)
 {
@@ -508,6 +520,8 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
     const int64_t wait_ms = tide__ingestion_wait_ms(ruler, run->state.group, &run->is_incomplete);
     const int64_t now_ns = tide_clock_wall_ms() * NS_MS; /* Both calls may take long. */
 
+    if (!is_still_owned(ruler, run)) /* The clock may have jumped during those calls. */
+        return;
     if (err == TIDE_OK) {
         adjust_to_clock(run, now_ns);
         eval_time_ns = next_eval_time(&run->state, now_ns);
