@@ -119,7 +119,7 @@ struct tide__run {
 /* A ruler of the cluster, as far as it matters for the assignment of groups. */
 struct tide__peer {
     uint64_t id;
-    bool has_builtin_rules;
+    bool has_builtin_rules, lacks_user_groups;
     bool has_wrong_clock;
 };
 

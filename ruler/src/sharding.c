@@ -3,7 +3,7 @@
  * two think that they own a group, they write the same results, and only one can store the state.
  *
  * Built-in groups are shared only among the rulers that have them, which an older version or one
- * with other settings does not.
+ * with other settings does not. In the same way, a ruler that knows no other groups gets none.
  *
  * A ruler with a wrong clock would read times without data, and send false alerts. So it leaves its
  * groups to those with a right clock, and keeps them only if there is none. It says so in its KV
@@ -80,7 +80,7 @@ static bool owns(const struct tide_ruler *ruler, const struct tide__group *group
     for (size_t i = 0; i < ruler->peer_count; i++) {
         const struct tide__peer *peer = &ruler->peers[i];
 
-        if (group->is_builtin && !peer->has_builtin_rules)
+        if (group->is_builtin ? !peer->has_builtin_rules : peer->lacks_user_groups)
             continue;
         if (peer->has_wrong_clock && !ruler->has_wrong_clock)
             continue;
@@ -159,6 +159,7 @@ static bool has_peers_locked(const struct tide_ruler *ruler, const struct tide__
     for (size_t i = 0; i < count; i++)
         if (peers[i].id != ruler->peers[i].id ||
             peers[i].has_builtin_rules != ruler->peers[i].has_builtin_rules ||
+            peers[i].lacks_user_groups != ruler->peers[i].lacks_user_groups ||
             peers[i].has_wrong_clock != ruler->peers[i].has_wrong_clock)
             return false;
     return true;
@@ -192,6 +193,16 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
 
 /* ---- Members ---- */
 
+static bool has_user_groups(struct tide_ruler *ruler)
+{
+    bool has;
+
+    pthread_mutex_lock(&ruler->lock);
+    has = tide__rule_set_has_user_groups(&ruler->set);
+    pthread_mutex_unlock(&ruler->lock);
+    return has;
+}
+
 /* Extends the period in which the store was available by that of another ruler, if they overlap.
  * So a ruler that has just started can tell a rolling restart from an outage. */
 static void join_available(struct tide__time_range *available, const Ruler__Member *other)
@@ -211,6 +222,7 @@ static void read_member(struct tide__sharding *sharding, struct member *member,
 
     if (message != NULL) {
         member->peer.has_builtin_rules = message->has_builtin_rules;
+        member->peer.lacks_user_groups = message->lacks_user_groups;
         member->peer.has_wrong_clock = message->has_wrong_clock;
         if (!message->has_wrong_clock)
             join_available(&sharding->available, message);
@@ -291,6 +303,7 @@ static enum tide_err renew(struct tide__sharding *sharding)
     if (member.has_wrong_clock && has_successor && sharding->has_told_wrong_clock)
         return TIDE_OK;
     member.has_builtin_rules = sharding->ruler->options.builtin_interval_ms > 0;
+    member.lacks_user_groups = !has_user_groups(sharding->ruler);
     tide_proto_write(&member, &value);
     err = kv->put(kv->context, tide_slice_str(sharding->own_key), tide_buf_view(&value),
                   sharding->own_version, &sharding->own_version, NULL);
@@ -400,16 +413,6 @@ static void sync_files(struct tide__sharding *sharding)
 
 /* ---- Life ---- */
 
-static bool has_user_groups(struct tide_ruler *ruler)
-{
-    bool has;
-
-    pthread_mutex_lock(&ruler->lock);
-    has = tide__rule_set_has_user_groups(&ruler->set);
-    pthread_mutex_unlock(&ruler->lock);
-    return has;
-}
-
 static int64_t turn(void *context)
 {
     struct tide__sharding *sharding = context;
@@ -427,7 +430,7 @@ static int64_t turn(void *context)
     ruler->missing_ms = 0; /* Rulers without rules may not report. */
     if (!shares_builtin)
         sharding->in_standby = false;
-    /* The files come first, so that no ruler hands this one a group that it does not know yet. */
+    /* The files come first, because a ruler of 0.2.0 would hand this one groups that it lacks. */
     sync_files(sharding);
     if (has_user_groups(ruler))
         return 0;
