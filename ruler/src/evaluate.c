@@ -472,11 +472,11 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
                                   e->data_ms, true, &refused, diag);
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
         e->waiting[i]->stored_ns = e->eval_time_ns;
-    /* A group that goes on without some shards does not wait to write to them either. The others
-     * have got their results. */
-    if (err != TIDE_OK && !e->has_deferred && tide__rule_lacks_shards(e->env)) {
-        for (size_t i = 0; i < e->waiting_count; i++)
-            tide__outputs_abort(list[i]);
+    /* A group that goes on without some shards does not wait to write to them either. */
+    if (err != TIDE_OK && err != TIDE_ERR_CANCELED && err != TIDE_ERR_NO_MEMORY &&
+        !e->has_deferred && tide__rule_lacks_shards(e->env)) {
+        tide__outputs_write_available(list, e->waiting_count, &e->env->store, e->group->tenant,
+                                      e->data_ms, &refused);
         err = TIDE_OK;
     }
     /* Otherwise the group would stay at this evaluation time, and never find new alerts. */

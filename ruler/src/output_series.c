@@ -325,3 +325,35 @@ enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t coun
         forget(list[i], false);
     return TIDE_OK;
 }
+
+/* Forgets the ended series whose staleness marker is stored. */
+static void forget_marked(struct tide__outputs *outputs)
+{
+    TIDE_MAP_EACH (struct tide__output, output, &outputs->series)
+        if (output->turn != outputs->turn && output->written) {
+            tide_map_remove(&outputs->series, &output->node);
+            output_free(output);
+        }
+}
+
+void tide__outputs_write_available(struct tide__outputs *const *list, size_t count,
+                                   const struct tide__appender *store, struct tide_slice tenant,
+                                   int64_t ts_ms, uint64_t *refused)
+{
+    size_t before = 0, left = count_unwritten(list, count);
+
+    for (size_t i = 0; i < count; i++)
+        before += list[i]->series.count;
+    /* Each round waits for the unavailable shards, so there is none if one push had room for all.
+     */
+    while (left > 0 && left < before && before > PART_MAX) {
+        before = left;
+        (void)write_once(list, count, store, tenant, ts_ms, refused);
+        left = count_unwritten(list, count);
+    }
+    *refused += left;
+    for (size_t i = 0; i < count; i++) {
+        forget_marked(list[i]);
+        tide__outputs_abort(list[i]);
+    }
+}

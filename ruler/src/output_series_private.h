@@ -46,5 +46,10 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_write(struct tide__outputs *const 
                                                     struct tide_slice tenant, int64_t ts_ms,
                                                     bool stale, uint64_t *refused,
                                                     struct tide_diag *diag);
+/* Follows a tide__outputs_write() that has failed: writes the rest of what the available shards
+ * take, and gives up the other values, which count as refused. */
+void tide__outputs_write_available(struct tide__outputs *const *list, size_t count,
+                                   const struct tide__appender *store, struct tide_slice tenant,
+                                   int64_t ts_ms, uint64_t *refused);
 
 #endif
