@@ -87,6 +87,41 @@ static void test_admission__new_series_and_large_tenants_go_first(void **state)
     assert_int_equal(write_at(store, "new", 1, 5000), TIDE_OK);
 }
 
+/* Returns the first number from n on whose series belongs to a shard. */
+static int series_in(struct store *store, const char *tenant, uint32_t wanted, int n)
+{
+    for (;; n++) {
+        struct request request;
+        uint32_t shard;
+
+        request_init(&request, store, tenant);
+        (void)request_series(&request, "x", n, &shard);
+        request_deinit(&request);
+        if (shard == wanted)
+            return n;
+    }
+}
+
+/* After splits, a shard may have only small tenants, and another one only the large one. */
+static void test_admission__tenants_are_weighed_over_all_shards(void **state)
+{
+    struct store *store = *state;
+    int n = 0;
+
+    for (int i = 0; i < 1000; i++) {
+        n = series_in(store, "large", 0, n + 1);
+        assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
+    }
+    assert_int_equal(write_at(store, "a", series_in(store, "a", 1, 0), 1000), TIDE_OK);
+    assert_int_equal(write_at(store, "b", series_in(store, "b", 1, 0), 1000), TIDE_OK);
+    atomic_store(&percent, 86);
+    assert_int_equal(write_at(store, "a", series_in(store, "a", 1, 1000), 2000), TIDE_OK);
+    assert_int_equal(write_at(store, "b", series_in(store, "b", 1, 1000), 2000), TIDE_OK);
+    for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
+        assert_int_equal(write_at(store, "large", series_in(store, "large", shard, n + 1), 2000),
+                         TIDE_ERR_MEMORY_SHORT);
+}
+
 /* There is no other tenant to make room for. */
 static void test_admission__who_is_alone_is_not_large(void **state)
 {
@@ -109,6 +144,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_admission__new_series_and_large_tenants_go_first,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(test_admission__tenants_are_weighed_over_all_shards, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_admission__who_is_alone_is_not_large, setup, teardown),
     };
 

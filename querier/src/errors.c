@@ -90,8 +90,15 @@ void tide_querier_respond_timed_out(struct tide_http_exchange *x)
 
 void tide__call_fail(struct call *call, enum tide_err err)
 {
+    err = tide_query_memory_explain(&call->limits, err, "the querier", &call->diag);
     if (err == TIDE_ERR_LIMIT)
         tide__limits_explain(call);
+    /* A source that could not charge a response has nothing to say about it. */
+    if (err == TIDE_ERR_LIMIT && atomic_load(&call->limits.refused_bytes) > 0 &&
+        (call->diag.text[0] == '\0' || strcmp(call->diag.text, tide_err_text(err)) == 0)) {
+        call->diag.text[0] = '\0';
+        err = tide__call_over_memory(call);
+    }
     call->failed = true;
     tide__respond_error(call->x, err, call->diag.text);
 }

@@ -3,6 +3,7 @@
 #define TIDE_QUERIER_PRIVATE_H
 
 #include "tide/base/map.h"
+#include "tide/base/memory_budget.h"
 #include "tide/codec/json.h"
 #include "tide/promql/parse.h"
 #include "tide/querier/querier.h"
@@ -71,6 +72,8 @@ struct call {
     struct tide_query_memory memory;   /* Its arena, and lists that live as long as the call. */
     struct tide_querier_limits bounds; /* In force when the call began. */
     struct tide_query_limits limits;
+    struct tide_memory_consumer consumer;
+    struct tide_memory_consumer *outer_consumer; /* That of the thread before the call. */
     struct tide_read_consistency read_consistency;
     struct share *share; /* The tenant's. */
     struct tide_diag diag;

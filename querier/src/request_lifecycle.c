@@ -60,6 +60,9 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     call->limits.deadline_mono_ms = tide_clock_mono_ms() - tide_http_waited_ms(x) + timeout_ms;
     call->limits.memory_bytes_max = bounds.memory_bytes_max;
     call->limits.budget = tide__share_budget(call->share);
+    tide_memory_consumer_begin(&call->consumer, TIDE_MEMORY_QUERY, &call->limits.canceled);
+    call->limits.consumer = &call->consumer;
+    call->outer_consumer = tide_memory_work_for(&call->consumer);
     call->limits.samples_max = bounds.samples_max;
     call->limits.series_max = bounds.series_max;
     call->slot = tide_http_slot();
@@ -89,6 +92,8 @@ void tide__call_finish(struct call *call)
 {
     tide_query_memory_deinit(&call->memory);
     tide_query_memory_release_all(&call->limits);
+    tide_memory_work_for(call->outer_consumer);
+    tide_memory_consumer_end(&call->consumer);
     tide__share_leave(call->querier, call->share);
     tide__active_remove(call);
     tide_mem_free(call->missing);

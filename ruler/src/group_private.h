@@ -36,6 +36,7 @@ struct tide__eval_context {
     struct tide__quota *quota; /* For alerts and results. NULL: none. */
     uint64_t memory_bytes_max; /* The limit of one query. */
     struct tide_query_budget *budget;
+    struct tide_memory_consumer *consumer; /* NULL: queries reserve nothing from the process. */
     /* Queries that lack memory because other rules use it fail with TIDE_ERR_MEMORY_SHORT, so that
      * they are retried. */
     bool waits_for_memory;

@@ -2,6 +2,7 @@
 #include "group_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/memory_budget.h"
 #include "tide/signal/query_memory.h"
 
 int64_t tide__rule_deadline(const struct tide__eval_context *env)
@@ -61,6 +62,7 @@ enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
     limits->memory_bytes_max = env->memory_bytes_max;
     limits->budget = env->budget;
     tide__rule_allow_partial(env, limits);
+    limits->consumer = env->consumer;
     return TIDE_OK;
 }
 
@@ -69,13 +71,17 @@ enum tide_err tide__rule_query(const struct tide__eval_context *env,
                                struct tide_query_limits *limits, struct tide_engine_result **out,
                                struct tide_diag *diag)
 {
+    struct tide_memory_consumer *outer_consumer;
     enum tide_err err = tide__rule_query_begin(env, limits, diag);
 
     if (err != TIDE_OK)
         return err;
+    outer_consumer = tide_memory_work_for(env->consumer);
     err = tide_engine_query(env->engine, params, env->source, limits, out, diag);
+    tide_memory_work_for(outer_consumer);
     if (err == TIDE_OK)
         return TIDE_OK;
+    err = tide_query_memory_explain(limits, err, "the ruler", diag);
     if (err == TIDE_ERR_NO_MEMORY && limits->refused_bytes > 0)
         err = TIDE_ERR_LIMIT;
     if (err == TIDE_ERR_LIMIT && env->waits_for_memory && has_to_share(limits))

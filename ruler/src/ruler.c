@@ -698,6 +698,7 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     ruler->api_budget.memory_bytes_max = options->query_memory_bytes_max;
     ruler->started_ms = tide_clock_mono_ms();
     ruler->budget.memory_bytes_max = options->query_memory_bytes_max;
+    tide_memory_consumer_begin(&ruler->consumer, TIDE_MEMORY_RULE, NULL);
     pthread_mutex_init(&ruler->apply_lock, NULL);
     pthread_mutex_init(&ruler->lock, NULL);
     pthread_mutex_init(&ruler->orphans.lock, NULL);
@@ -709,7 +710,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
                                     .store = {options->sink, options->identity_seed},
                                     .timeout_ms = options->query_timeout_ms,
                                     .memory_bytes_max = options->query_memory_bytes_max,
-                                    .budget = &ruler->budget};
+                                    .budget = &ruler->budget,
+                                    .consumer = &ruler->consumer};
     tide__quarantine_open(ruler);
     err = tide_random_bytes(&ruler->id, sizeof(ruler->id), diag);
     if (err == TIDE_OK)
@@ -780,6 +782,7 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide__orphans_clear(&ruler->orphans);
     pthread_mutex_destroy(&ruler->orphans.lock);
     tide_ruler_settings_free(ruler->settings);
+    tide_memory_consumer_end(&ruler->consumer);
     pthread_cond_destroy(&ruler->idle);
     pthread_mutex_destroy(&ruler->lock);
     pthread_mutex_destroy(&ruler->apply_lock);

@@ -7,6 +7,7 @@
 #include "group_private.h"
 #include "notifier/discovery_private.h"
 
+#include "tide/base/memory_budget.h"
 #include "tide/base/worker.h"
 
 #include <pthread.h>
@@ -137,7 +138,8 @@ struct tide_ruler {
     struct tide__orphans orphans;
     struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
     struct tide_query_budget budget;
-    struct tide_query_budget api_budget; /* For large responses that are being sent. */
+    struct tide_memory_consumer consumer; /* One for all rules, since none is ever canceled. */
+    struct tide_query_budget api_budget;  /* For large responses that are being sent. */
     uint64_t id;                /* Random: identifies the KV entries that this ruler has written. */
     int64_t started_ms;         /* Monotonic clock. */
     pthread_mutex_t apply_lock; /* Held while the rules are changed. */

@@ -17,6 +17,7 @@ import time
 import unittest
 import urllib.parse
 
+from control_group import MemoryGroup
 from long_mode import amount
 from tidemark import Tidemark, field_bytes, field_double, field_varint, snappy, v1_labels, v1_series, varint
 
@@ -106,40 +107,16 @@ def write_all(port, seconds, rate, stop, results):
     results.put(("done", took, times, refused, count))
 
 
-class MemoryLimit:
-    """A control group for one process, of version 1 or 2. Without permission, a limit on its address space."""
-
-    def __init__(self):
-        self.group = None
-        for root, limit in (("/sys/fs/cgroup/memory", "memory.limit_in_bytes"), ("/sys/fs/cgroup", "memory.max")):
-            group = pathlib.Path(root) / ("tidemark-hostile-%d" % os.getpid())
-            try:
-                group.mkdir()
-            except OSError:
-                continue
-            try:
-                (group / limit).write_text(str(MEMORY_BYTES))
-                self.group = group
-                return
-            except OSError:
-                group.rmdir()
-
-    def apply(self, pid):
-        if self.group is not None:
-            try:
-                (self.group / "cgroup.procs").write_text(str(pid))
-                return "a control group of %d MiB" % (MEMORY_BYTES >> 20)
-            except OSError:
-                pass
-        resource.prlimit(pid, resource.RLIMIT_AS, (ADDRESS_BYTES, ADDRESS_BYTES))
-        return "%d MiB of address space" % (ADDRESS_BYTES >> 20)
-
-    def close(self):
-        if self.group is not None:
-            try:
-                self.group.rmdir()
-            except OSError:
-                pass
+def limit_memory(group, pid):
+    """Moves a process into a control group. Without permission, it limits its address space. Returns what it did."""
+    if group.path is not None:
+        try:
+            (group.path / "cgroup.procs").write_text(str(pid))
+            return "a control group of %d MiB" % (MEMORY_BYTES >> 20)
+        except OSError:
+            pass
+    resource.prlimit(pid, resource.RLIMIT_AS, (ADDRESS_BYTES, ADDRESS_BYTES))
+    return "%d MiB of address space" % (ADDRESS_BYTES >> 20)
 
 
 class Client(threading.Thread):
@@ -207,9 +184,9 @@ class Client(threading.Thread):
 
 class HostileQueries(unittest.TestCase):
     def setUp(self):
-        self.limit = MemoryLimit()
+        self.limit = MemoryGroup("hostile", MEMORY_BYTES)
         self.tide = Tidemark(config=CONFIG).start()
-        self.limited = self.limit.apply(self.tide.process.pid)
+        self.limited = limit_memory(self.limit, self.tide.process.pid)
 
     def tearDown(self):
         self.tide.close()

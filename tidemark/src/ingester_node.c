@@ -11,6 +11,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/shard_service.h"
@@ -97,7 +98,7 @@ static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Re
     tide_raft_node_set_reads_stalled(tide_ingester_raft(ingester),
                                      tide_peerstore_reads(self->blocks) ==
                                          TIDE_PEERSTORE_READS_STALLED);
-    out->memory_limit_bytes = memory_limit();
+    out->memory_limit_bytes = tide_memory_budget_stats().write_limit_bytes;
     out->settings_mismatched = cluster_settings_mismatches(self->cluster_settings);
     out->no_compactor =
         tide_objects_is_configured(cluster_settings_objects(self->cluster_settings)) &&
@@ -323,6 +324,7 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
         .services[TIDE_SIGNAL_TRACES] = {&tide_traces_read_ops, &self->traces},
         .threads = 4 * self->config->query_threads,
         .is_stalled = reads_are_suspect,
+        .memory_bytes_max = self->config->query_total_memory_bytes_max,
         .context = self};
     struct tide_rpc_server *server;
     enum tide_err err = tide_rpc_server_new(self->env, &self->server);

@@ -2,11 +2,11 @@
 
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,38 +22,20 @@
 /* With the default of ten seconds, queries over weeks return the same memory to the system again
  * and again, and spend a quarter of their CPU time on that. */
 #define KEPT_MS 60000
-/* From this percentage of the limit on, free memory is returned to the system every second. */
-#define NEAR_PERCENT 75
-#define GIVE_BACK_TURNS 5
-/* From this percentage on, caches are emptied before that. */
-#define RELIEF_PERCENT 90
-#define RELIEFS_MAX 4
 /* One part in ADDRESS_SPARE of the address space is kept for allocations that must not fail. */
 #define ADDRESS_SPARE 8
 /* Memory that may be needed soon counts as at most this percentage of the limit. That is enough to
- * refuse new series, but not all writes. See ingester/src/service/memory_admission.c. */
-#define SOON_PERCENT_MAX 96
-/* Logs are not applied while less than one part in SYSTEM_SPARE of the memory that the system
- * allows is left, because the system would kill the process. */
-#define SYSTEM_SPARE 32
+ * refuse new series, but not all writes. */
+#define SOON_PERCENT_MAX (TIDE_MEMORY_LARGE_PUSHES_PERCENT - 1)
 
 static struct {
-    _Atomic uint64_t bytes_max; /* Access to the atomic fields is relaxed: they order nothing. */
-    uint64_t address_max;       /* Limit of address space; UINT64_MAX: there is none. */
-    uint64_t system_max;        /* With more resident memory the system may end the process. */
-    _Atomic uint64_t resident;  /* The last readings. */
+    uint64_t address_max; /* Limit of address space; UINT64_MAX: there is none. */
+    /* The last reading; 0 if there is no limit. Relaxed, like the next: they order nothing. */
     _Atomic uint64_t address;
+    _Atomic uint32_t address_percent;
     struct tide_worker *worker;
-    /* For the worker alone. */
-    uint32_t turns; /* Since memory was last given back. */
-    bool over;
-
-    pthread_mutex_t relief_lock; /* Guards the list below. Held while its functions are called. */
-    struct {
-        void (*relieve)(void *context); /* NULL: free. */
-        void *context;
-    } reliefs[RELIEFS_MAX];
-} watch = {.relief_lock = PTHREAD_MUTEX_INITIALIZER};
+    bool over; /* For the worker alone. */
+} watch;
 
 static uint32_t percent_of(uint64_t bytes, uint64_t bytes_max)
 {
@@ -62,39 +44,38 @@ static uint32_t percent_of(uint64_t bytes, uint64_t bytes_max)
     return percent > UINT32_MAX ? UINT32_MAX : (uint32_t)percent;
 }
 
-/* Returns the memory in use now. Address space counts as 0 if it has no limit. */
-static struct tide_memory_use look(void)
-{
-    struct tide_memory_use usage = tide_memory_use();
-
-    if (watch.address_max == UINT64_MAX)
-        usage.address = 0;
-    return usage;
-}
-
 static uint32_t larger(uint32_t a, uint32_t b)
 {
     return a > b ? a : b;
 }
 
-static uint32_t usage_percent(struct tide_memory_use usage)
+static uint64_t usable_address_bytes(void)
 {
-    const uint32_t now =
-        larger(percent_of(usage.resident, watch.bytes_max),
-               percent_of(usage.address, watch.address_max - watch.address_max / ADDRESS_SPARE));
-    /* The next segment of a full table is as large as all before it, and the tables of all shards
-     * may be full at the same time. */
-    const uint32_t soon = percent_of(usage.address + usage.resident, watch.address_max);
-
-    if (usage.address == 0)
-        return now;
-    return larger(now, soon < SOON_PERCENT_MAX ? soon : SOON_PERCENT_MAX);
+    return watch.address_max - watch.address_max / ADDRESS_SPARE;
 }
 
-static bool is_over(struct tide_memory_use usage)
+/* Reads how much of the address space is in use, if that has a limit. */
+static void read_address_space(void)
 {
-    return usage.resident > watch.bytes_max ||
-           usage.address > watch.address_max - watch.address_max / ADDRESS_SPARE;
+    struct tide_memory_use usage;
+    uint32_t now, soon;
+
+    if (watch.address_max == UINT64_MAX)
+        return;
+    usage = tide_memory_use();
+    now = percent_of(usage.address, usable_address_bytes());
+    /* The next segment of a full table is as large as all before it, and the tables of all shards
+     * may be full at the same time. */
+    soon = percent_of(usage.address + usage.resident, watch.address_max);
+    atomic_store_explicit(&watch.address, usage.address, memory_order_relaxed);
+    atomic_store_explicit(&watch.address_percent,
+                          larger(now, soon < SOON_PERCENT_MAX ? soon : SOON_PERCENT_MAX),
+                          memory_order_relaxed);
+}
+
+static uint64_t resident_bytes(void)
+{
+    return tide_memory_use().resident;
 }
 
 /* The allocator keeps freed memory for KEPT_MS before it returns it to the system. A thread of the
@@ -148,61 +129,28 @@ static void make_arenas(void)
 }
 #endif
 
-static void relieve(void)
-{
-    (void)pthread_mutex_lock(&watch.relief_lock);
-    for (size_t i = 0; i < RELIEFS_MAX; i++)
-        if (watch.reliefs[i].relieve != NULL)
-            watch.reliefs[i].relieve(watch.reliefs[i].context);
-    (void)pthread_mutex_unlock(&watch.relief_lock);
-}
-
-void memory_reclaimer_add(void (*function)(void *context), void *context)
-{
-    size_t i = 0;
-
-    (void)pthread_mutex_lock(&watch.relief_lock);
-    while (i < RELIEFS_MAX && watch.reliefs[i].relieve != NULL)
-        i++;
-    if (i < RELIEFS_MAX) {
-        watch.reliefs[i].relieve = function;
-        watch.reliefs[i].context = context;
-    }
-    (void)pthread_mutex_unlock(&watch.relief_lock);
-}
-
-void memory_reclaimer_remove(const void *context)
-{
-    (void)pthread_mutex_lock(&watch.relief_lock);
-    for (size_t i = 0; i < RELIEFS_MAX; i++)
-        if (watch.reliefs[i].context == context)
-            watch.reliefs[i].relieve = NULL;
-    (void)pthread_mutex_unlock(&watch.relief_lock);
-}
-
 static int64_t watch_tick(void *context)
 {
-    struct tide_memory_use usage = look();
+    struct tide_memory_stats stats;
+    uint64_t address;
+    bool is_over;
 
     (void)context;
-    if (usage_percent(usage) >= NEAR_PERCENT && ++watch.turns >= GIVE_BACK_TURNS) {
-        if (usage_percent(usage) >= RELIEF_PERCENT)
-            relieve();
-        purge_now();
-        usage = look();
-        watch.turns = 0;
-    }
-    atomic_store_explicit(&watch.resident, usage.resident, memory_order_relaxed);
-    atomic_store_explicit(&watch.address, usage.address, memory_order_relaxed);
-    tide_mem_pressure_set(usage.resident > watch.system_max);
-    if (is_over(usage) != watch.over) {
-        watch.over = !watch.over;
-        tide_log(watch.over ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
-                 watch.over ? "memory usage is above the limit; rejecting writes"
-                            : "memory usage is below the limit; accepting writes",
+    tide_memory_budget_tick(atomic_load_explicit(&watch.address_percent, memory_order_relaxed));
+    read_address_space();
+    stats = tide_memory_budget_stats();
+    address = atomic_load_explicit(&watch.address, memory_order_relaxed);
+    tide_mem_pressure_set(stats.resident_bytes >
+                          stats.capacity_bytes / 100 * TIDE_MEMORY_APPLY_PERCENT);
+    is_over = stats.pinned_bytes > stats.write_limit_bytes || address > usable_address_bytes();
+    if (is_over != watch.over) {
+        watch.over = is_over;
+        tide_log(is_over ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
+                 is_over ? "memory usage is above the limit; rejecting writes"
+                         : "memory usage is below the limit; accepting writes",
                  "resident_bytes=%llu limit_bytes=%llu address_bytes=%llu",
-                 (unsigned long long)usage.resident, (unsigned long long)watch.bytes_max,
-                 (unsigned long long)usage.address);
+                 (unsigned long long)stats.resident_bytes,
+                 (unsigned long long)stats.write_limit_bytes, (unsigned long long)address);
     }
     return POLL_MS;
 }
@@ -219,10 +167,18 @@ static double allocator_bytes(const char *name)
 
 static void collect(void *context, struct tide_buf *out)
 {
+    const struct tide_memory_stats stats = tide_memory_budget_stats();
+
     (void)context;
     tide_metrics_family(out, "tide_memory_limit_bytes", "gauge",
-                        "Anonymous resident memory above which writes are rejected.");
-    tide_metrics_sample(out, "tide_memory_limit_bytes", "", (double)watch.bytes_max);
+                        "Pinned memory above which writes are rejected.");
+    tide_metrics_sample(out, "tide_memory_limit_bytes", "", (double)stats.write_limit_bytes);
+    tide_metrics_family(out, "tide_memory_used_bytes", "gauge", "Memory of the process by use.");
+    tide_metrics_sample(out, "tide_memory_used_bytes", "use=\"pinned\"",
+                        (double)stats.pinned_bytes);
+    tide_metrics_sample(out, "tide_memory_used_bytes", "use=\"caches\"", (double)stats.cache_bytes);
+    tide_metrics_sample(out, "tide_memory_used_bytes", "use=\"queries\"",
+                        (double)stats.reserved_bytes);
 #ifdef TIDE_JEMALLOC
     uint64_t epoch = 1;
     size_t size = sizeof(epoch);
@@ -238,16 +194,6 @@ static void collect(void *context, struct tide_buf *out)
     tide_metrics_sample(out, "tide_allocator_bytes", "state=\"retained\"",
                         allocator_bytes("stats.retained"));
 #endif
-}
-
-void memory_limit_set(uint64_t bytes_max)
-{
-    atomic_store_explicit(&watch.bytes_max, bytes_max, memory_order_relaxed);
-}
-
-uint64_t memory_limit(void)
-{
-    return atomic_load_explicit(&watch.bytes_max, memory_order_relaxed);
 }
 
 void memory_prepare(char **argv)
@@ -266,11 +212,12 @@ void memory_prepare(char **argv)
 
 enum tide_err memory_watch_start(uint64_t bytes_max)
 {
-    const uint64_t limit = tide_memory_limit("");
-
-    watch.system_max = limit - limit / SYSTEM_SPARE;
     watch.address_max = tide_address_space_limit();
-    memory_limit_set(bytes_max);
+    tide_memory_budget_set(
+        &(struct tide_memory_budget_options){.capacity_bytes = tide_memory_limit(""),
+                                             .write_limit_bytes = bytes_max,
+                                             .measure = resident_bytes,
+                                             .purge = purge_now});
     make_arenas();
     purge_with_decay();
     tide_mem_nofail_cxx();
@@ -287,41 +234,41 @@ void memory_watch_stop(void)
     watch.worker = NULL;
 }
 
-static struct tide_memory_use last_seen(void)
-{
-    return (struct tide_memory_use){atomic_load_explicit(&watch.resident, memory_order_relaxed),
-                                    atomic_load_explicit(&watch.address, memory_order_relaxed)};
-}
-
 uint32_t memory_percent(void)
 {
-    return usage_percent(last_seen());
+    const struct tide_memory_stats stats = tide_memory_budget_stats();
+
+    return larger(percent_of(stats.pinned_bytes, stats.write_limit_bytes),
+                  atomic_load_explicit(&watch.address_percent, memory_order_relaxed));
 }
 
 uint64_t memory_available(void)
 {
-    const uint64_t resident = atomic_load_explicit(&watch.resident, memory_order_relaxed);
+    const struct tide_memory_stats stats = tide_memory_budget_stats();
 
-    return resident < watch.bytes_max ? watch.bytes_max - resident : 0;
+    return stats.pinned_bytes < stats.write_limit_bytes
+               ? stats.write_limit_bytes - stats.pinned_bytes
+               : 0;
 }
 
 enum tide_err memory_admit(struct tide_diag *diag)
 {
-    const struct tide_memory_use usage = last_seen();
+    const struct tide_memory_stats stats = tide_memory_budget_stats();
+    const uint64_t address = atomic_load_explicit(&watch.address, memory_order_relaxed);
 
     if (!tide_mem_is_available())
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "memory: allocations are failing");
-    if (usage.address > watch.address_max - watch.address_max / ADDRESS_SPARE)
+    if (address > usable_address_bytes())
         return tide_diag_err(
             diag, TIDE_ERR_UNAVAILABLE,
             "memory: %llu MiB of address space are in use, too many for the limit of the process "
             "(ulimit -v, LimitAS=), %llu MiB",
-            (unsigned long long)(usage.address >> 20),
-            (unsigned long long)(watch.address_max >> 20));
-    if (usage.resident <= watch.bytes_max)
+            (unsigned long long)(address >> 20), (unsigned long long)(watch.address_max >> 20));
+    if (stats.pinned_bytes <= stats.write_limit_bytes)
         return TIDE_OK;
     return tide_diag_err(
         diag, TIDE_ERR_UNAVAILABLE,
         "memory: %llu MiB are in use, the limit (storage.memory_limit) is %llu MiB",
-        (unsigned long long)(usage.resident >> 20), (unsigned long long)(watch.bytes_max >> 20));
+        (unsigned long long)(stats.pinned_bytes >> 20),
+        (unsigned long long)(stats.write_limit_bytes >> 20));
 }

@@ -93,8 +93,6 @@ uint32_t process_placement_version(struct cluster_settings *cluster_settings,
  * have one each; if a process has both roles, they share the memory for blocks. */
 struct tide_storage_options process_source_options(const struct tide_config *config,
                                                    struct cluster_settings *cluster_settings);
-/* Frees the results cache of an engine. For memory_reclaimer_add(); the context is the engine. */
-void process_drop_results_cache(void *engine);
 /* Opens the data directory and, by role, the shards or the cluster. Errors with diag;
  * TIDE_ERR_CANCELED: the process has been requested to stop. */
 TIDE_CHECK_RESULT enum tide_err process_open_store(struct process *process, struct tide_diag *diag);

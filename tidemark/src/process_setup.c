@@ -318,11 +318,6 @@ static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
     return tide_admin_new(&options, &process->admin, diag);
 }
 
-void process_drop_results_cache(void *context)
-{
-    tide_engine_cache_clear(context);
-}
-
 /* Makes the client of the KV store in the shards. */
 static void make_kv(struct process *process)
 {
@@ -347,11 +342,8 @@ static enum tide_err make_engine(struct process *process)
                                                 .selects_context = process->usage,
                                                 .use_start_timestamps =
                                                     c->query_use_start_timestamps};
-    enum tide_err err = tide_engine_new(&options, &process->engine);
 
-    if (err == TIDE_OK)
-        memory_reclaimer_add(process_drop_results_cache, process->engine);
-    return err;
+    return tide_engine_new(&options, &process->engine);
 }
 
 static enum tide_err make_logs_engine(struct process *process)

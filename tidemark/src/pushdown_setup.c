@@ -1,6 +1,5 @@
 #include "pushdown_setup.h"
 
-#include "memory_management.h"
 #include "process.h"
 #include "tide/base/mem.h"
 #include "tide/model/tenant_federation.h"
@@ -32,7 +31,6 @@ enum tide_err pushdown_open(const struct tide_config *config,
     if (err == TIDE_OK)
         err = tide_engine_new(&engine, &pushdown->engine);
     if (err == TIDE_OK) {
-        memory_reclaimer_add(process_drop_results_cache, pushdown->engine);
         pushdown->samples = tide_storage_source(pushdown->storage);
         parts.engine = pushdown->engine;
         pushdown->tenants = tide_tenant_federation_source(&pushdown->samples);
@@ -57,7 +55,6 @@ void pushdown_close(struct pushdown *pushdown)
     if (pushdown == NULL)
         return;
     tide_pushdown_free(pushdown->parts);
-    memory_reclaimer_remove(pushdown->engine);
     tide_engine_free(pushdown->engine);
     tide_storage_free(pushdown->storage);
     tide_mem_free(pushdown);

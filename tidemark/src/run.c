@@ -208,7 +208,6 @@ static void stop_all(struct process *process)
     tide_backup_schedule_free(process->backup_schedule);
     tide_querier_free(process->querier);
     tide_backup_api_free(process->backup);
-    memory_reclaimer_remove(process->engine);
     tide_ruler_free(process->ruler);
     tide_traces_engine_free(process->traces_engine);
     tide_logs_engine_free(process->logs_engine);

@@ -2,19 +2,18 @@
 #include "process.h"
 
 #include "memory_management.h"
+#include "tide/base/memory_budget.h"
 #include "tide/tracing/trace.h"
 
 #include <stdio.h>
 #include <unistd.h>
 
 /* Own metrics give way to the samples of others before these are refused. */
-#define MEMORY_PERCENT_MAX 90
-
 static bool has_room(void *context)
 {
     const struct process *process = context;
 
-    return memory_percent() < MEMORY_PERCENT_MAX &&
+    return memory_percent() < TIDE_MEMORY_CACHES_PERCENT &&
            (process->ingester == NULL || tide_ingester_health(process->ingester) == TIDE_OK);
 }
 

@@ -3,6 +3,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/memory_budget.h"
 #include "tide/signal/block_name.h"
 
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
@@ -32,7 +33,7 @@
  * case, and evicts series (idle_series.c), but only once in EVICT_MS, which is longer than the
  * usual scrape interval.
  */
-#define SHORT_PERCENT TIDE__MEMORY_SHORT_PERCENT
+#define SHORT_PERCENT TIDE_MEMORY_FLUSH_PERCENT
 #define SAMPLES_SHORT 200000u
 #define SERIES_SAMPLES_SHORT 10u
 #define EVICT_MS 20000
@@ -211,7 +212,7 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
     if (held.samples < SAMPLES_SHORT || held.samples / SERIES_SAMPLES_SHORT < held.series) {
         /* A head without series may still have the state of evicted ones. */
         *evicts =
-            used >= TIDE__MEMORY_REFUSES_PERCENT && held.bytes > 0 &&
+            used >= TIDE_MEMORY_LARGE_TENANTS_PERCENT && held.bytes > 0 &&
             (timing->flushed_ms == 0 || tide_clock_mono_ms() >= timing->flushed_ms + EVICT_MS);
         return *evicts ? INT64_MAX : INT64_MIN;
     }

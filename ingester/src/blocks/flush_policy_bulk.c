@@ -5,6 +5,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/base/memory_budget.h"
 
 /* Heads are flushed when all shards together would take this part of the share. The rest is for
  * pushes that arrive while the flusher works through the shards. */
@@ -24,9 +25,9 @@ uint64_t tide__bulk_share(const struct tide_ingester *ingester, enum tide_signal
     const uint64_t bytes_max = options->bulk[signal].memory_bytes_max;
     const bool flushes = options->objects != NULL && tide_objects_is_configured(options->objects);
 
-    if (used >= TIDE__MEMORY_REFUSES_PERCENT)
+    if (used >= TIDE_MEMORY_LARGE_TENANTS_PERCENT)
         return 0;
-    if (used >= TIDE__MEMORY_SHORT_PERCENT)
+    if (used >= TIDE_MEMORY_FLUSH_PERCENT)
         return flushes ? bytes_max / SHORT_DIVISOR : 0;
     return flushes && bytes_max > 0 ? bytes_max : UINT64_MAX;
 }

@@ -1,25 +1,21 @@
 /* Admission control while memory is low. New series are rejected first, since they take the most
  * memory and stay; then the largest tenants, which fill most of it. Samples of existing series are
- * accepted as long as possible, while older ones are flushed. */
+ * accepted as long as possible, while older ones are flushed. tide/base/memory_budget.h has the
+ * thresholds.
+ *
+ * Tenants are weighed over all shards of the node, because memory belongs to the node. Splits
+ * separate the tenants, so a shard may well have only small ones. */
 #include "service_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/compare.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/tenant/tenant.h"
 
 #include <stdlib.h>
 
-/* Limits in percent of the memory that may be used. From here on, the largest tenants get no new
- * series, */
-#define LARGE_PERCENT TIDE__MEMORY_REFUSES_PERCENT
-/* no tenant gets new series, */
-#define NEW_PERCENT 93u
-/* and the pushes of the largest tenants are rejected. At 100 all writes are:
- * tidemark/src/memory_management.c.
- */
-#define LARGE_KNOWN_PERCENT 97u
 /* How long the list of large tenants is valid. */
 #define WEIGH_MS 500
 
@@ -28,48 +24,118 @@ TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "rejected=
 TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"all\"",
              "Pushes rejected in whole or in part because of the memory limit.");
 
-/* Returns the memory of the smallest tenant among those that together hold half of all. A tenant
- * that is alone is never large, and Tidemark's own metrics do not count as another one. */
-static uint64_t weigh(struct shard_state *state)
+struct tenant_memory {
+    struct tide_map_node node;
+    uint64_t bytes;
+};
+
+/* Adds the heads of a shard to a map of struct tenant_memory. Tidemark's own metrics are left out.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err weigh_shard(struct tide_shard *shard, struct tide_map *tenants)
 {
-    uint64_t *bytes, sum = 0, half = 0, large = UINT64_MAX;
-    size_t count = 0;
+    struct shard_state *state = tide__shard_state(shard);
+    enum tide_err err = TIDE_OK;
 
     pthread_rwlock_rdlock(&state->lock);
-    bytes = tide_mem_array(state->head_count, sizeof(*bytes));
-    if (bytes != NULL)
-        TIDE__EACH_HEAD (head, state)
-            if (!tide__is_bulk(head->signal) &&
-                !tide_slice_eq(head->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
-                sum += bytes[count++] = tide__state_head_usage(head).bytes;
+    TIDE__EACH_HEAD (head, state) {
+        struct tenant_memory *tenant;
+
+        if (tide__is_bulk(head->signal) ||
+            tide_slice_eq(head->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
+            continue;
+        tenant = tide_map_get(tenants, head->tenant);
+        if (tenant == NULL)
+            tenant = tide_map_add(tenants, head->tenant, sizeof(*tenant));
+        if (tenant == NULL)
+            err = TIDE_ERR_NO_MEMORY;
+        else
+            tenant->bytes += tide__state_head_usage(head).bytes;
+    }
     pthread_rwlock_unlock(&state->lock);
-    if (count > 1) {
+    tide__state_unref(state);
+    return err;
+}
+
+/* Returns the memory of the smallest tenant among the largest ones that together hold half of all.
+ * A tenant that is alone is never large, since there is nobody to make room for. */
+static uint64_t large_bytes(const struct tide_map *tenants)
+{
+    uint64_t *bytes = tide_mem_array(tenants->count, sizeof(*bytes));
+    uint64_t sum = 0, half = 0, large = UINT64_MAX;
+    size_t count = 0;
+
+    if (bytes != NULL && tenants->count > 1) {
+        TIDE_MAP_EACH (const struct tenant_memory, tenant, tenants) {
+            bytes[count++] = tenant->bytes;
+            sum += tenant->bytes;
+        }
         qsort(bytes, count, sizeof(*bytes), tide_compare_u64);
-        while (half < sum / 2)
-            half += large = bytes[--count];
+        while (half < sum / 2) {
+            large = bytes[--count];
+            half += large;
+        }
     }
     tide_mem_free(bytes);
     return large;
 }
 
-static bool is_large(struct tide_shard *shard, struct shard_state *state,
-                     enum tide_signal_id signal, struct tide_slice tenant)
+/* Fills an empty map with the large tenants of the node. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err find_large(struct tide_ingester *ingester, struct tide_map *tenants)
 {
-    struct head *head = tide__state_head_use(state, signal, tenant);
+    enum tide_err err = TIDE_OK;
     uint64_t large;
+
+    for (uint32_t id = 0; err == TIDE_OK && id < ingester->shard_count; id++) {
+        struct tide_shard *shard = tide__shard_use(ingester, id);
+
+        if (shard == NULL)
+            continue;
+        err = weigh_shard(shard, tenants);
+        tide__shard_release(shard);
+    }
+    large = large_bytes(tenants);
+    TIDE_MAP_EACH (struct tenant_memory, tenant, tenants) {
+        if (tenant->bytes >= large)
+            continue;
+        tide_map_remove(tenants, &tenant->node);
+        tide_mem_free(tenant);
+    }
+    return err;
+}
+
+/* Renews the list of large tenants if it is old. Other writes use the old list meanwhile, so that
+ * they do not wait for shards that they have nothing to do with. */
+static void weigh_if_due(struct tide_ingester *ingester)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide_map tenants = {0};
+    bool is_due;
+
+    pthread_mutex_lock(&ingester->weigh_lock);
+    is_due = now_ms >= ingester->weigh_ms;
+    if (is_due)
+        ingester->weigh_ms = now_ms + WEIGH_MS;
+    pthread_mutex_unlock(&ingester->weigh_lock);
+    if (is_due && find_large(ingester, &tenants) == TIDE_OK) {
+        struct tide_map old;
+
+        pthread_mutex_lock(&ingester->weigh_lock);
+        old = ingester->large_tenants;
+        ingester->large_tenants = tenants;
+        pthread_mutex_unlock(&ingester->weigh_lock);
+        tenants = old;
+    }
+    tide_map_clear(&tenants, tide_mem_free);
+}
+
+static bool is_large(struct tide_ingester *ingester, struct tide_slice tenant)
+{
     bool is;
 
-    if (head == NULL)
-        return false;
-    pthread_mutex_lock(&shard->weigh_lock);
-    if (tide_clock_mono_ms() >= shard->weigh_ms) {
-        shard->large_bytes = weigh(state);
-        shard->weigh_ms = tide_clock_mono_ms() + WEIGH_MS;
-    }
-    large = shard->large_bytes;
-    pthread_mutex_unlock(&shard->weigh_lock);
-    is = tide__state_head_usage(head).bytes >= large;
-    tide__state_head_unref(head);
+    weigh_if_due(ingester);
+    pthread_mutex_lock(&ingester->weigh_lock);
+    is = tide_map_get(&ingester->large_tenants, tenant) != NULL;
+    pthread_mutex_unlock(&ingester->weigh_lock);
     return is;
 }
 
@@ -97,18 +163,17 @@ enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *si
 {
     const struct tide_ingester_options *options = &shard->ingester->options;
     const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
-    struct shard_state *state;
     struct tide_slice tenant;
     bool some_new, large;
 
-    if (used < LARGE_PERCENT || !signal->peek(tide_buf_view(push), &tenant, &some_new))
+    if (used < TIDE_MEMORY_LARGE_TENANTS_PERCENT ||
+        !signal->peek(tide_buf_view(push), &tenant, &some_new))
         return TIDE_OK;
-    state = tide__shard_state(shard);
-    large = is_large(shard, state, signal->id, tenant);
-    tide__state_unref(state);
-    if (large && used >= LARGE_KNOWN_PERCENT) {
+    large = is_large(shard->ingester, tenant);
+    if (large && used >= TIDE_MEMORY_LARGE_PUSHES_PERCENT) {
         tide_metric_add(&refused, 1);
         return TIDE_ERR_NO_MEMORY;
     }
-    return some_new && (large || used >= NEW_PERCENT) ? leave_out_new(push) : TIDE_OK;
+    return some_new && (large || used >= TIDE_MEMORY_NEW_SERIES_PERCENT) ? leave_out_new(push)
+                                                                         : TIDE_OK;
 }

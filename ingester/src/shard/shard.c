@@ -40,7 +40,6 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     pthread_mutex_init(&shard->state_lock, NULL);
     pthread_mutex_init(&shard->freeze_lock, NULL);
     pthread_mutex_init(&shard->files_lock, NULL);
-    pthread_mutex_init(&shard->weigh_lock, NULL);
     err = tide__state_new(ingester, &shard->state);
     if (err == TIDE_OK)
         set_first_range(shard);
@@ -66,7 +65,6 @@ void tide__shard_free(struct tide_shard *shard)
     pthread_mutex_destroy(&shard->state_lock);
     pthread_mutex_destroy(&shard->freeze_lock);
     pthread_mutex_destroy(&shard->files_lock);
-    pthread_mutex_destroy(&shard->weigh_lock);
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (shard->appliers[i] != NULL)
             shard->ingester->options.signals.of[i]->applier_free(shard->appliers[i]);

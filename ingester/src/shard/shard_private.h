@@ -295,10 +295,6 @@ struct tide_shard {
                                    reads it without the lock. */
     struct shard_state *state;
 
-    pthread_mutex_t weigh_lock; /* Level 2. Guards the fields up to the blank line. */
-    int64_t weigh_ms;           /* tide_clock_mono_ms() until which large_bytes is valid. */
-    uint64_t large_bytes;       /* Tenants with at least this much in memory are large. */
-
     /* For the applier alone. */
     void *appliers[TIDE_SIGNALS];
     uint64_t client_index; /* Index of the push that is applied; 0: no client waits for it. */
@@ -385,6 +381,11 @@ struct tide_ingester {
     int64_t size_round_ms; /* For that worker: no round begins before this monotonic time. */
     struct tide_map
         tenant_sizes; /* Of struct tenant_size, from that worker. Under settings_lock. */
+
+    /* Guards the fields up to the blank line. No lock is taken while it is held. */
+    pthread_mutex_t weigh_lock;
+    int64_t weigh_ms;              /* tide_clock_mono_ms() until which large_tenants is valid. */
+    struct tide_map large_tenants; /* See memory_admission.c. */
 
     struct throttle *throttle; /* Pushes of old samples that wait for queries. */
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
@@ -912,13 +913,6 @@ bool tide__kv_key_is_durable(const struct tide_ingester *ingester, struct tide_s
  * TIDE_ERR_LIMIT if the shard has too many. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index,
                                                 const Store__Put *put, enum tide_err *outcome);
-
-/* ---- Memory ---- */
-
-/* From this percentage of the memory limit on, items of any age are flushed. */
-#define TIDE__MEMORY_SHORT_PERCENT 75u
-/* From this percentage of the memory limit on, new series are rejected, and idle ones evicted. */
-#define TIDE__MEMORY_REFUSES_PERCENT 85u
 
 /* ---- delete.c ---- */
 

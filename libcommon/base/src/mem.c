@@ -12,6 +12,9 @@
 #define LARGE_PAGE_BYTES ((size_t)2 << 20)
 /* First capacity of arrays that grow. Small tenants have many arrays of one or two items. */
 #define ITEMS_MIN 4u
+/* Allocations from this size on ask the memory budget, which costs less than filling them. Arenas
+ * and buffers reach it early as they grow. */
+#define CHECKED_BYTES_MIN ((size_t)256 << 10)
 
 static struct tide__fault fault;
 static atomic_bool in_arenas;
@@ -20,6 +23,13 @@ static atomic_long live;
 static bool fail_now(void)
 {
     return tide__fault_hits(&fault);
+}
+
+/* Returns whether the memory budget refuses an allocation. Work that must not fail is exempt. */
+static bool is_refused(size_t bytes)
+{
+    return bytes >= CHECKED_BYTES_MIN && !tide__mem_is_nofail() &&
+           !tide__memory_budget_allows(bytes);
 }
 
 static void count_live(long delta)
@@ -59,6 +69,8 @@ void *tide_mem_alloc(size_t bytes)
 {
     void *memory;
 
+    if (is_refused(bytes))
+        return NULL;
     /* malloc(0) may return NULL. */
     do
         memory = fail_now() ? NULL : malloc(bytes > 0 ? bytes : 1);
@@ -79,6 +91,8 @@ void *tide_mem_new_table(size_t bytes)
 
     if (bytes < LARGE_PAGE_BYTES)
         return tide_mem_new(bytes);
+    if (is_refused(bytes))
+        return NULL;
     do
         if (fail_now() || posix_memalign(&memory, LARGE_PAGE_BYTES, bytes) != 0)
             memory = NULL;
@@ -96,7 +110,7 @@ void *tide_mem_array(size_t count, size_t bytes_each)
 
     if (count == 0 || bytes_each == 0)
         count = bytes_each = 1;
-    if (count > SIZE_MAX / bytes_each)
+    if (count > SIZE_MAX / bytes_each || is_refused(count * bytes_each))
         return NULL;
     do
         memory = fail_now() ? NULL : calloc(count, bytes_each);
@@ -110,6 +124,9 @@ void *tide_mem_realloc(void *memory, size_t bytes)
 {
     void *moved;
 
+    /* Buffers grow by doubling, so the copy touches half of the new size. */
+    if (is_refused(memory == NULL ? bytes : bytes / 2))
+        return NULL;
     do
         moved = fail_now() ? NULL : realloc(memory, bytes > 0 ? bytes : 1);
     while (moved == NULL && tide__mem_should_retry());

@@ -3,6 +3,7 @@
 #define TIDE_BASE_MEM_PRIVATE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -19,6 +20,14 @@ static inline bool tide__mem_arena_fails(void)
 }
 #endif
 
+/* Returns whether the memory budget lets the calling thread allocate and touch this many bytes. It
+ * takes no lock. See tide_memory_work_for(). */
+bool tide__memory_budget_allows(size_t bytes);
+/* Returns the consumer for which the calling thread works, or NULL. */
+struct tide_memory_consumer *tide__memory_consumer(void);
+
+/* Returns whether the calling thread is in nofail mode. */
+bool tide__mem_is_nofail(void);
 /* Returns whether to try a failed allocation again. If the calling thread is in nofail mode,
  * releases the reserve first, or waits a little if that is used up. */
 bool tide__mem_should_retry(void);

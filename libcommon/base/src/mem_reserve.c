@@ -114,6 +114,11 @@ void tide__mem_wait(void)
     tide_clock_sleep_ms(WAIT_MS);
 }
 
+bool tide__mem_is_nofail(void)
+{
+    return nofail;
+}
+
 bool tide__mem_should_retry(void)
 {
     if (nofail)

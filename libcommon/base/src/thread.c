@@ -8,9 +8,12 @@
  * Permanent helpers are the threads of a worker, and look for loops in a list. */
 #include "tide/base/thread.h"
 
+#include "mem_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/crash.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/waiter.h"
 #include "tide/base/worker.h"
 
@@ -55,7 +58,8 @@ struct loop {
     tide_thread_loop_fn body;
     void *context;
     size_t count;
-    struct tide_waiter waiter; /* That of the caller, like the note. */
+    struct tide_waiter waiter; /* That of the caller, like the next two. */
+    struct tide_memory_consumer *consumer;
     struct tide_slice crash_note;
     /* Relaxed: it only hands out indexes. A join or the pool's lock orders the results. */
     atomic_size_t next_index;
@@ -93,6 +97,7 @@ static void loop_run(struct loop *loop, size_t index)
 static void loop_help(struct loop *loop, size_t index)
 {
     const struct tide_waiter before = tide_waiter_set(loop->waiter);
+    struct tide_memory_consumer *consumer_before = tide_memory_work_for(loop->consumer);
     struct tide_crash_scope scope;
 
     TIDE_ASSERT(index > 0);
@@ -101,6 +106,7 @@ static void loop_help(struct loop *loop, size_t index)
     loop_run(loop, index);
     if (loop->crash_note.len > 0)
         tide_crash_scope_end(&scope);
+    tide_memory_work_for(consumer_before);
     tide_waiter_set(before);
 }
 
@@ -307,6 +313,7 @@ static void run_with_helpers(struct tide_thread_pool *pool, size_t count, tide_t
                         .context = context,
                         .count = count,
                         .waiter = tide_waiter_get(),
+                        .consumer = tide__memory_consumer(),
                         .crash_note = tide_crash_scope_note(),
                         .next_index = 1}; /* Index 0 is the caller's. */
 

@@ -6,6 +6,7 @@
 #include "tide/base/cond.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
 #include "tide/base/worker.h"
@@ -44,6 +45,7 @@ struct tide_open_blocks {
     const struct tide_block_format *format;
     struct tide_objects *objects;
     struct tide_block_cache *cache;
+    struct tide_memory_cache reclaimable; /* Lets the memory budget shrink the cache. */
     uint64_t bytes_max;
     struct tide_worker *trimmer;
 
@@ -61,6 +63,16 @@ static int64_t trim_turn(void *context)
     return IDLE_MS;
 }
 
+static uint64_t cached_bytes(void *cache)
+{
+    return tide_block_cache_bytes(cache);
+}
+
+static void shrink_cache(void *cache, uint64_t bytes_max)
+{
+    tide_block_cache_shrink(cache, bytes_max);
+}
+
 enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
                                    struct tide_objects *objects, uint64_t cache_bytes_max,
                                    struct tide_open_blocks **out)
@@ -75,6 +87,9 @@ enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
         tide_mem_free(blocks);
         return err;
     }
+    blocks->reclaimable = (struct tide_memory_cache){
+        .bytes = cached_bytes, .shrink = shrink_cache, .context = blocks->cache};
+    tide_memory_cache_add(&blocks->reclaimable);
     blocks->format = format;
     blocks->objects = objects;
     blocks->bytes_max = cache_bytes_max / CACHE_PART;
@@ -134,6 +149,7 @@ void tide_open_blocks_free(struct tide_open_blocks *blocks)
 {
     if (blocks == NULL)
         return;
+    tide_memory_cache_remove(&blocks->reclaimable);
     tide_worker_free(blocks->trimmer);
     TIDE_MAP_EACH (struct item, item, &blocks->items) {
         item_unlink_locked(blocks, item);

@@ -87,6 +87,13 @@ size_t tide_labels_encoder_bytes(const struct tide_labels_encoder *encoder)
     return encoder->names.unsent.len + encoder->values.unsent.len + encoder->series.len;
 }
 
+size_t tide_labels_encoder_memory_bytes(const struct tide_labels_encoder *encoder)
+{
+    return tide_symbols_bytes(&encoder->names.symbols) + encoder->names.unsent.capacity +
+           tide_symbols_bytes(&encoder->values.symbols) + encoder->values.unsent.capacity +
+           encoder->series.capacity;
+}
+
 static void take_texts(struct dictionary *d, struct tide_buf *out)
 {
     tide_buf_uvarint(out, d->unsent_count);

@@ -94,7 +94,8 @@ static uint64_t memory_share(const struct tide__read_round *round)
     return most == 0 ? 0 : part == 0 ? 1 : part;
 }
 
-/* Returns whether a node that has failed may be retried with more memory. */
+/* Returns whether a node that has failed may be retried with a larger share of the query's limit. A
+ * node whose own memory is too small responds with TIDE_ERR_EXECUTION, which is final. */
 static bool retry_sequentially(struct tide__read_round *round, enum tide_err err)
 {
     if (err != TIDE_ERR_LIMIT || round->sequential || round->node_count < 2)
@@ -180,6 +181,7 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
         local->limits.memory_bytes_max = memory_share(round);
         local->limits.series_max = fan->limits->series_max;
         local->limits.budget = fan->limits->budget;
+        local->limits.consumer = fan->limits->consumer;
         local->limits.read_consistency = fan->limits->read_consistency;
     }
     local->limits.anywhere = !fan->leaders_only;
@@ -190,6 +192,7 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
     local->limits.missing = NULL;
     if (err == TIDE_OK)
         return TIDE_OK;
+    err = tide_query_memory_explain(&local->limits, err, "an ingester", &diag);
     if (!is_retryable(err) && (local->has_results || !retry_sequentially(round, err)))
         return tide_diag_err(fan->diag, err, "%s", diag.text);
     for (size_t i = 0; i < count; i++)

@@ -9,15 +9,16 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 #include "tide/base/worker.h"
+#include "tide/signal/query_memory.h"
 #include "tide/tracing/trace.h"
 
 #include <pthread.h>
 #include <unistd.h>
 
-#define MEMORY_BYTES_MAX_DEFAULT ((uint64_t)1 << 30)
 /* Longest time a call may take, so that the set of a client that hangs is freed some day. */
 #define TIMEOUT_MS_MAX 3600000
 /* Bytes that may wait for a slow client, beside one message. */
@@ -55,6 +56,7 @@ struct tide_read_server {
 struct call {
     struct tide_read_server *server;
     struct tide_query_limits limits;
+    struct tide_memory_consumer consumer; /* In use once `limits` points to it. */
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
     pthread_cond_t drained;
@@ -91,6 +93,8 @@ static void call_free(struct call *call)
     end_span(call);
     if (call->cursor.state != NULL)
         call->ops->close(call->cursor.state);
+    if (call->limits.consumer != NULL)
+        tide_memory_consumer_end(call->limits.consumer);
     tide_arena_free(call->arena);
     pthread_cond_destroy(&call->drained);
     pthread_mutex_destroy(&call->lock);
@@ -259,6 +263,10 @@ static void limits_set(struct call *call, const Read__Request *request)
     call->limits.series_max = request->series_max;
     call->limits.budget = &call->server->budget;
     call->limits.read_consistency = &call->read_consistency;
+    tide_memory_consumer_begin(&call->consumer,
+                               request->is_rule ? TIDE_MEMORY_RULE : TIDE_MEMORY_QUERY,
+                               &call->limits.canceled);
+    call->limits.consumer = &call->consumer;
 }
 
 static void begin_span(struct call *call, const Read__Request *request)
@@ -299,6 +307,9 @@ static enum tide_err signal_open(struct responses *responses, const Read__Reques
     call->limits.missing_context = responses;
     err = call->ops->open(options->services[request->signal].source, &read, &call->cursor, diag);
     call->limits.missing = NULL; /* Pages need all shards of the cursor. */
+    /* The shards that a canceled query has missed must not be requested from other replicas. */
+    if (err == TIDE_OK && tide_memory_verdict(&call->consumer) != TIDE_MEMORY_GRANTED)
+        err = TIDE_ERR_CANCELED;
     if (err == TIDE_OK && responses->catalog.len > 0)
         tide__read_catalog_write(tide_buf_view(&responses->catalog), &responses->message);
     if (err == TIDE_OK)
@@ -324,6 +335,7 @@ static enum tide_err run_open(struct call *call, struct tide_slice message, stru
     call->cursor.operation = "read";
     begin_span(call, request);
     limits_set(call, request);
+    tide_memory_work_for(&call->consumer); /* Until the end of run_task(). */
     err = signal_open(&responses, request, message, diag);
     if (err == TIDE_OK && call->cursor.state == NULL)
         err = responses_send(&responses, true);
@@ -343,6 +355,7 @@ static enum tide_err run_page(struct call *call, struct tide_slice request,
     struct tide_buf message = {0};
     enum tide_err err = tide_query_check(&call->limits);
 
+    tide_memory_work_for(&call->consumer); /* Until the end of run_task(). */
     if (*scratch == NULL)
         *scratch = tide_arena_new(0);
     if (*scratch == NULL)
@@ -361,12 +374,15 @@ static enum tide_err run_page(struct call *call, struct tide_slice request,
 static void run_task(struct tide__read_task *task, struct tide_arena **scratch)
 {
     const struct tide_slice message = tide_buf_view(&task->message);
+    struct call *call = task->call;
     struct tide_diag diag = {""};
-    const enum tide_err err = task->opens ? run_open(task->call, message, &diag)
-                                          : run_page(task->call, message, scratch, &diag);
+    enum tide_err err =
+        task->opens ? run_open(call, message, &diag) : run_page(call, message, scratch, &diag);
 
+    tide_memory_work_for(NULL);
+    err = tide_query_memory_explain(&call->limits, err, "an ingester", &diag);
     if (err != TIDE_OK)
-        call_finish(task->call, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+        call_finish(call, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
 /* Runs the next task. Implements tide_worker_fn. */
@@ -550,8 +566,7 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
     if (read == NULL)
         return TIDE_ERR_NO_MEMORY;
     read->options = *options;
-    read->budget.memory_bytes_max =
-        options->memory_bytes_max == 0 ? MEMORY_BYTES_MAX_DEFAULT : options->memory_bytes_max;
+    read->budget.memory_bytes_max = options->memory_bytes_max;
     pthread_mutex_init(&read->lock, NULL);
     pthread_cond_init(&read->idle, NULL);
     read->tenant_max = wanted < THREADS_MAX ? wanted : THREADS_MAX - 1;

@@ -3,6 +3,7 @@
 #include "error_codes_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/codec/protobuf.h"
 
 /* ---- Requests ---- */
@@ -55,6 +56,8 @@ enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
     if (limits != NULL) {
         request.series_max = limits->series_max;
         request.samples_max = limits->samples_max;
+        request.is_rule =
+            limits->consumer != NULL && limits->consumer->priority == TIDE_MEMORY_RULE;
         if (limits->read_consistency != NULL &&
             !consistency_write(limits->read_consistency, &request))
             return TIDE_ERR_NO_MEMORY;

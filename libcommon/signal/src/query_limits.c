@@ -1,6 +1,7 @@
 #include "tide/signal/query_limits.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/memory_budget.h"
 
 /* All counters are relaxed: they limit a query but order nothing. */
 
@@ -8,6 +9,8 @@ enum tide_err tide_query_check(const struct tide_query_limits *limits)
 {
     if (limits == NULL)
         return TIDE_OK;
+    if (limits->consumer != NULL)
+        tide_memory_poll(limits->consumer);
     for (const struct tide_query_limits *l = limits; l != NULL; l = l->whole)
         if (atomic_load_explicit(&l->canceled, memory_order_relaxed))
             return TIDE_ERR_CANCELED;

@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 
 /* Memory is charged ahead in multiples of this, because all threads share the counters of a query.
  */
@@ -73,7 +74,9 @@ static bool budgets_charge(struct tide_query_budget *budget, uint64_t amount)
     return true;
 }
 
-static enum tide_err refuse(struct tide_query_limits *limits, uint64_t amount)
+/* Records a refusal. The verdict is TIDE_MEMORY_GRANTED if a configured limit is the cause. */
+static enum tide_err refuse(struct tide_query_limits *limits, uint64_t amount,
+                            enum tide_memory_verdict verdict)
 {
     uint64_t all = limits->budget == NULL
                        ? 0
@@ -81,20 +84,44 @@ static enum tide_err refuse(struct tide_query_limits *limits, uint64_t amount)
 
     atomic_store_explicit(&limits->refused_bytes, amount, memory_order_relaxed);
     atomic_store_explicit(&limits->refused_budget_bytes, all, memory_order_relaxed);
+    atomic_store_explicit(&limits->refused_verdict, (int)verdict, memory_order_relaxed);
     return TIDE_ERR_LIMIT;
+}
+
+/* Reserves a charge from the process. limits->memory_bytes includes it already. */
+static enum tide_memory_verdict process_reserve(const struct tide_query_limits *limits,
+                                                uint64_t amount)
+{
+    const struct tide_memory_consumer *consumer = limits->consumer;
+    const enum tide_memory_verdict verdict =
+        consumer == NULL ? TIDE_MEMORY_GRANTED : tide_memory_reserve(limits->consumer, amount);
+
+    /* The rules of a ruler share a consumer. One that has the smaller part of it is not to blame.
+     */
+    if (verdict == TIDE_MEMORY_TOO_LARGE && consumer->priority == TIDE_MEMORY_RULE &&
+        atomic_load(&limits->memory_bytes) < atomic_load(&consumer->bytes) / 2)
+        return TIDE_MEMORY_EXHAUSTED;
+    return verdict;
 }
 
 static enum tide_err query_charge(struct tide_query_limits *limits, uint64_t amount)
 {
+    enum tide_memory_verdict verdict;
     uint64_t after;
 
     if (limits == NULL)
         return TIDE_OK;
     if (!charge(&limits->memory_bytes, limits->memory_bytes_max, amount, &after))
-        return refuse(limits, amount);
+        return refuse(limits, amount, TIDE_MEMORY_GRANTED);
     if (!budgets_charge(limits->budget, amount)) {
         give_back(&limits->memory_bytes, amount);
-        return refuse(limits, amount);
+        return refuse(limits, amount, TIDE_MEMORY_GRANTED);
+    }
+    verdict = process_reserve(limits, amount);
+    if (verdict != TIDE_MEMORY_GRANTED) {
+        give_back(&limits->memory_bytes, amount);
+        budgets_give_back(limits->budget, NULL, amount);
+        return refuse(limits, amount, verdict);
     }
     raise_peak(&limits->memory_peak_bytes, after);
     return TIDE_OK;
@@ -106,11 +133,60 @@ static void query_give_back(struct tide_query_limits *limits, uint64_t amount)
         return;
     give_back(&limits->memory_bytes, amount);
     budgets_give_back(limits->budget, NULL, amount);
+    if (limits->consumer != NULL)
+        tide_memory_release(limits->consumer, amount);
 }
 
 void tide_query_memory_release_all(struct tide_query_limits *limits)
 {
     query_give_back(limits, atomic_load_explicit(&limits->memory_bytes, memory_order_relaxed));
+}
+
+/* ---- Errors ---- */
+
+/* Returns why the process has made a query fail with err, or TIDE_MEMORY_GRANTED if it has not. */
+static enum tide_memory_verdict verdict_of(const struct tide_query_limits *limits,
+                                           enum tide_err err)
+{
+    /* These are the errors into which callers turn a refused charge. */
+    const bool is_refusal =
+        err == TIDE_ERR_LIMIT || err == TIDE_ERR_NO_MEMORY || err == TIDE_ERR_TOO_LARGE;
+
+    if (err == TIDE_OK || limits->consumer == NULL)
+        return TIDE_MEMORY_GRANTED;
+    if (tide_memory_verdict(limits->consumer) != TIDE_MEMORY_GRANTED)
+        return tide_memory_verdict(limits->consumer);
+    if (is_refusal && atomic_load(&limits->refused_bytes) > 0)
+        return (enum tide_memory_verdict)atomic_load(&limits->refused_verdict);
+    return TIDE_MEMORY_GRANTED;
+}
+
+static double mib(uint64_t bytes)
+{
+    return (double)bytes / (1 << 20);
+}
+
+enum tide_err tide_query_memory_explain(const struct tide_query_limits *limits, enum tide_err err,
+                                        const char *process, struct tide_diag *diag)
+{
+    const enum tide_memory_verdict verdict = verdict_of(limits, err);
+    struct tide_memory_stats stats;
+
+    if (verdict == TIDE_MEMORY_GRANTED)
+        return err;
+    stats = tide_memory_budget_stats();
+    if (diag != NULL)
+        diag->text[0] = '\0';
+    if (verdict == TIDE_MEMORY_EXHAUSTED)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "%s has no memory for queries: %.0f MiB of %.0f are in use", process,
+                             mib(stats.resident_bytes), mib(stats.capacity_bytes));
+    return tide_diag_err(diag, TIDE_ERR_EXECUTION,
+                         "%s has too little memory for this query: it held %.1f MiB, and the "
+                         "process needs %.0f MiB of %.0f for other purposes than queries. Select "
+                         "fewer series, or add memory",
+                         process, mib(atomic_load(&limits->memory_peak_bytes)),
+                         mib(stats.pinned_bytes), mib(stats.capacity_bytes));
 }
 
 /* ---- Accounts ---- */
@@ -159,7 +235,8 @@ static inline enum tide_err reserve(struct tide_query_memory *memory, uint64_t u
     enum tide_err err;
 
     if (more > BYTES_MAX)
-        return memory->limits == NULL ? TIDE_ERR_LIMIT : refuse(memory->limits, more);
+        return memory->limits == NULL ? TIDE_ERR_LIMIT
+                                      : refuse(memory->limits, more, TIDE_MEMORY_GRANTED);
     if (used + more <= memory->charged) {
         trim(memory, used + more);
         return TIDE_OK;

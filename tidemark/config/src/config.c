@@ -3,6 +3,7 @@
 
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/number.h"
 #include "tide/compactor/compactor.h"
@@ -44,9 +45,8 @@ static void set_computed_defaults(struct tide_config *c)
     c->http_shutdown_delay_ms = c->in_cluster ? 2000 : 0;
     c->query_concurrent_max = cores() * 2;
     c->query_threads = cores();
-    c->query_total_memory_bytes_max = memory / 4;
     c->query_cache_bytes_max = memory / 64;
-    c->memory_bytes_max = memory / 100 * 85;
+    c->memory_bytes_max = memory / 100 * TIDE_MEMORY_WRITE_LIMIT_PERCENT;
     c->logs_share.memory_bytes_max =
         memory / 16 < BULK_HEAD_BYTES_MAX ? memory / 16 : BULK_HEAD_BYTES_MAX;
     c->traces_share.memory_bytes_max = c->logs_share.memory_bytes_max;
@@ -147,6 +147,9 @@ static enum tide_err resolve(struct tide_config *c, struct tide_diag *diag)
 
     set_computed_defaults(c);
     tide__config_values_store(c->values, 0, c);
+    /* This binds only where the limit was lowered to leave memory to other programs. */
+    if (tide__config_given(c->values, "query.max_total_memory") == NULL)
+        c->query_total_memory_bytes_max = c->memory_bytes_max;
     c->logs_share.cache_bytes_max = c->blocks_cache_bytes_max / 4;
     c->traces_share.cache_bytes_max = c->logs_share.cache_bytes_max;
     c->blocks_disk_cache_is_default =

@@ -267,8 +267,10 @@ static const struct config_key keys[] = {
      .help = "The memory limit of one query.",
      .min = MIB, .also_known_as = "memory_bytes_max"},
     {"query.max_total_memory", CONFIG_SIZE, AT(query_total_memory_bytes_max), NULL, 0,
-     .help = "The memory limit of all queries together.",
-     .min = MIB, .default_help = "1/4 of the memory", .also_known_as = "total_memory_bytes_max"},
+     .help = "A limit on the memory of all queries together, in a querier or an ingester. They "
+             "never get more than the process has left.",
+     .min = MIB, .default_help = "`storage.memory_limit`",
+     .also_known_as = "total_memory_bytes_max"},
     {"query.results_cache_size", CONFIG_SIZE, AT(query_cache_bytes_max), NULL, 0,
      .help = "The size of the query results cache. 0 disables it.",
      .default_help = "1/64 of the memory", .also_known_as = "cache_bytes_max"},
@@ -558,7 +560,7 @@ static const struct config_key keys[] = {
              "scrubs its own.",
      .min = 64 * KIB, .also_known_as = "copy_bytes_per_s"},
     {"storage.memory_limit", CONFIG_SIZE, AT(memory_bytes_max), NULL, CONFIG_RELOADS,
-     .help = "With more resident memory, writes get 503.",
+     .help = "With more resident memory, apart from that of queries and caches, writes get 503.",
      .min = 64 * MIB, .default_help = "85 % of the memory", .also_known_as = "memory_bytes_max"},
 
     /* ---- blocks ---- */

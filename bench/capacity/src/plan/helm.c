@@ -12,7 +12,7 @@
  * size on. */
 #define INGESTER_BYTES_MIN (2 * GIB)
 #define CORES_MIN 0.25
-#define QUERY_MEMORY_SHARE 0.25 /* The default of query.max_total_memory. */
+#define QUERY_MEMORY_SHARE 0.25 /* The part of a pod that is planned for queries. */
 #define TENANTS_DEFAULT 10000   /* That of limits.max_tenants. */
 
 static void print_duration(const char *before, double seconds)

@@ -233,6 +233,31 @@ static void evict(struct shard *shard, uint64_t bytes_max)
     }
 }
 
+uint64_t tide_block_cache_bytes(struct tide_block_cache *cache)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < cache->shard_count; i++) {
+        struct shard *shard = &cache->shards[i];
+
+        pthread_mutex_lock(&shard->lock);
+        bytes += shard->queues[0].bytes + shard->queues[1].bytes;
+        pthread_mutex_unlock(&shard->lock);
+    }
+    return bytes;
+}
+
+void tide_block_cache_shrink(struct tide_block_cache *cache, uint64_t bytes_max)
+{
+    for (unsigned i = 0; i < cache->shard_count; i++) {
+        struct shard *shard = &cache->shards[i];
+
+        pthread_mutex_lock(&shard->lock);
+        evict(shard, bytes_max / cache->shard_count);
+        pthread_mutex_unlock(&shard->lock);
+    }
+}
+
 /* ---- Finding and adding pages ---- */
 
 static struct tide_cached_page *find(struct tide_block_cache_owner *owner,

@@ -3,6 +3,8 @@
 
 #include "wire_private.h"
 
+#include "tide/signal/query_memory.h"
+
 /* Most series that are read at once, even if a range has more. */
 #define READ_SERIES_MAX 1024u
 /* Listed series are read one by one. This many earlier ones are searched for equal timestamps,
@@ -15,7 +17,8 @@ struct cursor {
     struct tide_query_limits *limits;
     struct tide_series_set *set;
     struct tide_labels_encoder *encoder; /* NULL once the index is complete. */
-    size_t indexed;                      /* Series whose labels were sent. */
+    struct tide_query_memory encoder_memory;
+    size_t indexed; /* Series whose labels were sent. */
 };
 
 /* ---- Requests ---- */
@@ -60,6 +63,7 @@ static void cursor_close(void *state)
     if (cursor->set != NULL)
         cursor->set->ops->free(cursor->set);
     tide_labels_encoder_free(cursor->encoder);
+    tide_query_memory_deinit(&cursor->encoder_memory);
     tide_matchers_release(cursor->request.select.matchers, cursor->request.select.matcher_count);
 }
 
@@ -73,7 +77,7 @@ static enum tide_err cursor_open(const void *context, const struct tide_read_req
 
     if (cursor == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *cursor = (struct cursor){.limits = read->limits};
+    *cursor = (struct cursor){.limits = read->limits, .encoder_memory.limits = read->limits};
     err = tide__query_read(read->message, read->arena, &cursor->request, diag);
     if (err != TIDE_OK)
         return err;
@@ -129,9 +133,13 @@ static enum tide_err cursor_index(void *state, bool whole, struct tide_buf *out)
     tide_arena_free(arena);
     if (err == TIDE_OK)
         err = tide_labels_encoder_take(cursor->encoder, out);
+    if (err == TIDE_OK && cursor->indexed < set->count)
+        err = tide_query_memory_hold(&cursor->encoder_memory,
+                                     tide_labels_encoder_memory_bytes(cursor->encoder));
     if (err != TIDE_OK || cursor->indexed < set->count)
         return err;
     tide_labels_encoder_free(cursor->encoder);
+    tide_query_memory_deinit(&cursor->encoder_memory);
     cursor->encoder = NULL;
     return TIDE_END;
 }

@@ -14,6 +14,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/raft/node.h"
 
 #include <stdio.h>
@@ -791,6 +792,31 @@ static void test_cluster_source__nodes_share_the_memory_of_a_query(void **state)
     cluster_stop(&c);
 }
 
+static uint64_t nothing_resident(void)
+{
+    return 0;
+}
+
+static void purge_nothing(void)
+{
+}
+
+static void test_cluster_source__a_query_that_is_too_large_for_a_node_is_not_repeated(void **state)
+{
+    struct tide_query_limits limits = {.memory_bytes_max = 1 << 30};
+    struct cluster c;
+
+    (void)state;
+    tide_memory_budget_set(&(struct tide_memory_budget_options){
+        .capacity_bytes = 100 << 20, .measure = nothing_resident, .purge = purge_nothing});
+    cluster_start(&c, false);
+    atomic_store(&c.nodes[0].fake.needs_bytes, 110 << 20);
+    assert_in_range(ask_labels(&c, &limits, TIDE_ERR_EXECUTION), 1, 2);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.asks), 1);
+    cluster_stop(&c);
+    tide_memory_budget_set(&(struct tide_memory_budget_options){0});
+}
+
 /* Returns whether the nodes of a new cluster get just the requests that are needed. */
 static bool asks_any_replica_once(void)
 {
@@ -1002,6 +1028,7 @@ int main(void)
         cmocka_unit_test(test_cluster_source__a_client_that_goes_frees_its_set),
         cmocka_unit_test(test_cluster_source__limits_travel),
         cmocka_unit_test(test_cluster_source__nodes_share_the_memory_of_a_query),
+        cmocka_unit_test(test_cluster_source__a_query_that_is_too_large_for_a_node_is_not_repeated),
         cmocka_unit_test(test_cluster_source__one_replica_responds_for_all_shards),
         cmocka_unit_test(test_cluster_source__a_follower_may_take_its_time),
         cmocka_unit_test(test_cluster_source__responses_are_as_in_one_process),

@@ -135,6 +135,10 @@ TIDE_CHECK_RESULT enum tide_err tide_block_cache_new(uint64_t bytes_max,
                                                      struct tide_block_cache **out);
 /* Free all blocks first. NULL is allowed. */
 void tide_block_cache_free(struct tide_block_cache *cache);
+/* Returns the memory of the cached pages. */
+uint64_t tide_block_cache_bytes(struct tide_block_cache *cache);
+/* Evicts pages until at most bytes_max are cached. Those in use are freed by their last user. */
+void tide_block_cache_shrink(struct tide_block_cache *cache, uint64_t bytes_max);
 
 #define TIDE_BLOCK_CACHE_SHARDS_MAX 16u
 

@@ -15,6 +15,8 @@ TIDE_CHECK_RESULT enum tide_err tide_labels_encoder_add(struct tide_labels_encod
                                                         struct tide_labels labels);
 /* Returns how many bytes tide_labels_encoder_take() would append. */
 size_t tide_labels_encoder_bytes(const struct tide_labels_encoder *encoder);
+/* Returns the memory of the encoder, which remembers every text that it was given. */
+size_t tide_labels_encoder_memory_bytes(const struct tide_labels_encoder *encoder);
 /* Appends the label sets that were added since the last call. */
 TIDE_CHECK_RESULT enum tide_err tide_labels_encoder_take(struct tide_labels_encoder *encoder,
                                                          struct tide_buf *out);

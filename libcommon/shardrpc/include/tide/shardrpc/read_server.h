@@ -17,7 +17,7 @@ struct tide_read_service {
 struct tide_read_server_options {
     struct tide_read_service services[TIDE_SIGNALS];
     uint32_t threads;          /* 0: one for each core. Up to 1024 requests wait for them. */
-    uint64_t memory_bytes_max; /* Limit for all clients together. 0: 1 GiB. */
+    uint64_t memory_bytes_max; /* Limit for all clients together. 0: none. */
     /* While it returns true, liveness probes fail, so that queriers turn to other replicas. It must
      * not wait. May be NULL. */
     bool (*is_stalled)(void *context);

@@ -9,8 +9,10 @@
 
 #include <stdatomic.h>
 
-/* The memory that several queries may use together, such as all queries of a process. Threads: any.
- */
+struct tide_memory_consumer;
+
+/* A configured limit on the memory that several queries use together, such as those of a tenant.
+ * Whether the process has that memory is decided by tide/base/memory_budget.h. Threads: any. */
 struct tide_query_budget {
     /* 0: no limit. It may change; memory in use stays charged. */
     _Atomic uint64_t memory_bytes_max;
@@ -38,11 +40,15 @@ struct tide_query_limits {
     _Atomic uint64_t memory_bytes; /* Charged now, through query_memory.h. */
     _Atomic uint64_t memory_peak_bytes;
     struct tide_query_budget *budget; /* Charged too; NULL: none. */
+    /* Reserves each charge from the memory of the process. A child query has that of its parent.
+     * NULL: nothing is reserved. */
+    struct tide_memory_consumer *consumer;
     /* The last rejected charge, and the memory that all queries of the budget used at that time.
      * They explain the failure. 0 if no charge was rejected. */
     _Atomic uint64_t refused_bytes;
     _Atomic uint64_t refused_budget_bytes;
-    uint64_t samples_max; /* Samples that the query may read; 0: no limit. */
+    _Atomic int refused_verdict; /* What the process said to it: an enum tide_memory_verdict. */
+    uint64_t samples_max;        /* Samples that the query may read; 0: no limit. */
     _Atomic uint64_t samples;
     uint64_t series_max; /* Series that the query may select; 0: no limit. */
     _Atomic uint64_t series;

@@ -28,6 +28,12 @@ void tide_query_memory_deinit(struct tide_query_memory *memory);
 /* Releases what accounts have left charged when a query has ended, so that a leak cannot use up the
  * budget of other queries. None of its accounts may be used afterwards. */
 void tide_query_memory_release_all(struct tide_query_limits *limits);
+/* Returns the error with which a query ends that has failed with err. If the process had no memory
+ * for it, diag is replaced by an explanation that begins with `process`, such as "an ingester". The
+ * error is then TIDE_ERR_EXECUTION if the query is too large, so that nobody repeats it, and
+ * otherwise TIDE_ERR_UNAVAILABLE. In all other cases it is err. */
+enum tide_err tide_query_memory_explain(const struct tide_query_limits *limits, enum tide_err err,
+                                        const char *process, struct tide_diag *diag);
 
 /* Charges more bytes on the heap, which may be 0, and the present size of the arena. */
 TIDE_CHECK_RESULT enum tide_err tide_query_memory_charge(struct tide_query_memory *memory,

@@ -1,6 +1,7 @@
 #include "results_cache_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 
 #include <pthread.h>
@@ -22,6 +23,8 @@ struct tide__results_cache {
     uint64_t bytes_max, bytes;
     struct tide_map results; /* By key. */
     struct tide_map shares;  /* By tenant. */
+
+    struct tide_memory_cache reclaimable; /* Lets the memory budget shrink the cache. */
 };
 
 struct tide__cached_result *tide__cached_result_new(void)
@@ -52,27 +55,6 @@ static uint64_t bytes_of(const struct tide__cached_result *cached)
     for (size_t i = 0; i < cached->annotations.count; i++)
         bytes += sizeof(struct tide__annotation) + cached->annotations.list[i]->len;
     return bytes;
-}
-
-enum tide_err tide__results_cache_new(uint64_t bytes_max, struct tide__results_cache **out)
-{
-    struct tide__results_cache *cache = tide_mem_new(sizeof(*cache));
-
-    if (cache == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    (void)pthread_mutex_init(&cache->lock, NULL);
-    cache->bytes_max = bytes_max;
-    *out = cache;
-    return TIDE_OK;
-}
-
-void tide__results_cache_free(struct tide__results_cache *cache)
-{
-    if (cache == NULL)
-        return;
-    tide__results_cache_clear(cache);
-    (void)pthread_mutex_destroy(&cache->lock);
-    tide_mem_free(cache);
 }
 
 uint64_t tide__results_cache_item_bytes_max(const struct tide__results_cache *cache)
@@ -170,4 +152,54 @@ void tide__results_cache_clear(struct tide__results_cache *cache)
     TIDE_MAP_EACH (struct tide__cached_result, cached, &cache->results)
         drop(cache, cached);
     (void)pthread_mutex_unlock(&cache->lock);
+}
+
+/* ---- For the memory budget ---- */
+
+static uint64_t cached_bytes(void *context)
+{
+    struct tide__results_cache *cache = context;
+    uint64_t bytes;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    bytes = cache->bytes;
+    (void)pthread_mutex_unlock(&cache->lock);
+    return bytes;
+}
+
+static void shrink(void *context, uint64_t bytes_max)
+{
+    struct tide__results_cache *cache = context;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    while (cache->bytes > bytes_max)
+        evict(cache);
+    (void)pthread_mutex_unlock(&cache->lock);
+}
+
+/* ---- Creating and freeing ---- */
+
+enum tide_err tide__results_cache_new(uint64_t bytes_max, struct tide__results_cache **out)
+{
+    struct tide__results_cache *cache = tide_mem_new(sizeof(*cache));
+
+    if (cache == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    (void)pthread_mutex_init(&cache->lock, NULL);
+    cache->bytes_max = bytes_max;
+    cache->reclaimable =
+        (struct tide_memory_cache){.bytes = cached_bytes, .shrink = shrink, .context = cache};
+    tide_memory_cache_add(&cache->reclaimable);
+    *out = cache;
+    return TIDE_OK;
+}
+
+void tide__results_cache_free(struct tide__results_cache *cache)
+{
+    if (cache == NULL)
+        return;
+    tide_memory_cache_remove(&cache->reclaimable);
+    tide__results_cache_clear(cache);
+    (void)pthread_mutex_destroy(&cache->lock);
+    tide_mem_free(cache);
 }

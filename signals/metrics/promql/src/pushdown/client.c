@@ -297,6 +297,9 @@ static enum tide_err send_request(struct exchange *a)
         .targets = a->targets,
         .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
     };
+    /* The intervals of a split query stay with its replicas, too. Otherwise a query that is too
+     * large would fill the memory of one replica after the other. */
+    const uint64_t affinity = eval->no_cache && eval->split_depth == 0 ? 0 : affinity_of(eval);
     struct tide_node_stats *before = tide__node_enter(eval, NULL); /* This process only waits. */
     struct tide_buf text = {0};
     struct tide_diag diag = {{0}};
@@ -311,8 +314,7 @@ static enum tide_err send_request(struct exchange *a)
             &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                           .select = {.tenant = eval->tenant},
                                           .pushdown.encoded = tide_buf_view(&text),
-                                          .affinity =
-                                              request.params.no_cache ? 0 : affinity_of(eval)},
+                                          .affinity = affinity},
             eval->limits, (struct tide_response_sink){a, take_response}, &diag);
     tide_buf_deinit(&text);
     tide__node_leave(eval, before);

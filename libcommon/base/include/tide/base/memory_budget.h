@@ -1,0 +1,142 @@
+/* The one budget of memory of a process. docs/design/memory.md has its invariants.
+ *
+ * The budget measures what the process uses, so everything counts, also what no code reports.
+ * Memory that can be taken back is known by its owner: caches register themselves, and queries
+ * reserve before they allocate. All other memory is *pinned*: heads, queues and background work.
+ * Writes are admitted by the pinned memory alone, so that no query and no cache makes them fail.
+ *
+ * Until tide_memory_budget_set() is called there is no limit. Threads: any, for all functions. */
+#ifndef TIDE_BASE_MEMORY_BUDGET_H
+#define TIDE_BASE_MEMORY_BUDGET_H
+
+#include "tide/base/list.h"
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* What happens as pinned memory grows, in percent of the write limit. */
+enum {
+    /* Items of any age are flushed, and the allocator returns its free memory every second. */
+    TIDE_MEMORY_FLUSH_PERCENT = 75,
+    /* The largest tenants of the node get no new series, and idle series are evicted. */
+    TIDE_MEMORY_LARGE_TENANTS_PERCENT = 85,
+    /* Caches shrink, and the process stops storing its own metrics. For caches, the memory of
+     * queries and of the caches themselves counts too. */
+    TIDE_MEMORY_CACHES_PERCENT = 90,
+    /* No tenant gets new series. */
+    TIDE_MEMORY_NEW_SERIES_PERCENT = 93,
+    /* All pushes of the largest tenants are rejected. Above 100, all writes are. */
+    TIDE_MEMORY_LARGE_PUSHES_PERCENT = 97,
+};
+
+/* What happens as all memory grows, in percent of the capacity. */
+enum {
+    /* The default of the write limit. */
+    TIDE_MEMORY_WRITE_LIMIT_PERCENT = 85,
+    /* The largest query is canceled. */
+    TIDE_MEMORY_LARGE_QUERIES_PERCENT = 90,
+    /* No query gets more memory. */
+    TIDE_MEMORY_QUERIES_PERCENT = 93,
+    /* No rule gets more memory, and large allocations of queries and rules fail. */
+    TIDE_MEMORY_RULES_PERCENT = 95,
+    /* The Raft logs are not applied: see tide_mem_is_available(). */
+    TIDE_MEMORY_APPLY_PERCENT = 97,
+};
+
+/* ---- The budget ---- */
+
+struct tide_memory_budget_options {
+    uint64_t capacity_bytes;    /* With more, the system may kill the process. 0: no limit. */
+    uint64_t write_limit_bytes; /* With more pinned memory, all writes are rejected. */
+    /* Returns the anonymous resident memory in bytes. It is called every few milliseconds. */
+    uint64_t (*measure)(void);
+    /* Makes the allocator return its free memory to the system. */
+    void (*purge)(void);
+};
+
+/* Sets the budget, before any consumer exists. */
+void tide_memory_budget_set(const struct tide_memory_budget_options *options);
+void tide_memory_write_limit_set(uint64_t bytes);
+/* Measures the memory, takes back what is needed, and updates the pinned memory. Call it several
+ * times a second. address_percent is how much of a limit of address space is in use, which the
+ * budget cannot measure. It has the same effects as that percentage of the write limit. */
+void tide_memory_budget_tick(uint32_t address_percent);
+
+/* In bytes. */
+struct tide_memory_stats {
+    uint64_t capacity_bytes, write_limit_bytes;
+    uint64_t resident_bytes;            /* At the last measurement. */
+    uint64_t reserved_bytes;            /* By queries and rules, now. */
+    uint64_t cache_bytes, pinned_bytes; /* At the last tick. */
+};
+
+/* Takes no lock. */
+struct tide_memory_stats tide_memory_budget_stats(void);
+
+/* ---- Caches ---- */
+
+/* Any thread that reserves memory may call these functions, with its own locks held. So they take
+ * only locks under which no other lock is taken and nothing is reserved. */
+struct tide_memory_cache {
+    uint64_t (*bytes)(void *context);
+    /* Evicts entries until at most bytes_max are left. The cache may grow again afterwards. */
+    void (*shrink)(void *context, uint64_t bytes_max);
+    void *context;
+    struct tide_list_node node; /* For the budget. */
+};
+
+/* The cache is borrowed until it is removed. No call of its functions outlasts the removal. */
+void tide_memory_cache_add(struct tide_memory_cache *cache);
+void tide_memory_cache_remove(struct tide_memory_cache *cache);
+
+/* ---- Queries and rules ---- */
+
+enum tide_memory_priority {
+    TIDE_MEMORY_QUERY, /* May be canceled to make room. */
+    TIDE_MEMORY_RULE,  /* Is never canceled, and gets memory for longer. */
+};
+
+/* The reservations of one query, from all its threads. Only the budget changes the fields. */
+struct tide_memory_consumer {
+    struct tide_list_node node;
+    _Atomic uint64_t bytes;
+    enum tide_memory_priority priority;
+    _Atomic int verdict; /* An enum tide_memory_verdict: why it was canceled. */
+    _Atomic bool *canceled;
+};
+
+enum tide_memory_verdict {
+    TIDE_MEMORY_GRANTED,
+    /* The consumer is the largest one, or would not fit even alone. It would burden another
+     * process just as much. */
+    TIDE_MEMORY_TOO_LARGE,
+    /* The process is out of memory through no fault of the consumer, which may succeed later or
+     * elsewhere. */
+    TIDE_MEMORY_EXHAUSTED,
+};
+
+/* Initializes a consumer. To cancel it, the budget sets *canceled, which a rule need not have. Both
+ * are borrowed until the end, which releases what the consumer has left. */
+void tide_memory_consumer_begin(struct tide_memory_consumer *consumer,
+                                enum tide_memory_priority priority, _Atomic bool *canceled);
+void tide_memory_consumer_end(struct tide_memory_consumer *consumer);
+
+/* Reserves memory that the caller is about to allocate. To make room, it shrinks caches and cancels
+ * larger queries, but never waits for them. A refusal changes nothing for the consumer, which may
+ * try again with less. bytes is at most 2^62. */
+enum tide_memory_verdict tide_memory_reserve(struct tide_memory_consumer *consumer, uint64_t bytes);
+void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes);
+/* Finds memory that was allocated without a reservation, and makes room if necessary. A consumer
+ * calls this often while it works. It usually costs one reading of the clock. */
+void tide_memory_poll(struct tide_memory_consumer *consumer);
+/* Returns why the budget has canceled a consumer, or TIDE_MEMORY_GRANTED if it has not. */
+enum tide_memory_verdict tide_memory_verdict(const struct tide_memory_consumer *consumer);
+
+/* Sets the consumer for which the calling thread works, or NULL, and returns the previous one. The
+ * helpers of a parallel loop inherit it. A large allocation of such a thread fails, and cancels the
+ * query, if it would take the process beyond TIDE_MEMORY_RULES_PERCENT. So code that allocates
+ * without a reservation cannot get the process killed. */
+struct tide_memory_consumer *tide_memory_work_for(struct tide_memory_consumer *consumer);
+
+#endif

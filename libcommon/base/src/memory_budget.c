@@ -1,0 +1,497 @@
+/* The budget has two sources. Reservations are early but incomplete: they precede an allocation,
+ * and only queries make them. The measured resident memory is complete but late: a page counts from
+ * its first use until the allocator returns it to the system. The memory in use is therefore
+ *
+ *     unreserved + reserved,
+ *
+ * where each measurement corrects `unreserved`, and a reservation changes `reserved` at once.
+ *
+ * A measurement cannot tell how much of the resident memory belongs to reservations. It is anything
+ * from none, if their pages are untouched, to `reserved_peak`, the most that was reserved since the
+ * allocator last returned its free pages. So the rest lies between `resident - reserved_peak` and
+ * `resident`. Writes are admitted by the lower end, since no query may make them fail. Queries are
+ * admitted by the previous estimate, moved into that range, so that an untouched reservation keeps
+ * its room however often memory is measured.
+ *
+ * If a reservation does not fit, its thread makes room: it shrinks the caches, purges the
+ * allocator, and cancels the largest queries. It does not wait for them to end, because it may hold
+ * a lock that they need. It takes its memory from the margin above the line for large queries.
+ *
+ * Code that allocates without a reservation is caught twice. A running query measures every few
+ * milliseconds, which finds steady growth. Each large allocation on its threads measures, too,
+ * because a table that doubles can cross the whole margin at once.
+ *
+ * Source: the arbitration follows Velox's SharedArbitrator, which reclaims first and then aborts
+ * the largest query; the accounts of queries follow CockroachDB's pkg/util/mon. */
+#include "tide/base/memory_budget.h"
+
+#include "mem_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+
+#include <pthread.h>
+
+/* While queries run, memory is measured this often. A thread touches some MiB in that time. */
+#define MEASURE_MS 2
+/* Near the write limit, ticks shrink the caches and purge the allocator this often. */
+#define RECLAIM_MS 1000
+/* A reservation that does not fit does so this often, unless much has been released since. */
+#define RECLAIM_URGENT_MS 50
+/* The allocator returns free pages by itself within this time. */
+#define DECAY_MS 60000
+/* Less than one part in this many of the capacity is not worth a cancellation or a purge. */
+#define SMALL_PART 128u
+
+/* The atomic fields of the budget are relaxed, because they order nothing. */
+static struct {
+    _Atomic uint64_t capacity, write_limit;
+    _Atomic uint64_t reserved, reserved_peak;
+    /* These are written under `lock`. */
+    _Atomic uint64_t resident, unreserved, cached, pinned;
+    _Atomic int64_t measured_ms;
+    uint64_t (*measure)(void); /* These two do not change while there are consumers. */
+    void (*purge)(void);
+
+    /* Guards the fields up to the blank line. It is held while room is made, so threads that want
+     * more memory wait for that. */
+    pthread_mutex_t lock;
+    struct tide_list caches;
+    uint64_t baseline; /* The estimate for queries: resident memory that was never reserved. */
+    int64_t reclaimed_ms, peak_reset_ms;
+
+    pthread_mutex_t consumers_lock; /* Guards the list. No lock is taken while it is held. */
+    struct tide_list consumers;
+} budget = {.lock = PTHREAD_MUTEX_INITIALIZER, .consumers_lock = PTHREAD_MUTEX_INITIALIZER};
+
+static _Thread_local struct tide_memory_consumer *current;
+
+static uint64_t get(const _Atomic uint64_t *value)
+{
+    return atomic_load_explicit(value, memory_order_relaxed);
+}
+
+static void set(_Atomic uint64_t *value, uint64_t to)
+{
+    atomic_store_explicit(value, to, memory_order_relaxed);
+}
+
+/* Returns a - b, or 0 if b is larger. */
+static uint64_t excess(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t of_capacity(unsigned percent)
+{
+    const uint64_t capacity = get(&budget.capacity);
+
+    return capacity == 0 ? UINT64_MAX : capacity / 100 * percent;
+}
+
+static uint64_t of_write_limit(unsigned percent)
+{
+    return get(&budget.write_limit) / 100 * percent;
+}
+
+static uint64_t small_bytes(void)
+{
+    return get(&budget.capacity) / SMALL_PART;
+}
+
+static uint64_t used_bytes(void)
+{
+    return get(&budget.unreserved) + get(&budget.reserved);
+}
+
+/* ---- Measuring ---- */
+
+static void measure_locked(void)
+{
+    const uint64_t resident = budget.measure();
+    const uint64_t reserved = get(&budget.reserved);
+
+    budget.baseline = larger(budget.baseline, excess(resident, get(&budget.reserved_peak)));
+    if (budget.baseline > resident)
+        budget.baseline = resident;
+    set(&budget.resident, resident);
+    /* Freed pages that the allocator still has are in use, too, until it is purged. */
+    set(&budget.unreserved, larger(budget.baseline, excess(resident, reserved)));
+    atomic_store_explicit(&budget.measured_ms, tide_clock_mono_ms(), memory_order_relaxed);
+}
+
+static bool is_measurement_due(void)
+{
+    const int64_t measured_ms = atomic_load_explicit(&budget.measured_ms, memory_order_relaxed);
+
+    return get(&budget.capacity) != 0 && tide_clock_mono_ms() - measured_ms >= MEASURE_MS;
+}
+
+static void reset_peak_locked(void)
+{
+    set(&budget.reserved_peak, get(&budget.reserved));
+    budget.peak_reset_ms = tide_clock_mono_ms();
+}
+
+/* ---- Caches and the allocator ---- */
+
+static struct tide_memory_cache *cache_of(struct tide_list_node *node)
+{
+    return TIDE_CONTAINER_OF(node, struct tide_memory_cache, node);
+}
+
+static uint64_t cached_bytes_locked(void)
+{
+    uint64_t bytes = 0;
+
+    for (struct tide_list_node *node = budget.caches.first; node != NULL; node = node->next)
+        bytes += cache_of(node)->bytes(cache_of(node)->context);
+    return bytes;
+}
+
+/* Frees `wanted` bytes if the caches have as many. Each gives the same fraction of its size. */
+static void shrink_caches_locked(uint64_t wanted)
+{
+    const uint64_t all = cached_bytes_locked();
+    const double kept = all == 0 ? 0 : (double)excess(all, wanted) / (double)all;
+
+    for (struct tide_list_node *node = budget.caches.first; node != NULL; node = node->next) {
+        const struct tide_memory_cache *cache = cache_of(node);
+
+        cache->shrink(cache->context, (uint64_t)((double)cache->bytes(cache->context) * kept));
+    }
+}
+
+static void purge_locked(void)
+{
+    const uint64_t before = budget.measure();
+    const uint64_t released = excess(get(&budget.reserved_peak), get(&budget.reserved));
+    uint64_t purged;
+
+    reset_peak_locked(); /* First, because what is released during the purge may stay resident. */
+    budget.purge();
+    purged = excess(before, budget.measure());
+    budget.baseline = excess(budget.baseline, excess(purged, released));
+    measure_locked();
+}
+
+/* Takes back memory that nobody needs, until `bytes` more fit below `line`. */
+static void reclaim_locked(uint64_t bytes, uint64_t line)
+{
+    purge_locked();
+    if (used_bytes() + bytes > line && cached_bytes_locked() > 0) {
+        /* Some more, so that the next reservation does not have to come here again. */
+        shrink_caches_locked(excess(used_bytes() + bytes, line) + small_bytes());
+        purge_locked();
+    }
+    budget.reclaimed_ms = tide_clock_mono_ms();
+}
+
+void tide_memory_cache_add(struct tide_memory_cache *cache)
+{
+    pthread_mutex_lock(&budget.lock);
+    tide_list_push_back(&budget.caches, &cache->node);
+    pthread_mutex_unlock(&budget.lock);
+}
+
+void tide_memory_cache_remove(struct tide_memory_cache *cache)
+{
+    pthread_mutex_lock(&budget.lock);
+    tide_list_remove(&budget.caches, &cache->node);
+    pthread_mutex_unlock(&budget.lock);
+}
+
+/* ---- Canceling queries ---- */
+
+enum tide_memory_verdict tide_memory_verdict(const struct tide_memory_consumer *consumer)
+{
+    return (enum tide_memory_verdict)atomic_load(&consumer->verdict);
+}
+
+static bool is_canceled(const struct tide_memory_consumer *consumer)
+{
+    return tide_memory_verdict(consumer) != TIDE_MEMORY_GRANTED;
+}
+
+static void cancel(struct tide_memory_consumer *consumer, enum tide_memory_verdict verdict)
+{
+    TIDE_ASSERT(consumer->priority == TIDE_MEMORY_QUERY);
+    /* In this order, so that a thread that sees the cancellation also finds its reason. */
+    atomic_store(&consumer->verdict, (int)verdict);
+    atomic_store(consumer->canceled, true);
+}
+
+/* Returns the largest query that is worth canceling, or NULL. The requester counts with `bytes`
+ * more. Sets *leaving to the memory of those that have been canceled already. */
+static struct tide_memory_consumer *find_largest(const struct tide_memory_consumer *requester,
+                                                 uint64_t bytes, uint64_t *leaving)
+{
+    struct tide_memory_consumer *largest = NULL;
+    uint64_t largest_bytes = small_bytes();
+
+    *leaving = 0;
+    for (struct tide_list_node *node = budget.consumers.first; node != NULL; node = node->next) {
+        struct tide_memory_consumer *consumer =
+            TIDE_CONTAINER_OF(node, struct tide_memory_consumer, node);
+        const uint64_t size = get(&consumer->bytes) + (consumer == requester ? bytes : 0);
+
+        if (is_canceled(consumer)) {
+            *leaving += get(&consumer->bytes);
+        } else if (consumer->priority == TIDE_MEMORY_QUERY && size > largest_bytes) {
+            largest = consumer;
+            largest_bytes = size;
+        }
+    }
+    return largest;
+}
+
+/* Cancels the largest queries until `bytes` more will fit once they have ended. Returns false if it
+ * is the turn of the requester, which may be NULL. That one is not canceled, since it may be able
+ * to do with less. */
+static bool cancel_largest_locked(const struct tide_memory_consumer *requester, uint64_t bytes)
+{
+    const uint64_t line = of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT);
+    bool is_spared = true;
+
+    pthread_mutex_lock(&budget.consumers_lock);
+    while (is_spared) {
+        uint64_t leaving;
+        struct tide_memory_consumer *largest = find_largest(requester, bytes, &leaving);
+
+        if (largest == NULL || excess(used_bytes() + bytes, leaving) <= line)
+            break;
+        if (largest == requester)
+            is_spared = false;
+        else
+            cancel(largest, TIDE_MEMORY_TOO_LARGE);
+    }
+    pthread_mutex_unlock(&budget.consumers_lock);
+    return is_spared;
+}
+
+/* ---- Reservations ---- */
+
+/* Returns the memory in use up to which a consumer can get more. */
+static uint64_t last_line(const struct tide_memory_consumer *consumer)
+{
+    return of_capacity(consumer->priority == TIDE_MEMORY_RULE ? TIDE_MEMORY_RULES_PERCENT
+                                                              : TIDE_MEMORY_QUERIES_PERCENT);
+}
+
+/* Reserves `bytes` if the memory in use stays within `line`. */
+static bool try_reserve(struct tide_memory_consumer *consumer, uint64_t bytes, uint64_t line)
+{
+    const uint64_t room = excess(line, get(&budget.unreserved));
+    uint64_t before = get(&budget.reserved), peak = get(&budget.reserved_peak);
+
+    do {
+        if (bytes > excess(room, before))
+            return false;
+    } while (!atomic_compare_exchange_weak_explicit(&budget.reserved, &before, before + bytes,
+                                                    memory_order_relaxed, memory_order_relaxed));
+    while (peak < before + bytes &&
+           !atomic_compare_exchange_weak_explicit(&budget.reserved_peak, &peak, before + bytes,
+                                                  memory_order_relaxed, memory_order_relaxed)) {
+    }
+    atomic_fetch_add_explicit(&consumer->bytes, bytes, memory_order_relaxed);
+    return true;
+}
+
+/* Reclaims memory for a query, unless that was just done and would free little. */
+static void reclaim_urgently_locked(uint64_t bytes)
+{
+    const uint64_t line = of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT);
+    const uint64_t released = excess(get(&budget.reserved_peak), get(&budget.reserved));
+
+    if (used_bytes() + bytes > line &&
+        (released + cached_bytes_locked() > small_bytes() ||
+         tide_clock_mono_ms() - budget.reclaimed_ms >= RECLAIM_URGENT_MS))
+        reclaim_locked(bytes, line);
+}
+
+/* Returns whether a consumer would not fit with `bytes` more even if it were the only one. */
+static bool never_fits_locked(const struct tide_memory_consumer *consumer, uint64_t bytes)
+{
+    const uint64_t size = get(&consumer->bytes) + bytes;
+    const uint64_t pinned = excess(budget.baseline, cached_bytes_locked());
+
+    return size > small_bytes() && pinned + size > last_line(consumer);
+}
+
+static enum tide_memory_verdict arbitrate_locked(struct tide_memory_consumer *consumer,
+                                                 uint64_t bytes)
+{
+    /* No cache is emptied for a request that exceeds the whole process. */
+    if (bytes > last_line(consumer))
+        return TIDE_MEMORY_TOO_LARGE;
+    reclaim_urgently_locked(bytes);
+    if (never_fits_locked(consumer, bytes) || !cancel_largest_locked(consumer, bytes))
+        return TIDE_MEMORY_TOO_LARGE;
+    return try_reserve(consumer, bytes, last_line(consumer)) ? TIDE_MEMORY_GRANTED
+                                                             : TIDE_MEMORY_EXHAUSTED;
+}
+
+enum tide_memory_verdict tide_memory_reserve(struct tide_memory_consumer *consumer, uint64_t bytes)
+{
+    enum tide_memory_verdict verdict;
+
+    tide_memory_poll(consumer);
+    verdict = tide_memory_verdict(consumer);
+    if (verdict != TIDE_MEMORY_GRANTED || bytes == 0 ||
+        try_reserve(consumer, bytes, of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT)))
+        return verdict;
+    if (get(&budget.capacity) == 0)
+        return TIDE_MEMORY_TOO_LARGE; /* The sum would overflow. */
+    pthread_mutex_lock(&budget.lock);
+    verdict = arbitrate_locked(consumer, bytes);
+    pthread_mutex_unlock(&budget.lock);
+    return verdict;
+}
+
+void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes)
+{
+    const uint64_t held = atomic_fetch_sub_explicit(&consumer->bytes, bytes, memory_order_relaxed);
+
+    TIDE_ASSERT(held >= bytes);
+    atomic_fetch_sub_explicit(&budget.reserved, bytes, memory_order_relaxed);
+}
+
+/* Makes room if memory has grown without reservations. */
+static void enforce_locked(void)
+{
+    if (used_bytes() <= of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT))
+        return;
+    reclaim_urgently_locked(0);
+    (void)cancel_largest_locked(NULL, 0);
+}
+
+void tide_memory_poll(struct tide_memory_consumer *consumer)
+{
+    if (!is_measurement_due())
+        return;
+    pthread_mutex_lock(&budget.lock);
+    if (is_measurement_due()) { /* Another thread may have measured meanwhile. */
+        measure_locked();
+        enforce_locked();
+    }
+    /* The process is about to be killed. Whatever this query has reserved, it is running, and so
+     * may be the one that allocates. */
+    if (consumer->priority == TIDE_MEMORY_QUERY && !is_canceled(consumer) &&
+        used_bytes() > of_capacity(TIDE_MEMORY_RULES_PERCENT))
+        cancel(consumer, TIDE_MEMORY_EXHAUSTED);
+    pthread_mutex_unlock(&budget.lock);
+}
+
+void tide_memory_consumer_begin(struct tide_memory_consumer *consumer,
+                                enum tide_memory_priority priority, _Atomic bool *canceled)
+{
+    TIDE_ASSERT(canceled != NULL || priority == TIDE_MEMORY_RULE);
+    *consumer = (struct tide_memory_consumer){.priority = priority, .canceled = canceled};
+    pthread_mutex_lock(&budget.consumers_lock);
+    tide_list_push_back(&budget.consumers, &consumer->node);
+    pthread_mutex_unlock(&budget.consumers_lock);
+}
+
+void tide_memory_consumer_end(struct tide_memory_consumer *consumer)
+{
+    tide_memory_release(consumer, get(&consumer->bytes));
+    pthread_mutex_lock(&budget.consumers_lock);
+    tide_list_remove(&budget.consumers, &consumer->node);
+    pthread_mutex_unlock(&budget.consumers_lock);
+}
+
+/* ---- Allocations ---- */
+
+struct tide_memory_consumer *tide_memory_work_for(struct tide_memory_consumer *consumer)
+{
+    struct tide_memory_consumer *before = current;
+
+    current = consumer;
+    return before;
+}
+
+struct tide_memory_consumer *tide__memory_consumer(void)
+{
+    return current;
+}
+
+/* Caches are not shrunk here, because the caller may be one of them, and hold its lock. */
+bool tide__memory_budget_allows(size_t bytes)
+{
+    const uint64_t line = of_capacity(TIDE_MEMORY_RULES_PERCENT);
+
+    if (current == NULL || get(&budget.capacity) == 0 || bytes <= excess(line, budget.measure()))
+        return true;
+    budget.purge();
+    if (bytes <= excess(line, budget.measure()))
+        return true;
+    if (current->priority == TIDE_MEMORY_QUERY && !is_canceled(current))
+        cancel(current, bytes > excess(small_bytes(), get(&current->bytes))
+                            ? TIDE_MEMORY_TOO_LARGE
+                            : TIDE_MEMORY_EXHAUSTED);
+    return false;
+}
+
+/* ---- The budget ---- */
+
+void tide_memory_budget_set(const struct tide_memory_budget_options *options)
+{
+    pthread_mutex_lock(&budget.lock);
+    TIDE_ASSERT(get(&budget.reserved) == 0);
+    budget.measure = options->measure;
+    budget.purge = options->purge;
+    budget.baseline = 0;
+    budget.reclaimed_ms = tide_clock_mono_ms() - RECLAIM_MS;
+    reset_peak_locked();
+    set(&budget.unreserved, 0);
+    set(&budget.write_limit, options->write_limit_bytes);
+    set(&budget.capacity, options->capacity_bytes);
+    if (options->capacity_bytes != 0)
+        measure_locked();
+    pthread_mutex_unlock(&budget.lock);
+}
+
+void tide_memory_write_limit_set(uint64_t bytes)
+{
+    set(&budget.write_limit, bytes);
+}
+
+void tide_memory_budget_tick(uint32_t address_percent)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    const uint64_t caches_line = address_percent >= TIDE_MEMORY_CACHES_PERCENT
+                                     ? 0
+                                     : of_write_limit(TIDE_MEMORY_CACHES_PERCENT);
+    uint64_t reclaimable;
+    bool is_near;
+
+    pthread_mutex_lock(&budget.lock);
+    TIDE_ASSERT(get(&budget.capacity) != 0);
+    if (now_ms - budget.peak_reset_ms >= DECAY_MS)
+        reset_peak_locked();
+    measure_locked();
+    is_near = address_percent >= TIDE_MEMORY_FLUSH_PERCENT ||
+              get(&budget.resident) >= of_write_limit(TIDE_MEMORY_FLUSH_PERCENT);
+    if (is_near && now_ms - budget.reclaimed_ms >= RECLAIM_MS)
+        reclaim_locked(0, caches_line);
+    enforce_locked();
+    set(&budget.cached, cached_bytes_locked());
+    reclaimable = get(&budget.reserved_peak) + get(&budget.cached);
+    set(&budget.pinned, excess(get(&budget.resident), reclaimable));
+    pthread_mutex_unlock(&budget.lock);
+}
+
+struct tide_memory_stats tide_memory_budget_stats(void)
+{
+    return (struct tide_memory_stats){.capacity_bytes = get(&budget.capacity),
+                                      .write_limit_bytes = get(&budget.write_limit),
+                                      .resident_bytes = get(&budget.resident),
+                                      .reserved_bytes = get(&budget.reserved),
+                                      .cache_bytes = get(&budget.cached),
+                                      .pinned_bytes = get(&budget.pinned)};
+}
