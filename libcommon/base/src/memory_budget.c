@@ -472,8 +472,13 @@ void tide_memory_budget_tick(uint32_t address_percent)
 
     pthread_mutex_lock(&budget.lock);
     TIDE_ASSERT(get(&budget.capacity) != 0);
-    if (now_ms - budget.peak_reset_ms >= DECAY_MS)
-        reset_peak_locked();
+    if (now_ms - budget.peak_reset_ms >= DECAY_MS) {
+        /* Free pages that a large query has just left would otherwise count as never reserved. */
+        if (excess(get(&budget.reserved_peak), get(&budget.reserved)) > small_bytes())
+            purge_locked();
+        else
+            reset_peak_locked();
+    }
     measure_locked();
     is_near = address_percent >= TIDE_MEMORY_FLUSH_PERCENT ||
               get(&budget.resident) >= of_write_limit(TIDE_MEMORY_FLUSH_PERCENT);

@@ -19,7 +19,8 @@ struct tail {
     struct tide_querier *querier;
     struct share *share; /* NULL until the tail counts towards the tenant's limit. */
     struct tide_logs_tail *entries;
-    struct tide_query_limits limits; /* Only the tenant's budget. */
+    struct tide_query_limits limits; /* Only the tenant's budget, and the consumer. */
+    struct tide_memory_consumer consumer;
     struct tide_query_memory memory; /* For what `entries` keeps, and the last message. */
     struct tide_buf tenant;
     int64_t pause_ms;
@@ -33,6 +34,7 @@ static void tail_free(void *state)
 
     if (tail->share != NULL) {
         tide_query_memory_deinit(&tail->memory);
+        tide_memory_consumer_end(&tail->consumer);
         tide__share_remove_tail(tail->querier, tail->share);
         tide_metric_add(&tails, -1);
     }
@@ -53,6 +55,8 @@ static enum tide_err count_tail(struct call *call, struct tail *tail)
     tail->share = call->share;
     tail->memory.limits = &tail->limits;
     tail->limits.budget = tide__share_budget(call->share);
+    tide_memory_consumer_begin(&tail->consumer, TIDE_MEMORY_QUERY, &tail->limits.canceled);
+    tail->limits.consumer = &tail->consumer;
     tide_metric_add(&tails, 1);
     return TIDE_OK;
 }
@@ -96,6 +100,9 @@ static enum tide_err charge(struct tail *tail, const struct tide_buf *message,
     if (tide_query_memory_hold(&tail->memory, tide_logs_tail_bytes(tail->entries) +
                                                   MESSAGE_COPIES * message->len) == TIDE_OK)
         return TIDE_OK;
+    if (atomic_load(&tail->limits.refused_verdict) != TIDE_MEMORY_GRANTED)
+        return tide_diag_err(diag, TIDE_ERR_LIMIT,
+                             "the querier has too little memory for the tail");
     return tide_diag_err(
         diag, TIDE_ERR_LIMIT,
         "the queries and tails of this tenant need too much memory (query.max_total_memory)");
