@@ -22,6 +22,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
+#include "tide/object/migration.h"
 
 #include <stdio.h>
 
@@ -255,8 +256,10 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
                          const struct history_changes *changes, struct tide_slice description)
 {
     struct manifest_writer *writer = comparison->writer;
-    const struct last_manifest last = {
-        .id = id, .writer_age_ms = writer->age_ms, .catalog_index = changes->catalog_index};
+    const struct last_manifest last = {.id = id,
+                                       .writer_age_ms = writer->age_ms,
+                                       .catalog_index = changes->catalog_index,
+                                       .term = term_of(writer)};
     History__Manifest manifest;
     History__ManifestId id_message, adopted = HISTORY__MANIFEST_ID__INIT;
     History__LastManifest item;
@@ -266,7 +269,6 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
 
     TIDE_ASSERT(writer->age_ms > 0); /* In the log, 0 stands for an adopted manifest. */
     tide__last_manifest_to_message(writer->tier, &last, &item, &id_message);
-    item.term = term_of(writer);
     adopted.number = writer->adopted.number;
     adopted.chain = writer->adopted.chain;
     history__manifest__init(&manifest);
@@ -402,6 +404,19 @@ enum conflict_resolution tide__conflict_resolve(const struct writer_conflict *co
                                                                       : CONFLICT_YIELD;
 }
 
+/* Returns the age with which a writer meets another copy. The age of a new leader is limited by its
+ * own uptime, which must not make a running original yield to its clone. So it has at least the age
+ * that its predecessor has logged. The time since then does not count: a clone would gain it, too,
+ * while it was halted or had no leader. */
+static int64_t conflict_age_ms(const struct comparison *comparison)
+{
+    const struct manifest_writer *writer = comparison->writer;
+
+    if (writer->last.number > 0 || comparison->witnessed_ms == 0)
+        return writer->age_ms;
+    return tide_max_i64(writer->age_ms, comparison->known.writer_age_ms);
+}
+
 static enum tide_err resolve_conflict(const struct comparison *comparison,
                                       enum conflict_resolution *out)
 {
@@ -413,7 +428,7 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
                                                       arena, &foreign, comparison->diag);
 
     if (err == TIDE_OK) {
-        /* A replica that has seen the shard write manifests continues that work as its leader.
+        /* A replica that has followed a writer of manifests continues that work as the leader.
          * Otherwise a change of leaders would make a running original adopt those of its clone. */
         const bool has_started = atomic_load(&comparison->writer->role) == WRITER_UNKNOWN &&
                                  comparison->witnessed_ms == 0;
@@ -423,7 +438,7 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
                             foreign->adopted->number == comparison->known.id.number &&
                             foreign->adopted->chain == comparison->known.id.chain &&
                             comparison->known.id.number > 0,
-            .age_ms = comparison->writer->age_ms,
+            .age_ms = conflict_age_ms(comparison),
             .foreign_age_ms = foreign->writer_age_ms};
 
         *out = tide__conflict_resolve(&conflict);
@@ -644,6 +659,8 @@ static struct comparison comparison_of(struct manifest_writer *writer, struct ti
 enum tide_err tide__writer_step(struct manifest_writer *writer, const struct writer_step *step,
                                 struct tide_diag *diag)
 {
+    struct tide_objects *objects = writer->ingester->options.objects;
+    const uint64_t generation = tide_objects_generation(objects);
     struct comparison comparison = comparison_of(writer, diag);
     enum tide_err err =
         comparison.store == NULL ? TIDE_ERR_CONFLICT : comparison_begin(&comparison);
@@ -655,6 +672,9 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
         err = step_with(&comparison, step);
     tide__state_unref(comparison.state);
     tide_mem_free(comparison.manifests.list);
+    /* A migration has begun during the step. The peer store, for one, refuses manifests. */
+    if (err == TIDE_ERR_INVALID && generation != tide_objects_generation(objects))
+        return TIDE_ERR_CONFLICT;
     return err;
 }
 

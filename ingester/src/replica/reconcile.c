@@ -204,9 +204,10 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
     struct replicas *replicas = ingester->replicas;
     const bool led = atomic_load_explicit(&shard->leads, memory_order_relaxed);
 
-    (void)leader;
     if (shard->is_discarded)
         return;
+    if (leader != shard->replica)
+        tide__manifests_witness(shard);
     if (leads == led &&
         (!leads || term == atomic_load_explicit(&shard->term, memory_order_relaxed)))
         return;

@@ -323,8 +323,10 @@ static void install_lower(void *context, uint64_t applied)
     struct halves *halves = context;
 
     (void)applied;
-    if (halves->shard->state == halves->whole)
-        tide__shard_state_set(halves->shard, tide__state_ref(halves->lower));
+    if (halves->shard->state != halves->whole)
+        return;
+    tide__shard_state_set(halves->shard, tide__state_ref(halves->lower));
+    tide__manifests_witness(halves->shard);
 }
 
 static void pass_upper(const struct halves *halves)

@@ -275,6 +275,7 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
         return err;
     TIDE_ASSERT(state->next_index == index + 1); /* The log continues after the checkpoint. */
     tide__shard_state_set(shard, state);
+    tide__manifests_witness(shard);
     pthread_mutex_lock(&shard->files_lock);
     shard->leftovers = shard->leftovers || shard->unsure || shard->checkpoint_index != 0;
     shard->unsure = false;

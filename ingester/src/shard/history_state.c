@@ -22,6 +22,7 @@ void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *
     out->writer_age_ms = last->writer_age_ms;
     out->catalog_index = last->catalog_index;
     out->log_index = last->log_index;
+    out->term = last->term;
 }
 
 static bool is_valid(const History__LastManifest *message)
@@ -37,24 +38,41 @@ static void last_manifest_set(struct shard_state *state, const History__LastMani
         (struct last_manifest){.id = {message->id->number, message->id->chain},
                                .writer_age_ms = message->writer_age_ms,
                                .catalog_index = message->catalog_index,
-                               .log_index = message->log_index};
+                               .log_index = message->log_index,
+                               .term = message->term};
 }
 
-/* ---- Items ---- */
+/* ---- Running leaders ---- */
 
-/* Returns whether an item is from the present leader. That leader runs, and has compared the shard
- * with the store, so this replica is not part of a copy that was rolled back and has yet to adopt.
- * Items that are replayed after a start are of a term whose leader is gone. */
-static bool is_from_running_leader(const struct tide_shard *shard,
-                                   const History__LastManifest *message)
+/* Returns whether a manifest was logged by the present leader. That leader runs, and has compared
+ * the shard with the store, so this replica is not part of a copy that was rolled back and has yet
+ * to adopt. In such a copy, all manifests in the log are of terms whose leaders are gone. */
+static bool is_from_running_leader(const struct tide_shard *shard, enum tier tier)
 {
     struct tide_raft_group_stats stats;
 
     if (shard->group == NULL)
         return false;
     tide_raft_group_stats(shard->group, &stats);
-    return stats.leader != 0 && stats.term == message->term;
+    return stats.leader != 0 && stats.term == shard->state->manifests[tier].term;
 }
+
+/* A shard that does not change logs one manifest a day. So a replica that has started from a
+ * checkpoint, or has replayed its log before it knew the leader, cannot wait for the next one. */
+void tide__manifests_witness(struct tide_shard *shard)
+{
+    struct shard_state *state = shard->state;
+
+    for (enum tier tier = 0; tier < TIERS; tier++) {
+        if (state->witnessed_ms[tier] != 0 || !is_from_running_leader(shard, tier))
+            continue;
+        pthread_rwlock_wrlock(&state->lock);
+        state->witnessed_ms[tier] = tide_clock_mono_ms();
+        pthread_rwlock_unlock(&state->lock);
+    }
+}
+
+/* ---- Items ---- */
 
 enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index,
                                         const History__LastManifest *message,
@@ -75,7 +93,7 @@ enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index
         tide__uploads_doubt(&state->uploads);
     last_manifest_set(state, message);
     state->manifests[message->tier].log_index = index;
-    if (is_from_running_leader(shard, message))
+    if (is_from_running_leader(shard, message->tier))
         state->witnessed_ms[message->tier] = tide_clock_mono_ms();
     pthread_rwlock_unlock(&state->lock);
     return TIDE_OK;

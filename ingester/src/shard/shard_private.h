@@ -67,7 +67,7 @@ struct grace {
 struct last_manifest {
     struct tide_manifest_id id;
     int64_t writer_age_ms;
-    uint64_t catalog_index, log_index;
+    uint64_t catalog_index, log_index, term;
 };
 
 /* The time within which an upload is published. Its writer gives up after half of that. */
@@ -119,8 +119,8 @@ struct shard_state {
     struct catalog blocks, marked;
     struct uploads uploads;
     struct last_manifest manifests[TIERS];
-    /* When this replica last saw a running leader log a manifest, by tide_clock_mono_ms(); 0 if it
-     * has not. It is not replicated. */
+    /* When this replica last learned that a running leader had logged a manifest, by
+     * tide_clock_mono_ms(); 0 if it has not. It is not replicated. */
     int64_t witnessed_ms[TIERS];
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
@@ -874,6 +874,9 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_last_manifest(struct tide_shard *sha
                                                           enum tide_err *outcome);
 TIDE_CHECK_RESULT enum tide_err tide__apply_edit(struct tide_shard *shard,
                                                  const History__Edit *edit, enum tide_err *outcome);
+/* Sets witnessed_ms if the last manifest is from the present leader, though this replica has not
+ * seen it logged. The applier calls it when it has a new state, or has heard of a leader. */
+void tide__manifests_witness(struct tide_shard *shard);
 /* Appends a message history.State. For the applier. */
 void tide__history_state_write(const struct shard_state *state, struct tide_buf *out);
 /* Reads it into a state that has its catalog already. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY.
