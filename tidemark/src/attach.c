@@ -71,10 +71,16 @@ static enum tide_err describe(const struct tide_config *config, struct tide_stor
     if (err == TIDE_END && config->blocks_read_only)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "blocks.read_only: the object store has no manifests to follow");
+    if (err == TIDE_END && config->blocks_require_history)
+        return tide_diag_err(
+            diag, TIDE_ERR_NOT_FOUND,
+            "blocks.require_history: the object store has no manifests to attach to");
     /* Writes need no store. If it does have an owner, it will be refused, and nothing is harmed. */
-    if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_IO) && !config->blocks_read_only) {
+    if ((err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_IO) && !config->blocks_read_only &&
+        !config->blocks_require_history) {
         tide_log(TIDE_LOG_WARN, "tidemark",
-                 "cannot read the object store; starting a new installation instead of attaching",
+                 "cannot read the object store; starting a new installation instead of attaching "
+                 "(blocks.require_history prevents this)",
                  "error=%s", why.text);
         return TIDE_END;
     }
@@ -158,6 +164,11 @@ enum tide_err attach_describe(const struct tide_config *config, struct tide_stor
 {
     enum tide_err err = describe(config, out, diag);
 
+    /* The seed tries again after these errors, and does not log them. */
+    if (err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_TIMEOUT)
+        tide_log(TIDE_LOG_WARN, "tidemark",
+                 "the cluster does not start until the object store responds; will retry",
+                 "error=%s", diag->text);
     if (err != TIDE_OK)
         return err;
     err = merge_settings(config, &out->cluster_settings, diag);

@@ -584,6 +584,10 @@ static const struct config_key keys[] = {
      .help = "[Follows another installation](disaster-recovery.md#read-only) that writes to "
              "`blocks.store` and `tiering.store`, and changes nothing there.",
      .default_help = "`false`"},
+    {"blocks.require_history", CONFIG_BOOL, AT(blocks_require_history), NULL, 0,
+     .help = "A first start fails unless it can [attach](disaster-recovery.md#attaching) to "
+             "`blocks.store` or `tiering.store`, instead of beginning a new installation.",
+     .default_help = "`false`"},
     {"blocks.backup", CONFIG_STRING, AT(blocks_backup), NULL, 0,
      .help = "With `blocks.read_only` and backups in `blocks.store`: the "
              "[backup to serve](backup.md#serving-a-backup), as `tidemark restore --list` names it.",

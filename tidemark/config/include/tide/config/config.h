@@ -121,6 +121,7 @@ struct tide_config {
     uint32_t blocks_compaction_concurrency;
     bool blocks_downsample;
     bool blocks_read_only;
+    bool blocks_require_history;
     bool blocks_disk_cache_is_default; /* Derived: the next key is not given. */
     uint64_t blocks_disk_cache_bytes_max;
     struct tide_objects_options s3; /* Without its url. */
