@@ -411,7 +411,7 @@ static void test_gc__an_upload_is_either_published_or_deleted(void **state)
     assert_int_equal(publish(&late), TIDE_ERR_CONFLICT);
 
     /* Repetitions, after lost responses. The writer of `early` must not discard its object. */
-    assert_int_equal(tide__history_announce(store.ingester, 0, late.upload, HOUR_MS), TIDE_OK);
+    assert_int_equal(tide__history_announce(store.ingester, 0, late.upload, 0), TIDE_OK);
     assert_int_equal(publish(&late), TIDE_ERR_CONFLICT);
     assert_int_equal(publish(&early), TIDE_OK);
     erase(&early.name);
@@ -490,6 +490,23 @@ static void test_gc__the_oldest_uploads_are_forgotten_and_cannot_be_published(vo
     tide__uploads_deinit(&uploads);
 }
 
+static void test_gc__expired_uploads_make_room_before_a_running_one(void **state)
+{
+    struct uploads uploads = {.count = 0};
+
+    (void)state;
+    for (uint64_t id = 1; id <= TIDE__UPLOADS_MAX + 1; id++) {
+        const struct upload upload = {.id = id, .left_ms = id == 1 ? HOUR_MS : 1};
+
+        assert_int_equal(tide__uploads_add(&uploads, upload), TIDE_OK);
+        tide__uploads_advance(&uploads, 1);
+    }
+    assert_true(tide__uploads_may_publish(&uploads, 1));
+    assert_int_equal(tide__uploads_state(&uploads, 2), UPLOAD_UNKNOWN);
+    assert_int_equal(tide__uploads_state(&uploads, 3), UPLOAD_ABANDONED);
+    tide__uploads_deinit(&uploads);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(test_gc__##name, setup, teardown)
 
 int main(void)
@@ -503,6 +520,7 @@ int main(void)
         TEST(an_upload_is_either_published_or_deleted),
         TEST(an_upload_that_another_copy_may_have_published_stays),
         cmocka_unit_test(test_gc__the_oldest_uploads_are_forgotten_and_cannot_be_published),
+        cmocka_unit_test(test_gc__expired_uploads_make_room_before_a_running_one),
     };
 
     test_thread = pthread_self();

@@ -50,6 +50,17 @@ static void test_lifecycle__the_last_copy_of_a_needed_block_stays(void **state)
     }
 }
 
+static void test_lifecycle__the_last_copy_of_an_unlisted_block_goes_only_on_request(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < COMBINATIONS; i++) {
+        const struct block_facts facts = combination(i);
+
+        if (facts.status == BLOCK_UNLISTED && !facts.is_requested && !is_spare(&facts))
+            assert_int_equal(tide__block_decide(&facts), BLOCK_KEEP);
+    }
+}
+
 static void test_lifecycle__a_store_in_use_loses_exactly_what_is_released(void **state)
 {
     (void)state;
@@ -76,7 +87,8 @@ static void test_lifecycle__spare_copies_and_retired_places_do_not_leak(void **s
     (void)state;
     for (unsigned i = 0; i < COMBINATIONS; i++) {
         const struct block_facts facts = combination(i);
-        const bool is_left_over = facts.place == PLACE_RETIRED && !may_be_needed(&facts);
+        const bool is_left_over = facts.place == PLACE_RETIRED && !may_be_needed(&facts) &&
+                                  facts.status != BLOCK_UNLISTED;
 
         if (!facts.is_missing && (is_spare(&facts) || is_left_over))
             assert_int_equal(tide__block_decide(&facts), BLOCK_DELETE);
@@ -126,6 +138,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lifecycle__the_last_copy_of_a_needed_block_stays),
+        cmocka_unit_test(test_lifecycle__the_last_copy_of_an_unlisted_block_goes_only_on_request),
         cmocka_unit_test(test_lifecycle__a_store_in_use_loses_exactly_what_is_released),
         cmocka_unit_test(test_lifecycle__spare_copies_and_retired_places_do_not_leak),
         cmocka_unit_test(test_lifecycle__homes_get_exactly_the_live_and_restorable_blocks),

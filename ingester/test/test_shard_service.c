@@ -162,6 +162,34 @@ static void test_shard_service__are_shared_out_among_compactors(void **state)
     assert_false(tide_shard_service_lacks_compactor(service));
 }
 
+static bool may_publish(uint64_t upload)
+{
+    struct shard_state *shard = store.ingester->shards[0]->state;
+    bool may;
+
+    pthread_rwlock_rdlock(&shard->lock);
+    may = tide__uploads_may_publish(&shard->uploads, upload);
+    pthread_rwlock_unlock(&shard->lock);
+    return may;
+}
+
+static void test_shard_service__a_large_upload_gets_more_time(void **state)
+{
+    Shard__Request request;
+
+    (void)state;
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD;
+    for (request.upload = 1; request.upload <= 2; request.upload++) {
+        request.upload_bytes = request.upload == 1 ? 1000 : UINT64_C(1) << 30;
+        assert_int_equal(tide_shard_call_node(view, NODE, &request, 60000, NULL, NULL, NULL),
+                         TIDE_OK);
+    }
+    store_pass(&store, 2 * TIDE__UPLOAD_MS);
+    assert_false(may_publish(1));
+    assert_true(may_publish(2));
+}
+
 static void test_shard_service__refuse_what_they_cannot_answer(void **state)
 {
     struct tide_diag diag = {{0}};
@@ -203,6 +231,7 @@ int main(void)
         cmocka_unit_test(test_shard_service__digests_of_replicas_are_compared),
         cmocka_unit_test(test_shard_service__deletions_reach_the_catalog),
         cmocka_unit_test(test_shard_service__are_shared_out_among_compactors),
+        cmocka_unit_test(test_shard_service__a_large_upload_gets_more_time),
         cmocka_unit_test(test_shard_service__refuse_what_they_cannot_answer),
         cmocka_unit_test(
             test_shard_service__without_a_leader_are_not_waited_for_until_the_deadline),

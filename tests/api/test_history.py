@@ -15,7 +15,7 @@ from history import command, manifests
 from moving import hours_pass
 from tidemark import Tidemark
 from tiers import ALL, COUNT, OLD_MS, admin, counts, flush, names, write
-from waiting import wait_until
+from waiting import TIMEOUT_S, wait_until
 
 QUIET = "self_scrape: {interval: 0s}\n" + tiers.SETTINGS
 
@@ -34,7 +34,8 @@ class History(unittest.TestCase):
         self.clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
 
     def folder(self):
-        return self.enterContext(tempfile.TemporaryDirectory())
+        """Returns a directory that outlives the processes of the test, which may still write to it."""
+        return self.enterClassContext(tempfile.TemporaryDirectory())
 
     def start(self, text=None, **options):
         tide = Tidemark(config=text or config(self.store), env=self.clock.env, **options)
@@ -81,6 +82,19 @@ class History(unittest.TestCase):
         third = self.start()
         history.check(third)
         self.assertEqual(counts(third, OLD_MS + 5000), ALL)
+
+    def test_a_required_history_is_not_replaced_by_a_new_installation(self):
+        first = self.start()
+        history.fill(first)
+        first.kill()
+        data_dir, unreadable = self.folder(), self.folder() + "/loop"
+        os.symlink(unreadable, unreadable)
+        for store, error in (self.folder(), "has no manifests"), (unreadable, "cannot attach"):
+            with contextlib.closing(Tidemark(data_dir, config(store, "require_history: true"))) as tide:
+                tide.launch()
+                self.assertEqual(tide.process.wait(TIMEOUT_S), 1)
+                self.assertIn(error, tide.whole_log())
+        history.check(self.start(config(self.store, "require_history: true"), data_dir=data_dir))
 
     def test_the_cold_store_alone_gives_the_cold_blocks(self):
         text = "self_scrape: {interval: 0s}\nshards: 1\n" + tiers.config(self.store)
@@ -227,6 +241,8 @@ class History(unittest.TestCase):
         before = files(self.store)
         reader = self.start(config(self.store, "read_only: true"))
         history.check(reader)
+        stats = reader.get("/api/v1/status/blocks", "a").json()["data"]
+        self.assertEqual((stats["unreachableShards"], stats["blocks"] > 0), (0, True))
         self.assertIn("read-only", command(reader, "purge")[1])
         self.assertEqual(files(self.store), before)
         writer.start().wait_for("/-/ready")
@@ -287,6 +303,33 @@ class History(unittest.TestCase):
         shutil.rmtree(self.store + "/a")
         self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
         self.assertEqual(counts(tide), ALL)
+
+    def test_a_lost_restorable_block_is_forgotten_and_a_migration_goes_on(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        flush(tide)
+        lost = min(name for name in names(self.store) if name.count(".") == 1)
+        admin(tide, "tsdb/delete_series?match[]=m")
+        admin(tide, "compact?wait=true")
+        self.assertEqual(command(tide, "lost-blocks"), (0, ""))
+        self.assertIn("is not lost", command(tide, "lost-blocks", "--forget", lost)[1])
+        os.unlink(self.store + "/" + lost)
+        self.reload(tide, config(self.folder()))
+        tide.wait_for_log("failed to migrate a block")
+        self.assertEqual(command(tide, "lost-blocks"), (3, lost + "\n"))
+        self.assertEqual(command(tide, "lost-blocks", "--forget", lost), (0, "forgot %s\n" % lost))
+        tide.wait_for_log("block store migration is complete")
+        self.assertEqual(command(tide, "lost-blocks"), (0, ""))
+        self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted [1-9]")
+
+    def test_a_migration_out_of_the_data_directory_may_use_the_reserve(self):
+        tide = self.start(QUIET + "shards: 2\n")
+        write(tide, OLD_MS)
+        flush(tide)
+        tide.stop()
+        full = config(self.store) + "storage: {min_free_disk_space: 1000000GiB}\n"
+        self.enterContext(Tidemark(tide.data_dir, full)).wait_for_log("block store migration is complete")
+        self.assertEqual(names(self.store), names(tide.data_dir + "/blocks"))
 
     def test_a_marked_block_goes_after_the_delay(self):
         tide = self.start(config(self.store, "deletion_delay: 3h"))

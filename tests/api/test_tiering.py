@@ -31,7 +31,8 @@ class Tiering(unittest.TestCase):
         cls.server = cls.enterClassContext(contextlib.closing(object_store.Server()))
 
     def folder(self):
-        return self.enterContext(tempfile.TemporaryDirectory())
+        """Returns a directory that outlives the processes of the test, which may still write to it."""
+        return self.enterClassContext(tempfile.TemporaryDirectory())
 
     def start(self, **options):
         """Starts a process without tiering that has an old block of each signal."""

@@ -1,17 +1,20 @@
 """The store of blocks is changed while the cluster runs: from a directory to the disks of the ingesters, then to
 another directory. An ingester that leads shards is killed while blocks are being copied. Queries must always return
 every acknowledged sample once, also after the old store is gone."""
-import glob
 import os
 import shutil
 import tempfile
 import time
 import unittest
 
-from cluster import Cluster
-from moving import AT, TIMES, compacting, hours_pass
+import tiers
+from cluster import ONLY_LOAD_OF_TEST, Cluster
+from moving import AT, TIMES, collect_garbage, compacting, hours_pass
 from steps import Load, Watcher
+from tiers import names
 from waiting import TIMEOUT_S, eventually, wait_until
+
+LEFTOVERS = "tide_ingester_store_migration_leftover_blocks"
 
 
 def age(path):
@@ -43,14 +46,43 @@ class StoreChange(unittest.TestCase):
             time.sleep(0.05)
         self.fail("blocks are still being copied: %s" % left)
 
-    def until_cleared(self, cluster, timeout=TIMEOUT_S):
-        """Waits until the ingesters have removed the blocks that were on their disks before the last change."""
-        deadline, old = time.monotonic() + timeout, None
-        while old != [] and time.monotonic() < deadline:
-            files = [path for node in cluster.ingesters for path in glob.glob(node.data_dir + "/blocks/*/*/*.block")]
-            old = [path for path in files if age(path) > 3600]
-            time.sleep(0.05)
-        self.assertEqual(old, [])
+    def until_cleared(self, cluster, store):
+        """Waits until the ingesters have removed the blocks that were on their disks before the last change, except for
+        those that they report. Killed and aborted jobs have left these."""
+
+        def check(node):
+            folder = node.data_dir + "/blocks"
+            old = {name for name in names(folder) if age(folder + "/" + name) > 3600}
+            self.assertEqual(old & names(store), set())
+            self.assertLessEqual(len(old), node.metrics()[LEFTOVERS])
+
+        for node in cluster.ingesters:
+            eventually(lambda: check(node))
+
+    def test_the_disks_keep_only_the_blocks_that_nothing_explains(self):
+        settings = dict(ingesters=0, distributors=0, queriers=0, all_roles=1, shards=1, replication=1)
+        with Cluster(more=ONLY_LOAD_OF_TEST + tiers.SETTINGS, **settings) as cluster:
+            (node,) = cluster.nodes.values()
+            folder = node.data_dir + "/blocks"
+            for tenant in "ab":
+                tiers.write(node, tiers.OLD_MS, tenant)
+            tiers.flush(node)
+            stray = "a/0/1-2-0-0123456789abcdef.block"
+            shutil.copy(folder + "/" + min(names(folder)), folder + "/" + stray)
+            os.utime(folder + "/" + stray, (1000, 1000))
+
+            # The blocks of one tenant are deleted while the migration cannot copy any.
+            os.makedirs(node.data_dir + "/archive/shard-copy.tmp")
+            self.change(cluster, "blocks.store=" + self.folder("new"))
+            node.wait_for_log("failed to migrate a block")
+            tiers.admin(node, "tsdb/delete_series?match[]=m", "b")
+            tiers.admin(node, "compact?wait=true", "b")
+            wait_until(lambda: collect_garbage(node) or "reason=erased" in node.whole_log())
+            os.rmdir(node.data_dir + "/archive/shard-copy.tmp")
+            self.until_copied(cluster)
+            eventually(lambda: self.assertEqual((names(folder), node.metrics()[LEFTOVERS]), ({stray}, 1)))
+            node.wait_for_log("first=blocks/" + stray)
+            self.assertEqual(tiers.counts(node), tiers.ALL)
 
     def test_every_sample_once_while_the_store_changes(self):
         first, last = self.folder("first"), self.folder("last")
@@ -94,12 +126,12 @@ class StoreChange(unittest.TestCase):
                 shutil.rmtree(first)
                 load.wait_for_progress()
 
-                compacts.stop()  # Else new blocks would look old, and be removed before they are published.
+                compacts.stop()
                 for node in cluster.ingesters:
                     hours_pass(node.data_dir + "/blocks")
                 self.change(cluster, "blocks.store=" + last)
                 self.until_copied(cluster)
-                self.until_cleared(cluster)
+                self.until_cleared(cluster, last)
                 load.wait_for_progress()
                 watcher.stop()
             self.assertEqual(watcher.unanswered, {})

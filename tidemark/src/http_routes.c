@@ -178,7 +178,7 @@ static void answer_blocks(const struct process *process, struct tide_slice tenan
             everything.view = member_view(process->member);
             catalog = tide_cluster_catalog(&everything);
         } else {
-            catalog = *tide_ingester_catalog(process->ingester);
+            catalog = tide_ingester_read_only_catalog(process->ingester);
         }
         err = tide_block_status(&catalog, tenant, everything.view,
                                 tide_admin_compactor(process->admin), &body);

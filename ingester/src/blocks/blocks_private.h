@@ -87,17 +87,25 @@ TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct
 /* ---- compactor_catalog.c ---- */
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
-/* Lists a shard as tide_catalog.list does, but also if it may not be compacted. pending, unless it
- * is NULL, gets the marked blocks whose objects the shard still needs. */
+/* Where the marked blocks of a listing go. NULL: they are left out. */
+struct mark_sinks {
+    const struct tide_catalog_sink *pending;    /* Those whose objects the shard still needs. */
+    const struct tide_catalog_sink *restorable; /* Those that can be undeleted. */
+};
+/* Lists a shard as tide_catalog.list does, but also if it may not be compacted. */
 TIDE_CHECK_RESULT enum tide_err tide__catalog_list_led(struct tide_ingester *ingester,
                                                        uint32_t shard,
                                                        const struct tide_catalog_sink *sink,
-                                                       const struct tide_catalog_sink *pending,
-                                                       uint64_t *index, struct tide_diag *diag);
+                                                       struct mark_sinks marks, uint64_t *index,
+                                                       struct tide_diag *diag);
+/* Announces an upload as tide_catalog.announce does, with more time for so many bytes. */
+TIDE_CHECK_RESULT enum tide_err tide__catalog_announce(struct tide_ingester *ingester,
+                                                       uint32_t shard, uint64_t upload,
+                                                       uint64_t bytes, struct tide_diag *diag);
 
 /* ---- forget.c ---- */
 
-/* Removes a lost block from the catalog of a shard that this node leads. Errors with diag:
+/* Gives up a lost block, live or restorable, of a shard that this node leads. Errors with diag:
  * TIDE_ERR_INVALID, the store has the block; TIDE_ERR_NOT_FOUND,
  * the shard does not list it; TIDE_ERR_NOT_LEADER; those of the store and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t shard,

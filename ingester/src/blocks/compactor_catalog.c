@@ -13,10 +13,16 @@ static uint32_t catalog_shard_count(void *context)
     return atomic_load(&ingester->shard_count);
 }
 
+static void list_restorable(const struct catalog *marked, const struct tide_catalog_sink *sink)
+{
+    for (size_t i = 0; i < marked->count; i++)
+        if (marked->list[i]->mark.state == MARK_RESTORABLE)
+            sink->block(sink->context, &marked->list[i]->entry);
+}
+
 enum tide_err tide__catalog_list_led(struct tide_ingester *ingester, uint32_t shard_id,
-                                     const struct tide_catalog_sink *sink,
-                                     const struct tide_catalog_sink *pending, uint64_t *index,
-                                     struct tide_diag *diag)
+                                     const struct tide_catalog_sink *sink, struct mark_sinks marks,
+                                     uint64_t *index, struct tide_diag *diag)
 {
     const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
     struct tide_selector_set *selector_set;
@@ -32,14 +38,30 @@ enum tide_err tide__catalog_list_led(struct tide_ingester *ingester, uint32_t sh
         tide__selector_retention_list(
             selector_set, pinned.pins[i].state,
             &(struct catalog_filter){.signal = TIDE_SIGNALS, .min_ms = INT64_MIN}, sink);
-        if (pending != NULL)
-            tide__gc_list_pending(pinned.pins[i].state, pending);
+        if (marks.pending != NULL)
+            tide__gc_list_pending(pinned.pins[i].state, marks.pending);
+        if (marks.restorable != NULL)
+            list_restorable(&pinned.pins[i].state->marked, marks.restorable);
         *index = pinned.pins[i].state->blocks.last + 1;
         pthread_rwlock_unlock(&pinned.pins[i].state->lock);
     }
     tide__selector_retention_unref(selector_set);
     tide_pinned_release(&pinned);
     return TIDE_OK;
+}
+
+static enum tide_err list_for_reader(void *context, uint32_t shard_id,
+                                     const struct tide_catalog_sink *sink, uint64_t *index,
+                                     struct tide_diag *diag)
+{
+    return tide__catalog_list_led(context, shard_id, sink, (struct mark_sinks){NULL, NULL}, index,
+                                  diag);
+}
+
+struct tide_catalog tide_ingester_read_only_catalog(struct tide_ingester *ingester)
+{
+    return (struct tide_catalog){
+        .context = ingester, .shard_count = catalog_shard_count, .list = list_for_reader};
 }
 
 static enum tide_err catalog_list(void *context, uint32_t shard_id,
@@ -50,7 +72,7 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
         return tide_diag_err(diag, TIDE_ERR_NOT_LEADER,
                              "shard %u is not compacted here: it does not write to its store",
                              shard_id);
-    return tide__catalog_list_led(context, shard_id, sink, NULL, index, diag);
+    return list_for_reader(context, shard_id, sink, index, diag);
 }
 
 /* Called if a new block is not in the store. Returns TIDE_OK if the shard no longer has all old
@@ -150,14 +172,21 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
                           : tide_diag_err(diag, err, "shard %u: %s", shard_id, tide_err_text(err));
 }
 
-static enum tide_err catalog_announce(void *context, uint32_t shard, uint64_t upload,
-                                      struct tide_diag *diag)
+enum tide_err tide__catalog_announce(struct tide_ingester *ingester, uint32_t shard,
+                                     uint64_t upload, uint64_t bytes, struct tide_diag *diag)
 {
-    const enum tide_err err = tide__history_announce(context, shard, upload, TIDE__UPLOAD_MS);
+    const enum tide_err err = tide__history_announce(ingester, shard, upload, bytes);
 
     if (err == TIDE_OK)
         return TIDE_OK;
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u: %s", shard, tide_err_text(err));
+}
+
+/* A compactor gives up by itself if its upload takes long. */
+static enum tide_err catalog_announce(void *context, uint32_t shard, uint64_t upload,
+                                      struct tide_diag *diag)
+{
+    return tide__catalog_announce(context, shard, upload, 0, diag);
 }
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester)

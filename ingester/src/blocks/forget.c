@@ -3,6 +3,9 @@
 
 #include "tide/base/log.h"
 
+/* The change of a mark is tried so often, because flushes and compactions change the catalog. */
+#define TRIES 10u
+
 /* Only the right store counts, and only its clear answer. The peer store gives that if every
  * ingester has responded. */
 static enum tide_err check_lost(struct tide_ingester *ingester, const char *name,
@@ -27,23 +30,29 @@ static enum tide_err check_lost(struct tide_ingester *ingester, const char *name
     return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not lost: the object store has it", name);
 }
 
+/* A restorable block counts, too: repair and a migration would wait for it until its delay is over.
+ * Replicas may differ in their marks, so the item Forget cannot do that. */
+static enum tide_err forget(struct tide_ingester *ingester, uint32_t shard, struct tide_slice name)
+{
+    Store__Forget item = STORE__FORGET__INIT;
+    enum tide_err err = TIDE_ERR_CONFLICT;
+
+    for (unsigned i = 0; err == TIDE_ERR_CONFLICT && i < TRIES; i++)
+        err = tide__gc_finalize_block(ingester, shard, name);
+    if (err != TIDE_ERR_NOT_FOUND)
+        return err;
+    item.name = tide_proto_bytes(name);
+    return tide__history_propose(ingester, shard, TIDE__ITEM_FORGET, &item);
+}
+
 enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t id, const char *name,
                                  struct tide_diag *diag)
 {
-    Store__Forget forget = STORE__FORGET__INIT;
-    struct tide_buf item = {0};
-    struct tide_shard *shard;
     enum tide_err err = check_lost(ingester, name, diag);
 
     if (err != TIDE_OK)
         return err;
-    shard = tide__shard_use(ingester, id);
-    if (shard == NULL)
-        return TIDE_ERR_NOT_LEADER;
-    forget.name = tide_proto_bytes(tide_slice_str(name));
-    tide__item_write(TIDE__ITEM_FORGET, &forget, &item);
-    err = tide__shard_propose_wait(shard, &item, NULL);
-    tide__shard_release(shard);
+    err = forget(ingester, id, tide_slice_str(name));
     if (err == TIDE_ERR_NOT_FOUND)
         return tide_diag_err(diag, err, "shard %u has no block %s", id, name);
     if (err == TIDE_OK)

@@ -17,8 +17,6 @@
 #define QUIET_FAILURES 3u
 /* A block that cannot be read waits this long, while the others move. */
 #define BAD_BLOCK_MS 600000
-/* A store allows a second for each 128 KiB, and a block is both sent and read back. */
-#define SLOWEST_BYTES_PER_MS 64u
 #define NO_TERM UINT64_MAX
 
 TIDE_GAUGE(pending_bytes, "tide_ingester_tiering_pending_bytes", "",
@@ -165,19 +163,50 @@ static enum tide_err publish(struct tide_ingester *ingester, const struct due_bl
     return err;
 }
 
-/* Announces the upload of a block, and gets its cold name. */
-static enum tide_err begin_upload(struct tide_ingester *ingester, const struct due_block *block,
-                                  const char *name, struct tide_upload *upload,
+/* Draws the id of the upload of a block, and gets its cold name. */
+static enum tide_err begin_upload(const char *name, struct tide_upload *upload,
                                   struct tide_block_name *cold_name, struct tide_diag *diag)
 {
-    const int64_t within_ms = TIDE__UPLOAD_MS + (int64_t)(block->bytes / SLOWEST_BYTES_PER_MS);
     enum tide_err err = tide_upload_init(upload, diag);
 
     if (err == TIDE_OK)
-        err = tide__history_announce(ingester, block->shard, upload->id, within_ms);
-    if (err == TIDE_OK)
         err = tide_block_name_cold(name, cold_name, diag);
     return err == TIDE_OK ? tide_upload_add(upload, cold_name) : err;
+}
+
+struct announcement {
+    struct tide_ingester *ingester;
+    const struct due_block *block;
+    uint64_t upload;
+};
+
+/* Implements tide_mover.before_store. Unreadable blocks are tried again and again, and their ids
+ * would push those of running uploads off the shard's list. */
+static enum tide_err announce(void *context, struct tide_diag *diag)
+{
+    const struct announcement *announcement = context;
+    const struct due_block *block = announcement->block;
+    const enum tide_err err = tide__history_announce(announcement->ingester, block->shard,
+                                                     announcement->upload, block->bytes);
+
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    return tide_diag_err(diag, err, "shard %u: %s", block->shard, tide_err_text(err));
+}
+
+static enum tide_err copy(struct tiering *tiering, struct announcement announcement,
+                          const struct tide_block_entry *entry, const char *cold_name,
+                          struct tide_diag *diag)
+{
+    struct tide_objects *objects = tiering->ingester->options.objects;
+    enum tide_err err;
+
+    tiering->mover.before_store = announce;
+    tiering->mover.context = &announcement;
+    err = tide_mover_copy(&tiering->mover, tide_block_source_of(objects), entry, objects, cold_name,
+                          diag);
+    tiering->mover.context = NULL;
+    return err;
 }
 
 /* Does not hold the shard while it waits for the store. Errors: TIDE_ERR_CONFLICT, the block is not
@@ -204,11 +233,11 @@ static enum tide_err move(struct tiering *tiering, const struct due_block *block
     if (err == TIDE_OK && (term != term_of(ingester, block) || !record.has_entry))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
-        err = begin_upload(ingester, block, name.text, upload, &cold_name, diag);
+        err = begin_upload(name.text, upload, &cold_name, diag);
     if (err != TIDE_OK)
         return err;
-    err = tide_mover_copy(&tiering->mover, tide_block_source_of(objects), &record.entry, objects,
-                          cold_name.text, diag);
+    err = copy(tiering, (struct announcement){ingester, block, upload->id}, &record.entry,
+               cold_name.text, diag);
     if (term != term_of(ingester, block) || generation != tide_objects_generation(objects))
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK) {

@@ -5,7 +5,9 @@
  *   FINAL ── it is in the manifests, and no query reads the block ──▶ the object is deleted
  *
  * The mark is then dropped. On the ingesters' disks it stays for a day as DELETED, because a node
- * that was down, or that was copying the block, may still come up with a file. */
+ * that was down, or that was copying the block, may still come up with a file. During a
+ * migration from those disks it stays until that is over, because only then are their files
+ * deleted. */
 #include "history_private.h"
 
 #include "tide/base/assert.h"
@@ -268,6 +270,36 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
     return err;
 }
 
+enum tide_err tide__gc_finalize_block(struct tide_ingester *ingester, uint32_t shard,
+                                      struct tide_slice name)
+{
+    const struct gc_run run = {.ingester = ingester, .shard = shard};
+    struct shard_state *state = tide__history_led_state(ingester, shard);
+    const struct block *block;
+    struct tide_buf changes = {0};
+    enum tide_err err = TIDE_ERR_NOT_FOUND;
+    uint64_t seen;
+
+    if (state == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    pthread_rwlock_rdlock(&state->lock);
+    seen = state->blocks.last;
+    block = tide__catalog_block(&state->marked, name);
+    if (block != NULL && block->mark.state == MARK_RESTORABLE) {
+        struct mark mark = block->mark;
+
+        mark.state = MARK_FINAL;
+        tide__changes_put_block(&changes, &block->entry, mark);
+        err = TIDE_OK;
+    }
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    if (err == TIDE_OK)
+        err = change_marks(&run, seen, &changes);
+    tide_buf_deinit(&changes);
+    return err;
+}
+
 /* ---- Deleting ---- */
 
 static bool is_in_peerstore(const struct gc_run *run)
@@ -342,12 +374,16 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
     const struct block *block = due->list[i];
     const struct mark deleted_mark = {MARK_DELETED, block->mark.reason, due->uptime_ms};
     const bool in_peerstore = is_in_peerstore(run);
+    const bool leaves_peerstore = tide__tier_leaves_peerstore(run->ingester, run->tier);
     enum link_use use = LINK_UNUSED;
     struct tide_block_name name;
     enum tide_err err;
 
     if (block->mark.state == MARK_DELETED && !tide__listing_has(run->listing, block->entry.name)) {
-        tide__changes_remove_block(changes, block->entry.name);
+        if (leaves_peerstore)
+            tide__changes_put_block(changes, &block->entry, deleted_mark);
+        else
+            tide__changes_remove_block(changes, block->entry.name);
         return TIDE_OK;
     }
     snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->entry.name));
@@ -365,7 +401,7 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
         return TIDE_OK;
     if (err == TIDE_OK && block->mark.state == MARK_FINAL)
         tide_metric_add(&deleted, 1);
-    if (in_peerstore)
+    if (in_peerstore || leaves_peerstore)
         tide__changes_put_block(changes, &block->entry, deleted_mark);
     else
         tide__changes_remove_block(changes, block->entry.name);

@@ -2,6 +2,9 @@
  * state, and then proposes the difference. */
 #include "history_private.h"
 
+/* A store allows a second for each 128 KiB, and a block is both sent and read back. */
+#define SLOWEST_BYTES_PER_MS 64u
+
 void tide__history_deinit(struct history *history)
 {
     tide__catalog_deinit(&history->live);
@@ -223,7 +226,7 @@ enum tide_err tide__history_propose(struct tide_ingester *ingester, uint32_t id,
 }
 
 enum tide_err tide__history_announce(struct tide_ingester *ingester, uint32_t shard,
-                                     uint64_t upload, int64_t within_ms)
+                                     uint64_t upload, uint64_t bytes)
 {
     History__Upload message = HISTORY__UPLOAD__INIT;
 
@@ -232,7 +235,7 @@ enum tide_err tide__history_announce(struct tide_ingester *ingester, uint32_t sh
     if (tide_format() < TIDE_FORMAT_MANIFESTS) /* The writer has heard of the new level first. */
         return TIDE_ERR_UNAVAILABLE;
     message.id = upload;
-    message.left_ms = within_ms;
+    message.left_ms = TIDE__UPLOAD_MS + (int64_t)(bytes / SLOWEST_BYTES_PER_MS);
     return tide__history_propose(ingester, shard, TIDE__ITEM_UPLOAD, &message);
 }
 

@@ -22,6 +22,8 @@ struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum
 /* Returns whether the store of a tier is the peer store, in which each replica has its own copies.
  */
 bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether the blocks of a tier are being migrated from the peer store to another store. */
+bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier);
 /* Returns where this node writes the manifests of a tier: its store, or of the peer store only the
  * folder of this node. NULL if there is no store. */
 struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester,
@@ -110,11 +112,12 @@ TIDE_CHECK_RESULT enum tide_err tide__history_list_blocks(
 TIDE_CHECK_RESULT enum tide_err tide__history_propose(struct tide_ingester *ingester,
                                                       uint32_t shard, uint8_t kind,
                                                       const void *message);
-/* Announces an upload that is published within within_ms or never, unless its id is 0. Errors:
- * TIDE_ERR_UNAVAILABLE below format level 8; those of tide__history_propose(). */
+/* Announces an upload, unless its id is 0. It is published within TIDE__UPLOAD_MS and the time that
+ * the slowest store takes for so many bytes, or never. Errors: TIDE_ERR_UNAVAILABLE below format
+ * level 8; those of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_announce(struct tide_ingester *ingester,
                                                        uint32_t shard, uint64_t upload,
-                                                       int64_t within_ms);
+                                                       uint64_t bytes);
 /* Proposes the edit that turns `from`, a copy of the shard's state, into `to`. The caller has set
  * the fields of an adoption in it, if any. Errors: TIDE_ERR_CONFLICT, the catalog has changed since
  * the copy; those of tide__history_propose(). */
@@ -290,7 +293,8 @@ enum block_status {
     BLOCK_LIVE,
     BLOCK_RESTORABLE,
     BLOCK_FINAL,
-    BLOCK_ABANDONED /* Its upload has expired, so it can never be published. */
+    BLOCK_ABANDONED /* It can never be published: its upload has expired, or its split was canceled.
+                     */
 };
 /* What a store or a disk is for a block. */
 enum block_place {
@@ -401,6 +405,10 @@ struct gc_run {
 };
 /* Makes the marks final whose delay is over. Errors: those of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__gc_finalize(struct gc_run *run);
+/* Makes one restorable mark final, whatever its age. Errors: TIDE_ERR_NOT_FOUND, the block has no
+ * such mark; TIDE_ERR_CONFLICT, the catalog has just changed; those of tide__history_propose(). */
+TIDE_CHECK_RESULT enum tide_err tide__gc_finalize_block(struct tide_ingester *ingester,
+                                                        uint32_t shard, struct tide_slice name);
 /* Deletes the objects of the final marks that are due, and drops these marks. Errors with diag:
  * those of the store and of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag);

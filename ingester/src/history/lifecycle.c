@@ -48,11 +48,11 @@ static bool is_garbage(const struct block_facts *facts)
 {
     if (is_needed(facts) || facts->status == BLOCK_UNKNOWN || facts->is_used_by_other_shard)
         return false;
+    if (facts->status == BLOCK_UNLISTED)
+        return facts->is_requested;
     /* Nobody reads a retired place, and no other copy of the installation writes to it. */
     if (facts->place == PLACE_RETIRED)
         return true;
-    if (facts->status == BLOCK_UNLISTED)
-        return facts->is_requested;
     /* A clone has the log of its original, but not what that has done since. */
     if (!facts->is_established)
         return false;
@@ -82,8 +82,8 @@ enum block_action tide__block_decide(const struct block_facts *facts)
         TIDE_ASSERT(facts->place != PLACE_HOME);
         TIDE_ASSERT(facts->homes_have_it);
     }
-    /* A home loses a block only on the word of the log or of an operator. */
-    if (action == BLOCK_DELETE && facts->place == PLACE_HOME)
+    /* A last copy goes only on the word of the log or of an operator. */
+    if (action == BLOCK_DELETE && !is_surplus(facts))
         TIDE_ASSERT(facts->status == BLOCK_FINAL || facts->status == BLOCK_ABANDONED ||
                     facts->is_requested);
     /* Deleted data does not spread, and no copy is made that would be surplus at once. */
@@ -179,8 +179,8 @@ static const char *reason_of(const struct block_facts *facts)
     if (facts->status == BLOCK_FINAL)
         return of_marks[facts->reason];
     if (facts->status == BLOCK_ABANDONED)
-        return "unfinished_upload";
-    return facts->place == PLACE_RETIRED ? "left_over" : "unreferenced";
+        return facts->place == PLACE_RETIRED ? "left_over" : "unfinished_upload";
+    return "unreferenced";
 }
 
 enum tide_err tide__block_delete(struct tide_objects *store, const char *name,

@@ -28,6 +28,16 @@ bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier ti
     return store != NULL && tide_objects_is_peerstore(store);
 }
 
+bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier)
+{
+    struct tide_objects *previous = NULL;
+    uint64_t mark;
+
+    if (tier == TIER_HOT && ingester->options.objects != NULL)
+        previous = tide_objects_previous(ingester->options.objects, &mark);
+    return previous != NULL && tide_objects_is_peerstore(previous);
+}
+
 struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester, enum tier tier)
 {
     struct tide_objects *store = tide__tier_store(ingester, tier);

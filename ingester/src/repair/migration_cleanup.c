@@ -1,7 +1,8 @@
-/* Deletes the local blocks after the cluster has migrated to another object store. */
+/* Deletes the local blocks after the cluster has migrated to another object store: those that are
+ * in that store, and those that their shard has marked or abandoned. Any other file may be the only
+ * copy of its data, such as one from a salvaged disk. It stays, and is reported. */
 #include "repair_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -13,12 +14,14 @@
 TIDE_COUNTER(
     cleared, "tide_ingester_store_migration_deleted_blocks_total", "",
     "Blocks deleted from this ingester's disk after their migration to another object store.");
+TIDE_GAUGE(kept, "tide_ingester_store_migration_leftover_blocks", "",
+           "Blocks that stay on this ingester's disk after a migration, because the new object "
+           "store lacks them and no shard has marked them.");
 
 struct leftovers {
     struct files files;
-    int64_t before_ms; /* Younger files stay. */
-    bool is_store;     /* The folder has a mark. */
-    bool *is_there;    /* For each file: the store in use has it, too. */
+    bool is_store;  /* The folder has a mark. */
+    bool *is_there; /* For each file: the store in use has it, too. */
 };
 
 static bool see_file(void *context, const char *name, uint64_t size, int64_t modified_ms)
@@ -26,10 +29,23 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
     struct leftovers *left = context;
     uint32_t shard;
 
+    (void)modified_ms;
     left->is_store =
         left->is_store || tide_slice_starts(tide_slice_str(name), TIDE_SLICE("store/identity-"));
-    return modified_ms >= left->before_ms || !tide_block_name_shard(name, &shard) ||
+    return !tide_block_name_shard(name, &shard) ||
            tide__files_add(&left->files, tide_slice_str(name), size, shard) == TIDE_OK;
+}
+
+static bool is_abandoned(struct tide_shard *shard, const char *name)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    enum upload_state upload;
+
+    pthread_rwlock_rdlock(&state->lock);
+    upload = tide__uploads_state(&state->uploads, tide_upload_id_of(name));
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return upload == UPLOAD_ABANDONED;
 }
 
 /* Returns what the shard says about a file. A replica that is behind may not know it yet. */
@@ -42,6 +58,8 @@ static struct block_facts facts_of(struct repair *repair, const struct file *fil
         return block.facts;
     if (!shard->is_discarded && tide__repair_is_current(shard))
         tide__block_lookup(repair->ingester, file->shard, file->name, &block);
+    if (block.facts.status == BLOCK_UNLISTED && is_abandoned(shard, file->name))
+        block.facts.status = BLOCK_ABANDONED;
     tide__shard_release(shard);
     return block.facts;
 }
@@ -87,49 +105,83 @@ static bool is_outdated(const struct repair *repair)
     return outdated;
 }
 
-/* Removes the files that are no longer needed. */
-static void remove_files(struct repair *repair, const struct leftovers *left)
+/* Removes the files that are no longer needed, and reports the others. Returns false if it could
+ * not decide about all. */
+static bool remove_files(struct repair *repair, const struct leftovers *left)
 {
-    for (size_t i = 0; i < left->files.count && !is_outdated(repair); i++) {
+    const char *first_kept = NULL;
+    size_t kept_count = 0;
+    bool is_done = true;
+
+    for (size_t i = 0; i < left->files.count; i++) {
         const struct file *file = &left->files.list[i];
         struct block_facts facts = facts_of(repair, file);
         struct tide_diag diag = {{0}};
         enum tide_err err;
 
-        if (tide_worker_stopping(repair->worker))
-            break;
+        if (is_outdated(repair) || tide_worker_stopping(repair->worker))
+            return false;
         facts.place = PLACE_RETIRED;
         facts.homes_have_it = left->is_there[i];
         err = tide__block_delete(repair->folder, file->name, &facts, &diag);
-        if (err == TIDE_END)
-            continue;
-        if (err != TIDE_OK) {
+        if (err == TIDE_OK) {
+            tide_metric_add(&cleared, 1);
+        } else if (err != TIDE_END) {
             tide_log(TIDE_LOG_WARN, "ingester", "failed to delete a migrated local block",
                      "block=%s error=%s", file->name, diag.text);
-            break;
+            return true; /* A failing disk is not worth listing the store again soon. */
+        } else if (facts.status == BLOCK_UNKNOWN && tide__repair_holds(repair, file->shard)) {
+            is_done = false;
+        } else if (kept_count++ == 0) {
+            first_kept = file->name;
         }
-        tide_metric_add(&cleared, 1);
     }
+    tide_metric_set(&kept, (int64_t)kept_count);
+    if (is_done && kept_count > 0)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "this node has blocks that were not migrated, and that no shard has marked; they "
+                 "stay until their files are removed (docs/storage.md)",
+                 "blocks=%zu first=blocks/%s", kept_count, first_kept);
+    return is_done;
 }
 
-void tide__repair_cleanup(struct repair *repair)
+/* Finds out which files the store in use has. Returns false if that is not known. The store changes
+ * at another moment than the map, and the peer store would list these very files. */
+static bool find_copies(struct tide_objects *objects, struct leftovers *left)
 {
-    struct tide_objects *store = tide_objects_current(repair->ingester->options.objects);
-    /* The cluster may just have begun to use the folder again: then its new files must stay. */
-    struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE_BLOCK_UNREFERENCED_MS};
+    const uint64_t generation = tide_objects_generation(objects);
+    struct tide_objects *store = tide_objects_current(objects);
+
+    left->is_there = tide_mem_array(left->files.count, sizeof(bool));
+    if (left->is_there == NULL || tide_objects_is_peerstore(store))
+        return false;
+    qsort(left->files.list, left->files.count, sizeof(left->files.list[0]), by_target);
+    return tide_objects_list(store, "", see_object, left, NULL) == TIDE_OK &&
+           !tide_objects_is_peerstore(store) && generation == tide_objects_generation(objects);
+}
+
+bool tide__repair_cleanup(struct repair *repair)
+{
+    struct leftovers left = {.is_store = false};
+    bool is_done = true;
+    enum tide_err err;
 
     /* A reader may be attached to a backup, which lacks the newest blocks in the folder. */
     if (tide__stores_are_read_only(repair->ingester))
-        return;
+        return true;
+    err = tide_objects_list(repair->folder, "", see_file, &left, NULL);
     /* A folder with a mark is the store that is in use, or belongs to another owner. */
-    if (tide_objects_list(repair->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
-        left.files.count > 0)
-        left.is_there = tide_mem_array(left.files.count, sizeof(bool));
-    if (left.is_there != NULL) {
-        qsort(left.files.list, left.files.count, sizeof(left.files.list[0]), by_target);
-        if (tide_objects_list(store, "", see_object, &left, NULL) == TIDE_OK)
-            remove_files(repair, &left);
-    }
+    if (err == TIDE_OK && !left.is_store && left.files.count > 0)
+        is_done =
+            find_copies(repair->ingester->options.objects, &left) && remove_files(repair, &left);
+    else if (err == TIDE_OK)
+        tide__repair_cleanup_reset();
     tide_mem_free(left.is_there);
     tide__files_clear(&left.files);
+    return is_done;
+}
+
+void tide__repair_cleanup_reset(void)
+{
+    tide_metric_set(&kept, 0);
 }

@@ -150,8 +150,11 @@ bool tide__handoff(struct repair *repair, struct files *files);
 
 /* ---- migration_cleanup.c ---- */
 
-/* Removes blocks that the store in use has, too, and those that no shard needs, if they are an
- * hour old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
-void tide__repair_cleanup(struct repair *repair);
+/* Removes the blocks that the store in use has, too, and those that their shard has given up.
+ * Reports the others. For a cluster that no longer keeps its blocks on the disks of its ingesters.
+ * Returns false if it is too early to decide about some. */
+bool tide__repair_cleanup(struct repair *repair);
+/* Takes back the report, because the folder is in use again. */
+void tide__repair_cleanup_reset(void);
 
 #endif

@@ -25,6 +25,9 @@
 
 #define LOOK_SHARE 20
 
+/* The pause before the cleanup after a migration tries again to judge the files that are left. */
+#define CLEANUP_RETRY_MS 10000
+
 struct listing {
     struct repair *repair;
     struct files *files;
@@ -57,7 +60,10 @@ static bool may_have_manifests(const struct repair *repair, uint32_t shard)
     return err != TIDE_OK || manifests.count > 0;
 }
 
-/* Returns whether a file is a link for a split that was canceled. Its shard does not exist. */
+/* Returns whether a file is a link for a split that was canceled. Its shard does not exist, so no
+ * log can mark it. But it has no data of its own: a split makes it as a second name for a block of
+ * the parent, and the parent keeps its own name until it marks that block. The file's age proves
+ * nothing. It only leaves the link alone while the map with a new split is on its way here. */
 static bool is_of_canceled_split(struct repair *repair, const char *name, uint32_t shard,
                                  int64_t modified_ms)
 {
@@ -84,7 +90,7 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
     if (!tide_block_name_shard(name, &shard))
         return true;
     if (is_of_canceled_split(listing->repair, name, shard, modified_ms))
-        facts = (struct block_facts){.status = BLOCK_UNLISTED, .place = PLACE_RETIRED};
+        facts = (struct block_facts){.status = BLOCK_ABANDONED, .place = PLACE_RETIRED};
     if (tide__block_delete(listing->repair->folder, name, &facts, NULL) == TIDE_OK)
         return true;
     return tide__files_add(listing->files, tide_slice_str(name), size, shard) == TIDE_OK;
@@ -188,13 +194,16 @@ static bool follow_map(struct repair *repair)
     paused = !now || repair->map->previous_store_mark != 0;
     if (atomic_exchange_explicit(&repair->paused, paused, memory_order_relaxed) != paused)
         report_again(repair);
+    if (now || before)
+        tide__repair_cleanup_reset();
     if (!paused)
         return true;
     tide__repair_forget(repair);
     atomic_store_explicit(&repair->needed, now || before, memory_order_relaxed);
     if (!now && !before && tide_clock_mono_ms() >= repair->look_ms) {
-        tide__repair_cleanup(repair);
-        repair->look_ms = tide_clock_mono_ms() + LOOK_MS;
+        const bool is_done = tide__repair_cleanup(repair);
+
+        repair->look_ms = tide_clock_mono_ms() + (is_done ? LOOK_MS : CLEANUP_RETRY_MS);
     }
     return false;
 }

@@ -85,9 +85,10 @@ static enum tide_err handle_catalog(struct tide_ingester *ingester, const Shard_
     struct tide_buf marks = {0};
     const struct tide_catalog_sink sink = tide_catalog_encoder(list);
     const struct tide_catalog_sink marks_sink = tide_catalog_encoder(&marks);
+    const struct mark_sinks sinks = {.pending = request->wants_marks ? &marks_sink : NULL,
+                                     .restorable = request->wants_restorable ? &marks_sink : NULL};
     const enum tide_err err =
-        tide__catalog_list_led(ingester, request->shard, &sink,
-                               request->wants_marks ? &marks_sink : NULL, &response->index, diag);
+        tide__catalog_list_led(ingester, request->shard, &sink, sinks, &response->index, diag);
     const size_t catalog_bytes = list->len;
 
     tide_buf_slice(list, tide_buf_view(&marks));
@@ -215,7 +216,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         }
         return handle_catalog(ingester, request, list, response, diag);
     case SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD:
-        return catalog->announce(catalog->context, request->shard, request->upload, diag);
+        return tide__catalog_announce(ingester, request->shard, request->upload,
+                                      request->upload_bytes, diag);
     case SHARD__REQUEST__METHOD__REPLACE:
         if (request->replace == NULL)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the replace request has no blocks");

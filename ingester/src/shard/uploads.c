@@ -35,6 +35,16 @@ static void remove_at(struct uploads *uploads, size_t i)
             (uploads->count - i) * sizeof(uploads->list[0]));
 }
 
+/* Returns the upload that makes room for a new one: the oldest that has expired. Its objects then
+ * stay unreferenced, which is better than the failure of a long upload that is still running. */
+static size_t least_needed(const struct uploads *uploads)
+{
+    for (size_t i = 0; i < uploads->count; i++)
+        if (uploads->list[i].left_ms == 0)
+            return i;
+    return 0;
+}
+
 enum tide_err tide__uploads_add(struct uploads *uploads, struct upload upload)
 {
     enum tide_err err;
@@ -43,7 +53,7 @@ enum tide_err tide__uploads_add(struct uploads *uploads, struct upload upload)
     if (upload.id == 0 || find(uploads, upload.id) != NULL)
         return TIDE_OK;
     if (uploads->count == TIDE__UPLOADS_MAX)
-        remove_at(uploads, 0);
+        remove_at(uploads, least_needed(uploads));
     err = tide_mem_grow((void **)&uploads->list, &uploads->capacity, uploads->count + 1,
                         sizeof(uploads->list[0]));
     if (err != TIDE_OK)

@@ -372,15 +372,16 @@ static enum tide_err copy_added(const struct store *store, struct tide_block_ent
     return tide_mover_copy(&mover, source, &entry, store->options.objects, name, diag);
 }
 
-static enum tide_err announce(const struct store *store, uint32_t shard, uint64_t upload,
-                              struct tide_diag *diag)
+static enum tide_err announce(const struct store *store, const struct tide_block_entry *entry,
+                              uint64_t upload, struct tide_diag *diag)
 {
     Shard__Request request;
 
     shard__request__init(&request);
     request.ask = SHARD__REQUEST__METHOD__ANNOUNCE_UPLOAD;
-    request.shard = shard;
+    request.shard = entry->shard;
     request.upload = upload;
+    request.upload_bytes = entry->bytes;
     return tide_shard_call(store->options.client, &request,
                            tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS, NULL, NULL, diag);
 }
@@ -394,7 +395,7 @@ static enum tide_err upload_file(const struct store *store, const struct tide_bl
     enum tide_err err = tide_upload_init(&upload, diag);
 
     if (err == TIDE_OK && upload.id != 0)
-        err = announce(store, entry->shard, upload.id, diag);
+        err = announce(store, entry, upload.id, diag);
     if (err == TIDE_OK)
         err = tide_block_name_new(entry, name, diag);
     if (err == TIDE_OK)

@@ -319,6 +319,8 @@ static enum tide_err store(const struct tide_mover *mover, struct tide_objects *
 {
     enum tide_err err = check_stop(mover, diag);
 
+    if (err == TIDE_OK && mover->before_store != NULL)
+        err = mover->before_store(mover->context, diag);
     if (err == TIDE_OK)
         err = tide_objects_put(destination, name, mover->temp_path, diag);
     if (err == TIDE_OK)

@@ -222,6 +222,28 @@ static void test_mover__does_not_pass_on_a_bad_original(void **state)
     assert_int_equal(verify_copy(), TIDE_ERR_NOT_FOUND);
 }
 
+static enum tide_err refuse_to_store(void *context, struct tide_diag *diag)
+{
+    ++*(unsigned *)context;
+    return tide_diag_err(diag, TIDE_ERR_NOT_LEADER, "refused");
+}
+
+static void test_mover__asks_before_it_stores_but_only_for_an_intact_original(void **state)
+{
+    static unsigned calls;
+
+    (void)state;
+    mover.before_store = refuse_to_store;
+    mover.context = &calls;
+    put_block(from, NAME, block.bytes, true);
+    assert_int_equal(copy(), TIDE_ERR_CORRUPT);
+    assert_int_equal(calls, 0);
+    put_block(from, NAME, block.bytes, false);
+    assert_int_equal(copy(), TIDE_ERR_NOT_LEADER);
+    assert_int_equal(calls, 1);
+    assert_int_equal(verify_copy(), TIDE_ERR_NOT_FOUND);
+}
+
 static enum tide_err fetch_block(void *context, const char *name, const char *path,
                                  struct tide_diag *diag)
 {
@@ -319,6 +341,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_mover__copies_a_block_and_replaces_a_damaged_copy),
         TEST(test_mover__does_not_pass_on_a_bad_original),
+        TEST(test_mover__asks_before_it_stores_but_only_for_an_intact_original),
         TEST(test_mover__verifies_and_charges_a_fetched_file),
         TEST(test_mover__reads_back_and_leaves_no_bad_copy),
         TEST(test_mover__reads_in_pieces_at_its_rate),

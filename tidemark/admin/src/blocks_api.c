@@ -142,15 +142,17 @@ static enum tide_err take_catalog(void *context, const Shard__Response *response
     return err == TIDE_OK ? search->err : err;
 }
 
-/* Lists the stores, and then shows see_block the blocks of all shards. */
-static enum tide_err compare(struct search *search, bool with_marks)
+/* Lists the stores, and then shows see_block the live and restorable blocks of all shards. With
+ * with_final, also those that wait for their deletion. */
+static enum tide_err compare(struct search *search, bool with_final)
 {
     struct tide_objects *objects = search->api->objects, *cold = tide_objects_cold(objects);
     Shard__Request request = SHARD__REQUEST__INIT;
     enum tide_err err = TIDE_OK;
 
     request.ask = SHARD__REQUEST__METHOD__CATALOG;
-    request.wants_marks = with_marks;
+    request.wants_marks = with_final;
+    request.wants_restorable = !with_final;
     if (tide_objects_is_configured(objects))
         err = tide_objects_list(objects, "", see_object, search, &search->diag);
     if (err == TIDE_OK && cold != NULL)

@@ -227,9 +227,12 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_flush(struct tide_ingester *ingest
 TIDE_CHECK_RESULT enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t shard,
                                                      const struct tide_tombstone *tombstone,
                                                      struct tide_diag *diag);
-/* Returns the catalog of the blocks of all shards that this node leads. It lives as long as the
- * ingester. */
+/* Returns the catalog for compactors, with the shards that this node leads and may compact. It
+ * lives as long as the ingester. */
 const struct tide_catalog *tide_ingester_catalog(const struct tide_ingester *ingester);
+/* Returns a catalog that only has shard_count and list. It also lists fenced and read-only shards.
+ */
+struct tide_catalog tide_ingester_read_only_catalog(struct tide_ingester *ingester);
 
 /* ---- In a cluster ---- */
 

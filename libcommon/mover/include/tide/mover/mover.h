@@ -20,6 +20,10 @@ struct tide_mover {
      * is a folder (tide_objects_folder()). 0: it may fill the disks. */
     uint64_t reserve_bytes;
     const _Atomic bool *stop; /* Set it to end a call with TIDE_ERR_CANCELED. May be NULL. */
+    /* A copy calls this with `context` once the original has proved intact, and before it touches
+     * the destination. An error ends the copy. May be NULL. */
+    enum tide_err (*before_store)(void *context, struct tide_diag *diag);
+    void *context;
 
     int64_t ready_ns;  /* When the rate allows the next read, by tide_clock_mono_ns(). */
     int64_t retry_ms;  /* The end of the pause after a failure, by tide_clock_mono_ms(). */
