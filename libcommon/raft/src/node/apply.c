@@ -127,10 +127,15 @@ bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *
         return false;
     if (entry->type == TIDE__ENTRY_COMMAND)
         err = apply_command(group, index, entry);
+    else /* It may have replaced a proposal, and be the last entry that this replica gets. */
+        (void)tide__proposals_arrived(group, index, entry->term);
     if (err != TIDE_OK) {
         stop(group, index, err);
         return false;
     }
+    /* No proposer waits for an entry that has passed. */
+    TIDE_ASSERT(group->pending_front == group->pending_count ||
+                group->pending[group->pending_front].index > index);
     group->applied = index;
     group->applied_term = entry->term;
     group->applied_some = true;
