@@ -34,10 +34,16 @@ enum tide_err tide_kv_replace(const struct tide_kv *kv, struct tide_slice key,
         uint64_t version = 0;
 
         err = kv->get(kv->context, key, take_version, &version, diag);
-        if (err == TIDE_OK && value != NULL)
+        if (err != TIDE_OK)
+            break;
+        /* The first read may be stale, so it does not prove that the entry is missing. A removal
+         * with its version then fails, but passes through the log before the second read. */
+        if (value != NULL)
             err = kv->put(kv->context, key, *value, version, &version, diag);
-        else if (err == TIDE_OK)
-            err = version == 0 ? TIDE_ERR_NOT_FOUND : kv->remove(kv->context, key, version, diag);
+        else if (version != 0 || i == 0)
+            err = kv->remove(kv->context, key, version, diag);
+        else
+            err = TIDE_ERR_NOT_FOUND;
     }
     return err;
 }
