@@ -51,7 +51,9 @@ def run(bench, series=Size(5000, 100), scrapes=Size(240, 10)):
     for query in queries:
         del query.parameters["nocache"]  # Each is sent once, and filling the cache is a part of its cost.
     with tempfile.TemporaryDirectory() as folder:
-        prefix = ("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={folder}/%p")
+        # Valgrind runs one thread at a time, and by default a busy one can keep all others waiting.
+        options = ("--fair-sched=yes", "--instr-atstart=no", f"--callgrind-out-file={folder}/%p")
+        prefix = ("valgrind", "--tool=callgrind", *options)
         answers = bench.each(measure, pathlib.Path(folder), fleet, queries, prefix=prefix, settings=NO_SELF_SCRAPE)
     for n, query in enumerate(queries):
         bench.check(query, {store: bodies[n] for store, bodies in answers})
