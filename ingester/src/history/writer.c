@@ -404,19 +404,6 @@ enum conflict_resolution tide__conflict_resolve(const struct writer_conflict *co
                                                                       : CONFLICT_YIELD;
 }
 
-/* Returns the age with which a writer meets another copy. The age of a new leader is limited by its
- * own uptime, which must not make a running original yield to its clone. So it has at least the age
- * that its predecessor has logged. The time since then does not count: a clone would gain it, too,
- * while it was halted or had no leader. */
-static int64_t conflict_age_ms(const struct comparison *comparison)
-{
-    const struct manifest_writer *writer = comparison->writer;
-
-    if (writer->last.number > 0 || comparison->witnessed_ms == 0)
-        return writer->age_ms;
-    return tide_max_i64(writer->age_ms, comparison->known.writer_age_ms);
-}
-
 static enum tide_err resolve_conflict(const struct comparison *comparison,
                                       enum conflict_resolution *out)
 {
@@ -438,7 +425,7 @@ static enum tide_err resolve_conflict(const struct comparison *comparison,
                             foreign->adopted->number == comparison->known.id.number &&
                             foreign->adopted->chain == comparison->known.id.chain &&
                             comparison->known.id.number > 0,
-            .age_ms = conflict_age_ms(comparison),
+            .age_ms = comparison->writer->age_ms,
             .foreign_age_ms = foreign->writer_age_ms};
 
         *out = tide__conflict_resolve(&conflict);
@@ -546,7 +533,9 @@ static int64_t inherited_age_ms(const struct comparison *comparison)
 }
 
 /* Advances the age of the writer. A new leader has that of the last one, but no more than its
- * process has been running: it may be a clone that has started from the very same state. */
+ * process has been running: it may be a clone that has started from the very same state. An age
+ * that it has seen a running leader log is its own in any case. Otherwise a change of leaders would
+ * make the original younger than its clone. */
 static void update_age(const struct comparison *comparison, int64_t usable_ms)
 {
     struct manifest_writer *writer = comparison->writer;
@@ -562,6 +551,8 @@ static void update_age(const struct comparison *comparison, int64_t usable_ms)
         writer->age_ms = known->id.number == 0
                              ? known->writer_age_ms
                              : tide_min_i64(inherited_age_ms(comparison), usable_ms);
+        if (comparison->witnessed_ms != 0)
+            writer->age_ms = tide_max_i64(writer->age_ms, known->writer_age_ms);
         if (known->writer_age_ms == 0)
             writer->adopted = known->id;
     }
