@@ -164,8 +164,25 @@ function(tide_check_layout name library)
     set(TIDE_LAYOUT_${name} ${hashes} CACHE INTERNAL "The inputs of the last check that passed")
 endfunction()
 
-# All programs of unit tests and nothing else.
+# All programs of unit tests and nothing else. With the thread sanitizer, those of the long mode have their own target.
 add_custom_target(unit_tests)
+add_custom_target(tsan_long_tests)
+
+# Gives a unit test its label and adds its program to one of these targets, by the lists of tests/tiers.cmake.
+function(tide_place_unit_test test target)
+    if(TIDE_SANITIZE STREQUAL thread AND test IN_LIST tide_no_tsan_tests)
+        set_tests_properties(${test} PROPERTIES LABELS no_tsan)
+    elseif(TIDE_SANITIZE STREQUAL thread AND test IN_LIST tide_tsan_long_tests)
+        set_tests_properties(${test} PROPERTIES LABELS tsan_long)
+        add_dependencies(tsan_long_tests ${target})
+    else()
+        set_tests_properties(${test} PROPERTIES LABELS unit)
+        add_dependencies(unit_tests ${target})
+    endif()
+    if(test IN_LIST tide_first_tests)
+        set_tests_properties(${test} PROPERTIES COST 1000)
+    endif()
+endfunction()
 
 # One test file, one program; tests see the private headers of their library. They link the libraries that the program links,
 # except that tide_base_faults replaces tide_base.
@@ -179,15 +196,8 @@ function(tide_test source name)
         target_link_libraries(${target} PRIVATE tide_${name}_support)
     endif()
     add_test(NAME ${name}/${stem} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
-    set_tests_properties(${name}/${stem} PROPERTIES TIMEOUT 900 LABELS unit)
-    if(${name}/${stem} IN_LIST tide_first_tests)
-        set_tests_properties(${name}/${stem} PROPERTIES COST 1000)
-    endif()
-    if(TIDE_SANITIZE STREQUAL thread AND ${name}/${stem} IN_LIST tide_no_tsan_tests)
-        set_tests_properties(${name}/${stem} PROPERTIES LABELS no_tsan)
-    else()
-        add_dependencies(unit_tests ${target})
-    endif()
+    set_tests_properties(${name}/${stem} PROPERTIES TIMEOUT 900)
+    tide_place_unit_test(${name}/${stem} ${target})
 endfunction()
 
 # All fuzz programs and nothing else.

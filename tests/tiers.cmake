@@ -98,31 +98,57 @@ set(tide_tsan_tests cluster/test_ruler cluster/test_split_blocks)
 set(tide_no_tsan_tests
     auth/test_jwt
     base/test_number
+    block/test_allocations
     block/test_block
+    block/test_split
     block/test_write_errors
+    chunk/test_histogram_chunk
     cluster/test_map
     cluster/test_placement
     cluster/test_placement_capacity
     cluster/test_placement_disk
     codec/test_decompress
     compactor/test_policy
+    formats/test_allocations
     formats/test_tsdb_read
     head/test_head
     head/test_head_checkpoint
     head/test_head_model # Its only other thread is that of the head chunk file, which test_chunk_file covers.
+    import/test_no_memory
     index/test_index_model
     ingester/test_catalog
+    logblock/test_allocations
+    logblock/test_block
+    logchunk/test_chunk
     logengine/test_shortcuts
     model/test_push
     promql/test_accumulator
+    promql/test_engine
     promql/test_eval_memory
     promql/test_exact_sum
+    promql/test_optimizer
     promql/test_parse_hostile
+    ruler/test_evaluate
     ruler/test_outputs
     ruler/test_rule_file
+    sim/libraft
     source/test_block_merge
     source/test_downsample
-    template/test_template)
+    source/test_histogram_reads
+    source/test_match_series
+    spanmetrics/test_spanmetrics
+    template/test_template
+    traceblock/test_block
+    tracechunk/test_allocations)
+# It runs these only in the long mode. They start threads, but spend most of their time computing in one of them.
+set(tide_tsan_long_tests
+    block/test_index
+    compact/test_compactor
+    compact/test_memory
+    ingest/test_overwrite
+    ingester/test_digest
+    ingester/test_flush_policy
+    logsource/test_view)
 
 # These take longest. They begin first, so that none of them runs alone at the end of a step.
 set(tide_first_tests
@@ -152,6 +178,7 @@ set(tide_first_tests
     conformance/test_promqltest
     helm/chart
     ingester/test_cluster
+    ingester/test_flush
     ingester/test_quotas
     packages/test_packages
     raft/test_cluster

@@ -1,4 +1,5 @@
-"""Runs every scenario of bench/ at its smallest size. The scenarios check their answers; no time is asserted."""
+"""Runs every scenario of bench/ at its smallest size, some only in the long mode. The scenarios check their answers; no
+time is asserted."""
 import json
 import math
 import pathlib
@@ -9,6 +10,7 @@ import unittest
 import xml.etree.ElementTree
 
 import traces
+from long_mode import long_only
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SCALE = "0.0001"
@@ -28,6 +30,9 @@ ARGUMENTS = {
     "recording_rules": "--store tidemark --rules small large",
     "shard_split": "--store cluster",
 }
+# These take longest. `cluster_overhead` and `gray_failure` try the clusters of the benchmarks in the short mode, and
+# test_capacity_costs another workload of `capacity_validation`.
+LONG_ONLY = "capacity_validation cluster_scaling idle ingester_replacement ingester_restart shard_split".split()
 
 
 class Benchmarks(unittest.TestCase):
@@ -135,7 +140,7 @@ def add_test(scenario):
         self.figures(f"{scenario} {ARGUMENTS.get(scenario, '--store tidemark')}")
 
     if not hasattr(Benchmarks, "test_" + scenario):
-        setattr(Benchmarks, "test_" + scenario, test)
+        setattr(Benchmarks, "test_" + scenario, long_only(test) if scenario in LONG_ONLY else test)
 
 
 for file in ROOT.glob("bench/scenarios/*.py"):

@@ -43,10 +43,10 @@ set_tests_properties(sim/lost_change PROPERTIES TIMEOUT 600 LABELS sim)
 # These check the libraft that is linked, so they are unit tests, which also run in the cross build.
 foreach(name IN ITEMS patches libraft)
     add_executable(sim_test_${name} test_${name}.c)
-    add_dependencies(unit_tests sim_test_${name})
     target_link_libraries(sim_test_${name} PRIVATE tide_sim cmocka)
     add_test(NAME sim/${name} COMMAND sim_test_${name})
-    set_tests_properties(sim/${name} PROPERTIES TIMEOUT 600 LABELS unit)
+    set_tests_properties(sim/${name} PROPERTIES TIMEOUT 600)
+    tide_place_unit_test(sim/${name} sim_test_${name})
 endforeach()
 target_link_options(sim_test_libraft PRIVATE LINKER:--wrap=raft_step)
 

@@ -198,7 +198,7 @@ static void test_query__answers_the_same_with_any_threads_order_and_sharing(void
     size_t answered = 0;
 
     (void)state;
-    for (int i = 0; i < TEST_ROUNDS(3000); i++) {
+    for (int i = 0; i < TEST_INPUT_ROUNDS(3000); i++) {
         struct tide_buf expr = {0};
         struct support_result a;
         struct support_result b;
@@ -215,7 +215,7 @@ static void test_query__answers_the_same_with_any_threads_order_and_sharing(void
         expect_same(tide_buf_view(&expr), a, b);
         tide_buf_deinit(&expr);
     }
-    assert_true(answered > TEST_ROUNDS(300));
+    assert_true(answered > TEST_INPUT_ROUNDS(300));
     support_source_free(src);
     tide_engine_free(one);
     tide_engine_free(three);
@@ -264,7 +264,7 @@ static void test_range__is_the_instant_query_at_each_step(void **state)
     size_t compared = 0;
 
     (void)state;
-    for (int i = 0; i < TEST_ROUNDS(1500); i++) {
+    for (int i = 0; i < TEST_INPUT_ROUNDS(1500); i++) {
         struct tide_buf expr = {0};
         struct support_result range;
 
@@ -287,7 +287,7 @@ static void test_range__is_the_instant_query_at_each_step(void **state)
         tide_engine_result_free(range.result);
         tide_buf_deinit(&expr);
     }
-    assert_true(compared > TEST_ROUNDS(1500));
+    assert_true(compared > TEST_INPUT_ROUNDS(1500));
     support_source_free(src);
     tide_engine_free(engine);
 }

@@ -415,7 +415,7 @@ static void test_pushdown__does_not_change_results(void **state)
         size_t answered = 0;
 
         world_init(&w, some_samples(), shards);
-        for (int i = 0; i < TEST_ROUNDS(500); i++) {
+        for (int i = 0; i < TEST_INPUT_ROUNDS(500); i++) {
             struct tide_buf expr = {0};
             struct tide_engine_params params;
 
@@ -424,8 +424,8 @@ static void test_pushdown__does_not_change_results(void **state)
             answered += expect_same(&w, &params);
             tide_buf_deinit(&expr);
         }
-        assert_true(answered > TEST_ROUNDS(100));
-        assert_true(w.sharded.answered > TEST_ROUNDS(300));
+        assert_true(answered > TEST_INPUT_ROUNDS(100));
+        assert_true(w.sharded.answered > TEST_INPUT_ROUNDS(300));
         assert_true(w.close > w.explained / 2);
         world_deinit(&w);
     }
@@ -445,7 +445,7 @@ static void test_pushdown__does_not_change_results_for_hostile_samples(void **st
 
         g.state = seed;
         world_init(&w, support_hostile_source(seed, false), 3);
-        for (int i = 0; i < TEST_ROUNDS(60); i++) {
+        for (int i = 0; i < TEST_INPUT_ROUNDS(60); i++) {
             struct tide_buf expr = {0};
             struct tide_engine_params params = support_hostile_query(&g, &expr);
 
@@ -454,7 +454,7 @@ static void test_pushdown__does_not_change_results_for_hostile_samples(void **st
         }
         world_deinit(&w);
     }
-    assert_true(answered > TEST_ROUNDS(50));
+    assert_true(answered > TEST_INPUT_ROUNDS(50));
 }
 
 /* An ingester that loses a shard between two selections of a query. */

@@ -188,7 +188,7 @@ static void test_split__changes_no_bit_annotation_or_count(void **state)
         struct world w;
 
         world_init(&w, short_lives(&g), bytes);
-        for (int i = 0; i < TEST_ROUNDS(150); i++) {
+        for (int i = 0; i < TEST_INPUT_ROUNDS(150); i++) {
             struct tide_engine_params params = range_of("", 1700000, 41000);
             struct tide_buf expr = {0};
 

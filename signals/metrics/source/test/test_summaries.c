@@ -247,7 +247,7 @@ static void test_summaries__queries_answer_as_with_all_samples(void **state)
     size_t summarized = 0;
 
     (void)state;
-    for (uint64_t round = 0; round < TEST_ROUNDS(30); round++) {
+    for (uint64_t round = 0; round < TEST_INPUT_ROUNDS(30); round++) {
         const struct tide_engine_options options = {.threads = 1,
                                                     .use_start_timestamps = round % 2 == 0};
         struct world w = {.tombstone_count = round % 4 == 1, .tombstone = {.tenant = TENANT}};
@@ -275,7 +275,7 @@ static void test_summaries__queries_answer_as_with_all_samples(void **state)
         tide_engine_free(engine);
         world_end(&w);
     }
-    assert_true(summarized > TEST_ROUNDS(30) * SERIES / 3);
+    assert_true(summarized > TEST_INPUT_ROUNDS(30) * SERIES / 3);
 }
 
 static void test_summaries__a_late_sample_slows_only_its_own_series(void **state)

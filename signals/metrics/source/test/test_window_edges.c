@@ -328,7 +328,7 @@ static void test_window_edges__windows_look_as_with_all_samples(void **state)
     size_t left_out = 0;
 
     (void)state;
-    for (uint64_t round = 0; round < TEST_ROUNDS(60); round++) {
+    for (uint64_t round = 0; round < TEST_INPUT_ROUNDS(60); round++) {
         const struct tide_tombstone tombstone = {
             .index = 2, .tenant = TENANT, .min_ms = 500000, .max_ms = 700000 + (int64_t)round};
         int64_t end_ms[WINDOWS_MAX], start_ms[WINDOWS_MAX], begin_ms = 0;
@@ -359,7 +359,7 @@ static void test_window_edges__windows_look_as_with_all_samples(void **state)
             left_out += read_both(&b, &edges, range_ms, &tombstone, round % 7 == 6);
         blocks_end(&b);
     }
-    assert_true(left_out > TEST_ROUNDS(60) * SERIES * SAMPLES / 4);
+    assert_true(left_out > TEST_INPUT_ROUNDS(60) * SERIES * SAMPLES / 4);
 }
 
 /* The last chunk of series 4 has a single sample, a marker. It is needed anyway, so nothing is
@@ -465,7 +465,7 @@ static void test_window_edges__queries_answer_as_with_all_samples(void **state)
 
     (void)state;
     assert_int_equal(tide_engine_new(&options, &engine), TIDE_OK);
-    for (uint64_t round = 0; round < TEST_ROUNDS(200); round++) {
+    for (uint64_t round = 0; round < TEST_INPUT_ROUNDS(200); round++) {
         struct blocks b = {.count = 1 + round % 3};
         const struct tide_source source = {.context = &b, .select = select_merged};
         struct tide_engine_result *results[2];

@@ -316,7 +316,7 @@ static size_t check_search(const char *expr, uint32_t limit, double *span_counts
 static void test_search__agrees_with_a_plain_evaluator(void **state)
 {
     const char *wanted = getenv("TRACEQL_QUERIES");
-    const long count = wanted != NULL ? strtol(wanted, NULL, 10) : TEST_ROUNDS(10000);
+    const long count = wanted != NULL ? strtol(wanted, NULL, 10) : TEST_INPUT_ROUNDS(10000);
     long nonempty = 0;
 
     (void)state;
