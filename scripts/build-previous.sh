@@ -22,6 +22,11 @@ build_packages() {
     mv build/packages "$folder"
 }
 
+# scripts/test.sh builds the program in the background, while another of its steps may need the packages.
+mkdir -p "$folder"
+exec 9>"$folder/lock"
+flock 9
+
 wanted=tidemark
 [ "${1:-}" != --packages ] || wanted=packages
 if [ ! -e "$folder/$wanted" ]; then

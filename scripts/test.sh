@@ -15,11 +15,11 @@
 # The steps that CI adds:
 #   extended the system tests that take longest: models, splits, gray failures, users, and queries compared with Prometheus
 #   tooling  the web application, the packages, the Helm chart, the examples of the documents, the quick start and the benchmarks
-#   asan     the tests of `unit` and of the API, with the address and undefined-behaviour sanitizers
-#   tsan     unit tests and a cluster with the thread sanitizer
-#   sim      more seeds of the simulations
 #   upgrade  the previous release, built from the git history, in one cluster with this program
+#   sim      more seeds of the simulations
+#   asan     the tests of `unit` and of the API, with the address and undefined-behaviour sanitizers
 #   clients  the real Collector, SDKs, other senders, the newest Prometheus and Schemathesis, from Go modules, npm and PyPI
+#   tsan     unit tests and a cluster with the thread sanitizer
 #   tidy     clang-tidy on all sources of the program
 # The steps that the nightly tier adds. They say so if this machine cannot run them, and are skipped:
 #   fuzz        each fuzzer for a few seconds, or for a minute in the long mode
@@ -42,7 +42,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 default_steps="format unit system"
-ci_steps="$default_steps extended tooling asan tsan sim upgrade clients tidy"
+ci_steps="$default_steps extended tooling upgrade sim asan clients tsan tidy"
 nightly_steps="$ci_steps fuzz coverage day systemd containers kubernetes soak arm64 seaweedfs clouds migration fleet sources"
 
 case $* in
@@ -70,8 +70,7 @@ cores=$(nproc)
 started=$(date +%s)
 mkdir -p build
 results=$(mktemp -d "$PWD/build/results.XXXXXX")
-tidy_pid=""
-programs_pid=""
+preparation_pid=""
 skipped=""
 configured=""
 run_count=0
@@ -81,8 +80,8 @@ $idle true 2>/dev/null || idle="nice -n 19" # Some containers do not allow the f
 
 finish() {
     status=$?
-    [ -z "$tidy_pid" ] || kill "$tidy_pid" 2>/dev/null || true
-    [ -z "$programs_pid" ] || kill "$programs_pid" 2>/dev/null || true
+    # If the last step is prepared, the id may belong to another process by now.
+    [ -z "$preparation_pid" ] || [ -s "$results/${to_prepare##* }.status" ] || kill "$preparation_pid" 2>/dev/null || true
     scripts/test_report.py "$results"
     [ ! -f "$results/steps" ] || {
         printf '\n== Minutes of the steps, on the clock and of processor time\n'
@@ -135,6 +134,45 @@ run_or_skip() {
     PYTHONPATH=$PWD/tests/support python3 "$@" || code=$?
     if [ "$code" -ne 77 ] || [ -n "${TEST_NO_SKIP:-}" ]; then return "$code"; fi
     skipped="$skipped $step"
+}
+
+# Starts scripts/prepare-steps.sh for the steps of this run. It gets only the processor time that the tests leave.
+preparation_start() {
+    to_prepare=""
+    for name in $steps; do
+        case $name in
+        clients)
+            # With so little time, the handshakes of the downloads would time out.
+            python3 tests/support/programs.py --download otelcol prometheus >"$results/download.log" 2>&1 || {
+                cat "$results/download.log"
+                exit 1
+            }
+            ;;
+        tidy)
+            build release proto_generated
+            sources | grep -E '/(src|cli|config)/.*\.c$' >"$results/tidy.files"
+            cp build/release/compile_commands.json "$results" # Other steps write the file again.
+            ;;
+        upgrade | tsan) ;;
+        *) continue ;;
+        esac
+        to_prepare="$to_prepare $name"
+    done
+    [ -n "$to_prepare" ] || return 0
+    case $steps in *" "*) ;; *) idle="" ;; esac # A single step need not leave time to others.
+    # timeout passes a signal on to the compilers.
+    # shellcheck disable=SC2086 # A list of words.
+    $idle timeout 24h scripts/prepare-steps.sh "$results" $to_prepare &
+    preparation_pid=$!
+}
+
+# Waits until the present step is prepared, and ends the run if that has failed.
+preparation_wait() {
+    while [ ! -s "$results/$step.status" ] && kill -0 "$preparation_pid" 2>/dev/null; do sleep 1; done
+    [ "$(cat "$results/$step.status")" = 0 ] || {
+        cat "$results/$step.log"
+        exit 1
+    }
 }
 
 step_install() {
@@ -194,8 +232,9 @@ step_asan() {
 
 step_tsan() {
     say "Unit tests with the thread sanitizer"
-    build tsan unit_tests system_tests
-    run_tests tsan $((2 * cores)) -L unit
+    preparation_wait
+    if is_long; then labels='unit|tsan_long'; else labels=unit; fi
+    run_tests tsan $((2 * cores)) -L "$labels"
     say "Clusters with the thread sanitizer"
     run_tests tsan "$cores" -L '^tsan$'
 }
@@ -225,29 +264,14 @@ step_sim() {
 step_upgrade() {
     say "The previous release in one cluster with this program"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
+    preparation_wait
     run_or_skip tests/deploy/upgrade.py
-}
-
-# Starts to build the Go programs of the step `clients`, in the time that the other steps leave.
-programs_start() {
-    # With so little time, the handshakes of the downloads would time out.
-    python3 tests/support/programs.py --download otelcol prometheus >"$results/programs.log" 2>&1 || {
-        cat "$results/programs.log"
-        exit 1
-    }
-    # timeout passes a signal on to the compilers.
-    $idle timeout 2h python3 tests/support/programs.py otelcol prometheus >"$results/programs.log" 2>&1 &
-    programs_pid=$!
 }
 
 step_clients() {
     say "Real clients"
     build release system_tests
-    wait "$programs_pid" || {
-        cat "$results/programs.log"
-        exit 1
-    }
-    programs_pid=""
+    preparation_wait
     run_tests release $((2 * cores)) -L clients
 }
 
@@ -333,27 +357,9 @@ step_arm64() {
     PYTHONPATH=tests/support:tests/conformance python3 tests/deploy/arm64.py
 }
 
-# Starts clang-tidy, which uses only the time that the other steps leave.
-tidy_start() {
-    build release proto_generated
-    sources | grep -E '/(src|cli|config)/.*\.c$' >"$results/tidy.files"
-    # The static analyzer follows the paths of a function until it has seen so many states. Its default of 225000 takes over ten times
-    # as long as the short mode.
-    if is_long; then nodes=225000; else nodes=5000; fi
-    cp build/release/compile_commands.json "$results" # Other steps write the file again.
-    # Each process checks one file. With several files, clang-tidy 14 reports false errors about va_list.
-    $idle xargs -r -P "$cores" -n 1 clang-tidy --quiet -p "$results" --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang \
-        --extra-arg="max-nodes=$nodes" <"$results/tidy.files" >"$results/tidy.log" 2>/dev/null &
-    tidy_pid=$!
-}
-
 step_tidy() {
     say "clang-tidy on all sources of the program"
-    wait "$tidy_pid" || {
-        cat "$results/tidy.log"
-        exit 1
-    }
-    tidy_pid=""
+    preparation_wait
     echo "clang-tidy has no warnings for $(wc -l <"$results/tidy.files") files"
 }
 
@@ -385,8 +391,7 @@ for step in install $steps; do
     read_cpu
     cpu_before=$cpu
     "step_$step"
-    case "$step $steps " in install*" tidy "*) tidy_start ;; esac
-    case "$step $steps " in install*" clients "*) programs_start ;; esac
+    [ "$step" != install ] || preparation_start
     read_cpu
     awk "BEGIN { printf \"%6.1f %6.1f  $step\n\", ($(date +%s) - $step_started) / 60, ($cpu - $cpu_before) / 60 }" >>"$results/steps"
 done
