@@ -163,9 +163,80 @@ static void test_build_set__reads_short_series_of_a_group_together(void **state)
     tide_buf_deinit(&together);
 }
 
+/* One metric of one target with very many series, in a scattered order. */
+#define WIDE_SERIES 50001u
+
+struct wide_set {
+    struct tide_series_set set;
+    size_t reads, arena_bytes_max;
+};
+
+static size_t wide_number(size_t i)
+{
+    return i * 271 % WIDE_SERIES;
+}
+
+static enum tide_err wide_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,
+                                 struct tide_labels *out)
+{
+    struct wide_set *wide = (struct wide_set *)set;
+    struct tide_label *pair = tide_arena_new_array(arena, 1, sizeof(*pair));
+    char *text = tide_arena_new_array(arena, 200, 1);
+
+    snprintf(text, 200, "%06zu", wide_number(i));
+    *pair = (struct tide_label){TIDE_SLICE("id"), tide_slice_str(text)};
+    *out = (struct tide_labels){pair, 1};
+    if (tide_arena_bytes(arena) > wide->arena_bytes_max)
+        wide->arena_bytes_max = tide_arena_bytes(arena);
+    return TIDE_OK;
+}
+
+static struct tide_slice wide_label(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    (void)set, (void)i, (void)name;
+    return (struct tide_slice){NULL, 0};
+}
+
+static enum tide_err wide_read(struct tide_series_set *set, size_t first, size_t count,
+                               int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch)
+{
+    static const int64_t time_ms = 1000;
+    static const double value = 1;
+    static struct tide_series_samples samples = {
+        .times_ms = &time_ms, .values = &value, .count = 1};
+
+    (void)mint_ms, (void)maxt_ms;
+    assert_int_equal(count, 1);
+    assert_int_equal(wide_number(first), ((struct wide_set *)set)->reads++);
+    batch->series = &samples;
+    batch->count = 1;
+    return TIDE_OK;
+}
+
+static void test_build_set__sorts_a_large_group_without_holding_all_its_labels(void **state)
+{
+    static const struct tide_series_set_ops ops = {
+        .labels = wide_labels, .label = wide_label, .read = wide_read};
+    struct wide_set wide = {.set = {&ops, WIDE_SERIES}};
+    const struct tide_block_builder_options options = {.tenant = TIDE_SLICE("t"), .slice_ms = 5000};
+    const struct tide_block_set_options all = {
+        .tenant = TIDE_SLICE("t"), .min_ms = INT64_MIN, .max_ms = INT64_MAX};
+    struct tide_block_builder *builder;
+    char path[64];
+
+    (void)state;
+    snprintf(path, sizeof(path), "/tmp/tide-build-set-test-%ld", (long)getpid());
+    assert_int_equal(tide_block_builder_new(&options, path, &builder, NULL), TIDE_OK);
+    assert_int_equal(tide_block_builder_add_set(builder, &wide.set, &all, NULL), TIDE_OK);
+    tide_block_builder_abort(builder);
+    assert_int_equal(wide.reads, WIDE_SERIES);
+    assert_in_range(wide.arena_bytes_max, 1, WIDE_SERIES * 200 / 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_build_set__sorts_a_large_group_without_holding_all_its_labels),
         cmocka_unit_test(test_build_set__sorts_by_metric_and_target_whatever_the_order_of_the_set),
         cmocka_unit_test(test_build_set__reads_short_series_of_a_group_together),
     };

@@ -2,6 +2,8 @@
  * their metrics and targets, and compares labels only among series that share both. */
 #include "builder_private.h"
 
+#include "tide/base/arena.h"
+#include "tide/base/heap.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
@@ -18,6 +20,9 @@
 #define TOGETHER_BYTES_MAX (1u << 20)
 /* See tide_block_set_options.part_ms. */
 #define PART_BYTES_MAX (4u << 20)
+/* The labels of so many series are sorted in memory. One metric of one target can have millions,
+ * and their decoded labels would take as much memory as the head. */
+#define RUN_SERIES 8192u
 
 struct series {
     size_t number; /* Index in the set. */
@@ -168,6 +173,43 @@ static enum tide_err add_exemplars(const struct adding *a, struct tide_labels se
     return tide_block_builder_add_exemplars(a->builder, list, count, diag);
 }
 
+/* Adds a series. samples is NULL if they have not been read yet. */
+static enum tide_err add_series(struct adding *a, const struct series *series,
+                                const struct tide_series_samples *samples, struct tide_diag *diag)
+{
+    const struct tide_block_set_options *options = a->options;
+    enum tide_err err;
+
+    tide__builder_series_borrowed(
+        a->builder, tide_labels_identity(options->tenant, series->labels, options->identity_seed),
+        series->labels);
+    err = samples != NULL ? tide_block_builder_add(a->builder, samples, diag)
+                          : add_samples(a, series->number, options->min_ms, options->max_ms, diag);
+    return err == TIDE_OK && options->exemplars != NULL ? add_exemplars(a, series->labels, diag)
+                                                        : err;
+}
+
+/* Gets the series of some items of a->order, sorted by labels. They are valid until the next call.
+ */
+static enum tide_err labels_sort(struct adding *a, const uint64_t *items, size_t count,
+                                 struct series **out)
+{
+    struct series *series;
+    enum tide_err err = TIDE_OK;
+
+    tide_arena_reset(a->arena);
+    *out = series = tide_arena_new_array(a->arena, count, sizeof(*series));
+    if (series == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t n = 0; err == TIDE_OK && n < count; n++) {
+        series[n].number = (uint32_t)items[n];
+        err = a->set->ops->labels(a->set, series[n].number, a->arena, &series[n].labels);
+    }
+    if (err == TIDE_OK && count > 1)
+        qsort(series, count, sizeof(*series), compare_series);
+    return err;
+}
+
 /* Adds the series of one metric and target, which are items of a->order, sorted by labels. */
 static enum tide_err add_group(struct adding *a, const uint64_t *group, size_t count,
                                struct tide_diag *diag)
@@ -175,35 +217,97 @@ static enum tide_err add_group(struct adding *a, const uint64_t *group, size_t c
     const bool together = reads_together(a, group, count);
     const size_t first = (uint32_t)group[0];
     struct series *series;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = labels_sort(a, group, count, &series);
 
-    tide_arena_reset(a->arena);
-    series = tide_arena_new_array(a->arena, count, sizeof(*series));
-    if (series == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t n = 0; err == TIDE_OK && n < count; n++) {
-        series[n].number = (uint32_t)group[n];
-        err = a->set->ops->labels(a->set, series[n].number, a->arena, &series[n].labels);
-    }
-    if (err == TIDE_OK && count > 1)
-        qsort(series, count, sizeof(*series), compare_series);
     if (err == TIDE_OK && together)
         err = read_series(a, first, count, a->options->min_ms, a->options->max_ms);
-    for (size_t n = 0; err == TIDE_OK && n < count; n++) {
-        tide__builder_series_borrowed(
-            a->builder,
-            tide_labels_identity(a->options->tenant, series[n].labels, a->options->identity_seed),
-            series[n].labels);
-        if (together)
-            err = tide_block_builder_add(a->builder, &a->batch.series[series[n].number - first],
-                                         diag);
-        else
-            err = add_samples(a, series[n].number, a->options->min_ms, a->options->max_ms, diag);
-        if (err == TIDE_OK && a->options->exemplars != NULL)
-            err = add_exemplars(a, series[n].labels, diag);
+    for (size_t n = 0; err == TIDE_OK && n < count; n++)
+        err = add_series(a, &series[n],
+                         together ? &a->batch.series[series[n].number - first] : NULL, diag);
+    return err;
+}
+
+/* ---- Large groups: a merge of sorted runs ---- */
+
+struct run {
+    struct series first;        /* The smallest series that has not been added yet. */
+    const uint64_t *next, *end; /* The items after it. */
+    struct tide_arena *arena;   /* Holds the labels of `first`. */
+};
+
+static bool run_is_before(const void *context, const void *a, const void *b)
+{
+    (void)context;
+    return compare_series(&(*(struct run *const *)a)->first, &(*(struct run *const *)b)->first) < 0;
+}
+
+static enum tide_err run_advance(const struct adding *a, struct run *run)
+{
+    tide_arena_reset(run->arena);
+    run->first.number = (uint32_t)*run->next++;
+    return a->set->ops->labels(a->set, run->first.number, run->arena, &run->first.labels);
+}
+
+/* Sorts some items in place, and begins a run of them. The caller frees its arena in any case. */
+static enum tide_err run_init(struct adding *a, uint64_t *items, size_t count, struct run *run)
+{
+    struct series *series;
+    const enum tide_err err = labels_sort(a, items, count, &series);
+
+    *run = (struct run){.next = items, .end = items + count, .arena = tide_arena_new_small()};
+    if (err != TIDE_OK || run->arena == NULL)
+        return err != TIDE_OK ? err : TIDE_ERR_NO_MEMORY;
+    for (size_t n = 0; n < count; n++)
+        items[n] = series[n].number;
+    return run_advance(a, run);
+}
+
+static enum tide_err runs_merge(struct adding *a, struct run **heap, size_t count,
+                                struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && count > 0) {
+        struct run *run = heap[0];
+
+        err = add_series(a, &run->first, NULL, diag);
+        if (run->next == run->end)
+            run = heap[--count];
+        else if (err == TIDE_OK)
+            err = run_advance(a, run);
+        if (err == TIDE_OK)
+            tide_heap_replace(heap, count, 0, &run, sizeof(struct run *), run_is_before, NULL);
     }
     return err;
 }
+
+/* Works like add_group(), but has the labels of only one run in memory. It overwrites the items. */
+static enum tide_err add_large_group(struct adding *a, uint64_t *group, size_t count,
+                                     struct tide_diag *diag)
+{
+    const size_t run_count = (count + RUN_SERIES - 1) / RUN_SERIES;
+    struct run *runs = tide_mem_array(run_count, sizeof(*runs));
+    struct run **heap = tide_mem_array(run_count, sizeof(struct run *));
+    enum tide_err err = runs == NULL || heap == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < run_count; i++) {
+        const size_t first = i * RUN_SERIES, left = count - first;
+        struct run *run = &runs[i];
+
+        err = run_init(a, group + first, left < RUN_SERIES ? left : RUN_SERIES, run);
+        if (err == TIDE_OK)
+            tide_heap_push(heap, i, &run, sizeof(struct run *), run_is_before, NULL);
+    }
+    if (err == TIDE_OK)
+        err = runs_merge(a, heap, run_count, diag);
+    for (size_t i = 0; runs != NULL && i < run_count; i++)
+        tide_arena_free(runs[i].arena);
+    tide_mem_free(heap);
+    tide_mem_free(runs);
+    return err;
+}
+
+/* ---- The set ---- */
 
 static bool same_group(const struct adding *a, uint64_t x, uint64_t y)
 {
@@ -231,7 +335,8 @@ enum tide_err tide_block_builder_add_set(struct tide_block_builder *builder,
     for (size_t first = 0, end; err == TIDE_OK && first < set->count; first = end) {
         for (end = first + 1; end < set->count && same_group(&a, a.order[first], a.order[end]);)
             end++;
-        err = add_group(&a, a.order + first, end - first, diag);
+        err = end - first > RUN_SERIES ? add_large_group(&a, a.order + first, end - first, diag)
+                                       : add_group(&a, a.order + first, end - first, diag);
     }
     tide_batch_end(&a.batch);
     tide_mem_free(a.order);
