@@ -27,6 +27,10 @@
 /* Memory that may be needed soon counts as at most this percentage of the limit. That is enough to
  * refuse new series, but not all writes. */
 #define SOON_PERCENT_MAX (TIDE_MEMORY_LARGE_PUSHES_PERCENT - 1)
+/* A container also pays for the kernel's page tables, stacks and sockets, which the process cannot
+ * measure. They take a fixed amount, and one part in KERNEL_PART of the memory. */
+#define KERNEL_BYTES ((uint64_t)6 << 20)
+#define KERNEL_PART 128u
 
 static struct {
     uint64_t address_max; /* Limit of address space; UINT64_MAX: there is none. */
@@ -129,6 +133,13 @@ static void make_arenas(void)
 }
 #endif
 
+/* Returns whether all writes are rejected. The memory of a flush or of a large request is soon free
+ * again, so it only keeps new series out. */
+static bool is_over_write_limit(const struct tide_memory_stats *stats)
+{
+    return stats->pinned_bytes > stats->write_limit_bytes + stats->work_bytes;
+}
+
 static int64_t watch_tick(void *context)
 {
     struct tide_memory_stats stats;
@@ -142,7 +153,7 @@ static int64_t watch_tick(void *context)
     address = atomic_load_explicit(&watch.address, memory_order_relaxed);
     tide_mem_pressure_set(stats.resident_bytes >
                           stats.capacity_bytes / 100 * TIDE_MEMORY_APPLY_PERCENT);
-    is_over = stats.pinned_bytes > stats.write_limit_bytes || address > usable_address_bytes();
+    is_over = is_over_write_limit(&stats) || address > usable_address_bytes();
     if (is_over != watch.over) {
         watch.over = is_over;
         tide_log(is_over ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
@@ -210,14 +221,20 @@ void memory_prepare(char **argv)
 #endif
 }
 
+static uint64_t capacity_bytes(void)
+{
+    const uint64_t limit = tide_memory_limit("");
+
+    return limit > 2 * KERNEL_BYTES ? limit - limit / KERNEL_PART - KERNEL_BYTES : limit;
+}
+
 enum tide_err memory_watch_start(uint64_t bytes_max)
 {
     watch.address_max = tide_address_space_limit();
-    tide_memory_budget_set(
-        &(struct tide_memory_budget_options){.capacity_bytes = tide_memory_limit(""),
-                                             .write_limit_bytes = bytes_max,
-                                             .measure = resident_bytes,
-                                             .purge = purge_now});
+    tide_memory_budget_set(&(struct tide_memory_budget_options){.capacity_bytes = capacity_bytes(),
+                                                                .write_limit_bytes = bytes_max,
+                                                                .measure = resident_bytes,
+                                                                .purge = purge_now});
     make_arenas();
     purge_with_decay();
     tide_mem_nofail_cxx();
@@ -264,7 +281,7 @@ enum tide_err memory_admit(struct tide_diag *diag)
             "memory: %llu MiB of address space are in use, too many for the limit of the process "
             "(ulimit -v, LimitAS=), %llu MiB",
             (unsigned long long)(address >> 20), (unsigned long long)(watch.address_max >> 20));
-    if (stats.pinned_bytes <= stats.write_limit_bytes)
+    if (!is_over_write_limit(&stats))
         return TIDE_OK;
     return tide_diag_err(
         diag, TIDE_ERR_UNAVAILABLE,

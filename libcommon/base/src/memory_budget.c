@@ -1,5 +1,5 @@
 /* The budget has two sources. Reservations are early but incomplete: they precede an allocation,
- * and only queries make them. The measured resident memory is complete but late: a page counts from
+ * and heads make none. The measured resident memory is complete but late: a page counts from
  * its first use until the allocator returns it to the system. The memory in use is therefore
  *
  *     unreserved + reserved,
@@ -12,6 +12,9 @@
  * `resident`. Writes are admitted by the lower end, since no query may make them fail. Queries are
  * admitted by the previous estimate, moved into that range, so that an untouched reservation keeps
  * its room however often memory is measured.
+ *
+ * Writes and background work reserve in an account of their own, `work`. It counts like `reserved`,
+ * except that its pages are pinned: nobody can cancel a flush, so heads must not grow into them.
  *
  * If a reservation does not fit, its thread makes room: it shrinks the caches, purges the
  * allocator, and cancels the largest queries. It does not wait for them to end, because it may hold
@@ -42,11 +45,15 @@
 #define DECAY_MS 60000
 /* Less than one part in this many of the capacity is not worth a cancellation or a purge. */
 #define SMALL_PART 128u
+/* Background work that waits tries again this often. */
+#define WAIT_POLL_MS 50
 
 /* The atomic fields of the budget are relaxed, because they order nothing. */
 static struct {
     _Atomic uint64_t capacity, write_limit;
-    _Atomic uint64_t reserved, reserved_peak;
+    _Atomic uint64_t reserved, reserved_peak; /* By queries and rules. */
+    _Atomic uint64_t work, work_peak;         /* By all other consumers. */
+    _Atomic uint64_t flushing;                /* The part of `work` with TIDE_MEMORY_FLUSH. */
     /* These are written under `lock`. */
     _Atomic uint64_t resident, unreserved, cached, pinned;
     _Atomic int64_t measured_ms;
@@ -104,9 +111,25 @@ static uint64_t small_bytes(void)
     return get(&budget.capacity) / SMALL_PART;
 }
 
+static uint64_t all_reserved(void)
+{
+    return get(&budget.reserved) + get(&budget.work);
+}
+
+static uint64_t all_reserved_peak(void)
+{
+    return get(&budget.reserved_peak) + get(&budget.work_peak);
+}
+
+/* Returns how much of released reservations may still be resident. */
+static uint64_t released_bytes(void)
+{
+    return excess(all_reserved_peak(), all_reserved());
+}
+
 static uint64_t used_bytes(void)
 {
-    return get(&budget.unreserved) + get(&budget.reserved);
+    return get(&budget.unreserved) + all_reserved();
 }
 
 /* ---- Measuring ---- */
@@ -114,9 +137,9 @@ static uint64_t used_bytes(void)
 static void measure_locked(void)
 {
     const uint64_t resident = budget.measure();
-    const uint64_t reserved = get(&budget.reserved);
+    const uint64_t reserved = all_reserved();
 
-    budget.baseline = larger(budget.baseline, excess(resident, get(&budget.reserved_peak)));
+    budget.baseline = larger(budget.baseline, excess(resident, all_reserved_peak()));
     if (budget.baseline > resident)
         budget.baseline = resident;
     set(&budget.resident, resident);
@@ -135,6 +158,7 @@ static bool is_measurement_due(void)
 static void reset_peak_locked(void)
 {
     set(&budget.reserved_peak, get(&budget.reserved));
+    set(&budget.work_peak, get(&budget.work));
     budget.peak_reset_ms = tide_clock_mono_ms();
 }
 
@@ -170,7 +194,7 @@ static void shrink_caches_locked(uint64_t wanted)
 static void purge_locked(void)
 {
     const uint64_t before = budget.measure();
-    const uint64_t released = excess(get(&budget.reserved_peak), get(&budget.reserved));
+    const uint64_t released = released_bytes();
     uint64_t purged;
 
     reset_peak_locked(); /* First, because what is released during the purge may stay resident. */
@@ -276,7 +300,12 @@ static bool cancel_largest_locked(const struct tide_memory_consumer *requester, 
 
 /* ---- Reservations ---- */
 
-/* Returns the memory in use up to which a consumer can get more. */
+static bool is_work(const struct tide_memory_consumer *consumer)
+{
+    return consumer->priority != TIDE_MEMORY_QUERY && consumer->priority != TIDE_MEMORY_RULE;
+}
+
+/* Returns the memory in use up to which a query or a rule can get more. */
 static uint64_t last_line(const struct tide_memory_consumer *consumer)
 {
     return of_capacity(consumer->priority == TIDE_MEMORY_RULE ? TIDE_MEMORY_RULES_PERCENT
@@ -286,30 +315,34 @@ static uint64_t last_line(const struct tide_memory_consumer *consumer)
 /* Reserves `bytes` if the memory in use stays within `line`. */
 static bool try_reserve(struct tide_memory_consumer *consumer, uint64_t bytes, uint64_t line)
 {
-    const uint64_t room = excess(line, get(&budget.unreserved));
-    uint64_t before = get(&budget.reserved), peak = get(&budget.reserved_peak);
+    _Atomic uint64_t *account = is_work(consumer) ? &budget.work : &budget.reserved;
+    _Atomic uint64_t *account_peak = is_work(consumer) ? &budget.work_peak : &budget.reserved_peak;
+    const uint64_t others = get(is_work(consumer) ? &budget.reserved : &budget.work);
+    const uint64_t room = excess(line, get(&budget.unreserved) + others);
+    uint64_t before = get(account), peak = get(account_peak);
 
     do {
         if (bytes > excess(room, before))
             return false;
-    } while (!atomic_compare_exchange_weak_explicit(&budget.reserved, &before, before + bytes,
+    } while (!atomic_compare_exchange_weak_explicit(account, &before, before + bytes,
                                                     memory_order_relaxed, memory_order_relaxed));
     while (peak < before + bytes &&
-           !atomic_compare_exchange_weak_explicit(&budget.reserved_peak, &peak, before + bytes,
+           !atomic_compare_exchange_weak_explicit(account_peak, &peak, before + bytes,
                                                   memory_order_relaxed, memory_order_relaxed)) {
     }
     atomic_fetch_add_explicit(&consumer->bytes, bytes, memory_order_relaxed);
+    if (consumer->priority == TIDE_MEMORY_FLUSH)
+        atomic_fetch_add_explicit(&budget.flushing, bytes, memory_order_relaxed);
     return true;
 }
 
-/* Reclaims memory for a query, unless that was just done and would free little. */
+/* Reclaims memory for a reservation, unless that was just done and would free little. */
 static void reclaim_urgently_locked(uint64_t bytes)
 {
     const uint64_t line = of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT);
-    const uint64_t released = excess(get(&budget.reserved_peak), get(&budget.reserved));
 
     if (used_bytes() + bytes > line &&
-        (released + cached_bytes_locked() > small_bytes() ||
+        (released_bytes() + cached_bytes_locked() > small_bytes() ||
          tide_clock_mono_ms() - budget.reclaimed_ms >= RECLAIM_URGENT_MS))
         reclaim_locked(bytes, line);
 }
@@ -323,8 +356,8 @@ static bool never_fits_locked(const struct tide_memory_consumer *consumer, uint6
     return size > small_bytes() && pinned + size > last_line(consumer);
 }
 
-static enum tide_memory_verdict arbitrate_locked(struct tide_memory_consumer *consumer,
-                                                 uint64_t bytes)
+static enum tide_memory_verdict arbitrate_query_locked(struct tide_memory_consumer *consumer,
+                                                       uint64_t bytes)
 {
     /* No cache is emptied for a request that exceeds the whole process. */
     if (bytes > last_line(consumer))
@@ -336,11 +369,46 @@ static enum tide_memory_verdict arbitrate_locked(struct tide_memory_consumer *co
                                                              : TIDE_MEMORY_EXHAUSTED;
 }
 
+/* Reserves `bytes` whatever is in use, and cancels as many queries as that displaces. */
+static void force_locked(struct tide_memory_consumer *consumer, uint64_t bytes)
+{
+    (void)cancel_largest_locked(NULL, bytes);
+    (void)try_reserve(consumer, bytes, UINT64_MAX);
+}
+
+/* Returns whether a write or background work may take memory that queries have, or beyond the line
+ * for large queries. */
+static bool has_precedence(const struct tide_memory_consumer *consumer, uint64_t bytes)
+{
+    const unsigned write_percent =
+        bytes > small_bytes() ? TIDE_MEMORY_LARGE_QUERIES_PERCENT : TIDE_MEMORY_APPLY_PERCENT;
+    /* The estimate of a flush must not make small writes fail, so only touched memory counts. */
+    const uint64_t used = bytes > small_bytes() ? used_bytes() : get(&budget.resident);
+
+    if (consumer->priority == TIDE_MEMORY_WRITE)
+        return excess(used, get(&budget.reserved)) + bytes <= of_capacity(write_percent);
+    return consumer->priority == TIDE_MEMORY_FLUSH && get(&budget.flushing) == 0;
+}
+
+static enum tide_memory_verdict arbitrate_work_locked(struct tide_memory_consumer *consumer,
+                                                      uint64_t bytes)
+{
+    reclaim_urgently_locked(bytes);
+    if (try_reserve(consumer, bytes, of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT)))
+        return TIDE_MEMORY_GRANTED;
+    if (!has_precedence(consumer, bytes))
+        return TIDE_MEMORY_EXHAUSTED;
+    force_locked(consumer, bytes);
+    return TIDE_MEMORY_GRANTED;
+}
+
 enum tide_memory_verdict tide_memory_reserve(struct tide_memory_consumer *consumer, uint64_t bytes)
 {
     enum tide_memory_verdict verdict;
 
-    tide_memory_poll(consumer);
+    /* A measurement takes the lock, for which a small write should not wait. */
+    if (consumer->priority != TIDE_MEMORY_WRITE || bytes > small_bytes())
+        tide_memory_poll(consumer);
     verdict = tide_memory_verdict(consumer);
     if (verdict != TIDE_MEMORY_GRANTED || bytes == 0 ||
         try_reserve(consumer, bytes, of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT)))
@@ -348,9 +416,38 @@ enum tide_memory_verdict tide_memory_reserve(struct tide_memory_consumer *consum
     if (get(&budget.capacity) == 0)
         return TIDE_MEMORY_TOO_LARGE; /* The sum would overflow. */
     pthread_mutex_lock(&budget.lock);
-    verdict = arbitrate_locked(consumer, bytes);
+    verdict = is_work(consumer) ? arbitrate_work_locked(consumer, bytes)
+                                : arbitrate_query_locked(consumer, bytes);
     pthread_mutex_unlock(&budget.lock);
     return verdict;
+}
+
+void tide_memory_reserve_wait(struct tide_memory_consumer *consumer, uint64_t bytes,
+                              int64_t wait_ms, const _Atomic bool *stop)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + wait_ms;
+
+    TIDE_ASSERT(is_work(consumer));
+    while (tide_memory_reserve(consumer, bytes) != TIDE_MEMORY_GRANTED) {
+        if (tide_clock_mono_ms() >= until_ms || (stop != NULL && atomic_load(stop))) {
+            pthread_mutex_lock(&budget.lock);
+            force_locked(consumer, bytes);
+            pthread_mutex_unlock(&budget.lock);
+            return;
+        }
+        tide_clock_sleep_ms(WAIT_POLL_MS);
+    }
+}
+
+uint64_t tide_memory_room(void)
+{
+    const uint64_t below_limit = excess(get(&budget.write_limit), get(&budget.pinned));
+    const uint64_t unused = excess(of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT),
+                                   excess(used_bytes(), get(&budget.cached) + released_bytes()));
+
+    if (get(&budget.capacity) == 0)
+        return UINT64_MAX;
+    return below_limit < unused ? below_limit : unused;
 }
 
 void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes)
@@ -358,7 +455,10 @@ void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes)
     const uint64_t held = atomic_fetch_sub_explicit(&consumer->bytes, bytes, memory_order_relaxed);
 
     TIDE_ASSERT(held >= bytes);
-    atomic_fetch_sub_explicit(&budget.reserved, bytes, memory_order_relaxed);
+    atomic_fetch_sub_explicit(is_work(consumer) ? &budget.work : &budget.reserved, bytes,
+                              memory_order_relaxed);
+    if (consumer->priority == TIDE_MEMORY_FLUSH)
+        atomic_fetch_sub_explicit(&budget.flushing, bytes, memory_order_relaxed);
 }
 
 /* Makes room if memory has grown without reservations. */
@@ -390,7 +490,7 @@ void tide_memory_poll(struct tide_memory_consumer *consumer)
 void tide_memory_consumer_begin(struct tide_memory_consumer *consumer,
                                 enum tide_memory_priority priority, _Atomic bool *canceled)
 {
-    TIDE_ASSERT(canceled != NULL || priority == TIDE_MEMORY_RULE);
+    TIDE_ASSERT(canceled != NULL || priority != TIDE_MEMORY_QUERY);
     *consumer = (struct tide_memory_consumer){.priority = priority, .canceled = canceled};
     pthread_mutex_lock(&budget.consumers_lock);
     tide_list_push_back(&budget.consumers, &consumer->node);
@@ -442,7 +542,7 @@ bool tide__memory_budget_allows(size_t bytes)
 void tide_memory_budget_set(const struct tide_memory_budget_options *options)
 {
     pthread_mutex_lock(&budget.lock);
-    TIDE_ASSERT(get(&budget.reserved) == 0);
+    TIDE_ASSERT(all_reserved() == 0);
     budget.measure = options->measure;
     budget.purge = options->purge;
     budget.baseline = 0;
@@ -474,7 +574,7 @@ void tide_memory_budget_tick(uint32_t address_percent)
     TIDE_ASSERT(get(&budget.capacity) != 0);
     if (now_ms - budget.peak_reset_ms >= DECAY_MS) {
         /* Free pages that a large query has just left would otherwise count as never reserved. */
-        if (excess(get(&budget.reserved_peak), get(&budget.reserved)) > small_bytes())
+        if (released_bytes() > small_bytes())
             purge_locked();
         else
             reset_peak_locked();
@@ -497,6 +597,7 @@ struct tide_memory_stats tide_memory_budget_stats(void)
                                       .write_limit_bytes = get(&budget.write_limit),
                                       .resident_bytes = get(&budget.resident),
                                       .reserved_bytes = get(&budget.reserved),
+                                      .work_bytes = get(&budget.work),
                                       .cache_bytes = get(&budget.cached),
                                       .pinned_bytes = get(&budget.pinned)};
 }

@@ -23,7 +23,7 @@ static struct model {
     uint64_t heads, cached, touched;
     uint64_t freed; /* The allocator keeps it until it is purged. */
     struct tide_memory_cache cache;
-    struct query a, b, rule;
+    struct query a, b, rule, write, flush, checkpoint, compaction;
 } model;
 
 static uint64_t measure(void)
@@ -63,6 +63,10 @@ static int setup(void **state)
     tide_memory_consumer_begin(&model.a.consumer, TIDE_MEMORY_QUERY, &model.a.canceled);
     tide_memory_consumer_begin(&model.b.consumer, TIDE_MEMORY_QUERY, &model.b.canceled);
     tide_memory_consumer_begin(&model.rule.consumer, TIDE_MEMORY_RULE, NULL);
+    tide_memory_consumer_begin(&model.write.consumer, TIDE_MEMORY_WRITE, NULL);
+    tide_memory_consumer_begin(&model.flush.consumer, TIDE_MEMORY_FLUSH, NULL);
+    tide_memory_consumer_begin(&model.checkpoint.consumer, TIDE_MEMORY_FLUSH, NULL);
+    tide_memory_consumer_begin(&model.compaction.consumer, TIDE_MEMORY_COMPACTION, NULL);
     return 0;
 }
 
@@ -72,8 +76,14 @@ static int teardown(void **state)
     tide_memory_consumer_end(&model.a.consumer);
     tide_memory_consumer_end(&model.b.consumer);
     tide_memory_consumer_end(&model.rule.consumer);
+    tide_memory_consumer_end(&model.write.consumer);
+    tide_memory_consumer_end(&model.flush.consumer);
+    tide_memory_consumer_end(&model.checkpoint.consumer);
+    tide_memory_consumer_end(&model.compaction.consumer);
     tide_memory_cache_remove(&model.cache);
-    return tide_memory_budget_stats().reserved_bytes == 0 ? 0 : -1;
+    return tide_memory_budget_stats().reserved_bytes + tide_memory_budget_stats().work_bytes == 0
+               ? 0
+               : -1;
 }
 
 /* Waits until the next call of a consumer measures the memory. */
@@ -249,6 +259,68 @@ static void test_memory_budget__a_query_cannot_allocate_the_last_memory(void **s
     assert_int_equal(failures, 3);
 }
 
+static void test_memory_budget__a_compaction_displaces_caches_but_no_query(void **state)
+{
+    (void)state;
+    model.cached = 100 * MIB;
+    assert_int_equal(take(&model.a, 180), TIDE_MEMORY_GRANTED);
+    tide_memory_budget_tick(0);
+    assert_in_range(tide_memory_room(), 110 * MIB, 120 * MIB);
+    assert_int_equal(take(&model.compaction, 100), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.compaction, 50), TIDE_MEMORY_EXHAUSTED);
+    assert_false(model.a.canceled);
+    /* It does not wait for ever. */
+    tide_memory_reserve_wait(&model.compaction.consumer, 50 * MIB, 10, NULL);
+    assert_int_equal(tide_memory_budget_stats().work_bytes, 150 * MIB);
+    assert_true(model.a.canceled);
+}
+
+static void test_memory_budget__one_flush_at_a_time_runs_without_room(void **state)
+{
+    (void)state;
+    assert_int_equal(take(&model.flush, 50), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.checkpoint, 50), TIDE_MEMORY_GRANTED);
+    give_back(&model.flush, 50);
+    give_back(&model.checkpoint, 50);
+    model.heads = 840 * MIB;
+    assert_int_equal(take(&model.compaction, 10), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.a, 40), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.flush, 70), TIDE_MEMORY_GRANTED);
+    assert_true(model.a.canceled);
+    give_back(&model.a, 40);
+    assert_int_equal(take(&model.checkpoint, 70), TIDE_MEMORY_EXHAUSTED);
+    give_back(&model.flush, 70);
+    assert_int_equal(take(&model.checkpoint, 70), TIDE_MEMORY_GRANTED);
+}
+
+static void test_memory_budget__work_keeps_queries_and_heads_out_of_its_memory(void **state)
+{
+    (void)state;
+    assert_int_equal(tide_memory_reserve(&model.flush.consumer, 200 * MIB), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.a, 150), TIDE_MEMORY_TOO_LARGE);
+    model.touched += 200 * MIB;
+    tide_memory_budget_tick(0);
+    assert_int_equal(tide_memory_budget_stats().pinned_bytes, 800 * MIB);
+    /* It does not count twice, as reserved and as measured. */
+    assert_int_equal(take(&model.a, 90), TIDE_MEMORY_GRANTED);
+}
+
+static void test_memory_budget__writes_displace_queries_and_small_ones_go_on_longest(void **state)
+{
+    (void)state;
+    assert_int_equal(take(&model.a, 280), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.write, 100), TIDE_MEMORY_GRANTED);
+    assert_true(model.a.canceled);
+    give_back(&model.a, 280);
+    assert_int_equal(take(&model.write, 190), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.write, 20), TIDE_MEMORY_EXHAUSTED);
+    assert_int_equal(tide_memory_reserve(&model.flush.consumer, 200 * MIB), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.write, 5), TIDE_MEMORY_GRANTED);
+    model.heads += 80 * MIB;
+    tide_memory_budget_tick(0);
+    assert_int_equal(take(&model.write, 5), TIDE_MEMORY_EXHAUSTED);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -264,6 +336,10 @@ int main(void)
         TEST(test_memory_budget__memory_without_a_reservation_counts),
         TEST(test_memory_budget__queries_never_count_against_writes),
         TEST(test_memory_budget__a_query_cannot_allocate_the_last_memory),
+        TEST(test_memory_budget__a_compaction_displaces_caches_but_no_query),
+        TEST(test_memory_budget__one_flush_at_a_time_runs_without_room),
+        TEST(test_memory_budget__work_keeps_queries_and_heads_out_of_its_memory),
+        TEST(test_memory_budget__writes_displace_queries_and_small_ones_go_on_longest),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

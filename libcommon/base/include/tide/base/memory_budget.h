@@ -2,8 +2,9 @@
  *
  * The budget measures what the process uses, so everything counts, also what no code reports.
  * Memory that can be taken back is known by its owner: caches register themselves, and queries
- * reserve before they allocate. All other memory is *pinned*: heads, queues and background work.
- * Writes are admitted by the pinned memory alone, so that no query and no cache makes them fail.
+ * reserve before they allocate. All other memory is *pinned*: heads, write requests and background
+ * work. The last two reserve as well, so that they begin only if there is room for them. Writes are
+ * admitted by the pinned memory alone, so that no query and no cache makes them fail.
  *
  * Until tide_memory_budget_set() is called there is no limit. Threads: any, for all functions. */
 #ifndef TIDE_BASE_MEMORY_BUDGET_H
@@ -24,7 +25,7 @@ enum {
     /* Caches shrink, and the process stops storing its own metrics. For caches, the memory of
      * queries and of the caches themselves counts too. */
     TIDE_MEMORY_CACHES_PERCENT = 90,
-    /* No tenant gets new series. */
+    /* No tenant gets new series, except for the results of rules, which have until 100. */
     TIDE_MEMORY_NEW_SERIES_PERCENT = 93,
     /* All pushes of the largest tenants are rejected. Above 100, all writes are. */
     TIDE_MEMORY_LARGE_PUSHES_PERCENT = 97,
@@ -34,13 +35,14 @@ enum {
 enum {
     /* The default of the write limit. */
     TIDE_MEMORY_WRITE_LIMIT_PERCENT = 85,
-    /* The largest query is canceled. */
+    /* Background work waits, the largest query is canceled, and large write requests fail. */
     TIDE_MEMORY_LARGE_QUERIES_PERCENT = 90,
     /* No query gets more memory. */
     TIDE_MEMORY_QUERIES_PERCENT = 93,
     /* No rule gets more memory, and large allocations of queries and rules fail. */
     TIDE_MEMORY_RULES_PERCENT = 95,
-    /* The Raft logs are not applied: see tide_mem_is_available(). */
+    /* Small write requests fail, too. The Raft logs are not applied: see tide_mem_is_available().
+     */
     TIDE_MEMORY_APPLY_PERCENT = 97,
 };
 
@@ -68,6 +70,7 @@ struct tide_memory_stats {
     uint64_t capacity_bytes, write_limit_bytes;
     uint64_t resident_bytes;            /* At the last measurement. */
     uint64_t reserved_bytes;            /* By queries and rules, now. */
+    uint64_t work_bytes;                /* Reserved by writes and background work, now. */
     uint64_t cache_bytes, pinned_bytes; /* At the last tick. */
 };
 
@@ -90,14 +93,21 @@ struct tide_memory_cache {
 void tide_memory_cache_add(struct tide_memory_cache *cache);
 void tide_memory_cache_remove(struct tide_memory_cache *cache);
 
-/* ---- Queries and rules ---- */
+/* ---- Reservations ---- */
 
 enum tide_memory_priority {
     TIDE_MEMORY_QUERY, /* May be canceled to make room. */
     TIDE_MEMORY_RULE,  /* Is never canceled, and gets memory for longer. */
+    /* Write requests. Queries give way to them, and large ones are refused before small ones. */
+    TIDE_MEMORY_WRITE,
+    /* Flushes, checkpoints and splits, without which memory or the disk would stay full. If there
+     * is no room, one of them at a time gets memory all the same, and queries give way. */
+    TIDE_MEMORY_FLUSH,
+    TIDE_MEMORY_COMPACTION, /* Gets only memory that nobody else has. */
 };
 
-/* The reservations of one query, from all its threads. Only the budget changes the fields. */
+/* The reservations of one query or job, from all its threads; or those of all requests of a server.
+ * Only the budget changes the fields. */
 struct tide_memory_consumer {
     struct tide_list_node node;
     _Atomic uint64_t bytes;
@@ -116,7 +126,7 @@ enum tide_memory_verdict {
     TIDE_MEMORY_EXHAUSTED,
 };
 
-/* Initializes a consumer. To cancel it, the budget sets *canceled, which a rule need not have. Both
+/* Initializes a consumer. To cancel it, the budget sets *canceled, which only a query has. Both
  * are borrowed until the end, which releases what the consumer has left. */
 void tide_memory_consumer_begin(struct tide_memory_consumer *consumer,
                                 enum tide_memory_priority priority, _Atomic bool *canceled);
@@ -126,6 +136,13 @@ void tide_memory_consumer_end(struct tide_memory_consumer *consumer);
  * larger queries, but never waits for them. A refusal changes nothing for the consumer, which may
  * try again with less. bytes is at most 2^62. */
 enum tide_memory_verdict tide_memory_reserve(struct tide_memory_consumer *consumer, uint64_t bytes);
+/* Reserves memory for background work. Waits until it is granted, *stop is set or wait_ms have
+ * passed, and then takes it in any case, so no work waits for ever. stop may be NULL. */
+void tide_memory_reserve_wait(struct tide_memory_consumer *consumer, uint64_t bytes,
+                              int64_t wait_ms, const _Atomic bool *stop);
+/* Returns about how many bytes background work can get at the cost of the caches alone, and without
+ * exceeding the write limit. UINT64_MAX: there is no limit. Takes no lock. */
+uint64_t tide_memory_room(void);
 void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes);
 /* Finds memory that was allocated without a reservation, and makes room if necessary. A consumer
  * calls this often while it works. It usually costs one reading of the clock. */
@@ -134,7 +151,7 @@ void tide_memory_poll(struct tide_memory_consumer *consumer);
 enum tide_memory_verdict tide_memory_verdict(const struct tide_memory_consumer *consumer);
 
 /* Sets the consumer for which the calling thread works, or NULL, and returns the previous one. The
- * helpers of a parallel loop inherit it. A large allocation of such a thread fails, and cancels the
+ * helpers of a parallel loop inherit it. A large allocation of such a thread fails, and cancels a
  * query, if it would take the process beyond TIDE_MEMORY_RULES_PERCENT. So code that allocates
  * without a reservation cannot get the process killed. */
 struct tide_memory_consumer *tide_memory_work_for(struct tide_memory_consumer *consumer);
