@@ -32,9 +32,6 @@
 /* Delay after an error of the catalog. It doubles with each further error. */
 #define ERROR_WAIT_MS 100
 #define ERROR_DOUBLINGS_MAX 8u
-/* The memory of a large and of a small merge. More would not make them faster. */
-#define MERGE_MEMORY_BYTES ((uint64_t)64 << 20)
-#define SMALL_MEMORY_BYTES ((uint64_t)4 << 20)
 
 /* ---- One shard ---- */
 
@@ -486,25 +483,13 @@ void tide_compactor_free(struct tide_compactor *c)
     tide_mem_free(c);
 }
 
-/* Returns how many of `wanted` merges fit into the memory, but at least one. */
-static unsigned merges_that_fit(unsigned wanted, uint64_t memory_bytes, uint64_t each_bytes)
-{
-    const uint64_t count = memory_bytes / each_bytes < wanted ? memory_bytes / each_bytes : wanted;
-
-    return count == 0 ? 1 : (unsigned)count;
-}
-
 static void init(struct tide_compactor *c, const struct tide_compactor_options *options)
 {
-    uint64_t memory_bytes = options->memory_bytes_max == 0 ? UINT64_MAX : options->memory_bytes_max;
-
     c->options = *options;
     snprintf(c->temp_dir, sizeof(c->temp_dir), "%s", options->temp_dir);
     c->options.temp_dir = c->temp_dir;
-    c->options.threads = merges_that_fit(options->threads, memory_bytes, MERGE_MEMORY_BYTES);
-    memory_bytes /= c->options.threads;
-    c->small_jobs_max = merges_that_fit(TIDE_COMPACTOR_THREADS_MAX / c->options.threads,
-                                        memory_bytes, SMALL_MEMORY_BYTES);
+    c->options.threads = options->threads == 0 ? 1 : options->threads;
+    c->small_jobs_max = TIDE_COMPACTOR_THREADS_MAX / c->options.threads;
     if (c->options.block_bytes_max == 0)
         c->options.block_bytes_max = BLOCK_BYTES_MAX;
     c->env.catalog = options->catalog;
@@ -515,7 +500,6 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->env.context = options->context;
     c->env.exemplar_traces = options->exemplar_traces;
     c->env.throttle.bytes_per_s = options->bytes_per_s;
-    c->env.memory_bytes = memory_bytes < MERGE_MEMORY_BYTES ? memory_bytes : MERGE_MEMORY_BYTES;
 }
 
 enum tide_err tide_compactor_new(const struct tide_compactor_options *options,

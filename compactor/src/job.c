@@ -203,7 +203,7 @@ static enum tide_err verify_blocks(const struct run *run, struct tide_diag *diag
 
         err = tide_blob_open_file(block->path, &file, diag);
         if (err == TIDE_OK)
-            err = run->ops->verify(&file, &block->entry, run->env->memory_bytes, diag);
+            err = run->ops->verify(&file, &block->entry, run->compaction.memory_bytes, diag);
     }
     return err;
 }
@@ -355,7 +355,7 @@ static enum tide_err run_job(struct run *run, struct tide_diag *diag)
 }
 
 enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planner *planner,
-                            const struct tide__job *job, const char *path,
+                            const struct tide__job *job, const char *path, uint64_t memory_bytes,
                             struct tide_query_limits *limits, _Atomic uint64_t *bytes_read,
                             struct tide__job_result *out, struct tide_diag *diag)
 {
@@ -367,7 +367,7 @@ enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planne
                       .arena = tide_arena_new(0),
                       .compaction = {.kind = job->kind,
                                      .output = {path, &run, output_add},
-                                     .memory_bytes = env->memory_bytes,
+                                     .memory_bytes = memory_bytes,
                                      .limits = limits,
                                      .exemplar_traces = env->exemplar_traces,
                                      .duplicates = &run.duplicates,

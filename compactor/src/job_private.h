@@ -130,7 +130,6 @@ struct tide__job_env {
     uint64_t identity_seed;
     struct tide_exemplar_traces exemplar_traces;
     struct tide__throttle throttle;
-    uint64_t memory_bytes;                                               /* For one merge. */
     int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant); /* May be NULL. */
     void *context;
 };
@@ -147,13 +146,15 @@ struct tide__job_result {
 
 /* Carries out a job. A merge replaces the blocks with one for each block range that has samples.
  * Downsampling adds downsampled blocks next to the raw one.
- * path  Prefix of the temporary files. They are removed before the function returns.
+ * path          Prefix of the temporary files. They are removed before the function returns.
+ * memory_bytes  About how much memory the job may use.
  * Returns TIDE_END if a job to erase samples found none; the catalog then has recorded that.
  * Errors, with a message in diag: any. The catalog is then unchanged, except after
  * TIDE_ERR_UNAVAILABLE with out->from_catalog set, where its state is unknown. */
 TIDE_CHECK_RESULT enum tide_err
 tide__job_run(struct tide__job_env *env, const struct tide__planner *planner,
-              const struct tide__job *job, const char *path, struct tide_query_limits *limits,
-              _Atomic uint64_t *bytes_read, struct tide__job_result *out, struct tide_diag *diag);
+              const struct tide__job *job, const char *path, uint64_t memory_bytes,
+              struct tide_query_limits *limits, _Atomic uint64_t *bytes_read,
+              struct tide__job_result *out, struct tide_diag *diag);
 
 #endif

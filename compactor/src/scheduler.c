@@ -7,6 +7,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/thread.h"
 
 #include <stdio.h>
@@ -20,6 +21,13 @@
 /* The index of a large block is sorted in a temporary file. With churn that is half of the
  * block's size. The file shrinks while the index is written, but not on every file system. */
 #define SORT_BYTES_PER_SERIES 32u
+/* A large job takes one part in ROOM_PART of the memory that is left, within these bounds. It is
+ * slower with less, and would not be faster with more. A small job takes the minimum. */
+#define MEMORY_BYTES_MIN ((uint64_t)8 << 20)
+#define MEMORY_BYTES_MAX ((uint64_t)64 << 20)
+#define ROOM_PART 4u
+/* Without any room a job begins after this time, because blocks must not pile up for ever. */
+#define MEMORY_WAIT_MS 30000
 
 _Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_PARALLEL_MAX,
                "too many small jobs at once");
@@ -78,10 +86,23 @@ static void job_record_locked(struct turn *turn, const struct tide__job *job,
     }
 }
 
+static uint64_t job_memory_bytes(const struct tide_compactor *c, const struct tide__job *job)
+{
+    const uint64_t limit =
+        c->options.memory_bytes_max == 0 ? MEMORY_BYTES_MAX : c->options.memory_bytes_max;
+    uint64_t bytes = tide_memory_room() / ROOM_PART;
+
+    if (job->bytes <= SMALL_BYTES_MAX || bytes < MEMORY_BYTES_MIN)
+        bytes = MEMORY_BYTES_MIN;
+    return bytes < limit ? bytes : limit;
+}
+
 static void job_run(struct turn *turn, const struct tide__job *job)
 {
     struct tide_compactor *c = turn->compactor;
     struct tide__slot *slot = slot_take(c);
+    const uint64_t memory_bytes = job_memory_bytes(c, job);
+    struct tide_memory_consumer memory;
     char path[TIDE__TEMP_PATH_BYTES];
     struct tide__job_result result;
     struct tide_diag diag = {""};
@@ -89,10 +110,13 @@ static void job_run(struct turn *turn, const struct tide__job *job)
 
     snprintf(path, sizeof(path), "%s/" TIDE__TEMP_PREFIX "%u", c->temp_dir,
              (unsigned)(slot - c->slots));
+    tide_memory_consumer_begin(&memory, TIDE_MEMORY_COMPACTION, NULL);
+    tide_memory_reserve_wait(&memory, memory_bytes, MEMORY_WAIT_MS, &slot->limits.canceled);
     tide__status_begin(slot, turn->shard, job);
-    err = tide__job_run(&c->env, &turn->shard->planner, job, path, &slot->limits, &slot->bytes_read,
-                        &result, &diag);
+    err = tide__job_run(&c->env, &turn->shard->planner, job, path, memory_bytes, &slot->limits,
+                        &slot->bytes_read, &result, &diag);
     tide__status_end(slot, &result, err);
+    tide_memory_consumer_end(&memory);
     if (err != TIDE_OK && err != TIDE_END && err != TIDE_ERR_CANCELED) {
         tide_diag_set(&diag, "%s", tide_err_text(err));
         if (err != TIDE_ERR_CONFLICT || !result.from_catalog)

@@ -17,8 +17,6 @@
 
 /* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
 #define CACHE_SERIES_MAX (32u << 20)
-/* A merge should use at most one part in so many of the memory of the process. */
-#define MERGE_MEMORY_PART 8u
 
 /* Returns the number of threads for the Raft groups. These do about half of an ingester's work, and
  * each of them sends frames of its own. With a thread for each core, a sample of a cluster cost a
@@ -74,8 +72,6 @@ struct tide_compactor_options process_compactor_options(const struct tide_config
                                            .identity_seed = identity_seed,
                                            .threads = config->blocks_compaction_concurrency,
                                            .bytes_per_s = config->blocks_compaction_bytes_per_s,
-                                           .memory_bytes_max =
-                                               config->memory_bytes_max / MERGE_MEMORY_PART,
                                            .downsamples = cluster_settings_downsamples,
                                            .tenant_bytes_max = cluster_settings_tenant_bytes_max,
                                            .oldest_exemplar = cluster_settings_oldest_exemplar,

@@ -23,15 +23,15 @@ struct tide_compactor_options {
      * earlier process are removed. Only one compactor may use it at a time. */
     const char *temp_dir;
     /* Most shards that are merged at a time, up to TIDE_COMPACTOR_THREADS_MAX. 0 means 1. Fewer are
-     * merged if memory_bytes_max is small, or if their merges would take more than a quarter of the
+     * merged if memory is short, or if their merges would take more than a quarter of the
      * blocks' disk space. Small merges mostly wait, so several of them run in each shard. */
     unsigned threads;
     /* Most bytes of blocks that all merges together read in a second. They write about as many. 0
      * means no limit. */
     uint64_t bytes_per_s;
     uint64_t block_bytes_max; /* Largest block that a merge creates. 0 means 16 GiB. */
-    /* About how much memory all merges may use. A merge takes up to 64 MiB, whatever the size of
-     * its blocks. With less it is slower. 0 means no limit. */
+    /* About how much memory one merge may use, if the budget of the process has that much. With
+     * less it is slower. 0 means 64 MiB, which is enough whatever the size of the blocks. */
     uint64_t memory_bytes_max;
     /* Returns whether to merge only on request, because other compactors do the regular merges. The
      * result may change. NULL means no. Threads: called from any thread. */
