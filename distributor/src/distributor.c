@@ -93,6 +93,7 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
     if (distributor == NULL)
         return TIDE_ERR_NO_MEMORY;
     distributor->options = *options;
+    tide_memory_consumer_begin(&distributor->memory, TIDE_MEMORY_WRITE, NULL);
     pthread_mutex_init(&distributor->lock, NULL);
     pthread_mutex_init(&distributor->large_decode, NULL);
     tide__recent_keys_init(&distributor->active_streams, ACTIVE_STREAMS_MAX);
@@ -164,6 +165,7 @@ void tide_distributor_free(struct tide_distributor *distributor)
         tide__inflight_free(distributor->inflight[i]);
     free_idle_batches(distributor, &tide__bulk_logs);
     free_idle_batches(distributor, &tide__bulk_traces);
+    tide_memory_consumer_end(&distributor->memory);
     pthread_mutex_destroy(&distributor->lock);
     pthread_mutex_destroy(&distributor->large_decode);
     tide__recent_keys_deinit(&distributor->active_streams);

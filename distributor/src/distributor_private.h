@@ -6,6 +6,7 @@
 #include "recent_keys_private.h"
 #include "request_private.h"
 #include "series/stage_private.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/worker.h"
 #include "tide/distributor/distributor.h"
 
@@ -18,6 +19,7 @@ struct tide_distributor {
     struct tide_ref_cache *cache;
     struct tide__stagers *stagers;
     struct tide__inflight *inflight[TIDE_SIGNALS];
+    struct tide_memory_consumer memory; /* Of all requests. */
     struct tide__client_error_log error_log;
     struct tide__sender_stats *senders;
     struct tide__accounting accounting;

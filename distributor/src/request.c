@@ -12,6 +12,9 @@
 /* Pauses while a new shard elects its leader. Looking at the routing costs little. */
 #define SPLIT_PAUSE_MS_MIN 10
 #define SPLIT_PAUSE_MS_MAX 50
+/* On its way, a push is in a message or a Raft log entry, and in the buffer of a socket or the WAL.
+ */
+#define PUSH_COPIES 2u
 
 static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
 {
@@ -58,6 +61,24 @@ static enum tide_err reject_inflight(const struct tide__request *request, enum t
                          "again, or send fewer requests at once");
 }
 
+/* Raises the request's reservation in the memory budget to `bytes`. */
+static enum tide_err reserve(struct tide__request *request, uint64_t bytes, struct tide_diag *diag)
+{
+    if (bytes <= request->reserved_bytes)
+        return TIDE_OK;
+    if (tide_memory_reserve(&request->distributor->memory, bytes - request->reserved_bytes) !=
+        TIDE_MEMORY_GRANTED) {
+        diag->text[0] = '\0'; /* A bad series is not why. */
+        tide_metric_add(request->kind->throttled_full, 1);
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "memory: no room for a request that needs %llu KiB: send again, or "
+                             "send smaller requests",
+                             (unsigned long long)(bytes >> 10));
+    }
+    request->reserved_bytes = bytes;
+    return TIDE_OK;
+}
+
 enum tide_err tide__request_admit(struct tide__request *request, uint64_t bytes,
                                   struct tide_diag *diag)
 {
@@ -72,7 +93,8 @@ enum tide_err tide__request_admit(struct tide__request *request, uint64_t bytes,
         return reject_inflight(request, err, diag);
     request->inflight_bytes = bytes;
     tide_metric_add(request->kind->in_flight_bytes, (int64_t)bytes);
-    return options->admit != NULL ? options->admit(options->admit_context, diag) : TIDE_OK;
+    err = options->admit != NULL ? options->admit(options->admit_context, diag) : TIDE_OK;
+    return err == TIDE_OK ? reserve(request, bytes, diag) : err;
 }
 
 enum tide_err tide__request_grow(struct tide__request *request, uint64_t bytes,
@@ -83,7 +105,8 @@ enum tide_err tide__request_grow(struct tide__request *request, uint64_t bytes,
         tide__inflight_grow(request->inflight, request->share, bytes, &request->inflight_bytes);
 
     tide_metric_add(request->kind->in_flight_bytes, (int64_t)(request->inflight_bytes - before));
-    return err == TIDE_OK ? TIDE_OK : reject_inflight(request, err, diag);
+    return err == TIDE_OK ? reserve(request, bytes * PUSH_COPIES, diag)
+                          : reject_inflight(request, err, diag);
 }
 
 int64_t tide__request_retry_at(const struct tide__request *request, int64_t divisor,
@@ -194,6 +217,7 @@ void tide__request_end(struct tide__request *request, const struct tide__sent *s
     end_span(request, sent->status, sent->stored + sent->duplicates);
     if (request->share == NULL)
         return;
+    tide_memory_release(&request->distributor->memory, request->reserved_bytes);
     tide__inflight_release(request->inflight, request->share, request->inflight_bytes);
     tide_metric_add(request->kind->in_flight_bytes, -(int64_t)request->inflight_bytes);
 }

@@ -66,6 +66,7 @@ struct tide__request {
     struct tide_trace_span span;
     struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
     uint64_t inflight_bytes;             /* The room that it has been given. */
+    uint64_t reserved_bytes;             /* From the memory budget. */
     struct tide__request *slow_next;
     int64_t due_ms; /* It is resumed at this time at the earliest (tide_clock_mono_ms()). */
 };

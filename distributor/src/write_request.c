@@ -314,12 +314,15 @@ static void send_pushes(struct write_request *request, uint32_t count)
 /* Stages the body and sends the pushes. Nothing is sent unless all of it could be staged. */
 static void run(struct write_request *request)
 {
+    struct tide_distributor *distributor = request->base.distributor;
     struct tide__staged *staged = &request->staged;
+    /* How large a compressed body is shows only while it is decoded. */
+    struct tide_memory_consumer *outer_consumer = tide_memory_work_for(&distributor->memory);
     enum tide_err err;
 
     request->body.routing = tide__request_routing(&request->base);
-    err =
-        tide__stage(request->base.distributor->stagers, &request->body, &request->outcome, staged);
+    err = tide__stage(distributor->stagers, &request->body, &request->outcome, staged);
+    tide_memory_work_for(outer_consumer);
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
     if (err == TIDE_OK)

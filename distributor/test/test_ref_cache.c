@@ -1,6 +1,7 @@
 #include "series/ref_cache_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -138,9 +139,34 @@ static void test_ref_cache__works_on_without_memory_to_grow(void **state)
             known++;
         }
     }
-    assert_int_equal(known, 1023);
+    assert_int_equal(known, 768);
     tide__ref_cache_free(cache);
     (void)state;
+}
+
+static uint64_t nothing_resident(void)
+{
+    return 0;
+}
+
+static void test_ref_cache__grows_only_within_the_memory_budget(void **state)
+{
+    struct tide_ref_cache *cache;
+    uint32_t shard, ref;
+
+    (void)state;
+    tide_memory_budget_set(&(struct tide_memory_budget_options){
+        .capacity_bytes = 100000, .write_limit_bytes = 85000, .measure = nothing_resident});
+    assert_int_equal(tide__ref_cache_new(1u << 20, &cache), TIDE_OK);
+    for (uint32_t n = 0; n < 50000; n++)
+        tide__ref_cache_put(cache, key(n), 0, n);
+    assert_in_range(tide__ref_cache_bytes(cache), 40000, 85000);
+    /* What it has is kept, and can still be replaced. */
+    tide__ref_cache_put(cache, key(1), 2, 20);
+    assert_true(get(cache, key(1), &shard, &ref));
+    assert_int_equal(ref, 20);
+    tide__ref_cache_free(cache);
+    tide_memory_budget_set(&(struct tide_memory_budget_options){0});
 }
 
 static void test_ref_cache__forgets_what_nobody_looks_up(void **state)
@@ -233,6 +259,7 @@ int main(void)
         cmocka_unit_test(test_ref_cache__is_bounded),
         cmocka_unit_test(test_ref_cache__grows_while_a_reader_takes_long),
         cmocka_unit_test(test_ref_cache__works_on_without_memory_to_grow),
+        cmocka_unit_test(test_ref_cache__grows_only_within_the_memory_budget),
         cmocka_unit_test(test_ref_cache__forgets_what_nobody_looks_up),
         cmocka_unit_test(test_ref_cache__readers_see_whole_entries_while_it_fills),
     };

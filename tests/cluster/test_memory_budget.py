@@ -11,7 +11,7 @@ import traces
 from cluster import Cluster
 from control_group import MemoryGroup
 from long_mode import LONG
-from tidemark import v1_series
+from tidemark import snappy, v1_series
 from waiting import answered, wait_until
 
 LIMIT_BYTES = 256 << 20
@@ -99,6 +99,32 @@ class MemoryBudget(unittest.TestCase):
         self.store(lambda: self.writer.write(v1_series({"__name__": "m", "id": "last"}, [(1000 * NOW, 1.0)])))
         reply = answered(lambda: self.get("/api/v1/query", {"query": "count(m)", "time": NOW}))
         self.assertEqual(reply.json()["data"]["result"][0]["value"][1], str(BATCHES * BATCH + 1), reply)
+
+
+class LargeRequests(unittest.TestCase):
+    def test_requests_within_all_limits_do_not_kill_a_small_distributor(self):
+        cluster, group = Cluster(1, 1, 0, replication=1), MemoryGroup("distributor", 160 << 20)
+        self.addCleanup(group.close)
+        self.addCleanup(cluster.close)
+        if group.path is None:
+            self.skipTest("needs the permission to create memory control groups")
+        (writer,) = cluster.distributors
+        writer.prefix = group.prefix()
+        cluster.start()
+        small = v1_series({"__name__": "m", "id": "x" * 1000}, [(1000 * NOW, 1.0)])
+        large = snappy(small * 30000)
+
+        def send(tenant):
+            try:
+                return writer.write(large, compress=False, tenant=str(tenant)).status
+            except ConnectionError:
+                return 503  # The response may close the connection before all of the body is sent.
+
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            statuses = set(pool.map(send, range(16)))
+        self.assertTrue(writer.alive(), writer.log())
+        self.assertLessEqual(statuses, {204, 503})
+        self.assertEqual(answered(lambda: writer.write(small)).status, 204)
 
 
 if __name__ == "__main__":

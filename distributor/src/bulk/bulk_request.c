@@ -391,6 +391,8 @@ static enum tide_err decode(struct bulk_request *request, const struct tide__bul
 {
     struct tide__bulk_rules rules = rules_of(request, routing, limits);
     const size_t bytes_max = rules.limits.decoded_bytes_max;
+    struct tide_memory_consumer *outer_consumer =
+        tide_memory_work_for(&request->base.distributor->memory);
     uint64_t held = body->bytes.len;
     enum tide_err err;
 
@@ -405,6 +407,7 @@ static enum tide_err decode(struct bulk_request *request, const struct tide__bul
         err = stage(request, body, &rules);
         pthread_mutex_unlock(&request->base.distributor->large_decode);
     }
+    tide_memory_work_for(outer_consumer);
     if (err != TIDE_OK)
         return err;
     sort_pushes(request);

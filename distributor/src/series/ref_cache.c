@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -205,14 +206,16 @@ static void replace_locked(struct tide_ref_cache *cache, size_t slot_count, enum
     cache->count = count;
 }
 
-/* Doubles the table. A full one is emptied instead, unless readers keep an older one. */
+/* Doubles the table if the process has room for that. A full one is emptied instead, unless readers
+ * keep an older one. */
 static void grow_locked(struct tide_ref_cache *cache)
 {
     const struct table *table = table_of(cache);
+    const size_t doubled = (table->mask + 1) * 2;
 
-    if (!is_full(cache))
-        replace_locked(cache, (table->mask + 1) * 2, KEEP_ALL);
-    else if (table->older == NULL)
+    if (!is_full(cache) && doubled * sizeof(table->slots[0]) <= tide_memory_room())
+        replace_locked(cache, doubled, KEEP_ALL);
+    else if (is_full(cache) && table->older == NULL)
         replace_locked(cache, SLOTS_MIN, KEEP_NONE);
 }
 
@@ -255,6 +258,7 @@ void tide__ref_cache_put(struct tide_ref_cache *cache, struct tide_hash128 key, 
     struct table *table;
     struct slot *slot;
     uint64_t packed;
+    bool is_known;
 
     TIDE_ASSERT(shard < TIDE_REF_CACHE_SHARDS_MAX);
     pthread_mutex_lock(&cache->insert_lock);
@@ -263,9 +267,11 @@ void tide__ref_cache_put(struct tide_ref_cache *cache, struct tide_hash128 key, 
         grow_locked(cache);
     table = table_of(cache);
     free_older(table, &cache->readers);
-    /* Without memory to grow, the table fills to all but one slot, which ends every probe. */
-    if (cache->count < table->mask && !(is_full(cache) && table->older != NULL)) {
-        if (!find(table, key, &slot, &packed))
+    is_known = find(table, key, &slot, &packed);
+    /* A table that could not grow takes no further keys, since its probes would become long. */
+    if ((is_known || !is_crowded(table, cache->count)) &&
+        !(is_full(cache) && table->older != NULL)) {
+        if (!is_known)
             cache->count++;
         atomic_store_explicit(&slot->packed,
                               (key.lo & CHECK_MASK) | USED | ((uint64_t)shard << 32) | ref,

@@ -2,6 +2,7 @@
 #ifndef TIDE_HTTP_MEMORY_QUOTA_PRIVATE_H
 #define TIDE_HTTP_MEMORY_QUOTA_PRIVATE_H
 
+#include "tide/base/memory_budget.h"
 #include "tide/base/slice.h"
 
 #include <stdatomic.h>
@@ -13,6 +14,8 @@
  * three quarters, two get three sevenths each, and another one always finds some memory. */
 struct tide__http_quota {
     uint64_t bytes_max;
+    /* Reserves the same memory from the budget of the process. NULL: only bytes_max counts. */
+    struct tide_memory_consumer *consumer;
     /* Relaxed: these counters limit memory but order nothing. */
     atomic_uint_fast64_t bytes;
     atomic_uint_fast64_t held[TIDE__HTTP_QUOTA_BUCKETS];

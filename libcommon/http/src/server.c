@@ -89,6 +89,9 @@ static enum tide_err init(struct tide_http_server *server, const struct tide_htt
     for (int i = 0; i < TIDE__HTTP_QUOTAS; i++)
         server->quotas[i].bytes_max =
             options->bodies_bytes_max / (i == TIDE__HTTP_QUOTA_WRITES ? 2 : 4);
+    /* Health checks and the admin API must work while memory is short, so they reserve nothing. */
+    server->quotas[TIDE__HTTP_QUOTA_WRITES].consumer = &server->writes;
+    server->quotas[TIDE__HTTP_QUOTA_LOGS].consumer = &server->writes;
     server->addresses = tide_mem_array(TIDE__HTTP_QUOTA_BUCKETS, sizeof(*server->addresses));
     return server->addresses == NULL ? TIDE_ERR_NO_MEMORY : tide__http_logins_start(server);
 }
@@ -120,6 +123,7 @@ static void destroy(struct tide_http_server *server)
     tide_mem_free(server->prefix);
     tide_mem_free(server->origins);
     tide_mem_free(server->not_found);
+    tide_memory_consumer_end(&server->writes);
     pthread_cond_destroy(&server->none_left);
     pthread_mutex_destroy(&server->lock);
     tide_mem_free(server);
@@ -138,6 +142,7 @@ enum tide_err tide_http_server_start(const struct tide_http_options *options,
         server->listeners[i] = -1;
     pthread_mutex_init(&server->lock, NULL);
     tide_cond_init(&server->none_left);
+    tide_memory_consumer_begin(&server->writes, TIDE_MEMORY_WRITE, NULL);
     signal(SIGPIPE, SIG_IGN); /* Otherwise a client that disconnects would end the process. */
     raise_descriptor_limit();
     tide__http_metrics_register();

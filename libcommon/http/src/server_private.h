@@ -228,8 +228,9 @@ struct tide_http_server {
     struct tide__http_pool pools[TIDE_HTTP_POOL_COUNT];
     struct tide__http_logins logins;
     struct tide__http_quota quotas[TIDE__HTTP_QUOTAS];
-    atomic_uint_fast64_t last_id; /* Id of the last exchange. Relaxed. */
-    atomic_uint connections;      /* Relaxed: used only for a limit. */
+    struct tide_memory_consumer writes; /* For the bodies of samples, lines and spans. */
+    atomic_uint_fast64_t last_id;       /* Id of the last exchange. Relaxed. */
+    atomic_uint connections;            /* Relaxed: used only for a limit. */
     /* Number of connections per address, indexed by hash. Relaxed as well. */
     atomic_uint *addresses;
     atomic_int_fast64_t logged_ms;  /* When a refused connection was last logged. */
