@@ -61,7 +61,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A process has restarted more than twice within an hour", runbook: "docs/alerts.md#tidemarkrestartingfrequently"}
       - alert: TidemarkMemoryNearlyFull
-        expr: process_resident_memory_anon_bytes > 0.9 * tide_memory_limit_bytes
+        expr: tide_memory_used_bytes{use="pinned"} > ignoring (use) (0.9 * tide_memory_limit_bytes)
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "Memory usage is above 90% of the limit at which writes are rejected", runbook: "docs/alerts.md#tidemarkmemorynearlyfull"}

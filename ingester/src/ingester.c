@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/ingester/data_dir.h"
 
@@ -47,6 +48,28 @@ static enum checkpoint_due checkpoint_due(struct tide_shard *shard)
                                 tide_clock_mono_ms());
 }
 
+/* Takes a checkpoint within the memory budget. One that may wait returns TIDE_ERR_BUSY while other
+ * work has the memory, because this thread must go on writing the time. */
+static enum tide_err checkpoint_within_budget(struct tide_shard *shard, bool may_wait,
+                                              struct tide_diag *diag)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    const uint64_t bytes = tide__checkpoint_memory_bytes(state);
+    struct tide_memory_consumer memory;
+    enum tide_err err = TIDE_OK;
+
+    tide__state_unref(state);
+    tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
+    if (!may_wait)
+        tide_memory_reserve_wait(&memory, bytes, 0, NULL);
+    else if (tide_memory_reserve(&memory, bytes) != TIDE_MEMORY_GRANTED)
+        err = TIDE_ERR_BUSY;
+    if (err == TIDE_OK)
+        err = tide__checkpoint_take(shard, diag);
+    tide_memory_consumer_end(&memory);
+    return err;
+}
+
 static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_only,
                                     struct tide_diag *diag)
 {
@@ -65,12 +88,12 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
             continue;
         due = due_only ? checkpoint_due(shard) : CHECKPOINT_NOW;
         if (due == CHECKPOINT_NOW && !tide__shard_has_stopped(shard))
-            err = tide__checkpoint_take(shard, &cause);
+            err = checkpoint_within_budget(shard, due_only, &cause);
         if (err != TIDE_OK || due == CHECKPOINT_WHEN_IDLE)
             dirty->seen[i] = 0;
         leftovers_sweep(shard);
         tide__shard_release(shard);
-        if (err == TIDE_OK)
+        if (err == TIDE_OK || (due_only && err == TIDE_ERR_BUSY))
             continue;
         tide_log(TIDE_LOG_WARN, "ingester", "checkpoint failed", "shard=%u error=%s", i,
                  cause.text[0] != '\0' ? cause.text : tide_err_text(err));

@@ -38,18 +38,42 @@ static int teardown(void **state)
 
 /* Returns the outcome for a sample of series n: TIDE_OK, or the error of the sample or of its
  * push. */
-static enum tide_err write_at(struct store *store, const char *tenant, int n, int64_t ts_ms)
+static enum tide_err write_as(struct store *store, const char *tenant, int n, int64_t ts_ms,
+                              bool is_rule_result)
 {
     struct request request;
     struct outcome out;
 
     request_init(&request, store, tenant);
+    for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
+        request.builders[shard].results = is_rule_result;
     request_sample(&request, "x", n, ts_ms, n);
     request_send(&request, 1000, &out);
     request_deinit(&request);
     if (out.err != TIDE_OK)
         return out.err;
     return out.reject_count == 0 ? TIDE_OK : out.rejects[0].why;
+}
+
+static enum tide_err write_at(struct store *store, const char *tenant, int n, int64_t ts_ms)
+{
+    return write_as(store, tenant, n, ts_ms, false);
+}
+
+static void test_admission__rules_of_small_tenants_get_new_series_longest(void **state)
+{
+    struct store *store = *state;
+
+    for (int n = 0; n < 1000; n++)
+        assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
+    assert_int_equal(write_at(store, "small", 0, 1000), TIDE_OK);
+    atomic_store(&percent, 94);
+    assert_int_equal(write_as(store, "large", 2000, 2000, true), TIDE_ERR_MEMORY_SHORT);
+    atomic_store(&percent, 99);
+    assert_int_equal(write_at(store, "small", 1, 2000), TIDE_ERR_MEMORY_SHORT);
+    assert_int_equal(write_as(store, "small", 1, 2000, true), TIDE_OK);
+    atomic_store(&percent, 100);
+    assert_int_equal(write_as(store, "small", 2, 2000, true), TIDE_ERR_MEMORY_SHORT);
 }
 
 static void test_admission__new_series_and_large_tenants_go_first(void **state)
@@ -142,6 +166,8 @@ static void test_admission__who_is_alone_is_not_large(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(
+            test_admission__rules_of_small_tenants_get_new_series_longest, setup, teardown),
         cmocka_unit_test_setup_teardown(test_admission__new_series_and_large_tenants_go_first,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_admission__tenants_are_weighed_over_all_shards, setup,

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 
@@ -21,6 +22,8 @@ TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
 /* Heads of a bulk signal with this size are flushed one at a time, and all by the calling thread.
  * If the threads took turns, the allocator would keep the buffers of a flush for each of them. */
 #define LARGE_HEAD_BYTES ((uint64_t)128 << 10)
+/* While memory is short, a flush waits for others to end. One of them may hang in a store. */
+#define MEMORY_WAIT_MS 10000
 
 /* Storing a small block takes much longer than building it, because the disk or the store must
  * confirm it. So several threads share the tenants of a shard. */
@@ -154,6 +157,7 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
 {
     struct shard_state *state = job->state;
     struct work work = {.job = job, .err = TIDE_OK};
+    struct tide_memory_consumer memory;
 
     pthread_rwlock_rdlock(&state->lock);
     work.heads = tide_mem_array(state->tenant_counts[job->signal->id], sizeof(struct head *));
@@ -165,11 +169,15 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
     if (work.heads == NULL)
         return TIDE_ERR_NO_MEMORY;
 
+    tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
+    tide_memory_reserve_wait(&memory, tide__flush_memory_bytes(state, job->signal), MEMORY_WAIT_MS,
+                             job->stop);
     pthread_mutex_init(&work.large, NULL);
     pthread_mutex_init(&work.lock, NULL);
     tide_thread_parallel_for(&tide_thread_pool_default, divide_work(&work), flush_heads, &work);
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
+    tide_memory_consumer_end(&memory);
     for (size_t i = 0; i < work.count; i++) {
         if (job->head_bytes_min > 0)
             name_tenant(job, work.heads[i]->tenant);

@@ -12,6 +12,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 #include "tide/object/migration.h"
@@ -367,7 +368,13 @@ static bool half_build(void *context, size_t upper)
 
 static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
 {
+    struct tide_memory_consumer memory;
+
+    /* The shard is paused, so this does not wait. The split began because all replicas had room. */
+    tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
+    tide_memory_reserve_wait(&memory, tide__split_memory_bytes(halves->whole), 0, NULL);
     tide_thread_parallel_for(&tide_thread_pool_default, 2, half_build, halves);
+    tide_memory_consumer_end(&memory);
     for (unsigned i = 0; i < 2; i++)
         if (halves->errs[i] != TIDE_OK)
             return tide_diag_err(diag, halves->errs[i], "%s", halves->diags[i].text);

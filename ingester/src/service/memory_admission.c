@@ -1,7 +1,7 @@
 /* Admission control while memory is low. New series are rejected first, since they take the most
- * memory and stay; then the largest tenants, which fill most of it. Samples of existing series are
- * accepted as long as possible, while older ones are flushed. tide/base/memory_budget.h has the
- * thresholds.
+ * memory and stay; then the largest tenants, which fill most of it. Samples of existing series, and
+ * the results of the other tenants' rules, are accepted as long as possible, while older samples
+ * are flushed. tide/base/memory_budget.h has the thresholds.
  *
  * Tenants are weighed over all shards of the node, because memory belongs to the node. Splits
  * separate the tenants, so a shard may well have only small ones. */
@@ -158,6 +158,15 @@ static enum tide_err leave_out_new(struct tide_buf *push)
     return TIDE_OK;
 }
 
+/* Returns from which percentage on a push of a small tenant gets no new series. Each new alert is
+ * a new series, and alerts matter most when something floods the node. */
+static uint32_t new_series_percent(const struct tide_signal *signal, struct tide_slice push)
+{
+    return signal->is_rule_result != NULL && signal->is_rule_result(push)
+               ? 100
+               : TIDE_MEMORY_NEW_SERIES_PERCENT;
+}
+
 enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *signal,
                           struct tide_buf *push)
 {
@@ -174,6 +183,8 @@ enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *si
         tide_metric_add(&refused, 1);
         return TIDE_ERR_NO_MEMORY;
     }
-    return some_new && (large || used >= TIDE_MEMORY_NEW_SERIES_PERCENT) ? leave_out_new(push)
-                                                                         : TIDE_OK;
+    if (!some_new)
+        return TIDE_OK;
+    return large || used >= new_series_percent(signal, tide_buf_view(push)) ? leave_out_new(push)
+                                                                            : TIDE_OK;
 }

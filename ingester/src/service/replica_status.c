@@ -3,7 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
-#include "tide/base/memory_limit.h"
+#include "tide/base/memory_budget.h"
 
 #include "cluster.pb-c.h"
 
@@ -209,7 +209,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     if (out->shards_unchanged_since == 0 && out->shards == NULL)
         return TIDE_ERR_NO_MEMORY;
     out->node = replicas->cluster.node;
-    out->memory_bytes = tide_memory_use().resident;
+    out->memory_bytes = tide_memory_budget_stats().pinned_bytes;
     out->write_failure = failure_text(tide_raft_node_health(ingester->node));
     out->disk_bytes = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
     out->disk_reserve_bytes = ingester->options.disk_free_bytes_min;

@@ -938,6 +938,13 @@ bool tide__readers_any(struct readers *readers);
 /* Returns whether all selections have ended that began in this epoch or before. */
 bool tide__readers_gone(struct readers *readers, uint64_t epoch);
 
+/* ---- memory_estimate.c ---- */
+
+/* Return about how much memory the work takes beside the heads. Threads: any. */
+uint64_t tide__flush_memory_bytes(struct shard_state *state, const struct tide_signal *signal);
+uint64_t tide__checkpoint_memory_bytes(struct shard_state *state);
+uint64_t tide__split_memory_bytes(struct shard_state *state);
+
 /* ---- checkpoint_write.c ---- */
 
 #define TIDE__CHECKPOINT_MAGIC "TIDECKPT"

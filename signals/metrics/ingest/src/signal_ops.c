@@ -146,6 +146,11 @@ static enum tide_err truncate_before(void *head, int64_t before_ms)
 
 /* ---- Blocks ---- */
 
+static bool is_rule_result(struct tide_slice push)
+{
+    return push.ptr[0] == TIDE_PUSH_RULE_RESULTS;
+}
+
 const struct tide_signal tide_metrics_signal = {
     .id = TIDE_SIGNAL_METRICS,
     .name = "metrics",
@@ -157,6 +162,7 @@ const struct tide_signal tide_metrics_signal = {
     .applier_free = tide__applier_free,
     .push_kind_last = tide_push_kind_last,
     .peek = tide_push_peek,
+    .is_rule_result = is_rule_result,
     .check = tide__push_check,
     .set_clock = tide_push_now_set,
     .decode = tide__decode,

@@ -157,6 +157,8 @@ struct tide_signal {
     uint8_t (*push_kind_last)(void);
     /* Reads only the header of a push. Returns false if it is unreadable. */
     bool (*peek)(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series);
+    /* Returns whether a push that peek has read holds the results of rules. Optional. */
+    bool (*is_rule_result)(struct tide_slice push);
     /* Decodes a push, and checks that every replica will be able to apply it. Errors with diag:
      * TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. Without diag: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*check)(void *context, struct tide_slice push, struct tide_push_summary *out,
