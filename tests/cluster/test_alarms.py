@@ -76,7 +76,7 @@ class Zones(unittest.TestCase):
             node.args += ["--zone", zone]
         with cluster:
             self.assertIn("depends on the zone x", wait_until(lambda: description(cluster, "quorum_in_one_zone")))
-            self.assertEqual(cluster.alarms()["quorum_in_one_zone"], 2)
+            self.assertEqual(cluster.alarms()["quorum_in_one_zone"], 3)  # The control group counts, too.
             added = cluster.add("i4", "ingester")
             added.args += ["--zone", "z"]
             added.start()

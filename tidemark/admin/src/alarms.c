@@ -61,7 +61,7 @@ static const struct {
                                 "processes whose clock differs from that of most ingesters"},
     [TIDE_ALARM_QUORUM_IN_ONE_ZONE] =
         {"quorum_in_one_zone",
-         "shards that would lose their quorum with one zone: add an ingester in another zone"},
+         "groups that would lose their quorum with one zone: add an ingester in another zone"},
     [TIDE_ALARM_INCOMPLETE_REPLICAS] =
         {"incomplete_replicas", "replicas that lack blocks: do not replace another ingester yet"},
     [TIDE_ALARM_DELETED_SAMPLES] = {"deleted_samples",
@@ -250,11 +250,12 @@ static const char *critical_zone(const struct tide_cluster_map *map,
     return NULL;
 }
 
-/* Returns the number of shards that depend on one zone, and appends the first such zone to a
- * description. */
+/* Returns how many of the shards and the control group depend on one zone, and appends the first
+ * such zone to a description. */
 static uint64_t list_critical_zones(const struct tide_cluster_map *map, struct tide_diag *out)
 {
     const size_t len = strlen(out->text);
+    const char *control_zone;
     uint64_t count = 0;
 
     if (!spans_zones(map))
@@ -269,7 +270,11 @@ static uint64_t list_critical_zones(const struct tide_cluster_map *map, struct t
                      shard, zone);
         count++;
     }
-    return count;
+    control_zone = critical_zone(map, &map->control);
+    if (control_zone != NULL && count == 0)
+        snprintf(out->text + len, sizeof(out->text) - len,
+                 "; the control group depends on the zone %s", control_zone);
+    return count + (control_zone != NULL);
 }
 
 struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,

@@ -231,6 +231,18 @@ static void test_cluster_status__a_quorum_must_not_depend_on_one_zone(void **sta
     assert_int_equal(zone_alarm("xxyz", 4), 0);
 }
 
+static void test_cluster_status__the_control_group_must_not_depend_on_one_zone(void **state)
+{
+    (void)state;
+    assert_int_equal(zone_alarm("xyzx", 3), 0);
+    map.control = shard;
+    assert_int_equal(alarm_count(TIDE_ALARM_QUORUM_IN_ONE_ZONE), 0);
+    map.control.replicas[2].id = TIDE_RAFT_REPLICA(4, 1);
+    assert_int_equal(alarm_count(TIDE_ALARM_QUORUM_IN_ONE_ZONE), 1);
+    assert_non_null(strstr(tide_alarm_describe(&status, TIDE_ALARM_QUORUM_IN_ONE_ZONE).text,
+                           "the control group depends on the zone x"));
+}
+
 static void test_cluster_status__a_disk_is_told_a_month_before_it_is_full(void **state)
 {
     const int64_t day_ms = (int64_t)24 * 3600 * 1000;
@@ -441,6 +453,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cluster_status__rules_need_a_ruler, start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__names_the_processes_with_a_wrong_clock,
                                         start, stop),
+        cmocka_unit_test_setup_teardown(
+            test_cluster_status__the_control_group_must_not_depend_on_one_zone, start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_quorum_must_not_depend_on_one_zone,
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__deleted_samples_are_for_information,
