@@ -337,7 +337,8 @@ static void test_checkpoint__cut_or_altered_bytes_do_no_harm(void **state)
         for (int bit = 0; bit < 8; bit += 7) {
             bytes.ptr[at] ^= (uint8_t)(1 << bit);
             err = restore_bytes(store, id, index, tide_buf_view(&bytes), &diag);
-            assert_true(err == TIDE_OK || err == TIDE_ERR_CORRUPT);
+            /* The byte may be that of the version or of a signal. */
+            assert_true(err == TIDE_OK || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NEWER);
             bytes.ptr[at] ^= (uint8_t)(1 << bit);
         }
     }
@@ -345,6 +346,37 @@ static void test_checkpoint__cut_or_altered_bytes_do_no_harm(void **state)
     assert_int_equal(restore_bytes(store, id, index, tide_buf_view(&bytes), &diag),
                      TIDE_ERR_CORRUPT);
     tide_buf_deinit(&bytes);
+}
+
+/* A cluster would replace the replica if the error were TIDE_ERR_CORRUPT. */
+static void test_checkpoint__one_of_a_newer_version_is_not_damaged(void **state)
+{
+    struct store *store = *state;
+    struct tide_diag diag;
+    uint64_t index;
+    uint32_t id;
+    struct tide_buf bytes = some_checkpoint(store, &id, &index);
+
+    bytes.ptr[strlen(TIDE__CHECKPOINT_MAGIC)]++;
+    assert_int_equal(restore_bytes(store, id, index, tide_buf_view(&bytes), &diag), TIDE_ERR_NEWER);
+    assert_non_null(strstr(diag.text, "a newer version of Tidemark"));
+    tide_buf_deinit(&bytes);
+}
+
+static void test_checkpoint__an_unreadable_sector_is_damage(void **state)
+{
+    const Store__Manifest manifest = {.bytes = 100};
+    struct shard_state *restored = NULL;
+    struct tide_diag diag = {{0}};
+    struct bench_shard b;
+
+    bench_shard_init(&b, *state, 0);
+    /* A read of this file fails with EIO, because nothing is mapped at the address 0. */
+    assert_int_equal(
+        tide__checkpoint_read(b.shard, 1, &manifest, "/proc/self/mem", &restored, &diag),
+        TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(diag.text, "cannot be read at byte 0"));
+    bench_shard_deinit(&b);
 }
 
 static void test_checkpoint__a_damaged_manifest_is_refused(void **state)
@@ -491,6 +523,8 @@ int main(void)
         TEST(restores_what_was_written),
         TEST(cut_or_altered_bytes_do_no_harm),
         TEST(a_fetched_file_that_the_log_names_counts),
+        TEST(one_of_a_newer_version_is_not_damaged),
+        TEST(an_unreadable_sector_is_damage),
         TEST(a_damaged_manifest_is_refused),
         TEST(restoring_survives_each_failed_allocation),
         TEST(each_failed_file_call_loses_nothing),

@@ -6,8 +6,13 @@
 #include "tide/base/number.h"
 
 #include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
+
+/* Small enough for the stack, and large enough that the system calls cost little. */
+#define VERIFY_PIECE_BYTES (32u << 10)
 
 static enum tide_err restore_head(struct shard_state *state, struct tide_reader *r,
                                   struct tide_diag *diag)
@@ -20,7 +25,7 @@ static enum tide_err restore_head(struct shard_state *state, struct tide_reader 
     if (r->failed || tenant.len == 0 || ref_base > TIDE__REF_BASE_MAX)
         return TIDE_ERR_CORRUPT;
     if (signal == NULL)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+        return tide_diag_err(diag, TIDE_ERR_NEWER,
                              "tenant %.*s has data of signal %u, which this process does not store",
                              TIDE_SLICE_ARGS(tenant), id);
     if (tide__state_head_find(state, signal->id, tenant) != NULL)
@@ -133,6 +138,12 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
 
     if (!tide_slice_eq(magic, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC)))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "not a checkpoint: wrong magic");
+    /* The checksum is right, so a copy from another replica would be no more readable. */
+    if (err == TIDE_OK && version > TIDE__CHECKPOINT_VERSION)
+        return tide_diag_err(diag, TIDE_ERR_NEWER,
+                             "a newer version of Tidemark has written this checkpoint (version %u, "
+                             "this program reads %u): upgrade this process",
+                             version, TIDE__CHECKPOINT_VERSION);
     if (err == TIDE_OK && version != TIDE__CHECKPOINT_VERSION)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "checkpoint version %u, this program reads %u",
                              version, TIDE__CHECKPOINT_VERSION);
@@ -155,6 +166,48 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
                                           (size_t)(r.rest.ptr - bytes.ptr), tide_err_text(err));
 }
 
+/* Compares the size and the checksum of an open file with its manifest. */
+static enum tide_err verify_content(int fd, const char *path, const Store__Manifest *manifest,
+                                    struct tide_diag *diag)
+{
+    uint8_t piece[VERIFY_PIECE_BYTES];
+    uint64_t bytes = 0;
+    uint32_t crc = 0;
+    ssize_t got;
+
+    while ((got = read(fd, piece, sizeof(piece))) != 0) {
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0 && errno == EIO)
+            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the disk cannot be read at byte %llu",
+                                 path, (unsigned long long)bytes);
+        if (got < 0)
+            return tide_file_failure(diag, "read", path, errno);
+        crc = tide_crc32c(crc, (struct tide_slice){piece, (size_t)got});
+        bytes += (uint64_t)got;
+    }
+    if (bytes != manifest->bytes || crc != manifest->crc)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "%s: size or CRC-32C does not match the manifest (%llu bytes)", path,
+                             (unsigned long long)bytes);
+    return TIDE_OK;
+}
+
+/* Verifies a checkpoint before it is mapped. With read(), an unreadable sector is an error. In a
+ * mapping, it would end the process with SIGBUS at each start. */
+static enum tide_err verify_file(const char *path, const Store__Manifest *manifest,
+                                 struct tide_diag *diag)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    enum tide_err err;
+
+    if (fd < 0)
+        return tide_file_failure(diag, "open", path, errno);
+    err = verify_content(fd, path, manifest, diag);
+    (void)close(fd);
+    return err;
+}
+
 enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t index,
                                     const Store__Manifest *manifest, const char *path,
                                     struct shard_state **out, struct tide_diag *diag)
@@ -162,16 +215,13 @@ enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t ind
     struct tide_diag cause = {{0}};
     struct shard_state *state = NULL;
     struct tide_file_map map;
-    enum tide_err err = tide_file_map(path, &map, diag);
+    enum tide_err err = verify_file(path, manifest, diag);
 
+    if (err == TIDE_OK)
+        err = tide_file_map(path, &map, diag);
     if (err != TIDE_OK)
         return err;
-    if (map.bytes.len != manifest->bytes || tide_crc32c(0, map.bytes) != manifest->crc)
-        err =
-            tide_diag_err(&cause, TIDE_ERR_CORRUPT,
-                          "size or CRC-32C does not match the manifest (%zu bytes)", map.bytes.len);
-    if (err == TIDE_OK)
-        err = tide__state_new(shard->ingester, &state);
+    err = tide__state_new(shard->ingester, &state);
     if (err == TIDE_OK)
         err = restore_file(state, shard->id, index, map.bytes, &cause);
     tide_file_unmap(&map);
