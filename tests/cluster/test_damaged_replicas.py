@@ -1,5 +1,6 @@
 """One bit flips in the files of a replica. A new member replaces it, but only if the others can do without it."""
 import pathlib
+import re
 import struct
 import unittest
 
@@ -99,6 +100,34 @@ class DamagedReplicas(unittest.TestCase):
         flip_first_entry(self.victim, group=1)
         self.victim.launch().wait_for_log(DAMAGE_FOUND)
         self.assertTrue((self.assert_is_replaced() / "log").exists())
+
+    def test_the_files_are_kept_through_a_restart_after_the_map_has_dropped_the_replica(self):
+        self.cluster.compare_digests()
+        self.victim.stop()
+        (checkpoint,) = pathlib.Path(self.victim.data_dir, "shards/0").glob("checkpoint-*")
+        flip(checkpoint, 200)
+        damaged = checkpoint.read_bytes()
+        self.aside.touch()  # A file in place of the folder holds up the removal.
+        self.victim.launch().wait_for_log("failed to remove a replica")
+        self.victim.kill()
+        self.aside.unlink()
+        self.victim.launch()
+        self.assertEqual((self.assert_is_replaced() / checkpoint.name).read_bytes(), damaged)
+
+    def test_a_replica_of_the_cluster_map_comes_back_as_a_new_member(self):
+        opened = lambda: re.findall(r'"opened a control group replica" replica=(\d+)', self.victim.whole_log())
+        (old,) = opened()
+        self.victim.kill()
+        flip_first_entry(self.victim, group=0)
+        self.victim.launch()
+        wait_until(lambda: len(opened()) > 1, self.victim.log)
+        self.assertNotIn(old, opened()[1:])
+        self.assertTrue((self.aside / ("control-replica-" + old) / "log").exists())
+
+        # The map can change without another ingester only if the new replica votes.
+        self.cluster.wait_settled()
+        self.cluster.ingesters[1].kill()
+        wait_until(lambda: self.cluster.cli("set", "format_upgrade_delay=100h", check=False)[0] == 0)
 
 
 if __name__ == "__main__":

@@ -11,9 +11,6 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
-#include <errno.h>
-#include <stdio.h>
-
 /* Pause after a failure. Each failure is logged. */
 #define RETRY_MS 2000
 
@@ -181,16 +178,16 @@ static enum tide_err group_open(struct tide_shard *shard, const struct slot *slo
  * and its files stay as they are, until the map drops it. That happens only while the other voters
  * have a quorum without it, and so have all committed entries. Its successor is a new member, which
  * has no vote before it has caught up. */
-static enum tide_err report_damage(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                   struct slot *slot, enum tide_err damage,
-                                   const struct tide_diag *diag)
+static enum tide_err report_damage(const struct tide_shard *shard, struct slot *slot,
+                                   enum tide_err damage, const struct tide_diag *diag)
 {
-    if (replica_check(ingester, id, slot) != TIDE_OK || slot->held != replica)
+    if (replica_check(shard->ingester, shard->id, slot) != TIDE_OK || slot->held != shard->replica)
         return damage; /* The log does not have it yet, so the error has another cause. */
-    slot->lost = replica;
+    tide__replica_mark_lost(shard);
+    slot->lost = shard->replica;
     tide_log(TIDE_LOG_ERROR, "ingester",
              "a replica is damaged; it is replaced once the others have a quorum without it",
-             "shard=%u replica=%u error=%s", id, (uint32_t)replica, diag->text);
+             "shard=%u replica=%u error=%s", shard->id, (uint32_t)shard->replica, diag->text);
     return TIDE_OK;
 }
 
@@ -225,12 +222,12 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     }
     err = group_open(shard, slot, diag);
     if (err != TIDE_OK) {
-        tide__shard_free(shard);
         if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NOT_FOUND)
-            return report_damage(ingester, id, replica, slot, err, diag);
-        if (err != TIDE_ERR_EXISTS)
-            return err;
-        return replica_check(ingester, id, slot); /* To destroy the old one first. */
+            err = report_damage(shard, slot, err, diag);
+        else if (err == TIDE_ERR_EXISTS)
+            err = replica_check(ingester, id, slot); /* To destroy the old one first. */
+        tide__shard_free(shard);
+        return err;
     }
     slot->held = replica;
     slot->checked = true;
@@ -240,6 +237,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
         tide_log(TIDE_LOG_ERROR, "ingester",
                  "replacing a replica: its log does not match its checkpoint", "shard=%u error=%s",
                  id, diag->text);
+        tide__replica_mark_lost(shard);
         tide_raft_group_abandon(shard->group);
     } else {
         tide__checkpoint_cleanup(shard, true);
@@ -310,32 +308,6 @@ static void files_clear(struct tide_shard *shard)
     tide__checkpoint_cleanup(shard, true);
 }
 
-/* Moves the files of a lost replica to DATA/aside, since they may have samples that no other
- * replica has. */
-static enum tide_err files_set_aside(struct tide_shard *shard, struct tide_diag *diag)
-{
-    char from[4096], to[4200], log[4300];
-    enum tide_err err;
-
-    snprintf(to, sizeof(to), "%s/aside", shard->ingester->data_dir);
-    err = tide_file_mkdirs(to, diag);
-    if (err != TIDE_OK)
-        return err;
-    tide__shard_path(shard, "", from, sizeof(from));
-    snprintf(to, sizeof(to), "%s/aside/shard-%u-replica-%u", shard->ingester->data_dir, shard->id,
-             (uint32_t)shard->replica);
-    if (rename(from, to) != 0 && errno != ENOENT)
-        return tide_file_failure(diag, "rename", from, errno);
-    err = tide_file_mkdirs(to, diag);
-    snprintf(log, sizeof(log), "%s/log", to);
-    if (err == TIDE_OK)
-        err = tide_raft_group_dump(shard->group, log, diag);
-    if (err == TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "ingester", "moved the files of a lost replica",
-                 "shard=%u replica=%u path=%s", shard->id, (uint32_t)shard->replica, to);
-    return err;
-}
-
 static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
                                      struct slot *slot, struct tide_diag *diag)
 {
@@ -349,11 +321,11 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
     TIDE_ASSERT(replica == slot->held && replica == shard->replica);
     TIDE_ASSERT(!slot->open &&
                 atomic_load(&shard->refs) == 0); /* What is destroyed is no longer in use. */
-    if (replica == slot->unknown)
+    if (replica == slot->unknown || tide__replica_has_lost_mark(shard))
         tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
     if (stats.lost)
-        err = files_set_aside(shard, diag);
+        err = tide__replica_set_aside(shard, diag);
     if (err != TIDE_OK)
         return err;
     files_clear(shard);

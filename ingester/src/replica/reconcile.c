@@ -265,6 +265,8 @@ static bool shard_lead(struct replicas *replicas, struct tide_shard *shard, uint
     struct membership_step step;
 
     tide_raft_group_stats(shard->group, &stats);
+    if (stats.lost) /* Raft has found damage or a conflict while the replica was open. */
+        tide__replica_mark_lost(shard);
     if (!stats.leads) {
         /* Leadership has not come back during the pause, so the next transfer begins with the
          * shortest pause again. */

@@ -38,6 +38,15 @@ void tide__slot_note_unknown(struct slot *slot);
  * none. Its checkpoint or its log is damaged, or the log does not know this voter: the data
  * directory was restored from a copy that is older than it, or has lost its log. */
 uint64_t tide__slot_lost(const struct slot *slot);
+/* Notes on the disk that the files of a replica must be kept when it is destroyed. After a restart,
+ * its damage would not be found again, because a replica that the map has dropped is not read. The
+ * mark has no other effect, so it may stay if the operator repairs the replica. */
+void tide__replica_mark_lost(const struct tide_shard *shard);
+bool tide__replica_has_lost_mark(const struct tide_shard *shard);
+/* Moves the files of a lost replica to DATA/aside, since they may have samples that no other
+ * replica has. */
+TIDE_CHECK_RESULT enum tide_err tide__replica_set_aside(struct tide_shard *shard,
+                                                        struct tide_diag *diag);
 
 /* Transfers of the leadership of one shard. */
 struct transfer {

@@ -10,12 +10,14 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/raft/node.h"
 
 #include <stdatomic.h>
+#include <stdio.h>
 
 #define GROUP_ID 0u
 #define PROPOSE_MS 5000
@@ -236,6 +238,7 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
     struct tide_raft_group_options options = {.id = GROUP_ID, .replica = replica};
     struct tide_diag diag = {""};
     enum tide_err err;
+    bool is_damaged;
 
     if (recreate && initial) {
         options.voters = map->control.initial;
@@ -250,6 +253,18 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
                                          .leadership = leadership,
                                          .quiescent = quiescent};
     err = tide_raft_group_open(group->control->node, &options, &group->raft, &diag);
+    /* A lost replica neither votes nor stores entries, and its reports make the cluster replace it.
+     * That happens only while the other voters have a quorum without it. Its successor is a new
+     * member, which has no vote before it has caught up. */
+    is_damaged = err == TIDE_ERR_CORRUPT && !recreate;
+    if (is_damaged) {
+        tide_log(TIDE_LOG_ERROR, "cluster",
+                 "the control group replica is damaged; it is replaced once the others have a "
+                 "quorum without it",
+                 "replica=%u error=%s", (unsigned)(uint32_t)replica, diag.text);
+        diag = (struct tide_diag){""};
+        err = tide_raft_group_open_lost(group->control->node, &options, &group->raft, &diag);
+    }
     if (err != TIDE_OK) {
         group->raft = NULL;
         log_failure(group, "failed to open the control group replica; retrying", err, diag.text);
@@ -259,8 +274,9 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
     group->replica = replica;
     group->reports = false;
     pthread_mutex_unlock(&group->lock);
-    tide_log(TIDE_LOG_INFO, "cluster", "opened a control group replica", "replica=%u",
-             (unsigned)(uint32_t)replica);
+    if (!is_damaged)
+        tide_log(TIDE_LOG_INFO, "cluster", "opened a control group replica", "replica=%u",
+                 (unsigned)(uint32_t)replica);
 }
 
 /* Reports a voter that the log does not know: this directory was restored from a copy that is older
@@ -297,6 +313,25 @@ static void open_wanted(struct tide__group0 *group, const struct tide_cluster_ma
     } else if (wanted != NULL && wanted->state < TIDE_REPLICA_LEAVING) {
         open_replica(group, map, wanted->id, true, wanted->state == TIDE_REPLICA_INITIAL);
     }
+}
+
+/* Saves the log of a lost replica in DATA/aside. The others have all its committed maps, so it only
+ * helps to find the cause, and a failure does not hold up the replacement. */
+static void set_aside(struct tide__group0 *group)
+{
+    struct tide_diag diag = {""};
+    char folder[TIDE__PATH_BYTES + 64], path[sizeof(folder) + 8];
+    enum tide_err err;
+
+    snprintf(folder, sizeof(folder), "%s/aside/control-replica-%u", group->control->data_dir,
+             (unsigned)(uint32_t)group->replica);
+    snprintf(path, sizeof(path), "%s/log", folder);
+    err = tide_file_mkdirs(folder, &diag);
+    if (err == TIDE_OK)
+        err = tide_raft_group_dump(group->raft, path, &diag);
+    if (err != TIDE_OK)
+        log_failure(group, "failed to keep the log of a lost control group replica", err,
+                    diag.text);
 }
 
 static void destroy(struct tide__group0 *group)
@@ -460,11 +495,13 @@ bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster
         return map != NULL &&
                tide_cluster_shard_replica_on(&map->control, group->control->identity.node) == NULL;
     complete_fetch(group);
+    tide_raft_group_stats(group->raft, &stats);
     if (map != NULL && is_dropped(map, group->replica)) {
+        if (stats.lost)
+            set_aside(group);
         destroy(group);
         return false;
     }
-    tide_raft_group_stats(group->raft, &stats);
     leads = stats.leads && tide_raft_members(group->raft, &members) == TIDE_OK;
     pthread_mutex_lock(&group->lock);
     group->reports = true;
@@ -477,7 +514,7 @@ bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster
     if (leads && decided != NULL && members.settled)
         change_members(group, decided, &members);
     map_unref(decided);
-    if (stats.log_bytes > CHECKPOINT_LOG_BYTES)
+    if (stats.log_bytes > CHECKPOINT_LOG_BYTES && !stats.lost)
         checkpoint(group);
     return is_resting;
 }
