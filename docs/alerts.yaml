@@ -1,7 +1,8 @@
 # Alerts and recording rules for Tidemark's own metrics. They are built into Tidemark, and also work in a Prometheus that scrapes each process.
 # alerts.md has a runbook for each alert.
 groups:
-  - name: tidemark_records
+  # These rules would give wrong results with a part of their series, so they wait for unavailable shards.
+  - name: tidemark_totals
     rules:
       - record: tidemark:samples_stored:rate5m
         expr: sum(rate(tide_distributor_samples_total{outcome="stored"}[5m]))
@@ -11,6 +12,26 @@ groups:
         expr: histogram_quantile(0.99, sum by (le) (rate(tide_querier_query_duration_seconds_bucket[5m])))
       - record: tidemark:query_failures:ratio5m
         expr: sum(rate(tide_querier_requests_total{outcome="failed"}[5m])) / sum(rate(tide_querier_requests_total[5m]))
+      - alert: TidemarkBackupTooOld
+        expr: |
+          time() - max({__name__=~"tide_backup_last_success_timestamp_seconds|tide_backup_schedule_start_timestamp_seconds"} > 0)
+            > (2 * max(tide_backup_interval_seconds > 0) + 3600 or vector(2 * 86400))
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "There is no recent complete backup", runbook: "docs/alerts.md#tidemarkbackuptooold"}
+      - alert: TidemarkItemsUnaccounted
+        expr: |
+          sum by (instance, tenant, signal) (tide_distributor_received_items_total)
+          != sum by (instance, tenant, signal) ({__name__=~"tide_distributor_(stored|duplicate|rejected)_items_total"})
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The counts of {{ $labels.signal }} of the tenant {{ $labels.tenant }} do not add up", runbook: "docs/alerts.md#tidemarkitemsunaccounted"}
+      - alert: TidemarkQueriesFailing
+        expr: tidemark:query_failures:ratio5m > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value | humanizePercentage }} of queries are failing", runbook: "docs/alerts.md#tidemarkqueriesfailing"}
+  # While shards are unavailable, Tidemark evaluates this group with the series of the others. So missing series must not start its alerts.
   - name: tidemark
     rules:
       - alert: TidemarkWritesFailing
@@ -40,22 +61,10 @@ groups:
           )
         labels: {severity: warning}
         annotations: {summary: "Some {{ $labels.signal }} of the tenant {{ $labels.tenant }} were rejected and are lost: {{ $labels.reason }}", runbook: "docs/alerts.md#tidemarkitemsrejected"}
-      - alert: TidemarkItemsUnaccounted
-        expr: |
-          sum by (instance, tenant, signal) (tide_distributor_received_items_total)
-          != sum by (instance, tenant, signal) ({__name__=~"tide_distributor_(stored|duplicate|rejected)_items_total"})
-        for: 15m
-        labels: {severity: warning}
-        annotations: {summary: "The counts of {{ $labels.signal }} of the tenant {{ $labels.tenant }} do not add up", runbook: "docs/alerts.md#tidemarkitemsunaccounted"}
       - alert: TidemarkDatagramsDropped
         expr: increase(tide_distributor_jaeger_dropped_datagrams_total[15m]) > 0
         labels: {severity: warning}
         annotations: {summary: "Jaeger's agent has dropped spans: {{ $labels.reason }}", runbook: "docs/alerts.md#tidemarkdatagramsdropped"}
-      - alert: TidemarkQueriesFailing
-        expr: tidemark:query_failures:ratio5m > 0.05
-        for: 10m
-        labels: {severity: warning}
-        annotations: {summary: "{{ $value | humanizePercentage }} of queries are failing", runbook: "docs/alerts.md#tidemarkqueriesfailing"}
       - alert: TidemarkRestartingFrequently
         expr: changes(process_start_time_seconds[1h]) > 2 and on (job, instance) tide_build_info
         labels: {severity: warning}
@@ -113,13 +122,6 @@ groups:
         expr: tide_ingester_retention_grace_samples > 0
         labels: {severity: critical}
         annotations: {summary: "A changed retention will delete data within an hour", runbook: "docs/alerts.md#tidemarkretentionwilldelete"}
-      - alert: TidemarkBackupTooOld
-        expr: |
-          time() - max({__name__=~"tide_backup_last_success_timestamp_seconds|tide_backup_schedule_start_timestamp_seconds"} > 0)
-            > (2 * max(tide_backup_interval_seconds > 0) + 3600 or vector(2 * 86400))
-        for: 15m
-        labels: {severity: warning}
-        annotations: {summary: "There is no recent complete backup", runbook: "docs/alerts.md#tidemarkbackuptooold"}
       - alert: TidemarkBackupsFailing
         expr: sum(increase(tide_backup_scheduled_total{outcome="failed"}[3d])) > 2 and sum(increase(tide_backup_scheduled_total{outcome="ok"}[3d])) == 0
         for: 15m

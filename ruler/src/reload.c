@@ -286,6 +286,14 @@ static void swap_rules(struct tide_ruler *ruler, struct tide__rule_set *set,
     *runs = old_runs;
 }
 
+/* Returns whether the rule files of these settings become those of a cluster. Only rulers publish
+ * files. Other processes may have the configuration without the files. */
+static bool publishes_files(const struct tide_ruler *ruler,
+                            const struct tide_ruler_settings *settings)
+{
+    return ruler->sharding != NULL && settings->given && ruler->options.evaluates;
+}
+
 enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *files,
                                 const struct tide__managed_groups *managed,
                                 struct tide_ruler_settings *settings, struct tide_diag *diag)
@@ -301,6 +309,8 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
         ruler->runs[i]->kept = false;
     if (has_rules)
         err = tide__rule_set_make(&ruler->set, files, managed, &set, diag);
+    if (err == TIDE_OK && settings != NULL && publishes_files(ruler, settings))
+        err = tide__rule_set_check_format(&set, diag);
     if (err == TIDE_OK)
         is_same = files == NULL && settings == NULL && tide__rule_set_same(&set, &ruler->set);
     if (err == TIDE_OK && has_rules && !is_same)
@@ -352,9 +362,7 @@ enum tide_err tide_ruler_reload(struct tide_ruler *ruler, struct tide_ruler_sett
                                 struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    /* Only rulers publish files. Other processes may have the configuration without the files. */
-    const bool is_follower =
-        ruler->sharding != NULL && (!settings->given || !ruler->options.evaluates);
+    const bool is_follower = ruler->sharding != NULL && !publishes_files(ruler, settings);
     Ruler__Files files;
     enum tide_err err =
         arena == NULL ? TIDE_ERR_NO_MEMORY : tide__rule_files_gather(settings, arena, &files, diag);

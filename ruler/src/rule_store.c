@@ -3,7 +3,6 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -11,8 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The first format level at which a managed group may have the key partial_response_strategy. */
-#define PARTIAL_STRATEGY_FORMAT 8u
 #define GROUPS_PREFIX TIDE_RULER_MANAGED_KEYS
 #define CHANGES_KEY "{ruler}/managed"
 /* Limits for one tenant, so that it leaves room for others. */
@@ -222,14 +219,7 @@ static enum tide_err read_group(const struct tide__managed_names *names, struct 
     if (err == TIDE_OK && out->groups->interval_ms < INTERVAL_MS_MIN)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "group \"%.*s\": the shortest interval is 1s",
                              TIDE_SLICE_ARGS(out->groups->name));
-    /* Rulers of 0.2.0 cannot parse such a group, and would not evaluate it. */
-    if (err == TIDE_OK && out->groups->partial_strategy != TIDE__PARTIAL_UNSET &&
-        tide_format() < PARTIAL_STRATEGY_FORMAT)
-        return tide_diag_err(
-            diag, TIDE_ERR_INVALID,
-            "partial_response_strategy needs format level %u, which begins after the upgrade",
-            PARTIAL_STRATEGY_FORMAT);
-    return err;
+    return err == TIDE_OK ? tide__rule_file_check_format(out, diag) : err;
 }
 
 static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group,

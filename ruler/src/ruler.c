@@ -416,6 +416,8 @@ static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, in
     const int64_t back_ms =
         state->outages[0].to_ms > state->loaded_ms ? state->outages[0].to_ms : state->loaded_ms;
 
+    if (run->lacked_shards) /* Its outage has no end yet, and the other group may wait for that. */
+        return false;
     if (eval_time_ns / NS_MS >= back_ms + TIDE__STARTUP_DELAY_MS ||
         now_ns - eval_time_ns < TIDE__LONG_NS || now_ns / NS_MS < back_ms ||
         now_ns / NS_MS > back_ms + INPUT_WAIT_MS_MAX)

@@ -76,6 +76,7 @@ struct tide__rule_file {
     /* Approximate memory that a ruler needs for the groups, without alerts and results. For a
      * managed group, it also accounts for the time to parse it. */
     size_t memory_bytes;
+    bool names_tenant; /* It has the key `tenant`. */
 };
 
 struct tide__rule_defaults {
@@ -91,6 +92,7 @@ struct tide__rule_defaults {
     /* Rules with these names are left out, and so are built-in groups without other rules. Each
      * name is preceded by its length, as tide_buf_bytes() writes it. */
     struct tide_slice omitted_names;
+    struct tide_slice partial_group; /* The group with this name has TIDE__PARTIAL_WARN. */
 };
 
 /* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with
@@ -103,6 +105,10 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
                                                      struct tide__rule_file *out,
                                                      struct tide_diag *diag);
 void tide__rule_file_deinit(struct tide__rule_file *file);
+/* Checks that every ruler that the current format level admits can read a file. Errors with diag:
+ * TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_file_check_format(const struct tide__rule_file *file,
+                                                             struct tide_diag *diag);
 
 /* Returns the last evaluation time of the group up to now_ns. Prometheus spreads its groups over
  * the interval in the same way, so both record at the same milliseconds. */

@@ -110,8 +110,10 @@ void tide__ruler_assign_groups(struct tide_ruler *ruler)
         if (!owned && !run->busy && run->loaded)
             tide__run_disown(run);
         /* An attempt from before another ruler had the group would look like an outage. */
-        if (!run->owned && !run->busy)
+        if (!run->owned && !run->busy) {
             run->failures = 0;
+            run->lacked_shards = false;
+        }
         run->owned = owned;
         ruler->is_mixed = ruler->is_mixed || run->bucket != ruler->runs[0]->bucket;
     }

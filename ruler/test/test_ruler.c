@@ -11,7 +11,9 @@
 
 #include "api/api_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/http/client.h"
 
@@ -30,17 +32,24 @@ struct kv_entry {
 };
 
 struct world {
-    struct support_source *data;
+    struct support_source *data, *no_data;
     pthread_mutex_t lock; /* Guards what follows. */
     pthread_cond_t changed;
     struct kv_entry kv[DOCUMENTS_MAX];
     size_t document_count;
     uint64_t versions;
-    int slow, quick;        /* Queries of each tenant that have begun. */
-    bool released;          /* The slow ones may end. */
-    int failures;           /* States that are not stored yet because a shard is away. */
-    int told;               /* Requests to the Alertmanager. */
-    enum tide_err push_err; /* Constant. */
+    int slow, quick;    /* Queries of each tenant that have begun. */
+    bool released;      /* The slow ones may end. */
+    int failures;       /* States that are not stored yet because a shard is away. */
+    int told;           /* Requests to the Alertmanager. */
+    bool is_shard_away; /* Reads fail, unless they allow partial responses. */
+    /* The rest is constant. */
+    enum tide_err push_err;
+    /* The only series, or NULL. It has had a sample each minute, but none in the last one. */
+    const char *series;
+    bool is_series_in_that_shard;
+    int64_t builtin_interval_ms;
+    const char *alert; /* A part of each request to the Alertmanager. */
 };
 
 /* ---- A KV store in memory ---- */
@@ -137,14 +146,23 @@ static enum tide_err query(void *context, const struct tide_select *select,
 {
     struct world *w = context;
     const bool is_slow = tide_slice_starts(select->tenant, TIDE_SLICE("slow"));
+    const struct tide_source *source = &w->data->source;
+    bool is_shard_away;
 
     pthread_mutex_lock(&w->lock);
     ++*(is_slow ? &w->slow : &w->quick);
     pthread_cond_broadcast(&w->changed);
     while (is_slow && !w->released)
         pthread_cond_wait(&w->changed, &w->lock);
+    is_shard_away = w->is_shard_away;
     pthread_mutex_unlock(&w->lock);
-    return w->data->source.select(w->data->source.context, select, limits, out, diag);
+    if (is_shard_away && limits->missing == NULL)
+        return TIDE_ERR_UNAVAILABLE;
+    if (is_shard_away)
+        limits->missing(limits->missing_context, 1, TIDE_ERR_UNAVAILABLE, "");
+    if (is_shard_away && w->is_series_in_that_shard)
+        source = &w->no_data->source;
+    return source->select(source->context, select, limits, out, diag);
 }
 
 static enum tide_err ask(void *context, const struct tide_source_request *source_request,
@@ -216,12 +234,17 @@ static void run(struct world *w, const char *text,
                                          .sink = &sink,
                                          .kv = &kv,
                                          .evaluates = true,
+                                         .builtin_interval_ms = w->builtin_interval_ms,
                                          .threads = 2,
                                          .query_timeout_ms = 60000};
+    const int64_t now_ms = tide_clock_wall_ms();
     struct tide_ruler_settings *settings;
     struct tide_ruler *ruler;
 
     w->data = support_source_new();
+    w->no_data = support_source_new();
+    for (int64_t ago_ms = 181000; w->series != NULL && ago_ms > 60000; ago_ms -= 60000)
+        support_series_append(support_source_series(w->data, w->series), now_ms - ago_ms, 1);
     assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = 1}, &options.engine),
                      TIDE_OK);
     assert_int_equal(tide_ruler_settings_read(tide_slice_str(text), &settings, NULL), TIDE_OK);
@@ -230,6 +253,7 @@ static void run(struct world *w, const char *text,
     tide_ruler_free(ruler);
     tide_engine_free(options.engine);
     support_source_free(w->data);
+    support_source_free(w->no_data);
     free_documents(w);
 }
 
@@ -334,7 +358,7 @@ static bool take_alerts(void *context, const char *body)
 {
     struct world *w = context;
 
-    assert_non_null(strstr(body, "\"alertname\":\"A\""));
+    assert_non_null(strstr(body, w->alert));
     pthread_mutex_lock(&w->lock);
     w->told++;
     pthread_cond_broadcast(&w->changed);
@@ -348,23 +372,112 @@ static void alert(struct world *w, struct tide_ruler *ruler)
     wait_for(w, &w->told, 2);
 }
 
+/* Does the same as run(), with an Alertmanager. */
+static void run_with_alertmanager(struct world *w,
+                                  void (*test)(struct world *w, struct tide_ruler *ruler))
+{
+    struct support_server server = {.take = take_alerts, .context = w};
+    char text[128];
+
+    support_server_start(&server);
+    (void)snprintf(text, sizeof(text),
+                   "ruler: {alertmanagers: ['http://127.0.0.1:%u'], resend_delay: 1h}",
+                   server.port);
+    run(w, text, test);
+    support_server_stop(&server);
+}
+
 /* Each evaluation has a new alert, so the second request shows that the group goes on. */
 static void test_ruler__sends_alerts_while_nothing_can_be_stored(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
                              .changed = PTHREAD_COND_INITIALIZER,
                              .failures = 1000000,
-                             .push_err = TIDE_ERR_DISK_FULL};
-    struct support_server server = {.take = take_alerts, .context = &w};
-    char text[128];
+                             .push_err = TIDE_ERR_DISK_FULL,
+                             .alert = "\"alertname\":\"A\""};
 
     (void)state;
-    support_server_start(&server);
-    (void)snprintf(text, sizeof(text),
-                   "ruler: {alertmanagers: ['http://127.0.0.1:%u'], resend_delay: 1h}",
-                   server.port);
-    run(&w, text, alert);
-    support_server_stop(&server);
+    run_with_alertmanager(&w, alert);
+}
+
+static void wait_for_alert(struct world *w, struct tide_ruler *ruler)
+{
+    (void)ruler;
+    wait_for(w, &w->told, 1);
+}
+
+static void test_ruler__builtin_alerts_go_on_without_a_shard(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER,
+                             .is_shard_away = true,
+                             .push_err = TIDE_ERR_DISK_FULL,
+                             .series = "tide_ingester_fenced_shards",
+                             .builtin_interval_ms = 1000,
+                             .alert = "TidemarkShardsFenced"};
+
+    (void)state;
+    run_with_alertmanager(&w, wait_for_alert);
+}
+
+static void shard_goes_away(struct world *w, struct tide_ruler *ruler)
+{
+    int reads;
+
+    (void)ruler;
+    wait_for(w, &w->told, 1);
+    pthread_mutex_lock(&w->lock);
+    w->is_shard_away = true;
+    reads = w->quick;
+    pthread_mutex_unlock(&w->lock);
+    wait_for(w, &w->quick, reads + 200); /* These are the reads of about three evaluations. */
+    assert_int_equal(wait_for(w, &w->told, 0), 1);
+}
+
+static void test_ruler__builtin_alerts_do_not_end_because_of_a_missing_shard(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER,
+                             .push_err = TIDE_ERR_DISK_FULL,
+                             .series = "tide_ingester_fenced_shards",
+                             .is_series_in_that_shard = true,
+                             .builtin_interval_ms = 1000,
+                             .alert = "TidemarkShardsFenced"};
+
+    (void)state;
+    run_with_alertmanager(&w, shard_goes_away);
+}
+
+/* The alert is about the age of a series, whose sender has not caught up when its shard is back. */
+static void shard_comes_back(struct world *w, struct tide_ruler *ruler)
+{
+    const struct tide__managed_names names = {.tenant = TIDE_SLICE("t"), .file = TIDE_SLICE("f")};
+    const struct tide_slice group =
+        TIDE_SLICE("{name: g, interval: 1s, partial_response_strategy: warn,"
+                   " rules: [{alert: A, expr: time() - timestamp(m) > 30}]}");
+
+    assert_int_equal(tide__managed_put(ruler, &names, group, NULL), TIDE_OK);
+    wait_for(w, &w->quick, 1);
+    pthread_mutex_lock(&w->lock);
+    w->is_shard_away = false;
+    pthread_mutex_unlock(&w->lock);
+    /* An evaluation reads at most three times, so two have ended. */
+    wait_for(w, &w->quick, wait_for(w, &w->quick, 0) + 7);
+    assert_int_equal(wait_for(w, &w->told, 0), 0);
+}
+
+static void test_ruler__a_group_with_partial_responses_has_a_grace_period(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER,
+                             .is_shard_away = true,
+                             .series = "m",
+                             .is_series_in_that_shard = true,
+                             .alert = "\"alertname\":\"A\""};
+
+    (void)state;
+    tide_format_set(TIDE_FORMAT_LAST);
+    run_with_alertmanager(&w, shard_comes_back);
 }
 
 /* Plays a ruler that has just started, and that ends while it evaluates a group, unless `ends`. */
@@ -701,6 +814,9 @@ int main(void)
         cmocka_unit_test(test_ruler__an_unreadable_group_stops_no_others),
         cmocka_unit_test(test_ruler__a_group_goes_on_without_an_unreadable_state),
         cmocka_unit_test(test_ruler__sends_alerts_while_nothing_can_be_stored),
+        cmocka_unit_test(test_ruler__builtin_alerts_go_on_without_a_shard),
+        cmocka_unit_test(test_ruler__builtin_alerts_do_not_end_because_of_a_missing_shard),
+        cmocka_unit_test(test_ruler__a_group_with_partial_responses_has_a_grace_period),
         cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
         cmocka_unit_test(test_ruler__a_group_that_has_crashed_is_quarantined_at_once),
         cmocka_unit_test(test_ruler__more_slow_tenants_than_threads_stop_no_others),

@@ -5,6 +5,7 @@ import collections
 import contextlib
 import json
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
@@ -237,6 +238,26 @@ class Scrapers(WithPrevious):
                 wait_until(lambda: scraper.metrics()["tide_scraper_peers"] == 1)
             for querier in cluster.queriers:
                 eventually(lambda: check_shared(querier))
+
+
+class RuleFiles(WithPrevious):
+    def test_keys_that_the_previous_release_rejects_are_refused(self):
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "rules.yml")
+        group = {"name": "g", "rules": [{"record": "r", "expr": "vector(1)"}]}
+        path.write_text(json.dumps({"groups": [group]}))
+        more = "ruler: {rule_files: ['%s']}\n" % path
+        cluster = Cluster(ingesters=1, distributors=0, queriers=0, shards=1, replication=1, more=more)
+        self.switch(cluster.ingesters[0], False)
+        with cluster:
+            ruler = cluster.add("r1", "ruler").start()
+            for key, content in (
+                ("tenant", {"tenant": "shop", "groups": [group]}),
+                ("partial_response_strategy", {"groups": [dict(group, partial_response_strategy="abort")]}),
+            ):
+                path.write_text(json.dumps(content))
+                reply = ruler.request("POST", "/-/reload")
+                self.assertNotEqual(reply.status, 200)
+                self.assertIn("the key %s needs format level 8" % key, reply.body.decode())
 
 
 class Level6(WithPrevious):

@@ -6,6 +6,7 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/compare.h"
+#include "tide/base/format.h"
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"
 #include "tide/promql/parse.h"
@@ -15,6 +16,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* The first format level with the keys tenant and partial_response_strategy. A ruler of 0.2.0
+ * rejects them, and would not evaluate its share of the groups. */
+#define NEW_KEYS_FORMAT 8u
 /* Limits of a managed group: its rules, the labels and the annotations of each, its YAML with all
  * aliases written out, and its memory. */
 #define MANAGED_RULES_MAX 2000u
@@ -370,6 +374,8 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         .is_slo = r->defaults->is_slo,
         .is_builtin = r->defaults->is_builtin,
     };
+    if (from.name.len > 0 && tide_slice_eq(from.name, r->defaults->partial_group))
+        out->partial_strategy = TIDE__PARTIAL_WARN;
     if (err == TIDE_OK && out->rules == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
@@ -449,6 +455,7 @@ static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *roo
     if (root == NULL) /* An empty file. */
         return TIDE_OK;
     err = tide_yaml_keys(&r->yaml, root, keys, r->defaults->is_logql ? 3 : 2, &from);
+    out->names_tenant = from.tenant != NULL;
     if (err == TIDE_OK)
         err = read_tenant(r, from.tenant);
     if (err == TIDE_OK)
@@ -519,6 +526,22 @@ void tide__rule_file_deinit(struct tide__rule_file *file)
 {
     tide_arena_free(file->arena);
     *file = (struct tide__rule_file){0};
+}
+
+enum tide_err tide__rule_file_check_format(const struct tide__rule_file *file,
+                                           struct tide_diag *diag)
+{
+    const char *key = file->names_tenant ? "tenant" : NULL;
+
+    for (size_t i = 0; i < file->group_count; i++)
+        if (file->groups[i].partial_strategy != TIDE__PARTIAL_UNSET && !file->groups[i].is_builtin)
+            key = "partial_response_strategy";
+    if (key == NULL || tide_format() >= NEW_KEYS_FORMAT)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_INVALID,
+        "in rules, the key %s needs format level %u, which begins after the upgrade", key,
+        NEW_KEYS_FORMAT);
 }
 
 /* ---- Evaluation times ---- */

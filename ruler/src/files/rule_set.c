@@ -11,6 +11,9 @@
 
 /* What the API shows as the file of the built-in groups. Their states are stored under it, too. */
 #define BUILTIN_FILE "built-in"
+/* This group of docs/alerts.yaml is needed most while shards are unavailable. The file cannot ask
+ * for partial responses itself, because Prometheus would reject it. */
+#define BUILTIN_PARTIAL_GROUP "tidemark"
 
 extern const char tide__ruler_alerts_yaml[]; /* The text of docs/alerts.yaml. */
 
@@ -34,6 +37,7 @@ static struct tide_hash128 digest_of(struct tide_slice text,
     tide_buf_byte(&all, defaults->is_logql);
     tide_buf_byte(&all, defaults->is_builtin);
     tide_buf_bytes(&all, defaults->omitted_names);
+    tide_buf_bytes(&all, defaults->partial_group);
     tide_buf_bytes(&all, defaults->tenant);
     tide_buf_bytes(&all, defaults->file);
     tide_buf_u64(&all, (uint64_t)defaults->interval_ms);
@@ -135,7 +139,8 @@ static enum tide_err add_builtin(struct tide__rule_set *set, const struct tide__
     struct tide__rule_defaults defaults = {.tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL),
                                            .file = TIDE_SLICE(BUILTIN_FILE),
                                            .interval_ms = set->options.builtin_interval_ms,
-                                           .is_builtin = true};
+                                           .is_builtin = true,
+                                           .partial_group = TIDE_SLICE(BUILTIN_PARTIAL_GROUP)};
     struct tide_buf replaced = {0};
     enum tide_err err;
 
@@ -329,6 +334,16 @@ enum tide_err tide__rule_set_make(const struct tide__rule_set *old, const Ruler_
     if (err == TIDE_OK)
         err = list_groups(out);
     return err == TIDE_OK ? index_rules(out) : err;
+}
+
+enum tide_err tide__rule_set_check_format(const struct tide__rule_set *set, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < set->file_count && err == TIDE_OK; i++)
+        if (!set->files[i]->is_managed)
+            err = tide__rule_file_check_format(&set->files[i]->file, diag);
+    return err;
 }
 
 void tide__rule_set_deinit(struct tide__rule_set *set)

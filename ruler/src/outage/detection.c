@@ -84,5 +84,10 @@ void tide__outage_detect(struct tide_ruler *ruler, struct tide__run *run, int64_
         tide__outage_note(state, INT64_MAX, state->loaded_ms);
     if (is_stalled && late_ns > OUTAGE_NS && run->stalls <= STALLS_MAX)
         tide__outage_note(state, INT64_MAX, now_ns / NS_MS);
+    /* A group with partial responses does not stall, but senders could not write to the shards that
+     * its last evaluation lacked. These were still there one interval before it. */
+    if (run->lacked_shards)
+        tide__outage_note(state, state->eval_time_ns / NS_MS - state->group->interval_ms,
+                          now_ns / NS_MS);
     note_write_outage(ruler, run, now_ns / NS_MS);
 }

@@ -545,6 +545,17 @@ static enum tide_err hold(struct tide__group_state *state, size_t i,
     return TIDE_OK;
 }
 
+/* Keeps the alerts that an evaluation has not found from ending. */
+static void hold_ends(struct tide__alerts *alerts, const struct tide__alerts *found)
+{
+    for (size_t k = 0; k < alerts->count; k++) {
+        struct tide__alert *old = &alerts->list[k];
+
+        old->is_held =
+            old->state != TIDE__ALERT_INACTIVE && tide__alerts_get(found, old->labels) == NULL;
+    }
+}
+
 enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i,
                                        const struct tide__eval_context *env, int64_t eval_time_ns,
                                        struct tide__alerts *found)
@@ -552,8 +563,14 @@ enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i
     if (state->outage_count > 0)
         expire_outages(state, env->ruler->settings->grace_ms,
                        tide__data_ms(state->group, eval_time_ns));
-    if (state->outage_count > 0)
+    /* A group that has asked for partial responses does not wait while shards are unavailable. Its
+     * grace period begins when they are back. */
+    if (state->outage_count > 0 && !tide__rule_lacks_shards(env))
         return hold(state, i, env, eval_time_ns, found);
+    /* Nobody has asked that for the built-in alerts, and a change of leaders must not reset them.
+     */
+    if (state->group->is_builtin && tide__rule_lacks_shards(env))
+        hold_ends(&state->rules[i].alerts, found);
     tide_map_clear(&state->rules[i].held, tide_mem_free);
     return TIDE_OK;
 }
