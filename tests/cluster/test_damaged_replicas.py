@@ -64,8 +64,11 @@ class DamagedReplicas(unittest.TestCase):
     def test_a_checkpoint_is_left_alone_until_the_others_have_a_quorum(self):
         other = self.cluster.ingesters[1]
         self.cluster.compare_digests()  # The victim has applied the samples, so it writes a checkpoint.
-        self.victim.stop()
+        number = self.cluster.number_of(other)
         other.kill()
+        # For a few seconds, the cluster would still count on that ingester.
+        self.cluster.wait_status(lambda status: number not in [one["id"] for one in status["nodes"] if one["alive"]])
+        self.victim.stop()
         (checkpoint,) = pathlib.Path(self.victim.data_dir, "shards/0").glob("checkpoint-*")
         flip(checkpoint, 200)
         damaged = checkpoint.read_bytes()
