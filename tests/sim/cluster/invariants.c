@@ -5,6 +5,10 @@
 
 #include "tide/base/assert.h"
 
+/* The original lists the manifests before it deletes, and a clone may write one in between. No
+ * writer can prevent that, so a manifest of a clone forbids a deletion only once it is this old. */
+#define LISTING_AGE_US SIM_SECOND
+
 /* An object of a block that some manifest has listed. */
 struct known_block {
     struct tide_map_node node;
@@ -46,7 +50,7 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
     /* A request may be repeated, and the identity is renewed. */
     if (previous != NULL && !tide_slice_eq(tide_buf_view(previous), tide_buf_view(&object->bytes)))
         sim_fail("%s was overwritten", object->key);
-    if (!manifests_parse_key(object->key, &id) || !manifests_note(id))
+    if (!manifests_parse_key(object->key, &id) || !manifests_note(id, object->network))
         return;
     for (int i = 0; i < SIM_MACHINES_MAX; i++)
         if (sim_machines[i].is_running && sim_machines[i].is_one_behind)
@@ -69,7 +73,7 @@ static void check_manifest_deletion(const struct sim_object *object, struct mani
 static void check_deletion(const struct sim_object *object, int network)
 {
     const struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(object->key));
-    const enum block_state state = manifests_state_of(object->key);
+    const enum block_state state = manifests_state_of(object->key, sim_now() - LISTING_AGE_US);
     struct manifest_id id;
     const bool is_manifest = manifests_parse_key(object->key, &id);
     const bool is_own_upload = object->network == network && known == NULL && !is_manifest;
@@ -99,8 +103,9 @@ void invariants_begin(void)
 void invariants_note_garbage(void)
 {
     TIDE_MAP_EACH (struct known_block, known, &known_blocks) {
-        const enum block_state state =
-            sim_s3_find(known->key) == NULL ? BLOCK_UNLISTED : manifests_state_of(known->key);
+        const enum block_state state = sim_s3_find(known->key) == NULL
+                                           ? BLOCK_UNLISTED
+                                           : manifests_state_of(known->key, sim_now());
 
         known->is_garbage = state == BLOCK_RESTORABLE || state == BLOCK_FINAL;
     }

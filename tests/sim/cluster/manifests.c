@@ -1,5 +1,7 @@
 #include "manifests.h"
 
+#include "cluster.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -102,7 +104,7 @@ static void read_chain(struct newest_manifest *newest, struct manifest_id last)
         apply(newest, find(id, "delta"));
 }
 
-bool manifests_note(struct manifest_id id)
+bool manifests_note(struct manifest_id id, int network)
 {
     struct newest_manifest *newest;
 
@@ -116,6 +118,7 @@ bool manifests_note(struct manifest_id id)
     else
         read_chain(newest, id);
     newest->id = id;
+    newest->clone_written_us = network == NETWORK_CLONE ? sim_now() : 0;
     return true;
 }
 
@@ -133,14 +136,18 @@ static enum block_state lowest_state(struct tide_map *list, enum bucket bucket, 
     return lowest;
 }
 
-enum block_state manifests_state_of(const char *key)
+enum block_state manifests_state_of(const char *key, int64_t known_us)
 {
     enum block_state lowest = BLOCK_UNLISTED;
 
     for (enum bucket bucket = 0; bucket < BUCKETS; bucket++) {
         for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++) {
-            lowest = lowest_state(&newest_manifests[bucket][shard].live, bucket, key, lowest);
-            lowest = lowest_state(&newest_manifests[bucket][shard].marked, bucket, key, lowest);
+            struct newest_manifest *newest = &newest_manifests[bucket][shard];
+
+            if (newest->clone_written_us != 0 && newest->clone_written_us > known_us)
+                continue;
+            lowest = lowest_state(&newest->live, bucket, key, lowest);
+            lowest = lowest_state(&newest->marked, bucket, key, lowest);
         }
     }
     return lowest;
