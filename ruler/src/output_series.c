@@ -268,11 +268,30 @@ static size_t count_unwritten(struct tide__outputs *const *list, size_t count)
     return unwritten;
 }
 
-/* Forgets series: those that the store has never had, or those that the evaluation lacks. */
-static void forget(struct tide__outputs *outputs, bool unknown)
+static bool was_never_stored(const struct tide__outputs *outputs, const struct tide__output *output)
+{
+    (void)outputs;
+    return !output->known;
+}
+
+/* Returns whether the evaluation lacks a series. */
+static bool has_ended(const struct tide__outputs *outputs, const struct tide__output *output)
+{
+    return output->turn != outputs->turn;
+}
+
+static bool has_stored_marker(const struct tide__outputs *outputs,
+                              const struct tide__output *output)
+{
+    return has_ended(outputs, output) && output->written;
+}
+
+static void forget(struct tide__outputs *outputs,
+                   bool (*is_chosen)(const struct tide__outputs *outputs,
+                                     const struct tide__output *output))
 {
     TIDE_MAP_EACH (struct tide__output, output, &outputs->series)
-        if (unknown ? !output->known : output->turn != outputs->turn) {
+        if (is_chosen(outputs, output)) {
             tide_map_remove(&outputs->series, &output->node);
             output_free(output);
         }
@@ -280,7 +299,7 @@ static void forget(struct tide__outputs *outputs, bool unknown)
 
 void tide__outputs_abort(struct tide__outputs *outputs)
 {
-    forget(outputs, true);
+    forget(outputs, was_never_stored);
 }
 
 /* Makes a staleness marker the value of each series that the evaluation lacks. */
@@ -322,18 +341,8 @@ enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t coun
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "the results were not stored: %s", tide_err_text(err));
     for (size_t i = 0; i < count; i++)
-        forget(list[i], false);
+        forget(list[i], has_ended);
     return TIDE_OK;
-}
-
-/* Forgets the ended series whose staleness marker is stored. */
-static void forget_marked(struct tide__outputs *outputs)
-{
-    TIDE_MAP_EACH (struct tide__output, output, &outputs->series)
-        if (output->turn != outputs->turn && output->written) {
-            tide_map_remove(&outputs->series, &output->node);
-            output_free(output);
-        }
 }
 
 void tide__outputs_write_available(struct tide__outputs *const *list, size_t count,
@@ -353,7 +362,7 @@ void tide__outputs_write_available(struct tide__outputs *const *list, size_t cou
     }
     *refused += left;
     for (size_t i = 0; i < count; i++) {
-        forget_marked(list[i]);
+        forget(list[i], has_stored_marker);
         tide__outputs_abort(list[i]);
     }
 }

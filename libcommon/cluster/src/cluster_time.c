@@ -1,6 +1,7 @@
 #include "cluster_time_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/compare.h"
 #include "tide/base/integer.h"
 
 #include <stdlib.h>
@@ -17,13 +18,6 @@ bool tide__clock_is_valid(int64_t clock_ms)
     return clock_ms > 0 && clock_ms <= CLOCK_MS_MAX;
 }
 
-static int compare_clocks(const void *a, const void *b)
-{
-    const int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 int64_t tide__cluster_time_vote(int64_t *clocks_ms, size_t count, size_t all, int64_t previous_ms)
 {
     int64_t lower_ms, upper_ms;
@@ -31,7 +25,7 @@ int64_t tide__cluster_time_vote(int64_t *clocks_ms, size_t count, size_t all, in
     TIDE_ASSERT(count <= all);
     if (count <= all / 2)
         return 0;
-    qsort(clocks_ms, count, sizeof(*clocks_ms), compare_clocks);
+    qsort(clocks_ms, count, sizeof(*clocks_ms), tide_compare_i64);
     lower_ms = clocks_ms[(count - 1) / 2];
     upper_ms = clocks_ms[count / 2];
     if (upper_ms - lower_ms < TIDE__CLOCK_RIGHT_MS)

@@ -264,13 +264,13 @@ static void test_db__loads_terms_and_configurations_without_the_entries(void **s
     (void)state;
     test_dir_make(dir);
     db = db_open(dir);
-    assert_int_equal(tide__db_load(db, 5, &stored, NULL), TIDE_OK);
+    assert_int_equal(tide__db_load(db, 5, TIDE__LOAD_ALL, &stored, NULL), TIDE_OK);
     assert_int_equal(stored.term, 0);
     assert_int_equal(stored.last, 0);
     tide__stored_deinit(&stored);
     write_sample(db);
     for (int reopened = 0; reopened < 2; reopened++) {
-        assert_int_equal(tide__db_load(db, 5, &stored, NULL), TIDE_OK);
+        assert_int_equal(tide__db_load(db, 5, TIDE__LOAD_ALL, &stored, NULL), TIDE_OK);
         assert_int_equal(stored.term, 3);
         assert_int_equal(stored.vote, 1);
         assert_int_equal(stored.first, 1);
@@ -306,7 +306,7 @@ static void test_db__truncates_and_drops_in_the_batch_that_appends(void **state)
     write_sample(db);
     meta(db, 5, 4, 0);
     append(db, 5, 3, 1, true, 1, newer);
-    assert_int_equal(tide__db_load(db, 5, &stored, NULL), TIDE_OK);
+    assert_int_equal(tide__db_load(db, 5, TIDE__LOAD_ALL, &stored, NULL), TIDE_OK);
     assert_int_equal(stored.last, 3);
     assert_int_equal(stored.mark_count, 2);
     assert_int_equal(stored.marks[1].index, 3);
@@ -317,7 +317,7 @@ static void test_db__truncates_and_drops_in_the_batch_that_appends(void **state)
         (struct tide__op){.kind = TIDE__OP_SNAPSHOT, .group = 5, .snapshot = snapshot, .keep = 3},
         NULL);
     assert_int_equal(tide__db_clean(db, NULL), TIDE_OK);
-    assert_int_equal(tide__db_load(db, 5, &stored, NULL), TIDE_OK);
+    assert_int_equal(tide__db_load(db, 5, TIDE__LOAD_ALL, &stored, NULL), TIDE_OK);
     assert_int_equal(stored.first, 3);
     assert_int_equal(stored.last, 3);
     assert_int_equal(stored.mark_count, 1);
@@ -327,7 +327,7 @@ static void test_db__truncates_and_drops_in_the_batch_that_appends(void **state)
     assert_int_equal(read_all(db, 3, &err), 1);
     write_op(db, (struct tide__op){.kind = TIDE__OP_INSTALL, .group = 5, .snapshot = snapshot},
              NULL);
-    assert_int_equal(tide__db_load(db, 5, &stored, NULL), TIDE_OK);
+    assert_int_equal(tide__db_load(db, 5, TIDE__LOAD_ALL, &stored, NULL), TIDE_OK);
     assert_int_equal(stored.first, 3);
     assert_int_equal(stored.last, 2);
     assert_int_equal(stored.mark_count, 0);
@@ -350,7 +350,7 @@ static enum tide_err try_open(const char *dir, uint64_t *last)
         assert_true(diag.text[0] != 0);
         return err;
     }
-    err = tide__db_load(db, 5, &stored, &diag);
+    err = tide__db_load(db, 5, TIDE__LOAD_ALL, &stored, &diag);
     if (err == TIDE_OK) {
         *last = stored.last;
         tide__stored_deinit(&stored);
@@ -565,7 +565,7 @@ static void model_check(struct tide__db *db, uint32_t group, const struct model 
     struct tide_diag diag = {""};
     size_t mark = 0;
 
-    if (tide__db_load(db, group, &stored, &diag) != TIDE_OK)
+    if (tide__db_load(db, group, TIDE__LOAD_ALL, &stored, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
     assert_int_equal(stored.last, m->last);
     assert_int_equal(stored.first, m->first);

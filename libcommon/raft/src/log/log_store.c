@@ -358,7 +358,6 @@ static enum tide_err load_bounds(const struct tide__group_index *content, struct
 {
     const uint64_t covered = out->snapshot == NULL ? 0 : out->snapshot->index;
 
-    out->first = first_index(content, out);
     out->last = content->count == 0 ? covered : content->first + content->count - 1;
     for (size_t i = 0; i < content->count; i++)
         if (content->locations[content->front + i].bytes == 0)
@@ -440,8 +439,8 @@ static enum tide_err load_marks(const struct tide__db *db, const struct tide__gr
     return err;
 }
 
-enum tide_err tide__db_load(struct tide__db *db, uint32_t group, struct tide__stored *out,
-                            struct tide_diag *diag)
+enum tide_err tide__db_load(struct tide__db *db, uint32_t group, enum tide__load_depth depth,
+                            struct tide__stored *out, struct tide_diag *diag)
 {
     struct tide__stored stored = {.first = 1};
     const struct tide__group_index *content;
@@ -452,36 +451,16 @@ enum tide_err tide__db_load(struct tide__db *db, uint32_t group, struct tide__st
     if (content != NULL)
         err = load_records(content, &stored, diag);
     if (content != NULL && err == TIDE_OK)
+        stored.first = first_index(content, &stored);
+    if (content != NULL && err == TIDE_OK && depth == TIDE__LOAD_ALL)
         err = load_bounds(content, &stored, diag);
-    if (content != NULL && err == TIDE_OK)
+    if (content != NULL && err == TIDE_OK && depth == TIDE__LOAD_ALL)
         err = load_marks(db, content, &stored, diag);
     pthread_mutex_unlock(&db->lock);
     /* A log without a checkpoint must begin with the configuration. */
     if (err == TIDE_OK && stored.snapshot == NULL && stored.mark_count > 0 &&
         stored.marks[0].type != TIDE__ENTRY_CHANGE)
         err = corrupt(diag, group, "entry", stored.first);
-    if (err != TIDE_OK) {
-        tide__stored_deinit(&stored);
-        return err;
-    }
-    *out = stored;
-    return TIDE_OK;
-}
-
-enum tide_err tide__db_load_records(struct tide__db *db, uint32_t group, struct tide__stored *out,
-                                    struct tide_diag *diag)
-{
-    struct tide__stored stored = {.first = 1};
-    const struct tide__group_index *content;
-    enum tide_err err = TIDE_OK;
-
-    pthread_mutex_lock(&db->lock);
-    content = tide__log_index_find(&db->contents, group);
-    if (content != NULL)
-        err = load_records(content, &stored, diag);
-    if (content != NULL)
-        stored.first = first_index(content, &stored);
-    pthread_mutex_unlock(&db->lock);
     if (err != TIDE_OK) {
         tide__stored_deinit(&stored);
         return err;

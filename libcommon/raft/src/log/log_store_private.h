@@ -20,15 +20,17 @@ void tide__db_close(struct tide__db *db); /* NULL is allowed. */
 TIDE_CHECK_RESULT enum tide_err tide__db_write(struct tide__db *db, const struct tide__op *first,
                                                const struct tide__op *end, struct tide_diag *diag);
 
+enum tide__load_depth {
+    TIDE__LOAD_ALL,
+    /* Only the term, the vote, the replica, the checkpoint and `first`. No entry is read, so this
+     * also works for a group whose entries are damaged. */
+    TIDE__LOAD_RECORDS,
+};
+
 /* Loads what is stored of a group. */
 TIDE_CHECK_RESULT enum tide_err tide__db_load(struct tide__db *db, uint32_t group,
-                                              struct tide__stored *out, struct tide_diag *diag);
-
-/* Loads the term, the vote, the replica, the checkpoint and `first`, and reads no entry. So it also
- * works for a group whose entries are damaged. */
-TIDE_CHECK_RESULT enum tide_err tide__db_load_records(struct tide__db *db, uint32_t group,
-                                                      struct tide__stored *out,
-                                                      struct tide_diag *diag);
+                                              enum tide__load_depth depth, struct tide__stored *out,
+                                              struct tide_diag *diag);
 
 /* Reads entries in order. */
 struct tide__db_reader;

@@ -515,27 +515,15 @@ static void use_end(struct tide__wal *wal)
 }
 
 enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t generation, uint32_t group,
-                             struct tide__stored *out, struct tide_diag *diag)
+                             enum tide__load_depth depth, struct tide__stored *out,
+                             struct tide_diag *diag)
 {
     struct tide__db *db;
     enum tide_err err;
 
     if (!use_begin(wal, generation, &db))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "raft log: temporarily unreadable");
-    err = tide__db_load(db, group, out, diag);
-    use_end(wal);
-    return err;
-}
-
-enum tide_err tide__wal_load_records(struct tide__wal *wal, uint64_t generation, uint32_t group,
-                                     struct tide__stored *out, struct tide_diag *diag)
-{
-    struct tide__db *db;
-    enum tide_err err;
-
-    if (!use_begin(wal, generation, &db))
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "raft log: temporarily unreadable");
-    err = tide__db_load_records(db, group, out, diag);
+    err = tide__db_load(db, group, depth, out, diag);
     use_end(wal);
     return err;
 }

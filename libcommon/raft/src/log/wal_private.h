@@ -68,12 +68,8 @@ TIDE_CHECK_RESULT enum tide_err tide__wal_free_bytes(const struct tide__wal *wal
 
 /* Read from the log. Errors: also TIDE_ERR_UNAVAILABLE, generation has ended. */
 TIDE_CHECK_RESULT enum tide_err tide__wal_load(struct tide__wal *wal, uint64_t generation,
-                                               uint32_t group, struct tide__stored *out,
-                                               struct tide_diag *diag);
-/* Does the same with tide__db_load_records(). */
-TIDE_CHECK_RESULT enum tide_err tide__wal_load_records(struct tide__wal *wal, uint64_t generation,
-                                                       uint32_t group, struct tide__stored *out,
-                                                       struct tide_diag *diag);
+                                               uint32_t group, enum tide__load_depth depth,
+                                               struct tide__stored *out, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err tide__wal_reader_open(struct tide__wal *wal, uint64_t generation,
                                                       uint32_t group, uint64_t index,
                                                       struct tide__db_reader **out);

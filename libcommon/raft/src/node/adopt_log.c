@@ -42,7 +42,7 @@ enum tide_err tide_raft_log_adopt(const struct tide_raft_options *options, const
     for (uint32_t i = 0; err == TIDE_OK && i < group_count; i++) {
         struct tide__stored stored = {0};
 
-        err = tide__db_load(db, i + 1, &stored, diag);
+        err = tide__db_load(db, i + 1, TIDE__LOAD_ALL, &stored, diag);
         if (err == TIDE_OK && stored.term > 0 && stored.replica != replicas[i])
             err =
                 stored.replica <= TIDE__REPLICA_ALONE

@@ -52,8 +52,8 @@ enum tide_err tide_raft_group_dump(struct tide_raft_group *group, const char *pa
     struct tide__wal *wal = group->node->wal;
     struct tide__stored stored = {0};
     struct tide_file_writer *writer;
-    enum tide_err err =
-        tide__wal_load_records(wal, tide__wal_generation(wal), group->id, &stored, diag);
+    enum tide_err err = tide__wal_load(wal, tide__wal_generation(wal), group->id,
+                                       TIDE__LOAD_RECORDS, &stored, diag);
     const uint64_t first = stored.first;
 
     tide__stored_deinit(&stored);

@@ -198,7 +198,8 @@ static enum tide_err group_load(struct tide_raft_group *group, int64_t *wait_ms,
         enum tide_err err;
 
         group->generation = tide__wal_generation(group->node->wal);
-        err = tide__wal_load(group->node->wal, group->generation, group->id, stored, &cause);
+        err = tide__wal_load(group->node->wal, group->generation, group->id, TIDE__LOAD_ALL, stored,
+                             &cause);
         if (err != TIDE_ERR_UNAVAILABLE || *wait_ms <= 0)
             return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
         tide_clock_sleep_ms(RECOVERY_POLL_MS);
@@ -328,8 +329,8 @@ enum tide_err tide_raft_node_group(struct tide_raft_node *node, uint32_t id, uin
 {
     struct tide__stored stored = {0};
     struct tide_diag diag = {""};
-    enum tide_err err =
-        tide__wal_load_records(node->wal, tide__wal_generation(node->wal), id, &stored, &diag);
+    enum tide_err err = tide__wal_load(node->wal, tide__wal_generation(node->wal), id,
+                                       TIDE__LOAD_RECORDS, &stored, &diag);
 
     if (err == TIDE_OK && stored.term == 0)
         err = TIDE_ERR_NOT_FOUND;

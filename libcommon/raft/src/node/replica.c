@@ -581,7 +581,7 @@ void tide__replica_reopen(struct tide_raft_group *group)
     enum tide_err err;
 
     group->generation = tide__wal_generation(node->wal);
-    err = tide__wal_load(node->wal, group->generation, group->id, &stored, &diag);
+    err = tide__wal_load(node->wal, group->generation, group->id, TIDE__LOAD_ALL, &stored, &diag);
     if (err == TIDE_OK) {
         tide__stored_begin(&stored, group->first_snapshot);
         err = tide__replica_start(group, &stored, &diag);
