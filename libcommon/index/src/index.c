@@ -40,8 +40,8 @@ void tide_index_unref(struct tide_index *index)
     if (index == NULL || atomic_fetch_sub_explicit(&index->refcount, 1, memory_order_acq_rel) > 1)
         return;
     tide__symbols_deinit(&index->symbols);
-    tide__vec_deinit(&index->series);
-    tide__vec_deinit(&index->labels);
+    tide__vec_deinit(&index->series, TIDE__SERIES_SHIFT, sizeof(struct tide__series));
+    tide__vec_deinit(&index->labels, TIDE__LABELS_SHIFT, 1);
     tide__table_deinit(&index->series_table);
     tide__postings_deinit(&index->postings);
     if (index->dead != NULL)
@@ -380,7 +380,7 @@ static bool series_known(const struct tide_index *index, uint32_t ref)
 {
     /* Reads the record instead of comparing with ref_count, which the writer may be changing. */
     return ref < TIDE_INDEX_REF_MAX &&
-           tide__vec_memory(&index->series, tide__vec_segment(ref, TIDE__SERIES_SHIFT)) != NULL &&
+           tide__vec_has(&index->series, ref, TIDE__SERIES_SHIFT, sizeof(struct tide__series)) &&
            tide__series_at(index, ref)->labels != 0;
 }
 

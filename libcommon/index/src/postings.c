@@ -270,6 +270,6 @@ void tide__postings_deinit(struct tide__postings *postings)
         else
             tide_mem_free(list->in.refs);
     }
-    tide__vec_deinit(&postings->lists);
+    tide__vec_deinit(&postings->lists, TIDE__LISTS_SHIFT, sizeof(struct tide__list));
     *postings = (struct tide__postings){.list_count = 0};
 }

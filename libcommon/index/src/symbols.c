@@ -19,14 +19,14 @@ void tide__symbols_deinit(struct tide__symbols *symbols)
     for (uint32_t id = 0; id < symbols->name_count; id++) {
         struct tide__name *name = tide__name_at(symbols, id);
 
-        tide__vec_deinit(&name->values);
+        tide__vec_deinit(&name->values, TIDE__VALUES_SHIFT, sizeof(struct tide__value));
         tide__table_deinit(&name->table);
         orders_free(name);
     }
-    tide__vec_deinit(&symbols->text);
-    tide__vec_deinit(&symbols->names);
-    tide__vec_deinit(&symbols->shapes);
-    tide__vec_deinit(&symbols->shape_ids);
+    tide__vec_deinit(&symbols->text, TIDE__TEXT_SHIFT, 1);
+    tide__vec_deinit(&symbols->names, TIDE__NAMES_SHIFT, sizeof(struct tide__name));
+    tide__vec_deinit(&symbols->shapes, TIDE__SHAPES_SHIFT, sizeof(struct tide__shape));
+    tide__vec_deinit(&symbols->shape_ids, TIDE__SHAPE_IDS_SHIFT, sizeof(uint32_t));
     tide__table_deinit(&symbols->name_table);
     tide__table_deinit(&symbols->shape_table);
     (void)pthread_rwlock_destroy(&symbols->order_lock);
