@@ -3,6 +3,7 @@ import os
 import pathlib
 
 from sandbox import in_groups
+from waiting import wait_until
 
 
 class MemoryGroup:
@@ -20,10 +21,22 @@ class MemoryGroup:
                 # In a folder that is no control group, the file does not exist.
                 with open(path / limit, "r+", encoding="utf-8") as file:
                     file.write(str(limit_bytes))
-                self.path = path
+                self.path, self.limit_file = path, path / limit
                 return
             except OSError:
                 path.rmdir()
+
+    def set_limit(self, limit_bytes):
+        """Changes the limit while the group has no process. The kernel may refuse it until it has written the pages
+        that the last one has left."""
+
+        def is_set():
+            try:
+                return self.limit_file.write_text(str(limit_bytes))
+            except OSError:
+                return False
+
+        wait_until(is_set)
 
     def prefix(self):
         """Returns the first arguments of a command that runs in the group."""

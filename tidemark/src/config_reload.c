@@ -1,8 +1,9 @@
 #include "config_reload.h"
 
+#include "memory_management.h"
+
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
-#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/slice.h"
 
@@ -28,7 +29,7 @@ static void apply(struct process *process, const struct tide_config *config)
 
     tide_log_setup((enum tide_log_level)config->log_level,
                    (enum tide_log_format)config->log_format);
-    tide_memory_write_limit_set(config->memory_bytes_max);
+    memory_limit_set(config->memory_bytes_max);
     if (process->writer != NULL) {
         tide_distributor_limits_set(process->writer, &write);
         tide_distributor_relabel_set(process->writer, config->tenant_relabel);

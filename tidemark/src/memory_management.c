@@ -1,15 +1,21 @@
 #include "memory_management.h"
 
+#include "memory_hint.h"
+#include "spill_file.h"
+
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/memory_limit.h"
+#include "tide/base/memory_spill.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
+#include "tide/head/chunk_file.h"
 
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #ifdef TIDE_JEMALLOC
 #include <jemalloc/jemalloc.h>
@@ -38,7 +44,8 @@ static struct {
     _Atomic uint64_t address;
     _Atomic uint32_t address_percent;
     struct tide_worker *worker;
-    bool over; /* For the worker alone. */
+    /* What was logged last. For the worker alone. */
+    bool over, is_spilling, is_spill_failing;
 } watch;
 
 static uint32_t percent_of(uint64_t bytes, uint64_t bytes_max)
@@ -140,6 +147,28 @@ static bool is_over_write_limit(const struct tide_memory_stats *stats)
     return stats->pinned_bytes > stats->write_limit_bytes + stats->work_bytes;
 }
 
+/* Logs when spilling begins and ends, and when it fails. */
+static void log_spilling(const struct tide_memory_stats *stats)
+{
+    const bool is_spilling = tide_memory_is_spilling();
+    const int error = is_spilling ? spill_file_error() : 0;
+
+    if (is_spilling != watch.is_spilling)
+        tide_log(is_spilling ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
+                 is_spilling ? "the heads need more memory than the process has; spilling to the "
+                               "disk, which is slow, until they have been flushed"
+                             : "the heads fit into memory again; spilling has ended",
+                 "capacity_bytes=%llu pinned_bytes=%llu spilled_bytes=%llu",
+                 (unsigned long long)stats->capacity_bytes, (unsigned long long)stats->pinned_bytes,
+                 (unsigned long long)tide_memory_spilled_bytes());
+    if (error != 0 && !watch.is_spill_failing)
+        tide_log(TIDE_LOG_ERROR, "memory",
+                 "cannot spill to the data directory; free disk space or add memory", "error=%s",
+                 strerror(error));
+    watch.is_spilling = is_spilling;
+    watch.is_spill_failing = is_spilling && (watch.is_spill_failing || error != 0);
+}
+
 static int64_t watch_tick(void *context)
 {
     struct tide_memory_stats stats;
@@ -153,6 +182,7 @@ static int64_t watch_tick(void *context)
     address = atomic_load_explicit(&watch.address, memory_order_relaxed);
     tide_mem_pressure_set(stats.resident_bytes >
                           stats.capacity_bytes / 100 * TIDE_MEMORY_APPLY_PERCENT);
+    log_spilling(&stats);
     is_over = is_over_write_limit(&stats) || address > usable_address_bytes();
     if (is_over != watch.over) {
         watch.over = is_over;
@@ -190,6 +220,9 @@ static void collect(void *context, struct tide_buf *out)
     tide_metrics_sample(out, "tide_memory_used_bytes", "use=\"caches\"", (double)stats.cache_bytes);
     tide_metrics_sample(out, "tide_memory_used_bytes", "use=\"queries\"",
                         (double)stats.reserved_bytes);
+    tide_metrics_family(out, "tide_memory_spilled_bytes", "gauge",
+                        "Pinned memory that is in a file, because it did not fit.");
+    tide_metrics_sample(out, "tide_memory_spilled_bytes", "", (double)tide_memory_spilled_bytes());
 #ifdef TIDE_JEMALLOC
     uint64_t epoch = 1;
     size_t size = sizeof(epoch);
@@ -228,13 +261,47 @@ static uint64_t capacity_bytes(void)
     return limit > 2 * KERNEL_BYTES ? limit - limit / KERNEL_PART - KERNEL_BYTES : limit;
 }
 
+/* A limit that was configured for a larger container would never be reached. Then nothing would be
+ * flushed, and the process would spill for good. */
+static uint64_t write_limit(uint64_t configured)
+{
+    const uint64_t capacity = capacity_bytes();
+    const uint64_t limit = capacity / 100 * TIDE_MEMORY_WRITE_LIMIT_PERCENT;
+
+    if (configured < capacity)
+        return configured;
+    tide_log(TIDE_LOG_WARN, "memory",
+             "storage.memory_limit exceeds the memory of the process; using its default",
+             "configured_bytes=%llu capacity_bytes=%llu limit_bytes=%llu",
+             (unsigned long long)configured, (unsigned long long)capacity,
+             (unsigned long long)limit);
+    return limit;
+}
+
+void memory_limit_set(uint64_t bytes_max)
+{
+    tide_memory_write_limit_set(write_limit(bytes_max));
+}
+
+enum tide_err memory_spill_start(const char *dir, uint64_t free_bytes_min)
+{
+    static const struct tide_spill_file file = {.allocate = spill_file_allocate,
+                                                .bytes = spill_file_bytes};
+
+    if (!tide_chunk_file_saves_memory(dir) || !spill_file_prepare(dir, free_bytes_min))
+        return TIDE_OK;
+    tide_memory_spill_to(&file);
+    return memory_hint_start(dir);
+}
+
 enum tide_err memory_watch_start(uint64_t bytes_max)
 {
     watch.address_max = tide_address_space_limit();
-    tide_memory_budget_set(&(struct tide_memory_budget_options){.capacity_bytes = capacity_bytes(),
-                                                                .write_limit_bytes = bytes_max,
-                                                                .measure = resident_bytes,
-                                                                .purge = purge_now});
+    tide_memory_budget_set(
+        &(struct tide_memory_budget_options){.capacity_bytes = capacity_bytes(),
+                                             .write_limit_bytes = write_limit(bytes_max),
+                                             .measure = resident_bytes,
+                                             .purge = purge_now});
     make_arenas();
     purge_with_decay();
     tide_mem_nofail_cxx();

@@ -16,6 +16,13 @@ void memory_prepare(char **argv);
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err memory_watch_start(uint64_t bytes_max);
 void memory_watch_stop(void);
+/* Changes the write limit. Like the first one, it is lowered if the process has too little memory.
+ */
+void memory_limit_set(uint64_t bytes_max);
+/* Lets the process spill what exceeds its memory to a file in dir, unless dir is in memory itself.
+ * The file leaves free_bytes_min of the disk free. Call it before heads are restored, and
+ * memory_hint_stop() before they are freed. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err memory_spill_start(const char *dir, uint64_t free_bytes_min);
 /* Returns TIDE_ERR_UNAVAILABLE, and the reason, while more memory is pinned than the limit allows.
  * Cheap. */
 enum tide_err memory_admit(struct tide_diag *diag);

@@ -159,6 +159,8 @@ enum tide_err process_open_store(struct process *process, struct tide_diag *diag
     tide_disk_reserve_set(process->config->disk_free_bytes_min);
     if (err == TIDE_OK)
         err = tide_file_lock(c->data_dir, &process->lock, diag);
+    if (err == TIDE_OK && (!c->in_cluster || (c->roles & TIDE_CONFIG_ROLE_INGESTER) != 0))
+        err = memory_spill_start(c->data_dir, c->disk_free_bytes_min);
     if (err == TIDE_OK)
         err = try_store(c, diag);
     if (err == TIDE_OK)

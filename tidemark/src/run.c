@@ -1,6 +1,7 @@
 #include "run.h"
 
 #include "config_reload.h"
+#include "memory_hint.h"
 #include "memory_management.h"
 #include "process.h"
 #include "systemd.h"
@@ -186,6 +187,7 @@ static void stop_server(struct process *process)
 
 static void stop_all(struct process *process)
 {
+    memory_hint_stop();
     tide_ruler_stop(process->ruler);
     tide_admin_stop(process->admin);
     if (process->server != NULL) {

@@ -4,7 +4,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
-/* A shard that replays a long log may take this long before it responds. */
+/* The start fails if a shard applies nothing for so long. Its whole replay may take longer, above
+ * all while memory is spilled. */
 #define READY_TIMEOUT_MS 600000
 
 struct opening {
@@ -48,8 +49,15 @@ static bool open_one(void *context, size_t index)
 /* Waits until a shard that was opened has replayed its log. */
 static enum tide_err shard_await(const struct tide_shard *shard, struct tide_diag *diag)
 {
-    const enum tide_err err = tide_raft_group_wait_ready(shard->group, READY_TIMEOUT_MS);
+    struct tide_raft_group_stats stats = {0};
+    uint64_t applied_before;
+    enum tide_err err;
 
+    do {
+        applied_before = stats.applied_index;
+        err = tide_raft_group_wait_ready(shard->group, READY_TIMEOUT_MS);
+        tide_raft_group_stats(shard->group, &stats);
+    } while (err == TIDE_ERR_TIMEOUT && stats.applied_index > applied_before);
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "shard %u cannot be used: %s", shard->id,
                              tide_err_text(err));

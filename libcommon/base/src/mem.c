@@ -5,6 +5,7 @@
 #include "fault_private.h"
 #include "mem_private.h"
 
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -36,6 +37,65 @@ static void count_live(long delta)
 {
     if (TIDE__FAULTS)
         atomic_fetch_add_explicit(&live, delta, memory_order_relaxed);
+}
+
+static void *allocate_resident(size_t bytes, bool is_zeroed)
+{
+    return is_zeroed ? calloc(1, bytes) : malloc(bytes);
+}
+
+/* If the spill file cannot grow, the last of the resident memory is used. After that, to fail or to
+ * wait is better than to be killed. */
+static void *allocate_spilled(size_t bytes, bool is_zeroed)
+{
+    void *memory = tide__memory_spill(bytes, is_zeroed);
+
+    if (memory == NULL && tide__memory_budget_survives(bytes))
+        memory = allocate_resident(bytes, is_zeroed);
+    return memory;
+}
+
+static void *allocate(size_t bytes, bool is_zeroed)
+{
+    if (fail_now())
+        return NULL;
+    return tide__memory_should_spill(bytes) ? allocate_spilled(bytes, is_zeroed)
+                                            : allocate_resident(bytes, is_zeroed);
+}
+
+static void *allocate_aligned(size_t bytes)
+{
+    void *memory = NULL;
+
+    if (fail_now())
+        return NULL;
+    if (tide__memory_should_spill(bytes))
+        return allocate_spilled(bytes, false);
+    if (posix_memalign(&memory, LARGE_PAGE_BYTES, bytes) != 0)
+        return NULL;
+    (void)madvise(memory, bytes & ~(LARGE_PAGE_BYTES - 1), MADV_HUGEPAGE);
+    return memory;
+}
+
+static void *reallocate(void *memory, size_t bytes)
+{
+    size_t before;
+    void *moved;
+
+    if (fail_now())
+        return NULL;
+    if (!tide__memory_should_spill(bytes))
+        return realloc(memory, bytes);
+    before = memory == NULL ? 0 : malloc_usable_size(memory);
+    if (bytes <= before)
+        return realloc(memory, bytes);
+    /* realloc() would grow resident memory in place. */
+    moved = allocate_spilled(bytes, false);
+    if (moved != NULL && memory != NULL) {
+        memcpy(moved, memory, before);
+        free(memory);
+    }
+    return moved;
 }
 
 void tide_test_mem_fail_nth(int nth)
@@ -73,7 +133,7 @@ void *tide_mem_alloc(size_t bytes)
         return NULL;
     /* malloc(0) may return NULL. */
     do
-        memory = fail_now() ? NULL : malloc(bytes > 0 ? bytes : 1);
+        memory = allocate(bytes > 0 ? bytes : 1, false);
     while (memory == NULL && tide__mem_should_retry());
     if (memory != NULL)
         count_live(1);
@@ -87,20 +147,18 @@ void *tide_mem_new(size_t bytes)
 
 void *tide_mem_new_table(size_t bytes)
 {
-    void *memory = NULL;
+    void *memory;
 
     if (bytes < LARGE_PAGE_BYTES)
         return tide_mem_new(bytes);
     if (is_refused(bytes))
         return NULL;
     do
-        if (fail_now() || posix_memalign(&memory, LARGE_PAGE_BYTES, bytes) != 0)
-            memory = NULL;
+        memory = allocate_aligned(bytes);
     while (memory == NULL && tide__mem_should_retry());
     if (memory == NULL)
         return NULL;
     count_live(1);
-    (void)madvise(memory, bytes & ~(LARGE_PAGE_BYTES - 1), MADV_HUGEPAGE);
     return memset(memory, 0, bytes);
 }
 
@@ -113,7 +171,7 @@ void *tide_mem_array(size_t count, size_t bytes_each)
     if (count > SIZE_MAX / bytes_each || is_refused(count * bytes_each))
         return NULL;
     do
-        memory = fail_now() ? NULL : calloc(count, bytes_each);
+        memory = allocate(count * bytes_each, true);
     while (memory == NULL && tide__mem_should_retry());
     if (memory != NULL)
         count_live(1);
@@ -128,7 +186,7 @@ void *tide_mem_realloc(void *memory, size_t bytes)
     if (is_refused(memory == NULL ? bytes : bytes / 2))
         return NULL;
     do
-        moved = fail_now() ? NULL : realloc(memory, bytes > 0 ? bytes : 1);
+        moved = reallocate(memory, bytes > 0 ? bytes : 1);
     while (moved == NULL && tide__mem_should_retry());
     if (moved != NULL && memory == NULL)
         count_live(1);

@@ -1,9 +1,10 @@
-/* Shared by mem.c, mem_reserve.c and arena.c. */
+/* Shared by the files about memory, and arena.c. */
 #ifndef TIDE_BASE_MEM_PRIVATE_H
 #define TIDE_BASE_MEM_PRIVATE_H
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -25,6 +26,19 @@ static inline bool tide__mem_arena_fails(void)
 bool tide__memory_budget_allows(size_t bytes);
 /* Returns the consumer for which the calling thread works, or NULL. */
 struct tide_memory_consumer *tide__memory_consumer(void);
+
+/* Measures the memory, and returns how much more fits below both a line for the pinned memory and
+ * one for all resident memory. It takes no lock, like the next. */
+uint64_t tide__memory_budget_room(uint64_t pinned_line, uint64_t resident_line);
+/* Returns whether the process is far enough from being killed to touch this many bytes more. */
+bool tide__memory_budget_survives(size_t bytes);
+
+/* Counts an allocation, and returns whether it belongs into the spill file. */
+bool tide__memory_should_spill(size_t bytes);
+/* Allocates from the spill file, after that has returned true. NULL if the file cannot grow. */
+void *tide__memory_spill(size_t bytes, bool is_zeroed);
+/* Updates the spilled bytes, and begins or ends the spilling. */
+void tide__memory_spill_tick(void);
 
 /* Returns whether the calling thread is in nofail mode. */
 bool tide__mem_is_nofail(void);

@@ -32,6 +32,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/memory_spill.h"
 
 #include <pthread.h>
 
@@ -47,6 +48,8 @@
 #define SMALL_PART 128u
 /* Background work that waits tries again this often. */
 #define WAIT_POLL_MS 50
+/* While memory is spilled, the caches may have this percentage of the capacity. */
+#define SPILLING_CACHES_PERCENT 10u
 
 /* The atomic fields of the budget are relaxed, because they order nothing. */
 static struct {
@@ -464,6 +467,9 @@ void tide_memory_release(struct tide_memory_consumer *consumer, uint64_t bytes)
 /* Makes room if memory has grown without reservations. */
 static void enforce_locked(void)
 {
+    /* The kernel needs the memory for the pages of the spill file, which are as dear to read. */
+    if (tide_memory_is_spilling())
+        shrink_caches_locked(excess(cached_bytes_locked(), of_capacity(SPILLING_CACHES_PERCENT)));
     if (used_bytes() <= of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT))
         return;
     reclaim_urgently_locked(0);
@@ -537,6 +543,24 @@ bool tide__memory_budget_allows(size_t bytes)
     return false;
 }
 
+/* ---- Spilling ---- */
+
+uint64_t tide__memory_budget_room(uint64_t pinned_line, uint64_t resident_line)
+{
+    const uint64_t resident = budget.measure();
+    const uint64_t reclaimable = get(&budget.reserved_peak) + get(&budget.cached);
+    const uint64_t pinned = excess(resident, reclaimable) + tide_memory_spilled_bytes();
+    const uint64_t for_pinned = excess(pinned_line, pinned);
+    const uint64_t for_all = excess(resident_line, resident);
+
+    return for_pinned < for_all ? for_pinned : for_all;
+}
+
+bool tide__memory_budget_survives(size_t bytes)
+{
+    return bytes <= excess(of_capacity(TIDE_MEMORY_APPLY_PERCENT), budget.measure());
+}
+
 /* ---- The budget ---- */
 
 void tide_memory_budget_set(const struct tide_memory_budget_options *options)
@@ -564,9 +588,10 @@ void tide_memory_write_limit_set(uint64_t bytes)
 void tide_memory_budget_tick(uint32_t address_percent)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    const uint64_t caches_line = address_percent >= TIDE_MEMORY_CACHES_PERCENT
-                                     ? 0
-                                     : of_write_limit(TIDE_MEMORY_CACHES_PERCENT);
+    const uint64_t caches_line =
+        address_percent >= TIDE_MEMORY_CACHES_PERCENT
+            ? 0
+            : excess(of_write_limit(TIDE_MEMORY_CACHES_PERCENT), tide_memory_spilled_bytes());
     uint64_t reclaimable;
     bool is_near;
 
@@ -581,13 +606,15 @@ void tide_memory_budget_tick(uint32_t address_percent)
     }
     measure_locked();
     is_near = address_percent >= TIDE_MEMORY_FLUSH_PERCENT ||
-              get(&budget.resident) >= of_write_limit(TIDE_MEMORY_FLUSH_PERCENT);
+              get(&budget.resident) + tide_memory_spilled_bytes() >=
+                  of_write_limit(TIDE_MEMORY_FLUSH_PERCENT);
     if (is_near && now_ms - budget.reclaimed_ms >= RECLAIM_MS)
         reclaim_locked(0, caches_line);
     enforce_locked();
     set(&budget.cached, cached_bytes_locked());
     reclaimable = get(&budget.reserved_peak) + get(&budget.cached);
-    set(&budget.pinned, excess(get(&budget.resident), reclaimable));
+    tide__memory_spill_tick();
+    set(&budget.pinned, excess(get(&budget.resident), reclaimable) + tide_memory_spilled_bytes());
     pthread_mutex_unlock(&budget.lock);
 }
 

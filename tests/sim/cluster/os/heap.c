@@ -1,8 +1,13 @@
 /* Each process allocates from a region at a fixed address. So pointers and the content of
  * uninitialized memory are the same in each run, and nothing is left of a killed process. Sizes are
- * rounded up to powers of two, each with a free list. */
+ * rounded up to powers of two, each with a free list.
+ *
+ * A process is killed when it allocates more than the memory of its machine. The spill file is part
+ * of the same region, but does not count as memory. */
+#include "../../../../tidemark/src/spill_file.h"
 #include "os_private.h"
 
+#include <malloc.h>
 #include <sys/mman.h>
 
 #define REGION_BYTES ((size_t)1 << 32)
@@ -15,12 +20,13 @@
 
 struct header {
     struct header *next; /* In the free list. Points to itself while it is allocated. */
-    size_t bytes;
+    uint32_t bytes;
+    bool is_spilled;
 };
 
 static struct heap {
     char *region;
-    size_t used;
+    size_t used, spilled;
     struct header *free_lists[64];
 } heaps[SIM_MACHINES_MAX];
 
@@ -46,7 +52,19 @@ static void clear(char *memory, size_t bytes)
     memset(memory, 0, bytes);
 }
 
-static void *allocate(size_t bytes, bool is_zeroed)
+/* Does not return if the process is killed. */
+static void charge(size_t bytes)
+{
+    int64_t *resident = &os_process->usage[SIM_HEAP_BYTES];
+
+    *resident += (int64_t)bytes;
+    if (*resident + os_process->machine->ballast_bytes <= os_memory_bytes())
+        return;
+    sim_log("out of memory: killed while it allocated %zu bytes", bytes);
+    sim_kill(os_process->machine);
+}
+
+static void *allocate_in(size_t bytes, bool is_zeroed, bool is_spilled)
 {
     struct heap *heap = &heaps[os_process->index];
     struct header *header = heap->free_lists[size_class(bytes)];
@@ -66,10 +84,18 @@ static void *allocate(size_t bytes, bool is_zeroed)
         if (is_zeroed)
             clear((char *)(header + 1), bytes);
     }
-    *header = (struct header){header, bytes};
+    *header = (struct header){header, (uint32_t)bytes, is_spilled};
     ((uint8_t *)(header + 1))[bytes] = CANARY;
-    os_process->usage[SIM_HEAP_BYTES] += (int64_t)bytes;
+    if (is_spilled)
+        heap->spilled += bytes;
+    else
+        charge(bytes);
     return header + 1;
+}
+
+static void *allocate(size_t bytes, bool is_zeroed)
+{
+    return allocate_in(bytes, is_zeroed, false);
 }
 
 void *sim_malloc(size_t bytes)
@@ -106,7 +132,10 @@ void sim_free(void *memory)
     if (header->next != header || ((uint8_t *)memory)[header->bytes] != CANARY)
         sim_fail("double free or buffer overflow at %p", memory);
     memset(memory, 0xdd, header->bytes < POISON_BYTES ? header->bytes : POISON_BYTES);
-    os_process->usage[SIM_HEAP_BYTES] -= (int64_t)header->bytes;
+    if (header->is_spilled)
+        heap->spilled -= header->bytes;
+    else
+        os_process->usage[SIM_HEAP_BYTES] -= (int64_t)header->bytes;
     header->next = heap->free_lists[size_class(header->bytes)];
     heap->free_lists[size_class(header->bytes)] = header;
 }
@@ -125,6 +154,25 @@ static void *sim_realloc(void *memory, size_t bytes)
     return moved;
 }
 REPLACE(realloc);
+
+static size_t sim_malloc_usable_size(void *memory)
+{
+    return ((struct header *)memory)[-1].bytes;
+}
+REPLACE(malloc_usable_size);
+
+static void *sim_spill_file_allocate(size_t bytes, bool is_zeroed)
+{
+    return allocate_in(bytes, is_zeroed, true);
+}
+REPLACE(spill_file_allocate);
+REPLACE_WITH_NOOP(mallocx); /* Only the real spill file calls it. */
+
+static uint64_t sim_spill_file_bytes(void)
+{
+    return heaps[os_process->index].spilled;
+}
+REPLACE(spill_file_bytes);
 
 void os_heap_release(struct process *process)
 {

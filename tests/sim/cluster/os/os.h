@@ -42,6 +42,8 @@ struct sim_machine {
     /* Scenarios may change these while there is no process. */
     int network;        /* Machines reach only those of their network, and the S3 server. */
     bool is_one_behind; /* The program supports all format levels but the last. */
+    /* With more resident memory, the process is killed. 0: so much that it never is. */
+    int64_t memory_bytes;
 
     /* Scenarios may change these at any time. */
     bool is_paused;
@@ -98,7 +100,7 @@ void sim_await_directory_change(struct sim_machine *machine, int64_t deadline_us
 void sim_reset_connections(struct sim_machine *machine);
 
 enum sim_resource {
-    SIM_HEAP_BYTES,
+    SIM_HEAP_BYTES, /* Without what is in the spill file. */
     SIM_THREADS,
     SIM_DESCRIPTORS,
     SIM_STREAMS,

@@ -90,6 +90,8 @@ void os_preempt(void);
 struct process *os_process_of(const struct sim_machine *machine);
 /* The monotonic clock of the running process is this much ahead of sim_now(). */
 int64_t os_uptime_offset(void);
+/* Returns the memory of the machine of the running process. */
+int64_t os_memory_bytes(void);
 
 /* ---- heap.c: the heap of the running process ---- */
 

@@ -224,6 +224,12 @@ static int sim_gethostname(char *out, size_t size)
 }
 REPLACE(gethostname);
 
+int64_t os_memory_bytes(void)
+{
+    return os_process->machine->memory_bytes != 0 ? os_process->machine->memory_bytes
+                                                  : MEMORY_BYTES;
+}
+
 static long sim_sysconf(int name)
 {
     switch (name) {
@@ -232,7 +238,7 @@ static long sim_sysconf(int name)
     case _SC_PAGESIZE:
         return PAGE_BYTES;
     case _SC_PHYS_PAGES:
-        return MEMORY_BYTES / PAGE_BYTES;
+        return os_memory_bytes() / PAGE_BYTES;
     default:
         return os_error(EINVAL);
     }
