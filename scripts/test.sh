@@ -252,6 +252,8 @@ step_sim() {
     if is_long; then seeds=2000; else seeds=160; fi
     build/release/bin/sim_cluster --first "$first" --seeds "$seeds" --jobs "$cores"
     build/release/bin/sim_cluster --first "$first" --scenario repair-without-memory
+    build/release/bin/sim_cluster --first "$first" --seeds 2 --jobs "$cores" --scenario hostile-query
+    build/release/bin/sim_cluster --first "$first" --seeds 2 --jobs "$cores" --scenario lowered-memory
     if is_long; then
         build/release/bin/sim_cluster --first "$first" --scenario ninety-days
         say "Simulated Raft groups"

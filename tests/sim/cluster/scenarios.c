@@ -4,6 +4,7 @@
 #include "faults.h"
 #include "history.h"
 #include "queries.h"
+#include "requests.h"
 #include "resources.h"
 #include "workload.h"
 
@@ -136,8 +137,7 @@ static void repair_without_memory(void)
     cluster_configure("cluster.dead_node_timeout=5s");
     cluster_create(6, true);
     for (int i = 0; i < 10; i++) {
-        /* The labels of each head nearly fill 1 MiB. Their table grows by doubling, and its
-         * untouched end counts as resident here, unlike on a real machine. */
+        /* The labels of each head take nearly 1 MiB. */
         struct client client = {.series = 1750, .padding_bytes = 4000, .interval_us = SIM_HOUR};
 
         snprintf(client.tenant, sizeof(client.tenant), "large-%d", i);
@@ -163,6 +163,78 @@ static void repair_without_memory(void)
         }
     }
     workload_verify();
+}
+
+static void set_memory(int ingesters, int64_t bytes)
+{
+    for (int i = 0; i < ingesters; i++)
+        sim_machines[i].memory_bytes = bytes;
+}
+
+/* Three ingesters use 60 to 80 % of their memory, and get a query that needs more than the rest. It
+ * must be refused for good. The supervisor fails the run if a process is killed. */
+static void hostile_query(void)
+{
+    const int64_t memory_bytes = 128 * MIB;
+    const struct client large = {"large", .series = 250, .choices = 1000000, .padding_bytes = 4000,
+                                 .interval_us = SIM_DAY};
+    const struct request query = {
+        .tenant = "large",
+        .path = "/api/v1/query?query=topk(10,sum%20by(id)(last_over_time(m[1h])))"};
+    const int64_t percent = sim_between(60, 70);
+    struct response response;
+
+    set_memory(3, memory_bytes);
+    cluster_configure("shards=%" PRId64, sim_between(1, 3));
+    cluster_create(3, false);
+    workload_add(large, SIM_MINUTE, 32);
+    add_random_clients();
+    sim_sleep(3 * SIM_SECOND);
+    for (struct sim_machine *machine = sim_machines; machine < sim_machines + 3; machine++)
+        machine->ballast_bytes = memory_bytes * percent / 100 - sim_usage(machine, SIM_HEAP_BYTES);
+    for (int i = 0; i < 3; i++) {
+        response = cluster_request(GATEWAY, &query, SIM_MINUTE);
+        json_decref(response.json);
+        if (response.status != 422 || strstr(response.text, "an ingester has too little") == NULL)
+            sim_fail("the query is not refused: %d %s", response.status, response.text);
+        sim_sleep(SIM_SECOND);
+    }
+    for (struct sim_machine *machine = sim_machines; machine < sim_machines + 3; machine++)
+        machine->ballast_bytes = 0;
+    cluster_await_stable();
+}
+
+/* All ingesters start again with less memory than their heads need, and are killed once more while
+ * they recover. They must flush until they accept writes, and lose nothing. */
+static void lowered_memory(void)
+{
+    const int ingesters = sim_one_in(2) ? 1 : 3;
+    int64_t heap_bytes;
+
+    cluster_configure("shards=%" PRId64, sim_between(1, 3));
+    cluster_create(ingesters, false);
+    for (int i = 0; i < 13; i++) {
+        struct client client = {.series = 1400, .padding_bytes = 4000, .interval_us = SIM_DAY};
+
+        snprintf(client.tenant, sizeof(client.tenant), "large-%d", i);
+        workload_add(client, 0, 1);
+    }
+    sim_sleep(3 * SIM_SECOND);
+    requests_expect_service(false);
+    heap_bytes = sim_usage(&sim_machines[0], SIM_HEAP_BYTES);
+    sim_log("the heap has %" PRId64 " bytes", heap_bytes);
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < ingesters; i++)
+            cluster_stop(&sim_machines[i], sim_one_in(2) ? sim_kill : sim_power_off);
+        set_memory(ingesters, heap_bytes * sim_between(60, 90) / 100);
+        for (int i = 0; i < ingesters; i++)
+            cluster_start(&sim_machines[i]);
+        sim_sleep(sim_between(0, 10 * SIM_SECOND));
+    }
+    cluster_await_stable();
+    workload_add((struct client){"new", .series = 10, .interval_us = SIM_SECOND}, 0, 1);
+    sim_sleep(SIM_MINUTE);
+    scenario_check_all();
 }
 
 /* All data expires within 60 days, so the third month must need no more than the second. Machine 0
@@ -224,6 +296,8 @@ const struct scenario scenarios[] = {
     {"recover", history_recover, 4},
     {"upgrade", history_upgrade, 3},
     {"repair-without-memory", repair_without_memory, 0},
+    {"hostile-query", hostile_query, 0},
+    {"lowered-memory", lowered_memory, 0},
     {"ninety-days", ninety_days, 0},
     {0},
 };
