@@ -50,6 +50,7 @@ set(tide_extended_tests
     cluster/test_blocks_crash
     cluster/test_catching_up
     cluster/test_gray_failures
+    cluster/test_lowered_memory
     cluster/test_model
     cluster/test_network_faults
     cluster/test_replica_placement
