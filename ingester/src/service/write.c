@@ -170,7 +170,7 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
         err = tide__admit(shard, write->signal, &write->bytes);
     bytes = write->bytes; /* The callback may free the write. */
     if (err == TIDE_OK) {
-        tide__shard_propose_more(shard, &bytes, write->done, write->done_context);
+        tide__shard_propose_push(shard, &bytes, write->done, write->done_context);
     } else {
         write->done(write->done_context, &(struct tide_push_result){.err = err, .rest = &bytes});
         tide_buf_deinit(&bytes);

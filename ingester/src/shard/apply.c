@@ -68,7 +68,9 @@ static enum tide_err head_for(struct shard_state *state, const struct tide_signa
     return err;
 }
 
-static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct tide_apply *apply)
+/* logged_bytes is the size of the push in the log. */
+static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t logged_bytes,
+                                struct tide_apply *apply)
 {
     const struct tide_signal *signal = tide__push_signal(shard->ingester, apply->push);
     struct head *head = NULL;
@@ -97,10 +99,25 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct
         return err;
     TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */
     apply->result.index = index;
-    atomic_fetch_add_explicit(&head->written_bytes, apply->push.len, memory_order_relaxed);
-    atomic_fetch_add_explicit(&shard->written_bytes, apply->push.len, memory_order_relaxed);
+    atomic_fetch_add_explicit(&head->written_bytes, logged_bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&shard->written_bytes, logged_bytes, memory_order_relaxed);
     tide_metric_add(&applied_pushes, 1);
     return TIDE_OK;
+}
+
+/* Applies a compressed push. The result may borrow from `push`, which gets the decompressed one. */
+static enum tide_err apply_compressed(struct tide_shard *shard, uint64_t index,
+                                      struct tide_apply *apply, struct tide_buf *push)
+{
+    const size_t logged_bytes = apply->push.len;
+    const enum tide_err err = tide__push_decompress(shard, apply->push, push);
+
+    if (err == TIDE_ERR_NOT_FOUND) {
+        apply->result.err = err;
+        return TIDE_OK;
+    }
+    apply->push = tide_buf_view(push);
+    return err == TIDE_OK ? apply_push(shard, index, logged_bytes, apply) : err;
 }
 
 /* ---- Callbacks of the Raft group ---- */
@@ -114,6 +131,7 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
                                .keys = TIDE_KEYS_NONE,
                                .no_new_series = kind == TIDE__ITEM_NO_NEW_SERIES,
                                .has_client = token != NULL};
+    struct tide_buf decompressed = {0};
     enum tide_err err;
 
     TIDE_ASSERT(index >= shard->state->next_index); /* Else it is applied twice. */
@@ -127,12 +145,15 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
 
     if (shard->is_discarded)
         err = TIDE_OK;
+    else if (apply.push.len > 0 && apply.push.ptr[0] == TIDE__ITEM_COMPRESSED)
+        err = apply_compressed(shard, index, &apply, &decompressed);
     else if (apply.no_new_series || kind < TIDE__ITEM_FIRST)
-        err = apply_push(shard, index, &apply);
+        err = apply_push(shard, index, apply.push.len, &apply);
     else
         err = tide__item_apply(shard, index, item, &apply.result.err);
     if (err == TIDE_OK)
         tide__proposal_done(token, index, &apply.result);
+    tide_buf_deinit(&decompressed);
     return err;
 }
 

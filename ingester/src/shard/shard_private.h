@@ -669,6 +669,16 @@ void tide__shard_propose(struct tide_shard *shard, struct tide_buf *item, tide_p
 TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shard,
                                                          struct tide_buf *item, uint64_t *index);
 
+/* ---- compressed_push.c ---- */
+
+/* Works like tide__shard_propose_more() for an item with a push, which it compresses if it can. */
+void tide__shard_propose_push(struct tide_shard *shard, struct tide_buf *item, tide_push_done done,
+                              void *done_context);
+/* Fills an empty buffer with the push in an item that begins with TIDE__ITEM_COMPRESSED. For the
+ * applier. Errors: TIDE_ERR_NOT_FOUND and TIDE_ERR_CORRUPT, as of tide_signal.decompress. */
+TIDE_CHECK_RESULT enum tide_err tide__push_decompress(struct tide_shard *shard,
+                                                      struct tide_slice item, struct tide_buf *out);
+
 /* ---- apply_commands.c ---- */
 
 /* The first bytes of items that are not pushes: those begin with their kind. A message of
@@ -699,8 +709,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_LAST_MANIFEST 0x98u      /* history.LastManifest */
 #define TIDE__ITEM_EDIT 0x99u               /* history.Edit */
 #define TIDE__ITEM_UPLOAD 0x9au             /* history.Upload */
+#define TIDE__ITEM_COMPRESSED 0x9bu         /* a compressed push */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_UPLOAD
+#define TIDE__ITEM_LAST TIDE__ITEM_COMPRESSED
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)

@@ -29,13 +29,21 @@ static bool is_known(const struct tide_ingester *ingester, uint8_t kind)
            (kind == TIDE__ITEM_NEXT && tide_format_supported() > TIDE_FORMAT_LAST);
 }
 
+/* Returns the first byte of an item, or of the push in it. */
+static uint8_t inner_kind(struct tide_slice item)
+{
+    size_t at = 0;
+
+    at += at < item.len && item.ptr[at] == TIDE__ITEM_NO_NEW_SERIES;
+    at += at < item.len && item.ptr[at] == TIDE__ITEM_COMPRESSED;
+    return at < item.len ? item.ptr[at] : 0;
+}
+
 bool tide__item_readable(void *context, struct tide_slice item)
 {
     struct tide_shard *shard = context;
-    uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
+    const uint8_t kind = inner_kind(item);
 
-    if (kind == TIDE__ITEM_NO_NEW_SERIES)
-        kind = item.len == 1 ? 0 : item.ptr[1]; /* The kind of the push in it. */
     if (is_known(shard->ingester, kind))
         return true;
     atomic_store_explicit(&shard->needs, kind, memory_order_relaxed);

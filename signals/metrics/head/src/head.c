@@ -329,6 +329,20 @@ void tide_head_series_max_set(struct tide_head *head, uint32_t series_max)
     head->options.series_max = series_max; /* No lock: only the writer reads it. */
 }
 
+void tide_head_find_all(struct tide_head *head, const struct tide_push_series *series, size_t count,
+                        uint32_t *refs)
+{
+    struct tide_index *index;
+
+    tide__head_lock_read(head);
+    index = tide__index_hold(head);
+    for (size_t i = 0; i < count; i++)
+        if (tide_index_find(index, series[i].identity, series[i].labels, &refs[i]) != TIDE_OK)
+            refs[i] = TIDE_PUSH_NEW;
+    tide__head_unlock(head);
+    tide_index_unref(index);
+}
+
 enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref, struct tide_arena *arena,
                                struct tide_labels *out)
 {

@@ -4,6 +4,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/compact/block_ops.h"
+#include "tide/model/push_compression.h"
 #include "tide/readrpc/readrpc.h"
 
 /* ---- The state for an ingester ---- */
@@ -146,6 +147,41 @@ static enum tide_err truncate_before(void *head, int64_t before_ms)
 
 /* ---- Blocks ---- */
 
+static void dictionary_find(void *head, const struct tide_push_series *series, size_t count,
+                            uint32_t *refs)
+{
+    tide_head_find_all(head, series, count, refs);
+}
+
+static enum tide_err dictionary_labels(void *head, uint32_t ref, struct tide_arena *arena,
+                                       struct tide_labels *out)
+{
+    return tide_head_labels(head, ref, arena, out);
+}
+
+static struct tide_series_dictionary dictionary_of(const struct tenant *tenant)
+{
+    if (tenant == NULL)
+        return (struct tide_series_dictionary){0};
+    return (struct tide_series_dictionary){tenant->head, dictionary_find, dictionary_labels};
+}
+
+static enum tide_err compress(void *head, struct tide_slice push, struct tide_buf *out)
+{
+    const struct tide_series_dictionary dictionary = dictionary_of(head);
+
+    return tide_push_compress(push, &dictionary, out);
+}
+
+static enum tide_err decompress(void *context, void *head, struct tide_slice compressed,
+                                struct tide_buf *out)
+{
+    const struct ingest *ingest = context;
+    const struct tide_series_dictionary dictionary = dictionary_of(head);
+
+    return tide_push_decompress(compressed, &dictionary, ingest->identity_seed, out);
+}
+
 static bool is_rule_result(struct tide_slice push)
 {
     return push.ptr[0] == TIDE_PUSH_RULE_RESULTS;
@@ -163,6 +199,8 @@ const struct tide_signal tide_metrics_signal = {
     .push_kind_last = tide_push_kind_last,
     .peek = tide_push_peek,
     .is_rule_result = is_rule_result,
+    .compress = compress,
+    .decompress = decompress,
     .check = tide__push_check,
     .set_clock = tide_push_now_set,
     .decode = tide__decode,

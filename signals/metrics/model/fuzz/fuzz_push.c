@@ -1,5 +1,6 @@
-/* Property: any bytes decode or are corrupt; what decodes is the same after encoding it again. */
-#include "tide/model/push.h"
+/* Property: any bytes decode or are corrupt; what decodes is the same after encoding it again. Any
+ * bytes can be compressed and decompressed, or are rejected. */
+#include "tide/model/push_compression.h"
 
 #include "tide/base/assert.h"
 
@@ -122,6 +123,22 @@ static void check_same(const struct tide_push *a, const struct tide_push *b,
     }
 }
 
+static void check_compression(struct tide_slice bytes)
+{
+    const struct tide_series_dictionary none = {0};
+    struct tide_buf compressed = {0}, out = {0};
+    enum tide_err err = tide_push_decompress(bytes, &none, 0, &out);
+
+    TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT);
+    if (tide_push_compress(bytes, &none, &compressed) == TIDE_OK) {
+        /* NOT_FOUND means that an identity does not belong to its labels. */
+        err = tide_push_decompress(tide_buf_view(&compressed), &none, 0, &out);
+        TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_NOT_FOUND);
+    }
+    tide_buf_deinit(&compressed);
+    tide_buf_deinit(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -131,6 +148,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     enum tide_err err;
 
     TIDE_ASSERT(arena != NULL);
+    check_compression((struct tide_slice){data, size});
     err = tide_push_decode((struct tide_slice){data, size}, arena, &push);
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NEWER);
     if (err == TIDE_OK) {

@@ -165,9 +165,16 @@ struct tide_signal {
                            struct tide_diag *diag);
     /* Replaces the sender's clock in a push. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*set_clock)(struct tide_buf *push, int64_t clock_ms);
+    /* Appends a shorter form of a push, which may refer to the series of its tenant's head. head
+     * may be NULL. After anything but TIDE_OK, the push is logged as it is. Optional. */
+    enum tide_err (*compress)(void *head, struct tide_slice push, struct tide_buf *out);
 
     /* -- Committed pushes. On the applier. -- */
 
+    /* Appends the push that `compress` was given. head may be NULL. Errors: TIDE_ERR_NOT_FOUND, the
+     * head has lost a series; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY. Optional, with `compress`. */
+    enum tide_err (*decompress)(void *context, void *head, struct tide_slice compressed,
+                                struct tide_buf *out);
     /* Decodes a push into the applier, and changes no head. Sets result.err to reject the whole
      * push. Errors: TIDE_ERR_CORRUPT, every replica skips the push; TIDE_ERR_NO_MEMORY. */
     enum tide_err (*decode)(void *applier, struct tide_apply *apply);

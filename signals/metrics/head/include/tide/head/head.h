@@ -227,6 +227,10 @@ void tide_head_changes(struct tide_head *head, uint64_t since, int64_t min_ms, i
                        const struct tide_changes_sink *sink);
 /* Returns the reference of series i of a set from tide_head_select(). */
 uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i);
+/* Gets the reference of each series, or TIDE_PUSH_NEW if the head does not have it. It holds the
+ * lock for all of them, so count should be a few hundred at most. */
+void tide_head_find_all(struct tide_head *head, const struct tide_push_series *series, size_t count,
+                        uint32_t *refs);
 /* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref,
                                                  struct tide_arena *arena, struct tide_labels *out);

@@ -1,0 +1,107 @@
+/* Logs the labels of a series once. The leader has the signal compress a push against the tenant's
+ * head, and each replica has it decompressed against the same head before it is applied.
+ *
+ * The head may lose a series in between, by a flush, a deletion or a split. Then all replicas skip
+ * the item, and the leader proposes the push again as it came. The sender never notices.
+ *
+ *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED kind bytes(tenant) compressed
+ *
+ * The kind of the push stays readable, so that an older replica stops before one it does not know.
+ */
+#include "shard_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/format.h"
+#include "tide/base/mem.h"
+
+#define RETRY_MS 10
+
+/* A compressed push on its way through the Raft log. */
+struct proposal {
+    struct tide_shard *shard; /* It outlives the proposals of its group. */
+    struct tide_buf original;
+    tide_push_done done;
+    void *done_context;
+};
+
+/* Returns whether `out` has the compressed form of an item with a push. */
+static bool compress(struct tide_shard *shard, struct tide_slice item, struct tide_buf *out)
+{
+    const size_t prefix = item.len > 0 && item.ptr[0] == TIDE__ITEM_NO_NEW_SERIES;
+    const struct tide_slice push = {item.ptr + prefix, item.len - prefix};
+    const struct tide_signal *signal = tide__push_signal(shard->ingester, push);
+    struct shard_state *state;
+    struct head *head;
+    struct tide_slice tenant;
+    bool has_series;
+    enum tide_err err;
+
+    if (signal == NULL || signal->compress == NULL || !signal->peek(push, &tenant, &has_series) ||
+        !has_series || tide_format() < TIDE_FORMAT_COMPRESSED_PUSHES ||
+        !tide__shard_proposes(shard))
+        return false;
+    tide_buf_slice(out, (struct tide_slice){item.ptr, prefix});
+    tide_buf_byte(out, TIDE__ITEM_COMPRESSED);
+    tide_buf_byte(out, push.ptr[0]);
+    tide_buf_bytes(out, tenant);
+    state = tide__shard_state(shard);
+    head = tide__state_head_use(state, signal->id, tenant);
+    err = signal->compress(head == NULL ? NULL : head->data, push, out);
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+    return err == TIDE_OK && out->len < item.len;
+}
+
+static void applied(void *context, const struct tide_push_result *result)
+{
+    struct proposal *proposal = context;
+
+    if (result->err == TIDE_ERR_NOT_FOUND)
+        tide__shard_propose(proposal->shard, &proposal->original, proposal->done,
+                            proposal->done_context, NULL);
+    else
+        proposal->done(proposal->done_context, result);
+    tide_buf_deinit(&proposal->original);
+    tide_mem_free(proposal);
+}
+
+void tide__shard_propose_push(struct tide_shard *shard, struct tide_buf *item, tide_push_done done,
+                              void *done_context)
+{
+    struct tide_buf compressed = {0};
+    struct proposal *proposal = compress(shard, tide_buf_view(item), &compressed)
+                                    ? tide_mem_alloc(sizeof(*proposal))
+                                    : NULL;
+
+    if (proposal == NULL) {
+        tide_buf_deinit(&compressed);
+        tide__shard_propose_more(shard, item, done, done_context);
+        return;
+    }
+    *proposal = (struct proposal){shard, *item, done, done_context};
+    *item = (struct tide_buf){0};
+    tide__shard_propose_more(shard, &compressed, applied, proposal);
+}
+
+enum tide_err tide__push_decompress(struct tide_shard *shard, struct tide_slice item,
+                                    struct tide_buf *out)
+{
+    struct tide_reader r = tide_reader((struct tide_slice){item.ptr + 1, item.len - 1});
+    const struct tide_signal *signal = tide__push_signal(shard->ingester, tide_get_slice(&r, 1));
+    const struct tide_slice tenant = tide_get_bytes(&r);
+    struct head *head;
+
+    if (r.failed || signal == NULL || signal->decompress == NULL)
+        return TIDE_ERR_CORRUPT;
+    head = tide__state_head_find(shard->state, signal->id, tenant);
+    for (;;) {
+        const enum tide_err err = signal->decompress(shard->ingester->contexts[signal->id],
+                                                     head == NULL ? NULL : head->data, r.rest, out);
+
+        if (err != TIDE_ERR_NO_MEMORY)
+            return err;
+        /* The applier's own allocations wait for memory, but those of a library do not. */
+        tide_buf_deinit(out);
+        tide_clock_sleep_ms(RETRY_MS);
+    }
+}

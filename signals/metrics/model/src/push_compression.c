@@ -1,0 +1,203 @@
+/* A compressed push has the start of the push up to its first series, a frame with an entry for
+ * each series, a checksum of their identities, and the rest of the push.
+ *
+ * Identities are left out, because 16 random bytes would be half of what a new series takes. They
+ * are computed again from the labels. So the checksum proves that each reference has led to the
+ * labels that were sent, whatever has happened to the dictionary in between. */
+#include "tide/model/push_compression.h"
+
+#include "tide/base/arena.h"
+#include "tide/base/binary.h"
+#include "tide/codec/column_frames.h"
+
+/* Fewer bytes of series are not worth a context of zstd. */
+#define SERIES_BYTES_MIN 1024u
+/* The dictionary is asked for so many series at a time, for which it takes its lock once. */
+#define BATCH_SERIES 256u
+/* An entry with labels begins with this. Other entries are the step from the previous reference. */
+#define ENTRY_LABELS 0u
+
+/* Reads a push up to its first series, and returns the number of series. */
+static uint64_t start_read(struct tide_reader *r, struct tide_slice *tenant)
+{
+    (void)tide_get_slice(r, 2); /* The kind and the parts. */
+    *tenant = tide_get_bytes(r);
+    (void)tide_get_varint(r); /* The time. */
+    return tide_get_uvarint_max(r, TIDE_PUSH_BYTES_MAX);
+}
+
+/* Returns what a reader has read of `all`. */
+static struct tide_slice consumed(struct tide_slice all, const struct tide_reader *r)
+{
+    return (struct tide_slice){all.ptr, all.len - r->rest.len};
+}
+
+/* Identities are keyed hashes, so no sender can choose two lists with the same checksum. The odd
+ * factor makes it depend on their order. */
+static uint64_t checksum_add(uint64_t checksum, struct tide_hash128 identity)
+{
+    return checksum * UINT64_C(0x9e3779b97f4a7c15) + identity.lo;
+}
+
+/* ---- Compression ---- */
+
+struct compression {
+    const struct tide_series_dictionary *dictionary;
+    struct tide_frame_writer writer; /* Its arena holds the labels of a batch, too. */
+    struct tide_buf entries;
+    uint64_t checksum;
+    int64_t last_ref;
+};
+
+static enum tide_err batch_compress(struct compression *c, struct tide_reader *r, size_t count)
+{
+    struct tide_push_series series[BATCH_SERIES];
+    uint32_t refs[BATCH_SERIES];
+
+    tide_arena_reset(c->writer.arena);
+    for (size_t i = 0; i < count; i++) {
+        enum tide_err err;
+
+        series[i].identity.hi = tide_get_u64(r);
+        series[i].identity.lo = tide_get_u64(r);
+        err = tide_labels_unpack(r, c->writer.arena, &series[i].labels);
+        if (err != TIDE_OK)
+            return err;
+        refs[i] = TIDE_PUSH_NEW;
+    }
+    if (c->dictionary->find != NULL)
+        c->dictionary->find(c->dictionary->context, series, count, refs);
+    for (size_t i = 0; i < count; i++) {
+        c->checksum = checksum_add(c->checksum, series[i].identity);
+        if (refs[i] == TIDE_PUSH_NEW) {
+            tide_buf_uvarint(&c->entries, ENTRY_LABELS);
+            tide_labels_pack(series[i].labels, &c->entries);
+        } else {
+            tide_buf_uvarint(&c->entries, 1 + tide_zigzag(refs[i] - c->last_ref));
+            c->last_ref = refs[i];
+        }
+    }
+    return tide_buf_ok(&c->entries);
+}
+
+static enum tide_err compress(struct compression *c, struct tide_slice push, struct tide_buf *out)
+{
+    struct tide_reader r = tide_reader(push);
+    struct tide_slice tenant;
+    const uint64_t count = start_read(&r, &tenant);
+    const struct tide_slice start = consumed(push, &r);
+    enum tide_err err = tide_get_ok(&r);
+
+    for (uint64_t first = 0; err == TIDE_OK && first < count; first += BATCH_SERIES)
+        err = batch_compress(c, &r, count - first < BATCH_SERIES ? count - first : BATCH_SERIES);
+    if (err != TIDE_OK)
+        return err;
+    if (consumed(push, &r).len - start.len < SERIES_BYTES_MIN)
+        return TIDE_END;
+    tide_frame_put(&c->writer, tide_buf_view(&c->entries));
+    tide_buf_slice(out, start);
+    tide_buf_slice(out, tide_buf_view(&c->writer.out));
+    tide_buf_u64(out, c->checksum);
+    tide_buf_slice(out, r.rest);
+    return c->writer.out.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(out);
+}
+
+enum tide_err tide_push_compress(struct tide_slice push,
+                                 const struct tide_series_dictionary *dictionary,
+                                 struct tide_buf *out)
+{
+    struct compression c = {.dictionary = dictionary, .writer.compression = TIDE_FRAME_FAST};
+    struct tide_slice tenant;
+    bool has_series;
+    enum tide_err err;
+
+    if (!tide_push_peek(push, &tenant, &has_series))
+        return TIDE_ERR_CORRUPT;
+    if (!has_series || push.len < SERIES_BYTES_MIN)
+        return TIDE_END;
+    c.writer.arena = tide_arena_new(0);
+    err = c.writer.arena == NULL ? TIDE_ERR_NO_MEMORY : compress(&c, push, out);
+    tide_frame_writer_deinit(&c.writer);
+    tide_buf_deinit(&c.entries);
+    return err;
+}
+
+/* ---- Decompression ---- */
+
+struct decompression {
+    const struct tide_series_dictionary *dictionary;
+    struct tide_frame_reader reader;
+    struct tide_arena *labels; /* Those of one series. */
+    struct tide_reader entries;
+    int64_t last_ref;
+};
+
+static enum tide_err entry_read(struct decompression *d, struct tide_labels *out)
+{
+    const uint64_t entry = tide_get_uvarint_max(&d->entries, UINT32_MAX);
+
+    tide_arena_reset(d->labels);
+    if (entry == ENTRY_LABELS)
+        return tide_labels_unpack(&d->entries, d->labels, out);
+    d->last_ref += tide_unzigzag(entry - 1);
+    if (d->last_ref < 0 || d->last_ref >= TIDE_PUSH_NEW)
+        return TIDE_ERR_CORRUPT;
+    if (d->dictionary->labels == NULL)
+        return TIDE_ERR_NOT_FOUND;
+    return d->dictionary->labels(d->dictionary->context, (uint32_t)d->last_ref, d->labels, out);
+}
+
+static enum tide_err decompress(struct decompression *d, uint64_t identity_seed,
+                                struct tide_buf *out)
+{
+    struct tide_reader *r = &d->reader.section;
+    const struct tide_slice all = r->rest;
+    const size_t len_max = out->len + TIDE_PUSH_BYTES_MAX;
+    struct tide_slice tenant;
+    const uint64_t count = start_read(r, &tenant);
+    uint64_t checksum = 0, expected;
+
+    if (r->failed)
+        return TIDE_ERR_CORRUPT;
+    tide_buf_slice(out, consumed(all, r));
+    d->entries = tide_reader(tide_frame_get(&d->reader, TIDE_PUSH_BYTES_MAX));
+    expected = tide_get_u64(r);
+    if (!tide_frame_expect(&d->reader, true))
+        return d->reader.err;
+    for (uint64_t i = 0; i < count && out->len <= len_max; i++) {
+        struct tide_labels labels;
+        struct tide_hash128 identity;
+        const enum tide_err err = entry_read(d, &labels);
+
+        if (err != TIDE_OK)
+            return err;
+        identity = tide_labels_identity(tenant, labels, identity_seed);
+        checksum = checksum_add(checksum, identity);
+        tide_buf_u64(out, identity.hi);
+        tide_buf_u64(out, identity.lo);
+        tide_labels_pack(labels, out);
+    }
+    tide_buf_slice(out, r->rest);
+    if (out->failed)
+        return TIDE_ERR_NO_MEMORY;
+    if (checksum != expected)
+        return TIDE_ERR_NOT_FOUND;
+    return out->len > len_max ? TIDE_ERR_CORRUPT : tide_get_end(&d->entries);
+}
+
+enum tide_err tide_push_decompress(struct tide_slice compressed,
+                                   const struct tide_series_dictionary *dictionary,
+                                   uint64_t identity_seed, struct tide_buf *out)
+{
+    struct decompression d = {
+        .dictionary = dictionary,
+        .reader = {.section = tide_reader(compressed), .arena = tide_arena_new(0)},
+        .labels = tide_arena_new_small()};
+    const enum tide_err err = d.reader.arena == NULL || d.labels == NULL
+                                  ? TIDE_ERR_NO_MEMORY
+                                  : decompress(&d, identity_seed, out);
+
+    tide_frame_reader_deinit(&d.reader);
+    tide_arena_free(d.labels);
+    return err;
+}
