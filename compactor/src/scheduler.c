@@ -171,13 +171,16 @@ static void turn_plan(struct turn *turn)
 {
     const struct tide__work *work = &turn->shard->work;
     const struct tide_slice served = tide_slice_str(turn->shard->served);
+    const uint64_t jobs_that_fit = tide_memory_room() / MEMORY_BYTES_MIN;
     uint64_t small_bytes = 0;
 
     for (size_t i = 0; i < work->job_count; i++) {
         const struct tide__job *job = &work->jobs[i];
 
         if (job->bytes <= SMALL_BYTES_MAX) {
-            turn->threads += turn->threads < turn->compactor->small_jobs_max;
+            turn->threads +=
+                turn->threads == 0 ||
+                (turn->threads < turn->compactor->small_jobs_max && turn->threads < jobs_that_fit);
             small_bytes = job->bytes > small_bytes ? job->bytes : small_bytes;
         } else if (turn->large == NULL || (tide_slice_cmp(turn->large->tenant, served) <= 0 &&
                                            tide_slice_cmp(job->tenant, served) > 0)) {

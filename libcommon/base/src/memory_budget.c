@@ -372,9 +372,16 @@ static enum tide_memory_verdict arbitrate_query_locked(struct tide_memory_consum
                                                              : TIDE_MEMORY_EXHAUSTED;
 }
 
-/* Reserves `bytes` whatever is in use, and cancels as many queries as that displaces. */
+/* Reserves `bytes` whatever is in use, and cancels as many queries as that displaces. The estimate
+ * of background work is cut at the line for large queries. Beyond it, only the memory that the work
+ * really uses may keep small queries and rules out. */
 static void force_locked(struct tide_memory_consumer *consumer, uint64_t bytes)
 {
+    const uint64_t room = excess(of_capacity(TIDE_MEMORY_LARGE_QUERIES_PERCENT),
+                                 excess(used_bytes(), get(&budget.reserved)));
+
+    if (consumer->priority != TIDE_MEMORY_WRITE && bytes > room)
+        bytes = larger(room, 1); /* The one byte shows that a flush is running. */
     (void)cancel_largest_locked(NULL, bytes);
     (void)try_reserve(consumer, bytes, UINT64_MAX);
 }

@@ -289,8 +289,17 @@ static void test_memory_budget__one_flush_at_a_time_runs_without_room(void **sta
     assert_true(model.a.canceled);
     give_back(&model.a, 40);
     assert_int_equal(take(&model.checkpoint, 70), TIDE_MEMORY_EXHAUSTED);
-    give_back(&model.flush, 70);
+    model.touched -= 70 * MIB;
+    tide_memory_release(&model.flush.consumer, model.flush.consumer.bytes);
     assert_int_equal(take(&model.checkpoint, 70), TIDE_MEMORY_GRANTED);
+}
+
+static void test_memory_budget__the_estimate_of_a_flush_leaves_room_for_small_queries(void **state)
+{
+    (void)state;
+    assert_int_equal(tide_memory_reserve(&model.flush.consumer, 500 * MIB), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.a, 5), TIDE_MEMORY_GRANTED);
+    assert_int_equal(take(&model.rule, 40), TIDE_MEMORY_GRANTED);
 }
 
 static void test_memory_budget__work_keeps_queries_and_heads_out_of_its_memory(void **state)
@@ -338,6 +347,7 @@ int main(void)
         TEST(test_memory_budget__a_query_cannot_allocate_the_last_memory),
         TEST(test_memory_budget__a_compaction_displaces_caches_but_no_query),
         TEST(test_memory_budget__one_flush_at_a_time_runs_without_room),
+        TEST(test_memory_budget__the_estimate_of_a_flush_leaves_room_for_small_queries),
         TEST(test_memory_budget__work_keeps_queries_and_heads_out_of_its_memory),
         TEST(test_memory_budget__writes_displace_queries_and_small_ones_go_on_longest),
     };

@@ -101,9 +101,10 @@ enum tide_memory_priority {
     /* Write requests. Queries give way to them, and large ones are refused before small ones. */
     TIDE_MEMORY_WRITE,
     /* Flushes, checkpoints and splits, without which memory or the disk would stay full. If there
-     * is no room, one of them at a time gets memory all the same, and queries give way. */
+     * is no room, one of them at a time gets what is left, and large queries give way. It may then
+     * have less than it has asked for, which only tide_memory_consumer_end() releases. */
     TIDE_MEMORY_FLUSH,
-    TIDE_MEMORY_COMPACTION, /* Gets only memory that nobody else has. */
+    TIDE_MEMORY_COMPACTION, /* Displaces only caches, unless it has waited too long. */
 };
 
 /* The reservations of one query or job, from all its threads; or those of all requests of a server.
@@ -137,7 +138,7 @@ void tide_memory_consumer_end(struct tide_memory_consumer *consumer);
  * try again with less. bytes is at most 2^62. */
 enum tide_memory_verdict tide_memory_reserve(struct tide_memory_consumer *consumer, uint64_t bytes);
 /* Reserves memory for background work. Waits until it is granted, *stop is set or wait_ms have
- * passed, and then takes it in any case, so no work waits for ever. stop may be NULL. */
+ * passed, and then takes what is left, so no work waits for ever. stop may be NULL. */
 void tide_memory_reserve_wait(struct tide_memory_consumer *consumer, uint64_t bytes,
                               int64_t wait_ms, const _Atomic bool *stop);
 /* Returns about how many bytes background work can get at the cost of the caches alone, and without
