@@ -12,6 +12,11 @@
 #include <stdio.h>
 
 #define CHECKPOINT_POLL_MS 500
+/* A checkpoint waits so long for other work to end, which may hang in a store. */
+#define CHECKPOINT_MEMORY_WAIT_MS 30000
+/* Compressed labels take long to replay for their size. So this part of their full size counts as
+ * log, too. With more, a distributor's restart would cause checkpoints. */
+#define DECOMPRESSED_PART 8u
 
 /* ---- Checkpoints ---- */
 
@@ -40,10 +45,14 @@ static void leftovers_sweep(struct tide_shard *shard)
 
 static enum checkpoint_due checkpoint_due(struct tide_shard *shard)
 {
+    const uint64_t decompressed =
+        atomic_load_explicit(&shard->decompressed_bytes, memory_order_relaxed);
     struct tide_raft_group_stats stats;
 
+    if (shard->growth.waiting_ms != 0)
+        return CHECKPOINT_NOW;
     tide_raft_group_stats(shard->group, &stats);
-    return tide__checkpoint_due(shard, stats.log_bytes,
+    return tide__checkpoint_due(shard, stats.log_bytes + decompressed / DECOMPRESSED_PART,
                                 shard->ingester->options.checkpoint_log_bytes,
                                 tide_clock_mono_ms());
 }
@@ -55,17 +64,22 @@ static enum tide_err checkpoint_within_budget(struct tide_shard *shard, bool may
 {
     struct shard_state *state = tide__shard_state(shard);
     const uint64_t bytes = tide__checkpoint_memory_bytes(state);
+    struct log_growth *growth = &shard->growth;
     struct tide_memory_consumer memory;
     enum tide_err err = TIDE_OK;
 
     tide__state_unref(state);
     tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
-    if (!may_wait)
+    if (growth->waiting_ms == 0)
+        growth->waiting_ms = tide_clock_mono_ms();
+    if (!may_wait || tide_clock_mono_ms() - growth->waiting_ms >= CHECKPOINT_MEMORY_WAIT_MS)
         tide_memory_reserve_wait(&memory, bytes, 0, NULL);
     else if (tide_memory_reserve(&memory, bytes) != TIDE_MEMORY_GRANTED)
         err = TIDE_ERR_BUSY;
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        growth->waiting_ms = 0;
         err = tide__checkpoint_take(shard, diag);
+    }
     tide_memory_consumer_end(&memory);
     return err;
 }

@@ -116,6 +116,7 @@ static enum tide_err apply_compressed(struct tide_shard *shard, uint64_t index,
         apply->result.err = err;
         return TIDE_OK;
     }
+    atomic_fetch_add_explicit(&shard->decompressed_bytes, push->len, memory_order_relaxed);
     apply->push = tide_buf_view(push);
     return err == TIDE_OK ? apply_push(shard, index, logged_bytes, apply) : err;
 }

@@ -40,7 +40,8 @@ struct frozen_shard {
     struct frozen_head *heads;
     size_t count;
     uint64_t index;
-    uint64_t bytes; /* Size of the file. */
+    uint64_t bytes;              /* Size of the file. */
+    uint64_t decompressed_bytes; /* Those of the shard at `index`. */
     struct tide_buf header;
     enum tide_err err;
 };
@@ -180,6 +181,8 @@ static void freeze(void *context, uint64_t applied)
         (epoch >= shard->ingester->complete_count || (pending != 0 && epoch >= pending)))
         return;
     freeze_state(frozen, shard->state, shard->id, applied);
+    frozen->decompressed_bytes =
+        atomic_load_explicit(&shard->decompressed_bytes, memory_order_relaxed);
     tide_metric_observe(&freeze_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
 }
 
@@ -323,6 +326,9 @@ enum tide_err tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *
     pthread_mutex_lock(&shard->freeze_lock);
     err = take(shard, &frozen, diag);
     frozen_free(&frozen);
+    if (err == TIDE_OK)
+        atomic_fetch_sub_explicit(&shard->decompressed_bytes, frozen.decompressed_bytes,
+                                  memory_order_relaxed);
     pthread_mutex_unlock(&shard->freeze_lock);
     if (err == TIDE_OK && frozen.index == 0)
         return TIDE_OK;

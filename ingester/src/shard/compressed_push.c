@@ -4,7 +4,8 @@
  * The head may lose a series in between, by a flush, a deletion or a split. Then all replicas skip
  * the item, and the leader proposes the push again as it came. The sender never notices.
  *
- *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED kind bytes(tenant) compressed
+ *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED kind bytes(tenant) bytes(compressed)
+ * 0*
  *
  * The kind of the push stays readable, so that an older replica stops before one it does not know.
  */
@@ -14,6 +15,11 @@
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
 
+/* The Raft layer bounds its queues and the work of a turn by the size of items. So an item is
+ * padded to this part of its push, and the pushes that wait for their items have the limit of its
+ * queue. */
+#define RATIO_MAX 256u
+#define ORIGINALS_BYTES_MAX TIDE_PUSH_BYTES_MAX
 #define RETRY_MS 10
 
 /* A compressed push on its way through the Raft log. */
@@ -33,6 +39,7 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
     struct shard_state *state;
     struct head *head;
     struct tide_slice tenant;
+    struct tide_buf compressed = {0};
     bool has_series;
     enum tide_err err;
 
@@ -40,22 +47,29 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
         !has_series || tide_format() < TIDE_FORMAT_COMPRESSED_PUSHES ||
         !tide__shard_proposes(shard))
         return false;
-    tide_buf_slice(out, (struct tide_slice){item.ptr, prefix});
-    tide_buf_byte(out, TIDE__ITEM_COMPRESSED);
-    tide_buf_byte(out, push.ptr[0]);
-    tide_buf_bytes(out, tenant);
     state = tide__shard_state(shard);
     head = tide__state_head_use(state, signal->id, tenant);
-    err = signal->compress(head == NULL ? NULL : head->data, push, out);
+    err = signal->compress(head == NULL ? NULL : head->data, push, &compressed);
     tide__state_head_unref(head);
     tide__state_unref(state);
-    return err == TIDE_OK && out->len < item.len;
+    if (err == TIDE_OK) {
+        tide_buf_slice(out, (struct tide_slice){item.ptr, prefix});
+        tide_buf_byte(out, TIDE__ITEM_COMPRESSED);
+        tide_buf_byte(out, push.ptr[0]);
+        tide_buf_bytes(out, tenant);
+        tide_buf_bytes(out, tide_buf_view(&compressed));
+        while (!out->failed && out->len < push.len / RATIO_MAX)
+            tide_buf_byte(out, 0);
+    }
+    tide_buf_deinit(&compressed);
+    return err == TIDE_OK && !out->failed && out->len < item.len;
 }
 
 static void applied(void *context, const struct tide_push_result *result)
 {
     struct proposal *proposal = context;
 
+    atomic_fetch_sub(&proposal->shard->original_bytes, proposal->original.len);
     if (result->err == TIDE_ERR_NOT_FOUND)
         tide__shard_propose(proposal->shard, &proposal->original, proposal->done,
                             proposal->done_context, NULL);
@@ -80,7 +94,12 @@ void tide__shard_propose_push(struct tide_shard *shard, struct tide_buf *item, t
     }
     *proposal = (struct proposal){shard, *item, done, done_context};
     *item = (struct tide_buf){0};
-    tide__shard_propose_more(shard, &compressed, applied, proposal);
+    if (atomic_fetch_add(&shard->original_bytes, proposal->original.len) < ORIGINALS_BYTES_MAX) {
+        tide__shard_propose_more(shard, &compressed, applied, proposal);
+    } else {
+        tide_buf_deinit(&compressed);
+        applied(proposal, &(struct tide_push_result){.err = TIDE_ERR_UNAVAILABLE});
+    }
 }
 
 enum tide_err tide__push_decompress(struct tide_shard *shard, struct tide_slice item,
@@ -89,14 +108,16 @@ enum tide_err tide__push_decompress(struct tide_shard *shard, struct tide_slice 
     struct tide_reader r = tide_reader((struct tide_slice){item.ptr + 1, item.len - 1});
     const struct tide_signal *signal = tide__push_signal(shard->ingester, tide_get_slice(&r, 1));
     const struct tide_slice tenant = tide_get_bytes(&r);
+    const struct tide_slice compressed = tide_get_bytes(&r);
     struct head *head;
 
     if (r.failed || signal == NULL || signal->decompress == NULL)
         return TIDE_ERR_CORRUPT;
     head = tide__state_head_find(shard->state, signal->id, tenant);
     for (;;) {
-        const enum tide_err err = signal->decompress(shard->ingester->contexts[signal->id],
-                                                     head == NULL ? NULL : head->data, r.rest, out);
+        const enum tide_err err =
+            signal->decompress(shard->ingester->contexts[signal->id],
+                               head == NULL ? NULL : head->data, compressed, out);
 
         if (err != TIDE_ERR_NO_MEMORY)
             return err;

@@ -196,7 +196,8 @@ struct flush_wait {
 struct log_growth {
     uint64_t bytes;
     int64_t changed_ms;
-    int64_t again_ms; /* Being idle causes no checkpoint before this. */
+    int64_t again_ms;   /* Being idle causes no checkpoint before this. */
+    int64_t waiting_ms; /* Since when a checkpoint waits for memory; 0: none does. */
 };
 
 /* What the leader remembers about the flushes of one signal in a shard. */
@@ -259,8 +260,10 @@ struct tide_shard {
     /* For each bulk signal: how many more bytes the others have proposed lately. Relaxed. */
     _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
 
-    _Atomic uint64_t written_bytes; /* Of the pushes applied in this process. Relaxed. */
-    struct write_rate write_rate;   /* For numbered reports alone. */
+    _Atomic uint64_t written_bytes;  /* Of the pushes applied in this process. Relaxed. */
+    struct write_rate write_rate;    /* For numbered reports alone. */
+    _Atomic uint64_t original_bytes; /* Of the pushes whose compressed items are being proposed. */
+    _Atomic uint64_t decompressed_bytes; /* Of those applied since the last checkpoint. Relaxed. */
     struct catalog_positions catalog_positions; /* Likewise. */
 
     /* For reports: the planned splits that this replica has prepared and failed to prepare, and the

@@ -12,6 +12,7 @@
 #include "tide/base/format.h"
 
 #define SERIES 1000
+#define FLOOD_BYTES ((size_t)TIDE_PUSH_BYTES_MAX + (1u << 20))
 #define NAME "a_metric_with_a_name_as_long_as_the_labels_of_some_series_are_together"
 
 /* Adds a sample for each series, with its labels. */
@@ -22,10 +23,19 @@ static void request_fill(struct request *request, struct store *store, int64_t t
         request_sample(request, NAME, n, ts_ms, 1);
 }
 
+static uint64_t logged_bytes(struct store *store)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        bytes += atomic_load(&store->ingester->shards[id]->written_bytes);
+    return bytes;
+}
+
 /* Returns by how much the logs grow for each series. */
 static uint64_t write_all(struct store *store, int64_t ts_ms)
 {
-    const uint64_t before = log_bytes(store);
+    const uint64_t before = logged_bytes(store);
     struct request request;
     struct outcome out;
 
@@ -34,7 +44,7 @@ static uint64_t write_all(struct store *store, int64_t ts_ms)
     request_deinit(&request);
     assert_int_equal(out.err, TIDE_OK);
     assert_int_equal(out.reject_count, 0);
-    return (log_bytes(store) - before) / SERIES;
+    return (logged_bytes(store) - before) / SERIES;
 }
 
 static uint64_t head_samples(struct store *store)
@@ -115,6 +125,53 @@ static void test_compressed_push__is_repeated_with_labels_if_its_series_have_gon
     assert_int_equal(head_samples(race.store), SERIES);
 }
 
+struct flood {
+    struct store *store;
+    struct tide_buf push;
+    atomic_size_t accepted, refused;
+};
+
+static void flood_done(void *context, const struct tide_push_result *result)
+{
+    struct flood *flood = context;
+
+    atomic_fetch_add(result->err == TIDE_OK ? &flood->accepted : &flood->refused, flood->push.len);
+}
+
+/* Runs on the applier, so nothing is applied until all is sent. */
+static void push_too_much(void *context, uint64_t applied)
+{
+    struct flood *flood = context;
+    const struct tide_push_sink *sink = tide_ingester_sink(flood->store->ingester);
+
+    (void)applied;
+    for (size_t sent = 0; sent < FLOOD_BYTES; sent += flood->push.len) {
+        struct tide_buf copy = {0};
+
+        tide_buf_slice(&copy, tide_buf_view(&flood->push));
+        sink->push(sink->context, 0, &copy, flood_done, flood);
+    }
+    sink->flush(sink->context);
+}
+
+static void test_compressed_push__the_pushes_that_a_leader_keeps_are_bounded(void **state)
+{
+    struct flood flood = {.store = *state};
+    struct request request;
+
+    request_fill(&request, flood.store, 1000);
+    assert_int_equal(tide_push_encode(&request.builders[0], TIDE_SLICE("t"), 1000, &flood.push),
+                     TIDE_OK);
+    request_deinit(&request);
+    assert_int_equal(
+        tide_raft_group_call(flood.store->ingester->shards[0]->group, push_too_much, &flood),
+        TIDE_OK);
+    while (atomic_load(&flood.accepted) + atomic_load(&flood.refused) < FLOOD_BYTES)
+        tide_clock_sleep_ms(1);
+    assert_in_range(atomic_load(&flood.accepted), 1, TIDE_PUSH_BYTES_MAX + flood.push.len);
+    tide_buf_deinit(&flood.push);
+}
+
 static int setup(void **state)
 {
     (void)store_setup(state);
@@ -129,6 +186,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_compressed_push__known_labels_are_not_logged_again),
         TEST(test_compressed_push__is_repeated_with_labels_if_its_series_have_gone),
+        TEST(test_compressed_push__the_pushes_that_a_leader_keeps_are_bounded),
         TEST(test_compressed_push__is_not_written_at_the_level_of_older_programs),
     };
 
