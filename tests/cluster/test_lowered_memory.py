@@ -155,6 +155,7 @@ class LoweredMemory(unittest.TestCase):
         self.groups[small].set_limit(LESS_THAN_HALF)
         small.launch().wait_for("/-/ready")
         wait_until(self.while_alive(lambda: small.metrics()["tide_head_series"] == self.series), small.log)
+        wait_until(self.while_alive(lambda: cluster.alarms().get("memory_exceeded") == 1), cluster.status)
         self.check_all_is_there(reader)
 
         for limit_bytes in (LESS_A_QUARTER, LESS_THAN_HALF):

@@ -171,7 +171,7 @@ static void set_memory(int ingesters, int64_t bytes)
         sim_machines[i].memory_bytes = bytes;
 }
 
-/* Three ingesters use 60 to 80 % of their memory, and get a query that needs more than the rest. It
+/* Three ingesters use 60 to 70 % of their memory, and get a query that needs more than the rest. It
  * must be refused for good. The supervisor fails the run if a process is killed. */
 static void hostile_query(void)
 {

@@ -48,6 +48,8 @@ static const struct {
     [TIDE_ALARM_MEMORY_FILLING_UP] =
         {"memory_filling_up",
          "ingesters that will run out of memory because no object store is configured"},
+    [TIDE_ALARM_MEMORY_EXCEEDED] = {"memory_exceeded",
+                                    "ingesters whose heads are larger than their memory limit"},
     [TIDE_ALARM_DISK_FILLING_UP] = {"disk_filling_up",
                                     "ingesters whose disk will be full within 30 days"},
     [TIDE_ALARM_NO_COMPACTOR] =
@@ -81,6 +83,7 @@ ALARM_GAUGE(unreachable_node);
 ALARM_GAUGE(cluster_id_mismatch);
 ALARM_GAUGE(missing_blocks);
 ALARM_GAUGE(memory_filling_up);
+ALARM_GAUGE(memory_exceeded);
 ALARM_GAUGE(disk_filling_up);
 ALARM_GAUGE(no_compactor);
 ALARM_GAUGE(no_ruler);
@@ -100,6 +103,7 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_CLUSTER_ID_MISMATCH] = &cluster_id_mismatch,
     [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
     [TIDE_ALARM_MEMORY_FILLING_UP] = &memory_filling_up,
+    [TIDE_ALARM_MEMORY_EXCEEDED] = &memory_exceeded,
     [TIDE_ALARM_DISK_FILLING_UP] = &disk_filling_up,
     [TIDE_ALARM_NO_COMPACTOR] = &no_compactor,
     [TIDE_ALARM_NO_RULER] = &no_ruler,
@@ -277,6 +281,27 @@ static uint64_t list_critical_zones(const struct tide_cluster_map *map, struct t
     return count + (control_zone != NULL);
 }
 
+/* A full ingester exceeds its limit a little whenever it flushes, which is no cause for alarm. */
+static bool exceeds_memory(const Cluster__Report *report)
+{
+    return report->memory_limit_bytes != 0 &&
+           report->memory_bytes > report->memory_limit_bytes + report->memory_limit_bytes / 10;
+}
+
+/* Appends "; node N: USED of LIMIT MiB" for as many of these ingesters as fit. */
+static void list_exceeded_memory(const Cluster__Status *known, struct tide_diag *out)
+{
+    for (size_t i = 0; i < known->n_nodes; i++) {
+        const Cluster__NodeStatus *node = known->nodes[i];
+        const size_t len = strlen(out->text);
+
+        if (node->alive && node->report != NULL && exceeds_memory(node->report))
+            snprintf(out->text + len, sizeof(out->text) - len, "; node %u: %llu of %llu MiB",
+                     node->id, (unsigned long long)(node->report->memory_bytes >> 20),
+                     (unsigned long long)(node->report->memory_limit_bytes >> 20));
+    }
+}
+
 struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
                                      enum tide_alarm alarm)
 {
@@ -289,6 +314,8 @@ struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
         (void)list_foreign_callers(status, &out);
     if (alarm == TIDE_ALARM_WRONG_CLOCK)
         (void)list_wrong_clocks(status, &out);
+    if (alarm == TIDE_ALARM_MEMORY_EXCEEDED)
+        list_exceeded_memory(status->known, &out);
     if (alarm == TIDE_ALARM_QUORUM_IN_ONE_ZONE)
         (void)list_critical_zones(status->map, &out);
     for (size_t i = 0; alarm == TIDE_ALARM_UNHEALTHY_NODE && i < status->known->n_nodes; i++) {
@@ -333,6 +360,7 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
             (report->store_failure[0] != 0 || report->copy_failure[0] != 0);
         counts[TIDE_ALARM_MEMORY_FILLING_UP] +=
             report->memory_full_ms != 0 || only_fills(status->map);
+        counts[TIDE_ALARM_MEMORY_EXCEEDED] += exceeds_memory(report);
         counts[TIDE_ALARM_DISK_FILLING_UP] +=
             report->disk_full_ms != 0 && (int64_t)report->disk_full_ms < soon_ms;
         counts[TIDE_ALARM_NO_COMPACTOR] += report->no_compactor != 0;

@@ -74,6 +74,7 @@ enum tide_alarm {
     TIDE_ALARM_WRONG_CLOCK,
     /* The alarms below are only for information, since they may be intended. */
     TIDE_ALARM_MEMORY_FILLING_UP,
+    TIDE_ALARM_MEMORY_EXCEEDED,
     TIDE_ALARM_DISK_FILLING_UP,
     TIDE_ALARM_INCOMPLETE_REPLICAS,
     TIDE_ALARM_QUORUM_IN_ONE_ZONE,
