@@ -1,5 +1,7 @@
 #include "memory_hint.h"
 
+#include "spill_file.h"
+
 #include "tide/base/file.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/memory_spill.h"
@@ -38,22 +40,29 @@ static uint64_t read_hint(void)
     return (uint64_t)bytes;
 }
 
-static int64_t update_hint(void *context)
+static void update_hint(void)
 {
     const uint64_t bytes = tide_memory_budget_stats().pinned_bytes;
     const uint64_t change = bytes > hint.bytes ? bytes - hint.bytes : hint.bytes - bytes;
     char text[TEXT_BYTES_MAX];
 
-    (void)context;
     if (change <= hint.bytes / CHANGE_PART || (bytes < BYTES_MIN && hint.bytes < BYTES_MIN))
-        return POLL_MS;
+        return;
     /* The heads may still be being restored. A process that is killed meanwhile must leave the
      * hint as it was. */
     if (bytes < hint.bytes && (tide_memory_spill_is_expected() || tide_memory_is_spilling()))
-        return POLL_MS;
+        return;
     (void)snprintf(text, sizeof(text), "%llu\n", (unsigned long long)bytes);
     if (tide_file_save(hint.path, tide_slice_str(text), NULL) == TIDE_OK)
         hint.bytes = bytes;
+}
+
+static int64_t turn(void *context)
+{
+    (void)context;
+    tide_memory_spill_verify(); /* Queries would return wrong results until the next write. */
+    spill_file_purge();
+    update_hint();
     return POLL_MS;
 }
 
@@ -62,7 +71,7 @@ enum tide_err memory_hint_start(const char *data_dir)
     (void)snprintf(hint.path, sizeof(hint.path), "%s/memory-hint", data_dir);
     hint.bytes = read_hint();
     tide_memory_spill_expect(hint.bytes);
-    return tide_worker_new(update_hint, NULL, 1, &hint.worker);
+    return tide_worker_new(turn, NULL, 1, &hint.worker);
 }
 
 void memory_hint_stop(void)

@@ -6,7 +6,8 @@
 
 #include "tide/base/err.h"
 
-/* Reads the hint, and starts the thread that keeps it up to date. Errors: TIDE_ERR_NO_MEMORY. */
+/* Reads the hint, and starts the thread that keeps it up to date. That thread also does the
+ * other periodic work of spilling that may wait for the disk. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err memory_hint_start(const char *data_dir);
 /* Stops that thread, if it runs. */
 void memory_hint_stop(void);

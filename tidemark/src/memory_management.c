@@ -19,9 +19,6 @@
 #include <unistd.h>
 #ifdef TIDE_JEMALLOC
 #include <jemalloc/jemalloc.h>
-
-#define TEXT_OF(macro) TEXT(macro)
-#define TEXT(text) #text
 #endif
 
 #define POLL_MS 200
@@ -104,9 +101,20 @@ static void purge_with_decay(void)
                  "jemalloc background threads are unavailable");
 }
 
+/* It leaves out the spill file, because the budget must not wait for a disk. */
 static void purge_now(void)
 {
-    (void)mallctl("arena." TEXT_OF(MALLCTL_ARENAS_ALL) ".purge", NULL, NULL, NULL, 0);
+    unsigned count = 0;
+    size_t size = sizeof(count);
+
+    (void)mallctl("arenas.narenas", &count, &size, NULL, 0);
+    for (unsigned arena = 0; arena < count; arena++) {
+        char name[32];
+
+        (void)snprintf(name, sizeof(name), "arena.%u.purge", arena);
+        if (!spill_file_is_arena(arena))
+            (void)mallctl(name, NULL, NULL, NULL, 0);
+    }
 }
 
 /* Creates all arenas of the allocator. Otherwise it creates one when a thread begins, and crashes
@@ -286,7 +294,10 @@ void memory_limit_set(uint64_t bytes_max)
 enum tide_err memory_spill_start(const char *dir, uint64_t free_bytes_min)
 {
     static const struct tide_spill_file file = {.allocate = spill_file_allocate,
-                                                .bytes = spill_file_bytes};
+                                                .bytes = spill_file_bytes,
+                                                .has = spill_file_has,
+                                                .free = spill_file_free,
+                                                .verify = spill_file_verify};
 
     if (!tide_chunk_file_saves_memory(dir) || !spill_file_prepare(dir, free_bytes_min))
         return TIDE_OK;

@@ -1,4 +1,5 @@
-/* The spill file is an arena of jemalloc, so free() and realloc() work as for any other memory.
+/* The spill file is an arena of jemalloc, which manages its space. The arena's own data
+ * is resident, so that the allocator's figures can be read while the disk hangs.
  *
  * The file is mapped once, with far more address space than it will need, and an address stands for
  * the same offset for good. The arena *commits* pages before it uses them, which allocates their
@@ -19,10 +20,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <jemalloc/jemalloc.h>
+#include <linux/fs.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -45,9 +48,10 @@ static struct {
     uint8_t *memory;
     size_t mapping_bytes;
 
-    _Atomic size_t used_bytes; /* The part of the mapping that the arena has got. */
-    atomic_uint arena;         /* 0 until the file and the arena exist. */
-} file = {.lock = PTHREAD_MUTEX_INITIALIZER, .fd = -1};
+    pthread_mutex_t verify_lock; /* Only the locks of the log are taken under it. */
+    _Atomic size_t used_bytes;   /* The part of the mapping that the arena has got. */
+    atomic_uint arena;           /* 0 until the file and the arena exist. */
+} file = {.lock = PTHREAD_MUTEX_INITIALIZER, .verify_lock = PTHREAD_MUTEX_INITIALIZER, .fd = -1};
 
 /* ---- The hooks of the arena. As jemalloc wants it, true stands for a failure. ---- */
 
@@ -129,6 +133,17 @@ static bool merge(extent_hooks_t *hooks, void *first, size_t first_bytes, void *
 
 /* ---- The file ---- */
 
+/* Btrfs would need new blocks for each write of a page, and raise SIGBUS if it has none. */
+static void disable_copy_on_write(int fd)
+{
+    int flags = 0;
+
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0)
+        return;
+    flags |= FS_NOCOW_FL;
+    (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
 /* Returns an errno, or 0. After a failure, the next call goes on where this one has stopped. */
 static int map_locked(void)
 {
@@ -140,6 +155,7 @@ static int map_locked(void)
         if (file.fd < 0)
             return errno;
         (void)unlink(path);
+        disable_copy_on_write(file.fd);
     }
     for (size_t bytes = MAPPING_BYTES_MAX; file.memory == NULL; bytes /= 2) {
         void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, file.fd, 0);
@@ -157,18 +173,30 @@ static int map_locked(void)
     return 0;
 }
 
+/* Calls "arena.ARENA.NAME" with a new value, which may be NULL. Returns whether that succeeded. */
+static bool control_arena(unsigned arena, const char *name, void *value, size_t value_bytes)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), "arena.%u.%s", arena, name);
+    return mallctl(path, NULL, NULL, value, value_bytes) == 0;
+}
+
+/* Hooks that an arena is created with would also provide the memory for its own data. */
 static void create_locked(void)
 {
     static extent_hooks_t hooks = {
         .alloc = extend, .commit = commit, .decommit = decommit, .split = split, .merge = merge};
     extent_hooks_t *wanted = &hooks;
+    ssize_t never = -1;
     unsigned arena = 0;
     size_t size = sizeof(arena);
     const int error = map_locked();
 
     atomic_store(&file.error, error);
-    if (error == 0 &&
-        mallctl("arenas.create", &arena, &size, &wanted, sizeof(extent_hooks_t *)) == 0)
+    if (error == 0 && mallctl("arenas.create", &arena, &size, NULL, 0) == 0 &&
+        control_arena(arena, "extent_hooks", &wanted, sizeof(extent_hooks_t *)) &&
+        control_arena(arena, "dirty_decay_ms", &never, sizeof(never)))
         atomic_store(&file.arena, arena);
 }
 
@@ -197,19 +225,48 @@ void *spill_file_allocate(size_t bytes, bool is_zeroed)
                    MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE | (is_zeroed ? MALLOCX_ZERO : 0));
 }
 
-/* The kernel drops a page that it could not write, and later reads the old content. It reports that
- * to whoever waits for any part of the file, so this waits for a part that is never written. */
-static void exit_after_write_error(void)
+bool spill_file_has(const void *memory)
 {
+    return (uintptr_t)memory - (uintptr_t)file.memory < file.mapping_bytes;
+}
+
+/* In the cache of the thread, the memory would be handed to whoever calls malloc() next, such as
+ * OpenSSL for a key. */
+void spill_file_free(void *memory)
+{
+    dallocx(memory, MALLOCX_TCACHE_NONE);
+}
+
+/* The kernel drops a page that it could not write, and later reads the old content. It reports that
+ * to whoever waits for any part of the file, so this waits for a part that is never written. It
+ * reports it only once, so the thread that learns of it keeps the lock, and stops all others. */
+void spill_file_verify(void)
+{
+    pthread_mutex_lock(&file.verify_lock);
     if (sync_file_range(file.fd, (off_t)file.mapping_bytes, 1, SYNC_FILE_RANGE_WAIT_BEFORE) == 0 ||
-        (errno != EIO && errno != ENOSPC))
+        errno == ENOSYS || errno == EPERM) { /* A sandbox may lack the call. */
+        pthread_mutex_unlock(&file.verify_lock);
         return;
+    }
     tide_log(TIDE_LOG_ERROR, "memory",
              "failed to write the spill file; exiting, so that the next start restores the heads "
              "from checkpoints and the Raft log",
              "dir=%s", file.dir);
     tide_log_flush(LOG_FLUSH_MS);
     _exit(1);
+}
+
+void spill_file_purge(void)
+{
+    const unsigned arena = atomic_load(&file.arena);
+
+    if (arena != 0)
+        (void)control_arena(arena, "purge", NULL, 0);
+}
+
+bool spill_file_is_arena(unsigned arena)
+{
+    return arena != 0 && arena == atomic_load(&file.arena);
 }
 
 static size_t allocator_size(const char *name)
@@ -227,7 +284,6 @@ uint64_t spill_file_bytes(void)
 
     if (arena == 0)
         return 0;
-    exit_after_write_error();
     (void)mallctl("epoch", NULL, NULL, &epoch, sizeof(epoch)); /* Refreshes the figures. */
     (void)snprintf(name, sizeof(name), "stats.arenas.%u.pactive", arena);
     return (uint64_t)allocator_size(name) * allocator_size("arenas.page");
@@ -255,6 +311,25 @@ void *spill_file_allocate(size_t bytes, bool is_zeroed)
 uint64_t spill_file_bytes(void)
 {
     return 0;
+}
+
+bool spill_file_has(const void *memory)
+{
+    (void)memory;
+    return false;
+}
+
+void spill_file_free(void *memory)
+{
+    (void)memory;
+}
+
+void spill_file_verify(void)
+{
+}
+
+void spill_file_purge(void)
+{
 }
 
 int spill_file_error(void)

@@ -8,6 +8,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_spill.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -444,6 +445,7 @@ static enum tide_err seal(struct tide_file_writer *writer, bool durable, struct 
         err = tide_file_sync(fd, writer->path_tmp, diag);
     if (err != TIDE_OK)
         return err;
+    tide_memory_spill_verify();
     writer->fd = -1;
     if (close(fd) != 0)
         return tide_file_failure(diag, "close", writer->path_tmp, errno);

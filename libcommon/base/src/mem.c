@@ -77,23 +77,36 @@ static void *allocate_aligned(size_t bytes)
     return memory;
 }
 
+static void release(void *memory)
+{
+    if (tide__memory_is_spilled(memory))
+        tide__memory_spill_free(memory);
+    else
+        free(memory);
+}
+
+/* realloc() would grow memory in place, wherever the new bytes belong. So it is used only for
+ * memory that is resident and stays so. */
 static void *reallocate(void *memory, size_t bytes)
 {
     size_t before;
+    bool spills;
     void *moved;
 
+    if (memory == NULL)
+        return allocate(bytes, false);
     if (fail_now())
         return NULL;
-    if (!tide__memory_should_spill(bytes))
+    spills = tide__memory_should_spill(bytes);
+    if (!spills && !tide__memory_is_spilled(memory))
         return realloc(memory, bytes);
-    before = memory == NULL ? 0 : malloc_usable_size(memory);
-    if (bytes <= before)
-        return realloc(memory, bytes);
-    /* realloc() would grow resident memory in place. */
-    moved = allocate_spilled(bytes, false);
-    if (moved != NULL && memory != NULL) {
-        memcpy(moved, memory, before);
-        free(memory);
+    before = malloc_usable_size(memory);
+    if (bytes <= before && bytes >= before / 2)
+        return memory;
+    moved = spills ? allocate_spilled(bytes, false) : malloc(bytes);
+    if (moved != NULL) {
+        memcpy(moved, memory, bytes < before ? bytes : before);
+        release(memory);
     }
     return moved;
 }
@@ -198,7 +211,7 @@ void tide_mem_free(void *memory)
     if (memory == NULL)
         return;
     count_live(-1);
-    free(memory);
+    release(memory);
 }
 
 enum tide_err tide_mem_grow(void **array, size_t *capacity, size_t count, size_t item_bytes)

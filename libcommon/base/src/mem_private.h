@@ -27,8 +27,9 @@ bool tide__memory_budget_allows(size_t bytes);
 /* Returns the consumer for which the calling thread works, or NULL. */
 struct tide_memory_consumer *tide__memory_consumer(void);
 
-/* Measures the memory, and returns how much more fits below both a line for the pinned memory and
- * one for all resident memory. It takes no lock, like the next. */
+/* Measures the memory, and returns how much more fits below both a line for the memory that nobody
+ * has reserved or can take back, and one for all resident memory. It takes no lock, like the next.
+ */
 uint64_t tide__memory_budget_room(uint64_t pinned_line, uint64_t resident_line);
 /* Returns whether the process is far enough from being killed to touch this many bytes more. */
 bool tide__memory_budget_survives(size_t bytes);
@@ -37,6 +38,9 @@ bool tide__memory_budget_survives(size_t bytes);
 bool tide__memory_should_spill(size_t bytes);
 /* Allocates from the spill file, after that has returned true. NULL if the file cannot grow. */
 void *tide__memory_spill(size_t bytes, bool is_zeroed);
+/* Returns whether memory is in the spill file. Such memory is freed by the next function. */
+bool tide__memory_is_spilled(const void *memory);
+void tide__memory_spill_free(void *memory);
 /* Updates the spilled bytes, and begins or ends the spilling. */
 void tide__memory_spill_tick(void);
 

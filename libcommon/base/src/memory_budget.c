@@ -555,8 +555,9 @@ bool tide__memory_budget_allows(size_t bytes)
 uint64_t tide__memory_budget_room(uint64_t pinned_line, uint64_t resident_line)
 {
     const uint64_t resident = budget.measure();
-    const uint64_t reclaimable = get(&budget.reserved_peak) + get(&budget.cached);
-    const uint64_t pinned = excess(resident, reclaimable) + tide_memory_spilled_bytes();
+    /* Work has been granted its memory, which is soon free again. It must not make heads spill. */
+    const uint64_t transient = all_reserved_peak() + get(&budget.cached);
+    const uint64_t pinned = excess(resident, transient) + tide_memory_spilled_bytes();
     const uint64_t for_pinned = excess(pinned_line, pinned);
     const uint64_t for_all = excess(resident_line, resident);
 

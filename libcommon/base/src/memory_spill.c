@@ -39,9 +39,10 @@ struct gate {
     atomic_bool is_closed;
 };
 
-/* The atomic fields but the first are relaxed, because they order nothing. */
+/* The atomic fields but the first two are relaxed, because they order nothing. */
 static struct {
     const struct tide_spill_file *_Atomic file;
+    const struct tide_spill_file *_Atomic used_file; /* NULL until something is in the file. */
     _Atomic uint64_t bytes;
     _Atomic int64_t expected_until_ms; /* A time of tide_clock_mono_ms(); 0: nothing is expected. */
     /* A query, a rule or a write request has reserved resident memory. It spills only what it
@@ -64,6 +65,8 @@ void tide_memory_spill_to(const struct tide_spill_file *file)
     gate_reset(&spill.others);
     atomic_store_explicit(&spill.bytes, 0, memory_order_relaxed);
     atomic_store_explicit(&spill.expected_until_ms, 0, memory_order_relaxed);
+    if (file != atomic_load(&spill.file))
+        atomic_store(&spill.used_file, NULL);
     atomic_store(&spill.file, file);
 }
 
@@ -111,13 +114,14 @@ static uint64_t usual_line(void)
 static uint64_t room_of(const struct gate *gate)
 {
     const uint64_t percent = tide_memory_budget_stats().capacity_bytes / 100;
+    /* Heads can grow faster than caches and queries give way, so all memory has a line, too. */
+    const uint64_t resident_line = percent * TIDE_MEMORY_RULES_PERCENT;
 
     if (gate == &spill.queries)
-        return tide__memory_budget_room(UINT64_MAX, percent * TIDE_MEMORY_RULES_PERCENT);
-    /* Heads can grow faster than caches and queries give way, so all memory has a line, too. */
-    return tide__memory_budget_room(tide_memory_spill_is_expected() ? percent * EARLY_PERCENT
-                                                                    : usual_line(),
-                                    percent * TIDE_MEMORY_QUERIES_PERCENT);
+        return tide__memory_budget_room(UINT64_MAX, resident_line);
+    if (tide_memory_spill_is_expected())
+        return tide__memory_budget_room(percent * EARLY_PERCENT, resident_line);
+    return tide__memory_budget_room(usual_line(), resident_line);
 }
 
 /* Renews the credit of a gate, and closes it if there is no room. Returns the room. */
@@ -162,7 +166,32 @@ bool tide__memory_should_spill(size_t bytes)
 
 void *tide__memory_spill(size_t bytes, bool is_zeroed)
 {
-    return atomic_load(&spill.file)->allocate(bytes, is_zeroed);
+    const struct tide_spill_file *file = atomic_load(&spill.file);
+    void *memory = file->allocate(bytes, is_zeroed);
+
+    if (memory != NULL && atomic_load(&spill.used_file) == NULL)
+        atomic_store(&spill.used_file, file);
+    return memory;
+}
+
+bool tide__memory_is_spilled(const void *memory)
+{
+    const struct tide_spill_file *file = atomic_load(&spill.used_file);
+
+    return file != NULL && file->has(memory);
+}
+
+void tide__memory_spill_free(void *memory)
+{
+    atomic_load(&spill.used_file)->free(memory);
+}
+
+void tide_memory_spill_verify(void)
+{
+    const struct tide_spill_file *file = atomic_load(&spill.used_file);
+
+    if (file != NULL)
+        file->verify();
 }
 
 void tide__memory_spill_tick(void)

@@ -7,11 +7,13 @@
 
 #include <cmocka.h>
 
+#include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define MIB ((uint64_t)1 << 20)
 /* An allocation of this size is counted at once. */
@@ -20,7 +22,8 @@
 static struct model {
     uint64_t heads, cached; /* Their sum is the resident memory. */
     uint64_t spilled;
-    unsigned measurements, spilled_allocations;
+    unsigned measurements, spilled_allocations, verifications;
+    void *in_file; /* The last allocation from the file, until it is freed. */
     bool is_disk_full;
     struct tide_memory_cache cache;
 } model;
@@ -52,7 +55,24 @@ static void *file_allocate(size_t bytes, bool is_zeroed)
     if (model.is_disk_full)
         return NULL;
     model.spilled_allocations++;
-    return is_zeroed ? calloc(1, bytes) : malloc(bytes);
+    model.in_file = is_zeroed ? calloc(1, bytes) : malloc(bytes);
+    return model.in_file;
+}
+
+static bool file_has(const void *memory)
+{
+    return memory == model.in_file;
+}
+
+static void file_free(void *memory)
+{
+    free(memory);
+    model.in_file = NULL;
+}
+
+static void file_verify(void)
+{
+    model.verifications++;
 }
 
 static uint64_t file_bytes(void)
@@ -62,7 +82,11 @@ static uint64_t file_bytes(void)
 
 static int setup(void **state)
 {
-    static const struct tide_spill_file file = {.allocate = file_allocate, .bytes = file_bytes};
+    static const struct tide_spill_file file = {.allocate = file_allocate,
+                                                .bytes = file_bytes,
+                                                .has = file_has,
+                                                .free = file_free,
+                                                .verify = file_verify};
 
     (void)state;
     model = (struct model){.heads = 100 * MIB, .cache = {.bytes = cached_bytes, .shrink = shrink}};
@@ -144,7 +168,7 @@ static void test_memory_spill__does_not_wait_for_caches_to_shrink(void **state)
     model.cached = 600 * MIB;
     tide_memory_budget_tick(0);
     grow_until_spilling();
-    assert_in_range(model.heads + model.cached, 929 * MIB, 930 * MIB);
+    assert_in_range(model.heads + model.cached, 949 * MIB, 950 * MIB);
 }
 
 static void test_memory_spill__leaves_the_memory_of_caches_to_the_kernel(void **state)
@@ -205,7 +229,45 @@ static void test_memory_spill__moves_memory_that_grows(void **state)
     text = tide_mem_realloc(text, STEP_BYTES);
     assert_int_equal(model.spilled_allocations, 1);
     assert_string_equal(text, "kept");
+
+    model.heads = 100 * MIB;
+    tide_memory_budget_tick(0);
+    text = tide_mem_realloc(text, 2 * STEP_BYTES);
+    assert_null(model.in_file);
+    assert_string_equal(text, "kept");
     tide_mem_free(text);
+}
+
+static void test_memory_spill__does_not_begin_because_of_granted_work(void **state)
+{
+    struct tide_memory_consumer flush;
+
+    (void)state;
+    model.heads = 750 * MIB;
+    tide_memory_budget_tick(0);
+    tide_memory_consumer_begin(&flush, TIDE_MEMORY_FLUSH, NULL);
+    assert_int_equal(tide_memory_reserve(&flush, 120 * MIB), TIDE_MEMORY_GRANTED);
+    model.heads += 120 * MIB;
+    tide_memory_budget_tick(0);
+    assert_false(spills(STEP_BYTES));
+    tide_memory_consumer_end(&flush);
+}
+
+static void test_memory_spill__is_verified_before_a_file_is_committed(void **state)
+{
+    char path[] = "/tmp/tidemark-test-spill-XXXXXX";
+
+    (void)state;
+    assert_int_equal(close(mkstemp(path)), 0);
+    assert_int_equal(tide_file_save(path, TIDE_SLICE("a"), NULL), TIDE_OK);
+    assert_int_equal(model.verifications, 0);
+    grow_until_spilling();
+    assert_null(model.in_file); /* The file has freed it. */
+    model.heads = 100 * MIB;
+    tide_memory_budget_tick(0);
+    assert_int_equal(tide_file_save(path, TIDE_SLICE("b"), NULL), TIDE_OK);
+    assert_int_equal(model.verifications, 1);
+    assert_int_equal(unlink(path), 0);
 }
 
 static void test_memory_spill__fails_before_the_process_is_killed(void **state)
@@ -231,6 +293,8 @@ int main(void)
         TEST(begins_early_if_the_heads_will_not_fit),
         TEST(takes_the_memory_of_queries_last),
         TEST(moves_memory_that_grows),
+        TEST(does_not_begin_because_of_granted_work),
+        TEST(is_verified_before_a_file_is_committed),
         TEST(fails_before_the_process_is_killed),
     };
 

@@ -12,6 +12,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_spill.h"
 #include "tide/base/text.h"
 
 #include <dirent.h>
@@ -438,10 +439,14 @@ enum tide_err tide__segments_append(struct tide__segments *segments, struct tide
     TIDE_ASSERT(segments->fd >= 0);
     TIDE_ASSERT(bytes <= UINT32_MAX - last->bytes);
     head_put(batch, segments->seq);
+    /* The log commits blocks and checkpoints, too. Wrong bytes must not get a valid checksum, and
+     * those that go wrong while they are written must not be acknowledged. */
+    tide_memory_spill_verify();
     reserve(segments, last->bytes + bytes);
     if (!write_both(segments->fd, tide_buf_view(&batch->records), tide_buf_view(&batch->values)) ||
         (segments->sync && fdatasync(segments->fd) != 0))
         return tide_file_failure(diag, "write the log in", segments->dir, errno);
+    tide_memory_spill_verify();
     /* After the batch is durable, and before it is acknowledged. */
     err = tide__manifest_set(&segments->manifest, segments->first, number, segments->seq + 1,
                              segments->sync, diag);

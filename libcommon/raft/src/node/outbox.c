@@ -3,6 +3,7 @@
 #include "node_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/memory_spill.h"
 #include "tide/base/metrics.h"
 
 /* Most messages that a loop holds. Only a stalled disk leads to more; these are dropped and
@@ -36,6 +37,7 @@ static void send_frame(struct tide__loop *loop, struct tide__outbox *outbox)
 
     if (count == 0 || tide__frame_end(&outbox->frame, &bytes) != TIDE_OK)
         return; /* Without memory the frame is dropped, as if the network had lost it. */
+    tide_memory_spill_verify(); /* The followers can commit an entry without the leader's log. */
     tide_metric_add(&frames_total, 1);
     tide_metric_add(&bytes_total, (int64_t)bytes.len);
     tide_metric_add(&messages_total, count);

@@ -166,7 +166,12 @@ static void *sim_spill_file_allocate(size_t bytes, bool is_zeroed)
     return allocate_in(bytes, is_zeroed, true);
 }
 REPLACE(spill_file_allocate);
-REPLACE_WITH_NOOP(mallocx); /* Only the real spill file calls it. */
+/* Only the real spill file calls these. */
+REPLACE_WITH_NOOP(mallocx);
+REPLACE_WITH_NOOP(dallocx);
+/* The first returns false, so sim_free() frees spilled memory, too. */
+REPLACE_WITH_NOOP(spill_file_has);
+REPLACE_WITH_NOOP(spill_file_verify);
 
 static uint64_t sim_spill_file_bytes(void)
 {
