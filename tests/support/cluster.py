@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -36,6 +37,15 @@ def namespaces_allowed():
     if made:
         run("ip", "netns", "del", name, check=False)
     return made
+
+
+def slow_links_allowed():
+    """Returns true if the test may call Network.slow_down."""
+    try:
+        os.close(os.open("/dev/net/tun", os.O_RDWR))
+    except OSError:
+        return False
+    return namespaces_allowed()
 
 
 @contextlib.contextmanager
@@ -79,7 +89,9 @@ class Network:
         self.tag = "tm%d" % os.getpid()
         self.subnet = "10.%d.%d." % (77 + os.getpid() // 250 % 100, os.getpid() % 250)
         self.addresses = {}
-        run("ip", "link", "add", self.tag, "type", "bridge")
+        self.slow_link = None  # The process of slow_link.py, and the device behind it.
+        # Without an address of its own, a bridge takes that of a port, and changes it when ports come and go.
+        run("ip", "link", "add", self.tag, "address", "02:00:00:00:00:fe", "type", "bridge")
         run("ip", "addr", "add", self.subnet + "254/24", "dev", self.tag)
         run("ip", "link", "set", self.tag, "up")
 
@@ -125,7 +137,32 @@ class Network:
     def heal(self, sender, receiver):
         run("ip", "-n", self.namespace(sender), "neigh", "del", self.addresses[receiver], "dev", "eth0", check=False)
 
+    def slow_down(self, name, delay_ms=0, loss_percent=0, mbit=0):
+        """Puts a link with these properties in each direction between one process and all others."""
+        assert self.slow_link is None
+        outer = "%so%d" % (self.tag, list(self.addresses).index(name) + 1)
+        near, far, bridge = (self.tag + suffix for suffix in "nfb")
+        program = os.path.join(os.path.dirname(__file__), "slow_link.py")
+        command = [sys.executable, program, near, far, str(delay_ms), str(loss_percent), str(mbit)]
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.slow_link = process, outer
+        if not process.stdout.readline():
+            raise RuntimeError("slow_link.py has failed")
+        run("ip", "link", "add", bridge, "up", "type", "bridge")
+        run("ip", "link", "set", near, "master", bridge, "up")
+        run("ip", "link", "set", far, "master", self.tag, "up")
+        run("ip", "link", "set", outer, "master", bridge)
+
+    def remove_slow_link(self):
+        if self.slow_link is None:
+            return
+        (process, outer), self.slow_link = self.slow_link, None
+        run("ip", "link", "set", outer, "master", self.tag, check=False)
+        process.communicate()
+        run("ip", "link", "del", self.tag + "b", check=False)
+
     def close(self):
+        self.remove_slow_link()
         for number, name in enumerate(self.addresses, 1):
             # The kernel removes the links of a namespace only later, and the next network of this process needs their
             # names.

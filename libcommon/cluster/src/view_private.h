@@ -69,5 +69,8 @@ void tide__broadcast_respond(struct tide_cluster_view *view,
 /* Handles a request of the ingester behind a channel. */
 void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
                              const Cluster__ProcessRequest *question);
+/* Makes unhealthy nodes suspect, except for this one: its own reads of other replicas would go
+ * through the same link and processor. */
+void tide__cluster_view_avoid(struct tide_cluster_view *view, const uint32_t *nodes, size_t count);
 
 #endif

@@ -92,6 +92,15 @@ void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node)
                           tide_clock_mono_ms() + SUSPECT_MS, memory_order_relaxed);
 }
 
+void tide__cluster_view_avoid(struct tide_cluster_view *view, const uint32_t *nodes, size_t count)
+{
+    pthread_mutex_lock(&view->lock);
+    for (size_t i = 0; i < count; i++)
+        if (nodes[i] != view->self)
+            tide_cluster_view_suspect(view, nodes[i]);
+    pthread_mutex_unlock(&view->lock);
+}
+
 bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
 {
     const int64_t until_ms = atomic_load_explicit(

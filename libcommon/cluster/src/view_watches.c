@@ -263,6 +263,8 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
         take_relayed(view, update);
     if (update != NULL && err == TIDE_OK)
         tide__cluster_view_observe_time(view, update->cluster_time_ms);
+    if (update != NULL && err == TIDE_OK)
+        tide__cluster_view_avoid(view, update->unhealthy_nodes, update->n_unhealthy_nodes);
     if (update != NULL && update->question != NULL)
         tide__broadcast_receive(view, watch->channel, update->question);
     if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)

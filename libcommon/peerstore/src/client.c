@@ -39,6 +39,7 @@ static struct tide_peerstore *blocks_of(struct tide_objects *store)
 struct node {
     uint32_t id;
     bool suspect;  /* It did not respond lately. */
+    bool is_slow;  /* It is unhealthy, or has lately been too slow for a query. */
     uint64_t rank; /* The lowest is tried first. */
 };
 
@@ -55,15 +56,15 @@ static int by_rank(const void *a, const void *b)
     return x->rank < y->rank ? -1 : x->rank > y->rank;
 }
 
-/* Ranks replicas before other nodes, in an order that depends on the name: the same node serves a
- * block again, and has it in its cache. */
+/* Ranks replicas before other nodes, and slow ones last among them. The further order depends on
+ * the name: the same node serves a block again, and has it in its cache. */
 static uint64_t rank_of(const struct node *node, const struct tide_cluster_shard *shard,
                         const char *name)
 {
     const bool is_replica = shard != NULL && tide_cluster_shard_replica_on(shard, node->id) != NULL;
 
     return (uint64_t)node->suspect << 63 | (uint64_t)!is_replica << 62 |
-           tide_hash64(tide_slice_str(name), node->id) >> 2;
+           (uint64_t)node->is_slow << 61 | tide_hash64(tide_slice_str(name), node->id) >> 3;
 }
 
 /* Finds the nodes that may have an object. Without a name, their order has no meaning. */
@@ -86,6 +87,7 @@ static enum tide_err nodes_find(struct tide_peerstore *blocks, const char *name,
             continue;
         node->id = map->nodes[i].id;
         node->suspect = tide__peerstore_is_unreachable(blocks, node->id);
+        node->is_slow = tide_cluster_view_is_suspect(blocks->view, node->id);
         node->rank = rank_of(node, has_shard ? &map->shards[shard] : NULL, name);
         out->count++;
     }
@@ -212,7 +214,7 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = 0; i < nodes.count; i++) {
-        if (nodes.list[i].id == first && !nodes.list[i].suspect)
+        if (nodes.list[i].id == first && !nodes.list[i].suspect && !nodes.list[i].is_slow)
             nodes.list[i].rank = 0;
         if ((damaged & bit_of(nodes.list[i].id)) != 0)
             nodes.list[i].rank = UINT64_MAX;

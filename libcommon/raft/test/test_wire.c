@@ -303,6 +303,32 @@ static void test_wire__survives_each_failed_allocation(void **state)
     assert_int_equal(tide_test_mem_live(), 0);
 }
 
+static void test_wire__writes_the_documented_probe_and_rejects_a_damaged_one(void **state)
+{
+    const struct tide__probe probe = {1, 2, 3, 4, 5, 6, true};
+    const uint8_t body[] = {1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3,
+                            0, 0, 0, 4, 0, 0, 0, 5, 0, 0, 0, 6, 0, 0, 0, 1};
+    struct tide_buf bytes = {0}, again = {0};
+    struct tide__probe read = {0};
+
+    (void)state;
+    assert_int_equal(tide__probe_write(&probe, &bytes), TIDE_OK);
+    assert_int_equal(bytes.len, 8 + sizeof(body));
+    assert_memory_equal(bytes.ptr, "TRP\1", 4);
+    assert_memory_equal(bytes.ptr + 8, body, sizeof(body));
+    assert_true(tide__probe_read(tide_buf_view(&bytes), &read));
+    assert_int_equal(tide__probe_write(&read, &again), TIDE_OK);
+    assert_memory_equal(again.ptr, bytes.ptr, bytes.len);
+    for (size_t i = 0; i < bytes.len; i++) {
+        assert_false(tide__probe_read((struct tide_slice){bytes.ptr, i}, &read));
+        bytes.ptr[i] ^= 1;
+        assert_false(tide__probe_read(tide_buf_view(&bytes), &read));
+        bytes.ptr[i] ^= 1;
+    }
+    tide_buf_deinit(&bytes);
+    tide_buf_deinit(&again);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -310,6 +336,7 @@ int main(void)
         cmocka_unit_test(test_wire__cuts_a_large_append_into_frames),
         cmocka_unit_test(test_wire__writes_the_documented_bytes),
         cmocka_unit_test(test_wire__survives_each_failed_allocation),
+        cmocka_unit_test(test_wire__writes_the_documented_probe_and_rejects_a_damaged_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

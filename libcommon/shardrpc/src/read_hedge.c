@@ -58,12 +58,12 @@ static bool is_among(const uint32_t *nodes, size_t count, uint32_t node)
 }
 
 /* Returns another node with a replica of the shard, if possible one of the first `count` nodes that
- * were chosen already; 0: there is none. */
+ * were chosen already, and not a suspect one; 0: there is none. */
 static uint32_t other_node(const struct tide__read_round *round, const struct tide_read_call *slow,
                            const struct tide_cluster_shard *shard, const uint32_t *chosen,
                            size_t count)
 {
-    uint32_t found = 0;
+    uint32_t found = 0, suspect = 0;
 
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[i].id);
@@ -71,11 +71,14 @@ static uint32_t other_node(const struct tide__read_round *round, const struct ti
         if (node == slow->node || node == round->fan->local_node ||
             shard->replicas[i].state == TIDE_REPLICA_JOINING)
             continue;
-        if (is_among(chosen, count, node))
+        if (tide_cluster_view_is_suspect(round->fan->view, node))
+            suspect = node;
+        else if (is_among(chosen, count, node))
             return node;
-        found = found == 0 ? node : found;
+        else if (found == 0)
+            found = node;
     }
-    return found;
+    return found != 0 ? found : suspect;
 }
 
 /* Chooses a node for each shard of the slow call. Returns false if a shard has no other one. */

@@ -115,8 +115,9 @@ struct tide__reporter {
      * 0: it does not know them. */
     uint64_t known;
     uint32_t known_to;
-    int64_t sent_ms;       /* When the last report was sent. */
-    uint64_t group0_state; /* Hash of what the last full report said about group 0. */
+    int64_t sent_ms;        /* When the last report was sent. */
+    uint64_t group0_state;  /* Hash of what the last full report said about group 0. */
+    uint64_t peers_version; /* The version of the map from which the Raft node has its peers. */
 };
 
 struct tide_control {
@@ -207,6 +208,10 @@ bool tide__control_is_new_leader(struct tide_control *control);
 /* Returns what the wall clocks of most ingesters show now. It is 0 if this node does not lead group
  * 0, or has too few reports. Call it without locks. */
 int64_t tide__control_cluster_time(struct tide_control *control);
+/* Gets the ingesters that reads should avoid, and returns their number: this one if it has a fault,
+ * and on the control leader all that report one. Call it without locks. */
+size_t tide__control_unhealthy_nodes(struct tide_control *control,
+                                     uint32_t out[TIDE_CLUSTER_NODES_MAX]);
 /* Returns what is known about a node. Call it without locks. */
 struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t node);
 /* Fills the request with which this node joins or reports its new address. It borrows from

@@ -3,6 +3,7 @@
  * the leader knows from an earlier one. If the map has another address for this node, it reports
  * the right one to the cluster, unless a process there has the same identity. */
 #include "control_private.h"
+#include "health_peers_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
@@ -269,6 +270,20 @@ static void exit_as_duplicate(struct tide__reporter *reporter, const char *addre
     tide__cluster_view_exclude(reporter->control->view, &why);
 }
 
+/* Tells the Raft node with which other nodes it exchanges probes, if the map has changed. */
+static void update_peers(struct tide__reporter *reporter, const struct tide_cluster_map *map)
+{
+    struct tide_control *control = reporter->control;
+    struct tide_raft_peer peers[TIDE_RAFT_PEERS_MAX];
+    uint32_t count;
+
+    if (map == NULL || map->version == reporter->peers_version)
+        return;
+    reporter->peers_version = map->version;
+    count = tide__health_peers(map, control->identity.node, peers);
+    tide_raft_node_set_peers(control->node, peers, count);
+}
+
 static void update(struct tide__reporter *reporter)
 {
     struct tide_control *control = reporter->control;
@@ -276,6 +291,7 @@ static void update(struct tide__reporter *reporter)
     const struct tide_cluster_node *self =
         map == NULL ? NULL : tide_cluster_map_node(map, control->identity.node);
 
+    update_peers(reporter, map);
     if (map != NULL && (self == NULL || self->state == TIDE_NODE_REMOVED))
         log_failure(reporter, "this node is decommissioned: stop it", TIDE_ERR_INVALID, "");
     else if (map != NULL && strcmp(self->address, control->advertise) != 0 &&

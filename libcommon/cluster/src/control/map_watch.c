@@ -86,20 +86,29 @@ static bool has_distributor_locked(const struct tide_control *control)
     return tide__has_role(tide__cluster_view_process(control->view).roles, "distributor");
 }
 
-/* Sends a keepalive if it is due, or if there are leaders to relay or a time to tell.
- * cluster_time_ms may be 0. */
-static void send_keepalive_locked(struct tide__watcher *watcher, bool has_distributor,
-                                  int64_t cluster_time_ms, bool is_due)
+/* What a keepalive says to all watchers. */
+struct keepalive {
+    bool is_due;
+    bool has_distributor;
+    int64_t cluster_time_ms; /* May be 0. */
+    uint32_t *unhealthy_nodes;
+    size_t unhealthy_count;
+};
+
+/* Sends a keepalive if it is due, or if there are leaders to relay or a time to tell. */
+static void send_keepalive_locked(struct tide__watcher *watcher, const struct keepalive *keepalive)
 {
     struct tide_arena *arena = tide_arena_new(0);
     Cluster__WatchResponse update;
 
     cluster__watch_response__init(&update);
-    update.no_distributor = !has_distributor;
-    update.cluster_time_ms = cluster_time_ms;
+    update.no_distributor = !keepalive->has_distributor;
+    update.cluster_time_ms = keepalive->cluster_time_ms;
+    update.unhealthy_nodes = keepalive->unhealthy_nodes;
+    update.n_unhealthy_nodes = keepalive->unhealthy_count;
     if (arena != NULL)
         tide__cluster_view_relay(watcher->control->view, &watcher->relayed, arena, &update);
-    if (is_due || update.n_relayed_leads > 0 || cluster_time_ms != 0)
+    if (keepalive->is_due || update.n_relayed_leads > 0 || update.cluster_time_ms != 0)
         tide__watcher_send_locked(watcher, &update);
     tide_arena_free(arena);
 }
@@ -140,7 +149,7 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
         tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, TIDE__OTHER_CLUSTER);
     } else {
         /* A ruler must know whether its clock is right before it evaluates anything. */
-        const int64_t cluster_time_ms = tide__control_cluster_time(control);
+        struct keepalive keepalive = {.cluster_time_ms = tide__control_cluster_time(control)};
         struct tide_buf update = {0};
 
         if (map == NULL)
@@ -152,7 +161,8 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
             watcher->ready = true;
             send_map_locked(watcher, map, &update);
             send_leads_locked(watcher);
-            send_keepalive_locked(watcher, has_distributor_locked(control), cluster_time_ms, false);
+            keepalive.has_distributor = has_distributor_locked(control);
+            send_keepalive_locked(watcher, &keepalive);
         }
         pthread_mutex_unlock(&control->watch_lock);
         tide_buf_deinit(&update);
@@ -221,17 +231,17 @@ void tide__watch_map(void *context)
     struct tide_control *control = context;
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
     struct tide_buf update = {0};
-    bool has_distributor;
+    struct keepalive keepalive = {.is_due = false};
 
     map_update(map, &update);
     pthread_mutex_lock(&control->watch_lock);
-    has_distributor = has_distributor_locked(control);
+    keepalive.has_distributor = has_distributor_locked(control);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next) {
         if (!watcher->ready)
             continue;
         send_map_locked(watcher, map, &update);
-        send_keepalive_locked(watcher, has_distributor, 0, false);
+        send_keepalive_locked(watcher, &keepalive);
     }
     pthread_mutex_unlock(&control->watch_lock);
     tide_buf_deinit(&update);
@@ -240,19 +250,24 @@ void tide__watch_map(void *context)
 
 void tide__watch_alive(struct tide_control *control)
 {
-    const int64_t cluster_time_ms = tide__control_cluster_time(control);
-    bool has_distributor;
+    uint32_t unhealthy_nodes[TIDE_CLUSTER_NODES_MAX];
+    struct keepalive keepalive = {.is_due = true, .unhealthy_nodes = unhealthy_nodes};
 
-    tide__cluster_view_observe_time(control->view, cluster_time_ms); /* It does not watch itself. */
+    keepalive.cluster_time_ms = tide__control_cluster_time(control);
+    keepalive.unhealthy_count = tide__control_unhealthy_nodes(control, unhealthy_nodes);
+    /* This process does not watch itself. */
+    tide__cluster_view_observe_time(control->view, keepalive.cluster_time_ms);
+    tide__cluster_view_avoid(control->view, unhealthy_nodes, keepalive.unhealthy_count);
     pthread_mutex_lock(&control->watch_lock);
-    has_distributor = has_distributor_locked(control);
-    tide__cluster_view_distributor(control->view, control->identity.node, has_distributor);
+    keepalive.has_distributor = has_distributor_locked(control);
+    tide__cluster_view_distributor(control->view, control->identity.node,
+                                   keepalive.has_distributor);
     tide__processes_forget_locked(control, TIDE__FORGET_MS);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next)
         /* Messages that still wait are a keepalive already. */
         if (watcher->ready && tide_rpc_stream_queued(watcher->stream) == 0)
-            send_keepalive_locked(watcher, has_distributor, cluster_time_ms, true);
+            send_keepalive_locked(watcher, &keepalive);
     pthread_mutex_unlock(&control->watch_lock);
 }
 

@@ -47,6 +47,11 @@ static bool complete_locked(struct tide__shared_report *kept, Cluster__Report *r
     return true;
 }
 
+static bool has_fault(const Cluster__Report *report, enum tide_raft_fault fault)
+{
+    return strcmp(report->fault, tide_raft_fault_name(fault)) == 0;
+}
+
 /* Returns the entry for a report that follows `last`, which may be that of another node. */
 static struct tide__node_report entry_after(const struct tide__node_report *last,
                                             struct tide__shared_report *kept)
@@ -59,8 +64,10 @@ static struct tide__node_report entry_after(const struct tide__node_report *last
 
     if (last->node != report->node)
         return entry;
-    /* The faults of a node that keeps relapsing add up. */
-    if (strcmp(report->fault, tide_raft_fault_name(TIDE_RAFT_FAULT_RECOVERING)) == 0)
+    /* The faults of a node that keeps relapsing add up. A slow network does not count, because it
+     * may be that of a whole zone, and new replicas would have to be copied through it. */
+    if (has_fault(report, TIDE_RAFT_FAULT_RECOVERING) ||
+        has_fault(report, TIDE_RAFT_FAULT_NETWORK_SLOW))
         entry.fault_ms = last->fault_ms;
     else if (report->fault[0] != 0)
         entry.fault_ms = last->fault_ms + passed_ms;
@@ -175,6 +182,28 @@ int64_t tide__control_cluster_time(struct tide_control *control)
     pthread_mutex_unlock(&control->lock);
     tide_cluster_view_release(control->view, map);
     return tide__cluster_time_vote(clocks_ms, count, all, tide__cluster_view_time(control->view));
+}
+
+size_t tide__control_unhealthy_nodes(struct tide_control *control,
+                                     uint32_t out[TIDE_CLUSTER_NODES_MAX])
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    size_t count = 0;
+
+    if (tide_raft_node_fault(control->node) != TIDE_RAFT_FAULT_NONE)
+        out[count++] = control->identity.node;
+    pthread_mutex_lock(&control->lock);
+    for (uint32_t i = 0; tide__control_leads_locked(control) && i < TIDE_CLUSTER_NODES_MAX; i++) {
+        const struct tide__node_report *entry = &control->reports[i];
+
+        if (entry->node == 0 || entry->node == control->identity.node ||
+            now_ms - entry->received_ms >= TIDE__ALIVE_MS)
+            continue;
+        if (!has_fault(entry->kept->report, TIDE_RAFT_FAULT_NONE) && count < TIDE_CLUSTER_NODES_MAX)
+            out[count++] = entry->node;
+    }
+    pthread_mutex_unlock(&control->lock);
+    return count;
 }
 
 bool tide__control_is_new_leader(struct tide_control *control)

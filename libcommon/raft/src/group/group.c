@@ -579,6 +579,13 @@ static void raise_term(struct tide__group *group)
     (void)tide__group_step(group, &event);
 }
 
+void tide__group_step_down(struct tide__group *group, uint64_t now_ms)
+{
+    tide__group_wake(group, now_ms);
+    if (may_run(group, now_ms) && group->raft.state == RAFT_LEADER)
+        raise_term(group);
+}
+
 void tide__group_abstain(struct tide__group *group, uint64_t now_ms)
 {
     if (!may_run(group, now_ms))

@@ -281,6 +281,8 @@ void tide__group_persisted(struct tide__group *group, const struct tide__op *op,
 /* Continues to apply entries. Returns true if there are more, so that it should soon be called
  * again. */
 bool tide__group_work(struct tide__group *group, uint64_t now_ms);
+/* Ends the leadership of this replica, if it has it. The other voters then elect a leader. */
+void tide__group_step_down(struct tide__group *group, uint64_t now_ms);
 /* From now on this replica neither leads nor starts elections, but still stores entries and votes.
  * Lasts until the object is closed. */
 void tide__group_abstain(struct tide__group *group, uint64_t now_ms);

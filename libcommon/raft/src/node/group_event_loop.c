@@ -324,9 +324,15 @@ static int64_t idle_ms(const struct tide__loop *loop, uint64_t beat_each)
 static void turn_take(struct tide__loop *loop, int64_t wait_ms, struct turn *turn)
 {
     pthread_mutex_lock(&loop->lock);
+    if (loop->probe_taken) {
+        loop->probe_ms = tide__now_ms() - loop->probed_ms;
+        loop->probed_ms = 0;
+    }
     if (wait_ms > 0 && loop->done == NULL && loop->ready == NULL && loop->calls == NULL &&
-        loop->received == NULL && !loop->broken && !loop->recovered && !loop->stopping)
+        loop->received == NULL && !loop->broken && !loop->recovered && !loop->stopping &&
+        loop->probed_ms == 0)
         (void)tide_cond_wait_ms(&loop->wake, &loop->lock, wait_ms);
+    loop->probe_taken = loop->probed_ms != 0;
     *turn = (struct turn){loop->done,   loop->ready,     loop->calls,   loop->received,
                           loop->broken, loop->recovered, loop->stopping};
     loop->done = NULL;
@@ -707,6 +713,20 @@ void tide__loop_list_group(struct tide__loop *loop, struct tide_raft_group *grou
         pthread_cond_signal(&loop->wake);
 }
 
+bool tide__loop_probe(struct tide__loop *loop, uint64_t *out_ms)
+{
+    bool has_ended;
+
+    pthread_mutex_lock(&loop->lock);
+    has_ended = loop->probed_ms == 0;
+    *out_ms = has_ended ? loop->probe_ms : tide__now_ms() - loop->probed_ms;
+    if (has_ended)
+        loop->probed_ms = tide__now_ms();
+    pthread_mutex_unlock(&loop->lock);
+    pthread_cond_signal(&loop->wake);
+    return has_ended;
+}
+
 void tide__loop_wake(struct tide__loop *loop)
 {
     bool any;
@@ -748,7 +768,7 @@ enum tide_err tide__loop_call(struct tide__loop *loop, struct tide__call *call)
     loop->calls_next = &call->next;
     pthread_cond_signal(&loop->wake);
     while (!call->done) {
-        (void)tide_cond_wait_ms(&loop->call_done, &loop->lock, TIDE__FAULT_CHECK_MS);
+        (void)tide_cond_wait_ms(&loop->call_done, &loop->lock, TIDE__HEALTH_CHECK_MS);
         /* The thread that asks for the members must go on, because it also reports the fault. */
         if (call->kind == TIDE__CALL_MEMBERS &&
             tide_raft_fault_blocks_loop(tide_raft_node_fault(loop->node)))

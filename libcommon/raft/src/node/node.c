@@ -76,6 +76,8 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
     }
     pthread_mutex_init(&node->lock, NULL);
     pthread_mutex_init(&node->heartbeat_lock, NULL);
+    pthread_mutex_init(&node->watchdog.lock, NULL);
+    node->watchdog.health.node = options->node;
     node->heartbeats.replica_bits = 32;
     for (uint32_t i = 0; err == TIDE_OK && i < options->loop_threads; i++)
         err = tide__loop_start(node, i);
@@ -104,6 +106,7 @@ void tide_raft_node_close(struct tide_raft_node *node)
         tide__loop_deinit(&node->loops[i]);
     pthread_mutex_destroy(&node->lock);
     pthread_mutex_destroy(&node->heartbeat_lock);
+    pthread_mutex_destroy(&node->watchdog.lock);
     tide__heartbeats_deinit(&node->heartbeats);
     tide_mem_free(node->ids.list);
     tide_mem_free(node);
@@ -345,9 +348,16 @@ enum tide_err tide_raft_receive(struct tide_raft_node *node, uint32_t from, stru
     struct tide__received *parts[TIDE__LOOPS_MAX] = {NULL}; /* The messages for each loop. */
     struct tide__received **ends[TIDE__LOOPS_MAX];
     struct tide__received *list;
+    struct tide__probe probe;
     enum tide_err err;
 
     tide_metric_add(&received_bytes_total, (int64_t)frame->len);
+    /* A probe goes to no loop, because the node must hear the votes while its loops are stuck. */
+    if (tide__probe_read(tide_buf_view(frame), &probe)) {
+        tide__watchdog_receive(node, from, &probe);
+        tide_buf_deinit(frame);
+        return TIDE_OK;
+    }
     err = tide__frame_read(frame, &list);
     if (err != TIDE_OK)
         return err;

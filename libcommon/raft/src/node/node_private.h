@@ -5,8 +5,8 @@
 #ifndef TIDE_RAFT_NODE_NODE_PRIVATE_H
 #define TIDE_RAFT_NODE_NODE_PRIVATE_H
 
-#include "fault_detector_private.h"
 #include "group/coalesced_heartbeat_private.h"
+#include "health_private.h"
 #include "log/wal_private.h"
 #include "tide/raft/node.h"
 #include "wire_private.h"
@@ -148,6 +148,7 @@ struct tide_raft_group {
     uint64_t counted_from; /* Entries from this index on count towards log_bytes. */
     struct tide__call *checkpoint;
     struct tide__commit_timer commit_timer;
+    uint64_t resign_term; /* The last term in which this replica has tried to resign. */
 
     /* Guarded by the node's heartbeat_lock. Only this thread writes them. */
     struct tide__quiescence quiescence;
@@ -211,6 +212,9 @@ struct tide__loop {
     bool broken;    /* The log's generation has ended. */
     bool recovered; /* The log has a new generation. */
     bool stopping;
+    uint64_t probed_ms; /* When the watchdog asked for a turn; 0: that turn has ended, */
+    uint64_t probe_ms;  /* and this is how long it took. */
+    bool probe_taken;   /* The current turn is that turn. */
 
     struct tide_raft_group *groups;
     struct tide_raft_group *ticking;                /* Groups that need ticks, or have work. */
@@ -237,10 +241,13 @@ struct tide__loop {
 
 struct tide__watchdog {
     struct tide_worker
-        *worker; /* NULL in a single process. Owns the fields up to the blank line. */
-    struct tide__fault_detector detector;
-    uint64_t write_start_ms, turn_ms[TIDE__LOOPS_MAX]; /* At the last check. */
-    struct timespec cpu_time[TIDE__LOOPS_MAX];         /* When a loop was last found in an entry. */
+        *worker;             /* NULL in a single process. Owns the fields up to the blank line. */
+    uint64_t due_ms;         /* When the next check should begin. */
+    uint64_t write_start_ms; /* At the last check. */
+    struct timespec cpu_time[TIDE__LOOPS_MAX]; /* When a loop was last found in an entry. */
+
+    pthread_mutex_t lock; /* Guards health. */
+    struct tide__health health;
 
     /* Relaxed, because they order nothing. */
     atomic_uint_fast64_t commit_ms;
@@ -290,6 +297,9 @@ void tide__loop_list_group(struct tide__loop *loop, struct tide_raft_group *grou
 /* Returns whether a message that is received now cannot have waited during a pause of this process.
  * May be called from any thread. */
 bool tide__loop_is_fresh(const struct tide__loop *loop, uint64_t now_ms);
+/* Asks the loop for a turn, and gets how long it took to end the last such turn. Returns false if
+ * that has not ended yet; *out_ms is then its age. Only the watchdog calls this. */
+bool tide__loop_probe(struct tide__loop *loop, uint64_t *out_ms);
 /* Wakes the loop if groups are waiting for its next turn. */
 void tide__loop_wake(struct tide__loop *loop);
 /* Passes a call to the loop thread and waits until it has ended. */
@@ -326,7 +336,8 @@ void tide__replica_op_ended(struct tide_raft_group *group, struct tide__op *op);
 void tide__replica_tick(struct tide_raft_group *group, bool beat);
 /* Called every second. Returns the most entries that a member is missing, if this replica leads. */
 uint64_t tide__replica_housekeeping(struct tide_raft_group *group);
-/* Transfers leadership to another replica if possible. Each attempt tries the next one. */
+/* Transfers leadership to another replica if possible. Each attempt tries the next one. An
+ * unhealthy node whose transfer has failed steps down. */
 void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt);
 TIDE_CHECK_RESULT enum tide_err tide__replica_checkpoint(struct tide_raft_group *group,
                                                          struct tide__call *call);
@@ -393,6 +404,11 @@ void tide__quiesce_detach(struct tide__loop *loop, struct tide_raft_group *group
 /* watchdog.c */
 /* Times commits. Must be called on the loop thread after each call to the core, and its end. */
 void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__group_status *status);
+/* Takes a probe from another node. May be called from any thread, like the next function. */
+void tide__watchdog_receive(struct tide_raft_node *node, uint32_t from,
+                            const struct tide__probe *probe);
+/* Returns whether the node of a replica has said that it is unhealthy. */
+bool tide__watchdog_is_unhealthy(struct tide_raft_node *node, uint64_t replica);
 /* Implements tide_worker_fn. context is the node. */
 int64_t tide__watchdog_check(void *context);
 

@@ -728,16 +728,16 @@ uint64_t tide__replica_housekeeping(struct tide_raft_group *group)
     return lag;
 }
 
-void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
+/* Gets the replicas that could lead instead of this one. Returns their number, or 0 if they are no
+ * quorum. */
+static uint32_t find_successors(const struct tide_raft_group *group, bool is_full,
+                                uint64_t out[TIDE_RAFT_MEMBERS_MAX])
 {
-    const bool full = atomic_load_explicit(&group->node->disk_full, memory_order_relaxed);
-    uint64_t successors[TIDE_RAFT_MEMBERS_MAX];
+    /* Behind a slow link, all other members seem to lag. */
+    const bool ignores_lag = tide_raft_node_fault(group->node) == TIDE_RAFT_FAULT_NETWORK_SLOW;
     struct tide_raft_members members;
     uint32_t voters = 0, count = 0;
 
-    /* Not announced.leads: the disk may have stalled before the first entry of the term. */
-    if (group->announced.leader != group->replica)
-        return;
     tide__replica_members(group, &members);
     for (uint32_t i = 0; i < members.count; i++) {
         const struct tide_raft_member *member = &members.list[i];
@@ -745,12 +745,38 @@ void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
         if (member->role != TIDE_RAFT_VOTER)
             continue;
         voters++;
-        if (member->replica != group->replica && member->recent && !member->lagging)
-            successors[count++] = member->replica;
+        if (member->replica != group->replica && member->recent &&
+            (!member->lagging || ignores_lag) &&
+            !tide__watchdog_is_unhealthy(group->node, member->replica))
+            out[count++] = member->replica;
     }
     /* A successor needs a quorum of votes, and a faulty disk may never store this node's. */
-    if (count == 0 || count + full <= voters / 2)
+    return count + is_full > voters / 2 ? count : 0;
+}
+
+void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
+{
+    const bool full = atomic_load_explicit(&group->node->disk_full, memory_order_relaxed);
+    const uint64_t term = atomic_load_explicit(&group->term, memory_order_relaxed);
+    uint64_t successors[TIDE_RAFT_MEMBERS_MAX];
+    uint32_t count;
+
+    /* Not announced.leads: the disk may have stalled before the first entry of the term. */
+    if (group->announced.leader != group->replica)
         return;
+    /* A transfer must end within an election timeout, which a very slow node may never manage. */
+    if (!full && attempt > 0 && group->resign_term == term) {
+        tide_log(TIDE_LOG_INFO, "raft",
+                 "stepping down: this node is unhealthy and failed to transfer leadership",
+                 "group=%u", (unsigned)group->id);
+        tide__group_step_down(group->core, tide__now_ms());
+        tide__replica_after_step(group);
+        return;
+    }
+    count = find_successors(group, full, successors);
+    if (count == 0)
+        return;
+    group->resign_term = term;
     /* Fails if another transfer is in progress. */
     if (tide__group_transfer(group->core, successors[(group->id + attempt) % count],
                              tide__now_ms()) == TIDE_OK)
@@ -826,6 +852,9 @@ enum tide_err tide__replica_change(struct tide_raft_group *group, const struct t
         err = tide__group_change(group->core, call->replica, TIDE__REMOVE, call->voters_min, now);
         break;
     case TIDE_RAFT_TRANSFER:
+        /* An unhealthy node would ignore the transfer, and writes would wait until it fails. */
+        if (tide__watchdog_is_unhealthy(group->node, call->replica))
+            return TIDE_ERR_UNAVAILABLE;
         err = tide__group_transfer(group->core, call->replica, now);
         break;
     }

@@ -1,7 +1,9 @@
-/* Measures the disk and the loops of a node for the fault detector. The checks have a thread of
- * their own, because any other one may be stuck. */
+/* Measures the threads and the disk of a node, exchanges probes with its peers, and publishes the
+ * verdict of health.c. The checks have a thread of their own, because any other one may be stuck.
+ */
 #include "node_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
@@ -18,6 +20,8 @@ FAULT_GAUGE(disk_slow);
 FAULT_GAUGE(disk_stalled);
 FAULT_GAUGE(disk_failing);
 FAULT_GAUGE(thread_stuck);
+FAULT_GAUGE(cpu_starved);
+FAULT_GAUGE(network_slow);
 
 static const struct {
     const char *name;
@@ -30,6 +34,8 @@ static const struct {
     [TIDE_RAFT_FAULT_DISK_STALLED] = {"disk_stalled", &disk_stalled},
     [TIDE_RAFT_FAULT_DISK_FAILING] = {"disk_failing", &disk_failing},
     [TIDE_RAFT_FAULT_THREAD_STUCK] = {"thread_stuck", &thread_stuck},
+    [TIDE_RAFT_FAULT_CPU_STARVED] = {"cpu_starved", &cpu_starved},
+    [TIDE_RAFT_FAULT_NETWORK_SLOW] = {"network_slow", &network_slow},
 };
 
 const char *tide_raft_fault_name(enum tide_raft_fault fault)
@@ -46,6 +52,52 @@ enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node)
 {
     return (enum tide_raft_fault)atomic_load_explicit(&node->watchdog.fault, memory_order_relaxed);
 }
+
+/* ---- Peers ---- */
+
+void tide_raft_node_set_peers(struct tide_raft_node *node, const struct tide_raft_peer *peers,
+                              uint32_t count)
+{
+    pthread_mutex_lock(&node->watchdog.lock);
+    tide__health_set_peers(&node->watchdog.health, peers, count);
+    pthread_mutex_unlock(&node->watchdog.lock);
+}
+
+void tide__watchdog_receive(struct tide_raft_node *node, uint32_t from,
+                            const struct tide__probe *probe)
+{
+    pthread_mutex_lock(&node->watchdog.lock);
+    tide__health_receive(&node->watchdog.health, from, probe, tide_clock_mono_ms());
+    pthread_mutex_unlock(&node->watchdog.lock);
+}
+
+bool tide__watchdog_is_unhealthy(struct tide_raft_node *node, uint64_t replica)
+{
+    bool is_unhealthy;
+
+    pthread_mutex_lock(&node->watchdog.lock);
+    is_unhealthy =
+        tide__health_peer_is_unhealthy(&node->watchdog.health, TIDE_RAFT_NODE_OF(replica));
+    pthread_mutex_unlock(&node->watchdog.lock);
+    return is_unhealthy;
+}
+
+/* Probes share the stream of the entries, so they wait as long as those do. */
+static void send_probes(struct tide_raft_node *node, const struct tide__health *health)
+{
+    const struct tide_raft_transport *transport = &node->options.transport;
+
+    for (uint32_t i = 0; i < health->peer_count; i++) {
+        const struct tide__probe probe = tide__health_probe(health, i, tide_clock_mono_ms());
+        struct tide_buf frame = {0};
+
+        if (!health->peers[i].id.is_legacy && tide__probe_write(&probe, &frame) == TIDE_OK)
+            transport->send(transport->context, health->peers[i].id.node, &frame);
+        tide_buf_deinit(&frame);
+    }
+}
+
+/* ---- The time of commits, which stands in for the probes of legacy peers ---- */
 
 static void note_commit(struct tide__watchdog *watchdog, uint64_t start_ms, bool leads)
 {
@@ -92,6 +144,8 @@ void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__gr
     timer->overtaken = overtaken;
 }
 
+/* ---- Checks ---- */
+
 /* Returns whether a loop applies an entry, and has used CPU time since *before, which it updates.
  */
 static bool computes(const struct tide__loop *loop, struct timespec *before)
@@ -103,26 +157,50 @@ static bool computes(const struct tide__loop *loop, struct timespec *before)
            (before->tv_sec != last.tv_sec || before->tv_nsec != last.tv_nsec);
 }
 
-static void check_loops(struct tide_raft_node *node, struct tide__fault_check *check)
+/* Measures how late this thread was woken, and how long the slowest loop takes for a turn. */
+static void check_threads(struct tide_raft_node *node, struct tide__health_check *check)
 {
-    for (uint32_t i = 0; i < node->loop_count; i++) {
-        const uint64_t turn_ms =
-            atomic_load_explicit(&node->loops[i].turn_ms, memory_order_relaxed);
+    struct tide__watchdog *watchdog = &node->watchdog;
+    const uint64_t now_ms = tide__now_ms();
 
-        if (turn_ms == node->watchdog.turn_ms[i]) {
-            if (computes(&node->loops[i], &node->watchdog.cpu_time[i]))
+    for (uint32_t i = 0; i < node->loop_count; i++) {
+        uint64_t turn_ms = 0;
+
+        if (!tide__loop_probe(&node->loops[i], &turn_ms)) {
+            if (computes(&node->loops[i], &watchdog->cpu_time[i]))
                 check->loop_computes = true;
             else
                 check->loop_waits = true;
         }
-        node->watchdog.turn_ms[i] = turn_ms;
+        check->cpu_ms = tide_max_i64(check->cpu_ms, (int64_t)turn_ms);
     }
+    if (watchdog->due_ms != 0 && now_ms > watchdog->due_ms)
+        check->cpu_ms += (int64_t)(now_ms - watchdog->due_ms);
 }
 
-static void publish(struct tide_raft_node *node, const struct tide__fault_check *check)
+/* Measures the writes to the log. Returns whether there was none since the last check. */
+static bool check_disk(struct tide_raft_node *node, struct tide__health_check *check)
+{
+    struct tide__watchdog *watchdog = &node->watchdog;
+    const struct tide__wal_timing timing = tide__wal_timing(node->wal);
+    const uint64_t age_ms = timing.is_writing ? tide__now_ms() - timing.start_ms : 0;
+    const bool same_write = timing.start_ms == watchdog->write_start_ms;
+
+    watchdog->write_start_ms = timing.start_ms;
+    check->write_ms = tide_max_i64((int64_t)age_ms, (int64_t)timing.last_ms);
+    check->write_waits = timing.is_writing && same_write;
+    check->write_failed = timing.last_failed;
+    check->read_stalled = atomic_load_explicit(&watchdog->reads_stalled, memory_order_relaxed);
+    check->commit_ms = (int64_t)atomic_load_explicit(&watchdog->commit_ms, memory_order_relaxed);
+    check->is_overtaken =
+        atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0;
+    return !timing.is_writing && same_write;
+}
+
+static void publish(struct tide_raft_node *node, const struct tide__health *health)
 {
     const enum tide_raft_fault before = tide_raft_node_fault(node);
-    const enum tide_raft_fault fault = tide__fault_detector_fault(&node->watchdog.detector);
+    const enum tide_raft_fault fault = tide__health_fault(health);
 
     if (fault == before)
         return;
@@ -137,32 +215,30 @@ static void publish(struct tide_raft_node *node, const struct tide__fault_check 
     }
     tide_metric_set(faults[fault].gauge, 1);
     tide_log(TIDE_LOG_WARN, "raft", "this node is unhealthy and avoids leadership",
-             "node=%u cause=%s write_ms=%llu commit_ms=%llu", node->options.node,
-             faults[fault].name, (unsigned long long)check->write_ms,
-             (unsigned long long)check->commit_ms);
+             "node=%u cause=%s cpu_ms=%lld disk_ms=%lld network_ms=%lld", node->options.node,
+             faults[fault].name, (long long)health->cpu_ms, (long long)health->disk_ms,
+             (long long)health->network_ms);
 }
 
 int64_t tide__watchdog_check(void *context)
 {
     struct tide_raft_node *node = context;
     struct tide__watchdog *watchdog = &node->watchdog;
-    const struct tide__wal_timing timing = tide__wal_timing(node->wal);
-    const uint64_t age_ms = timing.is_writing ? tide__now_ms() - timing.start_ms : 0;
-    const bool same_write = timing.start_ms == watchdog->write_start_ms;
-    struct tide__fault_check check = {
-        .write_ms = age_ms > timing.last_ms ? age_ms : timing.last_ms,
-        .commit_ms = atomic_load_explicit(&watchdog->commit_ms, memory_order_relaxed),
-        .write_waits = timing.is_writing && same_write,
-        .write_failed = timing.last_failed,
-        .read_stalled = atomic_load_explicit(&watchdog->reads_stalled, memory_order_relaxed),
-        .overtaken = atomic_load_explicit(&watchdog->overtaken_groups, memory_order_relaxed) > 0};
+    struct tide__health_check check = {0};
+    struct tide__health health; /* A copy, because no lock is held in calls of the transport. */
+    bool is_disk_idle;
 
-    check_loops(node, &check);
-    watchdog->write_start_ms = timing.start_ms;
-    tide__fault_detector_step(&watchdog->detector, &check);
+    check_threads(node, &check);
+    is_disk_idle = check_disk(node, &check);
+    pthread_mutex_lock(&watchdog->lock);
+    tide__health_step(&watchdog->health, &check, tide_clock_mono_ms());
+    health = watchdog->health;
+    pthread_mutex_unlock(&watchdog->lock);
     /* Without writes, the last one would decide for ever. */
-    if (watchdog->detector.score > 0 && !timing.is_writing && same_write)
+    if (is_disk_idle && (health.peer_count > 0 || check.write_failed))
         tide__wal_probe(node->wal);
-    publish(node, &check);
-    return TIDE__FAULT_CHECK_MS;
+    send_probes(node, &health);
+    publish(node, &health);
+    watchdog->due_ms = tide__now_ms() + TIDE__HEALTH_CHECK_MS;
+    return TIDE__HEALTH_CHECK_MS;
 }

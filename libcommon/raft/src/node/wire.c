@@ -6,6 +6,8 @@
 
 /* "TRF" and the version. */
 #define MAGIC 0x01465254u
+/* "TRP" and the version. */
+#define PROBE_MAGIC 0x01505254u
 #define CRC_AT 4
 #define COUNT_AT 8
 #define MESSAGE_BYTES_MIN 30
@@ -326,4 +328,43 @@ enum tide_err tide__frame_read(struct tide_buf *bytes, struct tide__received **o
         list = next;
     }
     return err;
+}
+
+/* ---- Probes ---- */
+
+enum tide_err tide__probe_write(const struct tide__probe *probe, struct tide_buf *out)
+{
+    const size_t body_at = CRC_AT + sizeof(uint32_t);
+
+    tide_buf_u32(out, PROBE_MAGIC);
+    tide_buf_u32(out, 0);
+    tide_buf_u64(out, probe->sent_ms);
+    tide_buf_u64(out, probe->echo_ms);
+    tide_buf_u32(out, probe->held_ms);
+    tide_buf_u32(out, probe->local_ms);
+    tide_buf_u32(out, probe->observed_ms);
+    tide_buf_u32(out, probe->quorum_ms);
+    tide_buf_byte(out, probe->is_unhealthy);
+    if (tide_buf_ok(out) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    tide_store_le32(out->ptr + CRC_AT,
+                    tide_crc32c(0, (struct tide_slice){out->ptr + body_at, out->len - body_at}));
+    return TIDE_OK;
+}
+
+bool tide__probe_read(struct tide_slice frame, struct tide__probe *out)
+{
+    struct tide_reader reader = tide_reader(frame);
+    const uint32_t magic = tide_get_u32(&reader), crc = tide_get_u32(&reader);
+
+    if (reader.failed || magic != PROBE_MAGIC || crc != tide_crc32c(0, reader.rest))
+        return false;
+    out->sent_ms = tide_get_u64(&reader);
+    out->echo_ms = tide_get_u64(&reader);
+    out->held_ms = tide_get_u32(&reader);
+    out->local_ms = tide_get_u32(&reader);
+    out->observed_ms = tide_get_u32(&reader);
+    out->quorum_ms = tide_get_u32(&reader);
+    out->is_unhealthy = tide_get_byte(&reader) != 0;
+    return !reader.failed; /* Later versions may append fields. */
 }

@@ -41,4 +41,23 @@ TIDE_CHECK_RESULT enum tide_err tide__frame_read(struct tide_buf *bytes,
 /* Frees one message. NULL is allowed. */
 void tide__received_free(struct tide__received *received);
 
+/* ---- Probes ---- */
+
+/* A frame of its own kind, by which peers measure each other (health_private.h). */
+struct tide__probe {
+    uint64_t sent_ms;     /* By the monotonic clock of the sender. */
+    uint64_t echo_ms;     /* sent_ms of the last probe from the receiver; 0: there was none. */
+    uint32_t held_ms;     /* Time since that probe has arrived. */
+    uint32_t local_ms;    /* Time of a pass through the threads and the disk of the sender. */
+    uint32_t observed_ms; /* The response time of the receiver, as the sender observes it. */
+    uint32_t quorum_ms;   /* The time within which most nodes respond to the sender. */
+    bool is_unhealthy;    /* The sender has an active fault. */
+};
+
+/* Writes a probe into an empty buffer. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__probe_write(const struct tide__probe *probe,
+                                                  struct tide_buf *out);
+/* Reads a frame as a probe. Returns false if it is of another kind, or damaged. */
+bool tide__probe_read(struct tide_slice frame, struct tide__probe *out);
+
 #endif

@@ -80,8 +80,8 @@ bool tide_cluster_view_connected(struct tide_cluster_view *view);
 void tide_cluster_view_probe(struct tide_cluster_view *view, uint32_t node);
 /* Returns false if the node is known to respond neither directly nor through a proxy. */
 bool tide_cluster_view_is_reachable(struct tide_cluster_view *view, uint32_t node);
-/* Records that a node has failed to serve a read. It is suspect for the next seconds, in which
- * reads prefer other replicas. */
+/* Records that a node has failed to serve a read, or is unhealthy. It is suspect for the next
+ * seconds, in which reads prefer other replicas. */
 void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node);
 bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node);
 /* Returns the availability zone of this process; "": it has none. */

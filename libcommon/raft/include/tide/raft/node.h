@@ -320,17 +320,33 @@ void tide_raft_group_stats(const struct tide_raft_group *group, struct tide_raft
  * cannot be written. */
 enum tide_err tide_raft_node_health(const struct tide_raft_node *node);
 
-/* ---- Gray failures ---- */
+/* ---- Health (docs/design/health.md) ---- */
 
-/* Why a node that responds should not lead. */
+/* Bounds the probes of a node. With copysets it has only a few peers. */
+#define TIDE_RAFT_PEERS_MAX 32
+
+/* A node with which this one exchanges probes. Each votes on the health of the other. */
+struct tide_raft_peer {
+    uint32_t node;
+    bool is_legacy; /* One of the two runs a version without probes, so none are sent. */
+};
+/* Replaces the peers, of which there are none at first. count is at most TIDE_RAFT_PEERS_MAX. A
+ * peer counts only while it has this node as a peer, too. Threads: any. */
+void tide_raft_node_set_peers(struct tide_raft_node *node, const struct tide_raft_peer *peers,
+                              uint32_t count);
+
+/* Why a node should not lead. From DISK_SLOW on, it fails or its peers find it much slower than the
+ * others, and the value is the likely cause. */
 enum tide_raft_fault {
     TIDE_RAFT_FAULT_NONE,
     TIDE_RAFT_FAULT_RECOVERING, /* It works again, but has not done so for long. */
-    TIDE_RAFT_FAULT_APPLY_SLOW, /* An entry takes long to compute, as it will on all replicas. */
-    TIDE_RAFT_FAULT_DISK_SLOW,  /* Much slower than the disks of the other replicas. */
+    TIDE_RAFT_FAULT_APPLY_SLOW, /* A loop thread is busy for long, but no other node is better. */
+    TIDE_RAFT_FAULT_DISK_SLOW,
     TIDE_RAFT_FAULT_DISK_STALLED,
     TIDE_RAFT_FAULT_DISK_FAILING,
-    TIDE_RAFT_FAULT_THREAD_STUCK /* A loop thread. */
+    TIDE_RAFT_FAULT_THREAD_STUCK, /* A loop thread. */
+    TIDE_RAFT_FAULT_CPU_STARVED,
+    TIDE_RAFT_FAULT_NETWORK_SLOW
 };
 /* Returns the fault of a node, without waiting. A single process never has one. Threads: any. */
 enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node);

@@ -1,0 +1,15 @@
+/* Chooses the nodes that vote on the health of a node (docs/design/health.md). Pure. */
+#ifndef TIDE_CLUSTER_HEALTH_PEERS_PRIVATE_H
+#define TIDE_CLUSTER_HEALTH_PEERS_PRIVATE_H
+
+#include "tide/cluster/map.h"
+#include "tide/raft/node.h"
+
+/* Gets the peers of a node in the order of their ids, and returns their number. They are the nodes
+ * with which it shares a Raft group. A node with fewer than two of those could not be judged, so it
+ * is also a peer of its two neighbors in the map. The relation is symmetric, unless a node has more
+ * than TIDE_RAFT_PEERS_MAX peers. A node that is not in the map, or is removed, has none. */
+uint32_t tide__health_peers(const struct tide_cluster_map *map, uint32_t node,
+                            struct tide_raft_peer out[TIDE_RAFT_PEERS_MAX]);
+
+#endif
