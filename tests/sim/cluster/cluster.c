@@ -285,6 +285,24 @@ bool cluster_has_alarm(const char *name)
     return false;
 }
 
+bool cluster_may_lead(const struct sim_machine *machine)
+{
+    const json_t *status = cluster_status();
+    const json_t *nodes = json_object_get(status, "nodes");
+    char address[sizeof(machine->name) + 8];
+
+    snprintf(address, sizeof(address), "%s:9095", machine->name);
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+
+        if (strcmp(json_string_value(json_object_get(node, "address")), address) == 0 &&
+            (json_integer_value(json_object_get(node, "leaders")) > 0 ||
+             json_equal(json_object_get(node, "id"), json_object_get(status, "controlLeader"))))
+            return true;
+    }
+    return status == NULL;
+}
+
 void cluster_await_stable(void)
 {
     for (int i = 0; i < SIM_MACHINES_MAX; i++)

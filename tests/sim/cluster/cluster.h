@@ -65,6 +65,8 @@ int cluster_command(const char *format, ...) TIDE_PRINTF(1, 2);
 void cluster_compact(void);
 
 bool cluster_has_alarm(const char *name);
+/* Returns whether an ingester leads a shard or the control group, or there is no status. */
+bool cluster_may_lead(const struct sim_machine *machine);
 void cluster_await_ready(struct sim_machine *machine);
 void cluster_await_stable(void);
 

@@ -124,6 +124,21 @@ static void cut_from_gateway(struct sim_machine *machine)
     machine->cut_off |= 1u << (GATEWAY - sim_machines);
 }
 
+static void slow_down_link(struct sim_machine *machine)
+{
+    machine->link_delay_us = sim_between(200 * SIM_MS, 700 * SIM_MS);
+}
+
+static void move_far_away(struct sim_machine *machine)
+{
+    machine->link_delay_us = sim_between(10 * SIM_MS, 80 * SIM_MS);
+}
+
+static void slow_down_processor(struct sim_machine *machine)
+{
+    machine->wake_delay_us = sim_between(150 * SIM_MS, 250 * SIM_MS);
+}
+
 /* A majority of the clocks must be right, so this happens to only one ingester in a run. */
 static void set_clock(struct sim_machine *machine)
 {
@@ -140,6 +155,8 @@ static const struct fault {
     void (*inject)(struct sim_machine *machine); /* NULL: it is a fault of the disk. */
     enum sim_disk_fault disk;
     const char *alarm; /* Raised in a cluster of three, in which each node takes part in writes. */
+    bool is_slow;      /* The node must lose its leaderships. */
+    bool is_harmless;  /* The node must not be called unhealthy. */
 } faults[] = {
     {"kill -9", .inject = kill_process, .alarm = "under_replicated"},
     {"power loss", .inject = lose_power, .alarm = "under_replicated"},
@@ -150,7 +167,10 @@ static const struct fault {
     {"partition from the gateway", .inject = cut_from_gateway, .alarm = "unreachable_node"},
     {"connection resets", .inject = sim_reset_connections},
     {"wrong clock", .inject = set_clock},
-    {"slow disk", .disk = SIM_DISK_SLOW},
+    {"distant zone", .inject = move_far_away, .is_harmless = true},
+    {"slow link", .inject = slow_down_link, .alarm = "unhealthy_node", .is_slow = true},
+    {"slow processor", .inject = slow_down_processor, .alarm = "unhealthy_node", .is_slow = true},
+    {"slow disk", .disk = SIM_DISK_SLOW, .alarm = "unhealthy_node", .is_slow = true},
     {"stalled disk", .disk = SIM_DISK_STALLED, .alarm = "unhealthy_node"},
     {"frozen disk", .disk = SIM_DISK_FROZEN, .alarm = "unhealthy_node"},
     {"failing disk", .disk = SIM_DISK_FAILING, .alarm = "unhealthy_node"},
@@ -194,6 +214,7 @@ static void heal(struct sim_machine *machine)
     sim_log("heal %s", machine->name);
     machine->is_paused = machine->is_stuck = false;
     machine->cut_off = 0;
+    machine->link_delay_us = machine->wake_delay_us = 0;
     machine->clock_offset_us %= 100 * SIM_MS;
     machine->disk_fault = SIM_DISK_HEALTHY;
     cluster_start(machine);
@@ -206,6 +227,16 @@ static void settle(void)
     cluster_await_stable();
 }
 
+/* A slow node may still win an election, so it gets some more time to give that up again. */
+static void check_leads_nothing(const struct sim_machine *machine, const struct fault *fault)
+{
+    for (int attempt = 0; cluster_may_lead(machine); attempt++) {
+        if (attempt == 5)
+            sim_fail("%s still leads with the fault \"%s\"", machine->name, fault->name);
+        sim_sleep(SIM_SECOND);
+    }
+}
+
 void faults_inject_one(void)
 {
     struct sim_machine *machine = cluster_random_ingester();
@@ -215,6 +246,10 @@ void faults_inject_one(void)
         start_operation(machine);
     fault = inject(machine);
     sim_sleep(sim_between(12 * SIM_SECOND, 16 * SIM_SECOND));
+    if (fault->is_slow)
+        check_leads_nothing(machine, fault);
+    if (fault->is_harmless && cluster_has_alarm("unhealthy_node"))
+        sim_fail("the harmless fault \"%s\" has raised an alarm", fault->name);
     if (ingester_count == 3 && fault->alarm != NULL && !cluster_has_alarm(fault->alarm))
         sim_fail("no alarm %s for the fault \"%s\"", fault->alarm, fault->name);
     heal(machine);

@@ -53,6 +53,8 @@ struct sim_machine {
     enum sim_s3_fault s3_fault;
     int64_t sync_us;         /* The longest sync of the healthy disk. */
     int64_t latency_us;      /* The longest delay of a packet from here. */
+    int64_t link_delay_us;   /* A further delay of each packet to and from other machines. */
+    int64_t wake_delay_us;   /* A thread that is woken waits so long for a processor. */
     int64_t ballast_bytes;   /* The process sees this as resident memory, besides its heap. */
     int64_t clock_offset_us; /* Of the wall clock. */
 };

@@ -40,6 +40,12 @@ static bool is_cut(const struct tide_rpc_env *a, const struct tide_rpc_env *b)
            ((machine_of(a)->cut_off >> (b - envs) | machine_of(b)->cut_off >> (a - envs)) & 1) != 0;
 }
 
+/* b is NULL if the address of a stream leads to no machine. */
+static int64_t link_delay_us(const struct tide_rpc_env *a, const struct tide_rpc_env *b)
+{
+    return b == NULL || a == b ? 0 : machine_of(a)->link_delay_us + machine_of(b)->link_delay_us;
+}
+
 static bool responds(const struct tide_rpc_env *from, const struct tide_rpc_env *to)
 {
     return !is_cut(from, to) && !machine_of(to)->is_paused;
@@ -110,15 +116,16 @@ static void transmit(struct tide_rpc_stream *stream, struct packet *packet)
 {
     struct tide_rpc_stream *peer = stream->peer;
     const struct packet *last = (void *)peer->inbox.last;
+    const int64_t earliest_us = sim_now() + link_delay_us(stream->env, peer->env);
 
     if (peer->is_closed) {
         free(packet);
         return;
     }
-    if (last != NULL && last->arrival_us > sim_now())
+    if (last != NULL && last->arrival_us > earliest_us)
         packet->arrival_us = last->arrival_us;
     else
-        packet->arrival_us = sim_now() + sim_between(20, machine_of(stream->env)->latency_us);
+        packet->arrival_us = earliest_us + sim_between(20, machine_of(stream->env)->latency_us);
     packet->arrival_us += (int64_t)packet->len / BYTES_PER_US;
     peer->inbox_bytes += packet->len;
     tide_list_push_back(&peer->inbox, &packet->node);

@@ -229,6 +229,8 @@ bool os_wait(struct tide_list *queue, int64_t deadline_us)
 {
     const bool was_woken = block(queue, deadline_us);
 
+    if (os_process != NULL && queue != NULL && os_process->machine->wake_delay_us > 0)
+        block(NULL, now_us + os_process->machine->wake_delay_us);
     while (os_process != NULL && os_process->machine->is_paused)
         block(NULL, now_us + FAULT_POLL_US);
     return was_woken;
