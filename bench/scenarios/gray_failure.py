@@ -1,10 +1,13 @@
 """The time from a gray failure of the control leader until writes, queries and alerts work again, and until its alarm.
 
 A further process takes the writes and queries, and is one of the rulers. Faults of the network and of DNS need root.
-It also prints the table of docs/clusters.md."""
+For a slow node it measures the time until a steady sender is back at 90 % of its rate. It also prints the tables of
+docs/clusters.md."""
 import collections
 import concurrent.futures
+import contextlib
 import functools
+import random
 import tempfile
 import threading
 import time
@@ -12,13 +15,19 @@ import time
 import gray_failures as gray
 from alertmanager import Alertmanager
 from cluster import Cluster
+from control_group import CpuGroup
 from harness.stores import TidemarkCluster
+from tidemark import v1_series, varint
 from waiting import wait_until
 
 STORES, SUPPORTS = "cluster:nodes=3:shards=6", TidemarkCluster
 # A write that takes longer has waited for the faulty node.
 FAST_S = 0.9
 DNS_LATE_S = 5
+# The sender has so many queues, each of which writes at this interval.
+QUEUES, INTERVAL_S = 10, 0.5
+# A slow node is watched for so long, and the rate of the sender is taken over windows of this length.
+WATCH_S, WINDOW_S = 30, 3
 
 # The victim is the control leader, the peer another ingester, and the front the further process.
 Nodes = collections.namedtuple("Nodes", "cluster victim peer front")
@@ -86,6 +95,62 @@ FAULTS = {
 }
 
 
+def slow_link(**properties):
+    return lambda nodes, stack: nodes.cluster.network.slow_down(nodes.victim.name, **properties)
+
+
+def starve(cores):
+    def begin(nodes, stack):
+        group = CpuGroup("starved", cores)
+        stack.callback(group.close)
+        stack.callback(nodes.victim.kill)  # Only an empty group can be removed.
+        group.add(nodes.victim.process)
+
+    return begin
+
+
+# The title of each row, the function that begins the fault, and the series in each write. With 2,000 series, a
+# twentieth of a core is enough.
+SLOW_NODES = {
+    "slow_link": ("Its link has a round trip of 600 ms", slow_link(delay_ms=300), 2000),
+    "packet_loss": ("Its link loses 20 % of the packets", slow_link(loss_percent=20), 2000),
+    "narrow_link": ("Its link carries 1 Mbit/s", slow_link(mbit=1), 2000),
+    "scarce_cpu": ("It gets a twentieth of a core, which is nearly enough", starve(0.05), 8000),
+    "starved_cpu": ("It gets a fiftieth of a core", starve(0.02), 8000),
+}
+
+
+class Sender:
+    """Writes as Prometheus does: each queue has one request in flight, and repeats it until it is acknowledged."""
+
+    def __init__(self, node, series):
+        self.node, self.series, self.acknowledged, self.stopping = node, series, [], threading.Event()
+        self.threads = [threading.Thread(target=self.send, args=[queue]) for queue in range(QUEUES)]
+        for thread in self.threads:
+            thread.start()
+
+    def send(self, queue):
+        first_ms = int(time.time() * 1000)
+        labels = [{"__name__": "load", "id": f"{queue}-{n}"} for n in range(self.series)]
+        body = b"".join(v1_series(each, [(first_ms, random.random())]) for each in labels)
+        due_s = time.time() + INTERVAL_S * queue / QUEUES
+        while not self.stopping.wait(due_s - time.time()):
+            if self.node.write(body.replace(varint(first_ms), varint(int(due_s * 1000)))).status == 204:
+                self.acknowledged.append(time.monotonic())
+                due_s += INTERVAL_S
+            else:
+                time.sleep(0.1)
+
+    def rate(self, start):
+        """Returns which part of its rate it has reached in the window that begins at this time."""
+        return sum(start <= at < start + WINDOW_S for at in self.acknowledged) / (QUEUES * WINDOW_S / INTERVAL_S)
+
+    def close(self):
+        self.stopping.set()
+        for thread in self.threads:
+            thread.join()
+
+
 def prepare(store, manager):
     """Restarts the cluster with disks that can fail, the Alertmanager and the front. Returns Nodes."""
     cluster, name = store.cluster, str(time.time())
@@ -134,11 +199,46 @@ def measure(bench, store, manager, key):
     return f"| {' | '.join(cells)} |"
 
 
-def run(bench, faults=tuple(FAULTS)):
-    manager, rows = Alertmanager("0.0.0.0"), []
+def measure_slow_node(bench, store, manager, key):
+    """Returns a row of the second table."""
+    (title, begin, series), nodes = SLOW_NODES[key], prepare(store, manager)
+    text, alarm = f"node {nodes.cluster.number_of(nodes.victim)}: ", None
+    with contextlib.ExitStack() as stack:
+        sender = stack.enter_context(contextlib.closing(Sender(nodes.front, series)))
+        time.sleep(2 * WINDOW_S)
+        wait_until(lambda: 0.9 <= sender.rate(time.monotonic() - WINDOW_S) <= 1.1, "the sender keeps up")
+        begin(nodes, stack)
+        begun = time.monotonic()
+        while time.monotonic() < begun + WATCH_S:
+            if alarm is None and text in (description := gray.alarm(nodes.front)):
+                seconds = time.monotonic() - begun
+                bench.record(store, f"{key}: s until the alarm", seconds)
+                alarm = f"{seconds:.1f}, `unhealthy_node`: `{description.split(text)[1].split(';')[0]}`"
+            time.sleep(0.25)
+    rates = {tenths / 10: sender.rate(begun + tenths / 10) for tenths in range(10 * (WATCH_S - WINDOW_S))}
+    # It is back at the end of the last window in which it fell short.
+    back_s = max((start + WINDOW_S for start, rate in rates.items() if rate < 0.9), default=0)
+    bench.record(store, f"{key}: s until the sender is back at 90 %", back_s)
+    return f"| {title} | {back_s:.1f} | {100 * min(rates.values()):.0f} % | {alarm or 'None'} |"
+
+
+def print_table(columns, rows):
+    if rows:
+        print(f"| {' | '.join(columns)} |", "|" + "---|" * len(columns), *rows, "", sep="\n")
+
+
+def run(bench, faults=(*FAULTS, *SLOW_NODES)):
+    manager, rows, slow_rows = Alertmanager("0.0.0.0"), [], []
     with tempfile.NamedTemporaryFile("w") as rules:
         print(gray.RULES, file=rules, flush=True)
+        each = functools.partial(bench.each, rule_files=(rules.name,))
         for key in faults:
-            rows += bench.each(measure, manager, key, rule_files=(rules.name,), make_cluster=FAULTS[key].make_cluster)
+            if key in SLOW_NODES:
+                slow_rows += each(
+                    measure_slow_node, manager, key, make_cluster=functools.partial(Cluster, network=True)
+                )
+            else:
+                rows += each(measure, manager, key, make_cluster=FAULTS[key].make_cluster)
     manager.close()
-    print("| Fault | Writes | Queries | Alerts | Alarm |", "|---|---|---|---|---|", *rows, "", sep="\n")
+    print_table(["Fault", "Writes", "Queries", "Alerts", "Alarm"], rows)
+    print_table(["Fault", "Sender back at 90 %", "Its lowest rate", "Alarm"], slow_rows)
