@@ -19,6 +19,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "There is no recent complete backup", runbook: "docs/alerts.md#tidemarkbackuptooold"}
+      - alert: TidemarkBackupsFailing
+        expr: sum(increase(tide_backup_scheduled_total{outcome="failed"}[3d])) > 2 and sum(increase(tide_backup_scheduled_total{outcome="ok"}[3d])) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Scheduled backups are failing", runbook: "docs/alerts.md#tidemarkbackupsfailing"}
       - alert: TidemarkItemsUnaccounted
         expr: |
           sum by (instance, tenant, signal) (tide_distributor_received_items_total)
@@ -122,11 +127,6 @@ groups:
         expr: tide_ingester_retention_grace_samples > 0
         labels: {severity: critical}
         annotations: {summary: "A changed retention will delete data within an hour", runbook: "docs/alerts.md#tidemarkretentionwilldelete"}
-      - alert: TidemarkBackupsFailing
-        expr: sum(increase(tide_backup_scheduled_total{outcome="failed"}[3d])) > 2 and sum(increase(tide_backup_scheduled_total{outcome="ok"}[3d])) == 0
-        for: 15m
-        labels: {severity: warning}
-        annotations: {summary: "Scheduled backups are failing", runbook: "docs/alerts.md#tidemarkbackupsfailing"}
       - alert: TidemarkCompactionsFailing
         expr: increase(tide_compactor_compactions_total{outcome="failed"}[1h]) > 2
         labels: {severity: warning}

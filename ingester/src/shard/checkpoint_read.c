@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/number.h"
 
@@ -13,6 +14,9 @@
 
 /* Small enough for the stack, and large enough that the system calls cost little. */
 #define VERIFY_PIECE_BYTES (32u << 10)
+/* A network volume can fail for a moment on all replicas at once, which is no damage. */
+#define IO_RETRIES 3u
+#define IO_RETRY_MS 1000
 
 static enum tide_err restore_head(struct shard_state *state, struct tide_reader *r,
                                   struct tide_diag *diag)
@@ -173,11 +177,16 @@ static enum tide_err verify_content(int fd, const char *path, const Store__Manif
     uint8_t piece[VERIFY_PIECE_BYTES];
     uint64_t bytes = 0;
     uint32_t crc = 0;
+    unsigned io_errors = 0;
     ssize_t got;
 
     while ((got = read(fd, piece, sizeof(piece))) != 0) {
         if (got < 0 && errno == EINTR)
             continue;
+        if (got < 0 && errno == EIO && io_errors++ < IO_RETRIES) {
+            tide_clock_sleep_ms(IO_RETRY_MS);
+            continue;
+        }
         if (got < 0 && errno == EIO)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the disk cannot be read at byte %llu",
                                  path, (unsigned long long)bytes);
