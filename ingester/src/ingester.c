@@ -295,7 +295,7 @@ static void destroy(struct tide_ingester *ingester)
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
     pthread_mutex_destroy(&ingester->settings_lock);
-    tide_map_clear(&ingester->large_tenants, tide_mem_free);
+    tide_map_clear(&ingester->weighed_tenants, tide_mem_free);
     pthread_mutex_destroy(&ingester->weigh_lock);
     for (enum tier tier = 0; tier < TIERS; tier++)
         pthread_mutex_destroy(&ingester->ownership_locks[tier]);

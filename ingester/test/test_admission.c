@@ -66,7 +66,8 @@ static void test_admission__rules_of_small_tenants_get_new_series_longest(void *
 
     for (int n = 0; n < 1000; n++)
         assert_int_equal(write_at(store, "large", n, 1000), TIDE_OK);
-    assert_int_equal(write_at(store, "small", 0, 1000), TIDE_OK);
+    for (int n = 100; n < 150; n++)
+        assert_int_equal(write_at(store, "small", n, 1000), TIDE_OK);
     atomic_store(&percent, 94);
     assert_int_equal(write_as(store, "large", 2000, 2000, true), TIDE_ERR_MEMORY_SHORT);
     atomic_store(&percent, 99);
@@ -95,13 +96,15 @@ static void test_admission__new_series_and_large_tenants_go_first(void **state)
         assert_int_equal(write_at(store, "large", n, 3000), TIDE_OK);
         assert_int_equal(write_at(store, "small", n, 3000), TIDE_OK);
         assert_int_equal(write_at(store, "small", 3000 + n, 3000), TIDE_ERR_MEMORY_SHORT);
-        assert_int_equal(write_at(store, "new", n, 3000), TIDE_ERR_MEMORY_SHORT);
     }
+    assert_int_equal(write_at(store, "tiny", 0, 3000), TIDE_OK);
     atomic_store(&percent, 98);
     for (int n = 0; n < 20; n++) {
         assert_int_equal(write_at(store, "large", n, 4000), TIDE_ERR_NO_MEMORY);
         assert_int_equal(write_at(store, "small", n, 4000), TIDE_OK);
     }
+    atomic_store(&percent, 100);
+    assert_int_equal(write_at(store, "new", 0, 4000), TIDE_ERR_MEMORY_SHORT);
     /* A replay decides as the first time did, whatever memory there is by then. */
     atomic_store(&percent, 0);
     store_close(store);

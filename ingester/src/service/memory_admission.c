@@ -16,17 +16,22 @@
 
 #include <stdlib.h>
 
-/* How long the list of large tenants is valid. */
+/* How long the sizes of the tenants are valid. */
 #define WEIGH_MS 500
+/* A tenant is tiny below one part in this many of all heads. */
+#define TINY_PART 256u
 
 TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "rejected=\"new_series\"",
              "Pushes rejected in whole or in part because of the memory limit.");
 TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"all\"",
              "Pushes rejected in whole or in part because of the memory limit.");
 
+enum size_class { SIZE_TINY, SIZE_MEDIUM, SIZE_LARGE };
+
 struct tenant_memory {
     struct tide_map_node node;
     uint64_t bytes;
+    enum size_class size;
 };
 
 /* Adds the heads of a shard to a map of struct tenant_memory. Tidemark's own metrics are left out.
@@ -79,11 +84,11 @@ static uint64_t large_bytes(const struct tide_map *tenants)
     return large;
 }
 
-/* Fills an empty map with the large tenants of the node. Errors: TIDE_ERR_NO_MEMORY. */
-static enum tide_err find_large(struct tide_ingester *ingester, struct tide_map *tenants)
+/* Fills an empty map with the tenants of the node that are not tiny. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err weigh_tenants(struct tide_ingester *ingester, struct tide_map *tenants)
 {
     enum tide_err err = TIDE_OK;
-    uint64_t large;
+    uint64_t large, sum = 0;
 
     for (uint32_t id = 0; err == TIDE_OK && id < ingester->shard_count; id++) {
         struct tide_shard *shard = tide__shard_use(ingester, id);
@@ -94,8 +99,11 @@ static enum tide_err find_large(struct tide_ingester *ingester, struct tide_map 
         tide__shard_release(shard);
     }
     large = large_bytes(tenants);
+    TIDE_MAP_EACH (const struct tenant_memory, tenant, tenants)
+        sum += tenant->bytes;
     TIDE_MAP_EACH (struct tenant_memory, tenant, tenants) {
-        if (tenant->bytes >= large)
+        tenant->size = tenant->bytes >= large ? SIZE_LARGE : SIZE_MEDIUM;
+        if (tenant->size == SIZE_LARGE || tenant->bytes >= sum / TINY_PART)
             continue;
         tide_map_remove(tenants, &tenant->node);
         tide_mem_free(tenant);
@@ -103,7 +111,7 @@ static enum tide_err find_large(struct tide_ingester *ingester, struct tide_map 
     return err;
 }
 
-/* Renews the list of large tenants if it is old. Other writes use the old list meanwhile, so that
+/* Renews the sizes of the tenants if they are old. Other writes use the old ones meanwhile, so that
  * they do not wait for shards that they have nothing to do with. */
 static void weigh_if_due(struct tide_ingester *ingester)
 {
@@ -116,27 +124,29 @@ static void weigh_if_due(struct tide_ingester *ingester)
     if (is_due)
         ingester->weigh_ms = now_ms + WEIGH_MS;
     pthread_mutex_unlock(&ingester->weigh_lock);
-    if (is_due && find_large(ingester, &tenants) == TIDE_OK) {
+    if (is_due && weigh_tenants(ingester, &tenants) == TIDE_OK) {
         struct tide_map old;
 
         pthread_mutex_lock(&ingester->weigh_lock);
-        old = ingester->large_tenants;
-        ingester->large_tenants = tenants;
+        old = ingester->weighed_tenants;
+        ingester->weighed_tenants = tenants;
         pthread_mutex_unlock(&ingester->weigh_lock);
         tenants = old;
     }
     tide_map_clear(&tenants, tide_mem_free);
 }
 
-static bool is_large(struct tide_ingester *ingester, struct tide_slice tenant)
+static enum size_class size_of(struct tide_ingester *ingester, struct tide_slice name)
 {
-    bool is;
+    const struct tenant_memory *tenant;
+    enum size_class size;
 
     weigh_if_due(ingester);
     pthread_mutex_lock(&ingester->weigh_lock);
-    is = tide_map_get(&ingester->large_tenants, tenant) != NULL;
+    tenant = tide_map_get(&ingester->weighed_tenants, name);
+    size = tenant == NULL ? SIZE_TINY : tenant->size;
     pthread_mutex_unlock(&ingester->weigh_lock);
-    return is;
+    return size;
 }
 
 /* Marks a push so that every replica leaves out its new series. */
@@ -158,13 +168,17 @@ static enum tide_err leave_out_new(struct tide_buf *push)
     return TIDE_OK;
 }
 
-/* Returns from which percentage on a push of a small tenant gets no new series. Each new alert is
- * a new series, and alerts matter most when something floods the node. */
-static uint32_t new_series_percent(const struct tide_signal *signal, struct tide_slice push)
+/* Returns from which percentage on a push gets no new series. Tiny tenants go on longest, because
+ * the flushes that a flood causes take their series out of the heads, too. So do rules: each new
+ * alert is a new series, and alerts matter most during a flood. */
+static uint32_t new_series_percent(const struct tide_signal *signal, struct tide_slice push,
+                                   enum size_class size)
 {
-    return signal->is_rule_result != NULL && signal->is_rule_result(push)
-               ? 100
-               : TIDE_MEMORY_NEW_SERIES_PERCENT;
+    if (size == SIZE_LARGE)
+        return TIDE_MEMORY_LARGE_TENANTS_PERCENT;
+    if (size == SIZE_TINY || (signal->is_rule_result != NULL && signal->is_rule_result(push)))
+        return 100;
+    return TIDE_MEMORY_NEW_SERIES_PERCENT;
 }
 
 enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *signal,
@@ -173,18 +187,18 @@ enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *si
     const struct tide_ingester_options *options = &shard->ingester->options;
     const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
     struct tide_slice tenant;
-    bool some_new, large;
+    enum size_class size;
+    bool some_new;
 
     if (used < TIDE_MEMORY_LARGE_TENANTS_PERCENT ||
         !signal->peek(tide_buf_view(push), &tenant, &some_new))
         return TIDE_OK;
-    large = is_large(shard->ingester, tenant);
-    if (large && used >= TIDE_MEMORY_LARGE_PUSHES_PERCENT) {
+    size = size_of(shard->ingester, tenant);
+    if (size == SIZE_LARGE && used >= TIDE_MEMORY_LARGE_PUSHES_PERCENT) {
         tide_metric_add(&refused, 1);
         return TIDE_ERR_NO_MEMORY;
     }
-    if (!some_new)
-        return TIDE_OK;
-    return large || used >= new_series_percent(signal, tide_buf_view(push)) ? leave_out_new(push)
-                                                                            : TIDE_OK;
+    if (some_new && used >= new_series_percent(signal, tide_buf_view(push), size))
+        return leave_out_new(push);
+    return TIDE_OK;
 }

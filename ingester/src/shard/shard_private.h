@@ -387,8 +387,8 @@ struct tide_ingester {
 
     /* Guards the fields up to the blank line. No lock is taken while it is held. */
     pthread_mutex_t weigh_lock;
-    int64_t weigh_ms;              /* tide_clock_mono_ms() until which large_tenants is valid. */
-    struct tide_map large_tenants; /* See memory_admission.c. */
+    int64_t weigh_ms; /* tide_clock_mono_ms() until which weighed_tenants is valid. */
+    struct tide_map weighed_tenants; /* See memory_admission.c. */
 
     struct throttle *throttle; /* Pushes of old samples that wait for queries. */
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */

@@ -25,7 +25,7 @@ enum {
     /* Caches shrink, and the process stops storing its own metrics. For caches, the memory of
      * queries and of the caches themselves counts too. */
     TIDE_MEMORY_CACHES_PERCENT = 90,
-    /* No tenant gets new series, except for the results of rules, which have until 100. */
+    /* No tenant gets new series, except for tiny ones and for rules, which have until 100. */
     TIDE_MEMORY_NEW_SERIES_PERCENT = 93,
     /* All pushes of the largest tenants are rejected. Above 100, all writes are. */
     TIDE_MEMORY_LARGE_PUSHES_PERCENT = 97,
