@@ -1,9 +1,13 @@
 """A node that its peers find much slower than the others loses its leaderships and its queries."""
+import time
 import unittest
 
 import gray_failures as gray
 from cluster import ONLY_LOAD_OF_TEST, Cluster, slow_links_allowed
 from waiting import wait_until
+
+# A querier avoids a node for 5 s after a failed read, as when leaders change. This is longer.
+AVOIDED_S = 7
 
 
 class SlowNodes(unittest.TestCase):
@@ -46,7 +50,15 @@ class SlowNodes(unittest.TestCase):
             wait_until(gets_reads)
             gray.set_fault(victim, gray.FAULTS["disk_slow"])
             self.wait_until_evicted(cluster, querier, number, "disk_slow")
-            wait_until(lambda: not gets_reads())
+            last_read = time.monotonic()
+
+            def is_avoided():
+                nonlocal last_read
+                if gets_reads():
+                    last_read = time.monotonic()
+                return time.monotonic() - last_read > AVOIDED_S
+
+            wait_until(is_avoided)
 
 
 if __name__ == "__main__":
