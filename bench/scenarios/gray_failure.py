@@ -202,11 +202,13 @@ def measure(bench, store, manager, key):
 def measure_slow_node(bench, store, manager, key):
     """Returns a row of the second table."""
     (title, begin, series), nodes = SLOW_NODES[key], prepare(store, manager)
-    text, alarm = f"node {nodes.cluster.number_of(nodes.victim)}: ", None
+    number = nodes.cluster.number_of(nodes.victim)
+    text, alarm = f"node {number}: ", None
     with contextlib.ExitStack() as stack:
         sender = stack.enter_context(contextlib.closing(Sender(nodes.front, series)))
         time.sleep(2 * WINDOW_S)
         wait_until(lambda: 0.9 <= sender.rate(time.monotonic() - WINDOW_S) <= 1.1, "the sender keeps up")
+        wait_until(lambda: number in nodes.cluster.leaders().values(), "the victim leads a shard")
         begin(nodes, stack)
         begun = time.monotonic()
         while time.monotonic() < begun + WATCH_S:
