@@ -28,8 +28,8 @@ static void scene_init(struct scene *s)
     for (uint32_t node = 1; node <= 3; node++) {
         s->shard.replicas[s->shard.replica_count++] =
             (struct tide_cluster_replica){.id = R(node, node), .state = TIDE_REPLICA_INITIAL};
-        s->members.list[s->members.count++] =
-            (struct tide_raft_member){R(node, node), TIDE_RAFT_VOTER, LAST_INDEX, true, false};
+        s->members.list[s->members.count++] = (struct tide_raft_member){
+            R(node, node), TIDE_RAFT_VOTER, LAST_INDEX, true, false, false};
     }
 }
 
@@ -41,7 +41,8 @@ static void map_add(struct scene *s, uint64_t id, enum tide_replica_state state)
 
 static void member_add(struct scene *s, uint64_t id, enum tide_raft_role role, uint64_t match)
 {
-    s->members.list[s->members.count++] = (struct tide_raft_member){id, role, match, true, false};
+    s->members.list[s->members.count++] =
+        (struct tide_raft_member){id, role, match, true, false, false};
 }
 
 static struct membership_step step(const struct scene *s)

@@ -610,7 +610,8 @@ enum tide_err node_ready(struct node *self, struct tide_diag *diag)
     const enum tide_raft_fault fault = tide_raft_node_fault(tide_ingester_raft(self->ingester));
     enum tide_err err = tide_ingester_health(self->ingester);
 
-    if (tide_raft_fault_is_active(fault))
+    /* A whole zone may be slow for good, and must not hold up rolling restarts. */
+    if (tide_raft_fault_is_active(fault) && fault != TIDE_RAFT_FAULT_NETWORK_SLOW)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "is not ready: node %u is unhealthy: %s",
                              self->identity.node, tide_raft_fault_name(fault));
     if (err != TIDE_OK)

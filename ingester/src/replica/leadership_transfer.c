@@ -19,7 +19,7 @@ static uint64_t successor(const struct tide_raft_members *members, uint64_t own)
     for (uint32_t i = 0; i < members->count; i++) {
         const struct tide_raft_member *m = &members->list[i];
 
-        if (m->replica == own || m->role != TIDE_RAFT_VOTER || !m->recent)
+        if (m->replica == own || m->role != TIDE_RAFT_VOTER || !m->recent || m->is_unhealthy)
             continue;
         if (best == NULL || m->match_index > best->match_index)
             best = m;

@@ -68,7 +68,7 @@ static const struct tide_raft_member *successor(const struct tide_cluster_shard 
     for (uint32_t i = 0; i < members->count; i++) {
         const struct tide_raft_member *member = &members->list[i];
 
-        if (member->replica == own || member->role != TIDE_RAFT_VOTER ||
+        if (member->replica == own || member->role != TIDE_RAFT_VOTER || member->is_unhealthy ||
             !wanted(shard, member->replica) || !close_behind(member, last_index) ||
             (node != 0 && TIDE_RAFT_NODE_OF(member->replica) != node))
             continue;

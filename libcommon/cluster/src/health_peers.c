@@ -60,7 +60,7 @@ uint32_t tide__health_peers(const struct tide_cluster_map *map, uint32_t node,
     bool marks[TIDE_CLUSTER_NODES_MAX] = {false};
     uint32_t index, count = 0;
 
-    if (self == NULL || self->state == TIDE_NODE_REMOVED)
+    if (self == NULL || self->state == TIDE_NODE_REMOVED || map->replication <= PEERS_MIN)
         return 0;
     index = (uint32_t)(self - map->nodes);
     mark_partners(map, index, marks);

@@ -25,8 +25,8 @@ static void test_health_peers__are_the_copyset_or_else_the_neighbors(void **stat
 {
     struct tide_cluster_node nodes[8] = {{0}};
     struct tide_cluster_shard shards[2] = {{0}};
-    const struct tide_cluster_map map = {
-        .node_count = 8, .nodes = nodes, .shard_count = 2, .shards = shards};
+    struct tide_cluster_map map = {
+        .replication = 3, .node_count = 8, .nodes = nodes, .shard_count = 2, .shards = shards};
 
     (void)state;
     for (uint32_t i = 0; i < 8; i++) {
@@ -44,6 +44,8 @@ static void test_health_peers__are_the_copyset_or_else_the_neighbors(void **stat
     assert_int_equal(peers_of(&map, 9, false), 0);
     assert_int_equal(peers_of(&map, 2, true), 0x01);
     assert_int_equal(peers_of(&map, 1, true), 0x46);
+    map.replication = 2;
+    assert_int_equal(peers_of(&map, 2, false), 0);
 }
 
 static void test_health_peers__are_symmetric(void **state)

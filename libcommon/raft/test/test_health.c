@@ -197,11 +197,17 @@ static void test_health__a_far_zone_is_healthy_even_after_a_fault(void **state)
     (void)state;
     start(3, 0);
     nodes[2].link_ms = 100;
-    run_ms(60000);
+    for (uint32_t i = 0; i < 3; i++)
+        nodes[i].check.cpu_ms = 60;
+    run_ms(30000);
+    nodes[2].link_ms = 400; /* One delay. */
+    run_ms(500);
+    nodes[2].link_ms = 100;
+    run_ms(30000);
     assert_int_equal(all_faults(), 0);
     nodes[2].check = slow_disk;
     run_ms(10000);
-    nodes[2].check = fast;
+    nodes[2].check = nodes[0].check;
     run_ms(10000);
     assert_int_equal(all_faults(), 1);
     assert_string_equal(fault_of(2), "");

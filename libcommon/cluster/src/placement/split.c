@@ -5,6 +5,8 @@
 #include "map_private.h"
 #include "placement_private.h"
 
+#include "tide/raft/node.h"
+
 #include <math.h>
 
 /* Smaller shards are not split to fill more nodes: each shard costs log entries and blocks. */
@@ -80,7 +82,9 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
             return "one of its replicas is unavailable";
         if (node->write_failure[0] != 0 || node->store_failure[0] != 0)
             return "one of its nodes cannot write";
-        if (node->fault[0] != 0)
+        /* A slow network may last, and its replicas are not replaced. */
+        if (node->fault[0] != 0 &&
+            strcmp(node->fault, tide_raft_fault_name(TIDE_RAFT_FAULT_NETWORK_SLOW)) != 0)
             return "one of its nodes is unhealthy";
         if (own->too_large_to_split)
             return "one of its nodes lacks the memory or disk space for two more copies of it";

@@ -7,7 +7,7 @@
 
 #define CHECKS(seconds) ((seconds)*1000u / TIDE__HEALTH_CHECK_MS)
 
-/* A response is slow if it takes longer than this, and so many times the quorum time. The floor is
+/* A response is slow if it exceeds the quorum time by this much, and by this factor. The floor is
  * above the round trip between two continents, and above the noise of a busy machine. */
 #define SLOW_MS 300
 #define SLOW_FACTOR 4
@@ -18,10 +18,10 @@
 #define PROBE_MS_MAX ((int64_t)UINT32_MAX)
 
 /* A link that loses packets is mostly fast, but often waits for a retransmission, and a write
- * crosses it several times. So, as in the timeout of TCP (RFC 6298), a round trip counts with four
- * times its jitter. The jitter is a moving average of the change from check to check (RFC 3550,
- * section 6.4.1). A distant zone has hardly any. */
-#define JITTER_FACTOR 4
+ * crosses it several times. So a round trip counts as at least this multiple of its jitter, which
+ * is a moving average of its change from check to check (RFC 3550, section 6.4.1). The two are not
+ * added, or a single delay would make a distant zone slow for seconds. */
+#define JITTER_FACTOR 5
 #define JITTER_CHECKS 16
 
 /* A bad check weighs twice as much as a good one, because lost packets and a throttled processor
@@ -161,7 +161,7 @@ static int64_t network_ms_of(const struct tide__health_peer *peer, int64_t now_m
     const int64_t jitter_ms = peer->jitter_sum_ms / JITTER_CHECKS;
     const int64_t overdue_ms = now_ms - peer->echoed_ms - 2 * (int64_t)TIDE__HEALTH_CHECK_MS;
 
-    return tide_max_i64(peer->round_trip_ms + JITTER_FACTOR * jitter_ms, overdue_ms);
+    return tide_max_i64(tide_max_i64(peer->round_trip_ms, JITTER_FACTOR * jitter_ms), overdue_ms);
 }
 
 /* Returns the response time that is assumed for legacy peers. The time of a commit is that of a
@@ -195,13 +195,13 @@ static void observe(struct tide__health *health, const struct tide__health_check
 
         peer->silent_checks += peer->silent_checks < ABSENT_CHECKS;
         update_jitter(peer);
-        peer->response_ms = 0;
-        if (peer->id.is_legacy) {
-            times_ms[count++] = legacy_response_ms(health, check);
-        } else if (sends_probes(peer)) {
+        /* An absent peer may still hear this node, and must not conclude that it has recovered. */
+        if (peer->last.sent_ms != 0)
             peer->response_ms = network_ms_of(peer, now_ms) + peer->last.local_ms;
+        if (peer->id.is_legacy)
+            times_ms[count++] = legacy_response_ms(health, check);
+        else if (sends_probes(peer))
             times_ms[count++] = peer->response_ms;
-        }
     }
     tide_sort(times_ms, count, sizeof(times_ms[0]), compare_times);
     health->quorum_ms = times_ms[count / 2];
@@ -225,8 +225,9 @@ static void vote_update(struct tide__health_vote *vote, bool is_bad, uint32_t we
 static bool is_slow(const struct tide__health *health, int64_t response_ms, int64_t quorum_ms)
 {
     if (health->fault != TIDE_RAFT_FAULT_NONE)
-        return response_ms > STILL_SLOW_MS && response_ms > quorum_ms * STILL_SLOW_FACTOR;
-    return response_ms > SLOW_MS && response_ms > quorum_ms * SLOW_FACTOR;
+        return response_ms > quorum_ms + STILL_SLOW_MS &&
+               response_ms > quorum_ms * STILL_SLOW_FACTOR;
+    return response_ms > quorum_ms + SLOW_MS && response_ms > quorum_ms * SLOW_FACTOR;
 }
 
 static void update_votes(struct tide__health *health, const struct tide__health_check *check,

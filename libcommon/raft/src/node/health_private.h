@@ -52,7 +52,7 @@ struct tide__health_peer {
     int64_t round_trip_ms;         /* The longest of those that have ended since a check. */
     int64_t checked_trip_ms;       /* round_trip_ms at the last check. */
     int64_t jitter_sum_ms;         /* A decaying sum of its changes. */
-    int64_t response_ms;           /* Its response time at the last check; 0 if it was absent. */
+    int64_t response_ms;           /* Its response time at the last check; 0: not known. */
     struct tide__health_vote vote; /* What it says about this node. */
 };
 

@@ -588,10 +588,12 @@ void tide_raft_fetched(struct tide_raft_group *group, uint64_t ticket, enum tide
 enum tide_err tide_raft_members(struct tide_raft_group *group, struct tide_raft_members *out)
 {
     struct tide__call call = {.kind = TIDE__CALL_MEMBERS, .group = group, .members = out};
+    const enum tide_err err =
+        tide__quiesce_members(group, out) ? TIDE_OK : tide__loop_call(group->loop, &call);
 
-    if (tide__quiesce_members(group, out))
-        return TIDE_OK;
-    return tide__loop_call(group->loop, &call);
+    for (uint32_t i = 0; err == TIDE_OK && i < out->count; i++)
+        out->list[i].is_unhealthy = tide__watchdog_is_unhealthy(group->node, out->list[i].replica);
+    return err;
 }
 
 enum tide_err tide_raft_change(struct tide_raft_group *group, enum tide_raft_change change,

@@ -728,15 +728,15 @@ uint64_t tide__replica_housekeeping(struct tide_raft_group *group)
     return lag;
 }
 
-/* Gets the replicas that could lead instead of this one. Returns their number, or 0 if they are no
- * quorum. */
+/* Gets the replicas that could lead instead of this one. Returns their number, or 0 if the other
+ * voters are no quorum. */
 static uint32_t find_successors(const struct tide_raft_group *group, bool is_full,
                                 uint64_t out[TIDE_RAFT_MEMBERS_MAX])
 {
     /* Behind a slow link, all other members seem to lag. */
     const bool ignores_lag = tide_raft_node_fault(group->node) == TIDE_RAFT_FAULT_NETWORK_SLOW;
     struct tide_raft_members members;
-    uint32_t voters = 0, count = 0;
+    uint32_t voters = 0, working = 0, count = 0;
 
     tide__replica_members(group, &members);
     for (uint32_t i = 0; i < members.count; i++) {
@@ -745,13 +745,15 @@ static uint32_t find_successors(const struct tide_raft_group *group, bool is_ful
         if (member->role != TIDE_RAFT_VOTER)
             continue;
         voters++;
-        if (member->replica != group->replica && member->recent &&
-            (!member->lagging || ignores_lag) &&
-            !tide__watchdog_is_unhealthy(group->node, member->replica))
+        if (member->replica == group->replica || !member->recent ||
+            (member->lagging && !ignores_lag))
+            continue;
+        working++;
+        if (!tide__watchdog_is_unhealthy(group->node, member->replica))
             out[count++] = member->replica;
     }
     /* A successor needs a quorum of votes, and a faulty disk may never store this node's. */
-    return count + is_full > voters / 2 ? count : 0;
+    return working + is_full > voters / 2 ? count : 0;
 }
 
 void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
@@ -764,26 +766,26 @@ void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
     /* Not announced.leads: the disk may have stalled before the first entry of the term. */
     if (group->announced.leader != group->replica)
         return;
-    /* A transfer must end within an election timeout, which a very slow node may never manage. */
-    if (!full && attempt > 0 && group->resign_term == term) {
+    if (attempt == 0)
+        group->resign_term = 0;
+    count = find_successors(group, full, successors);
+    if (count == 0)
+        return;
+    /* A transfer must end within an election timeout, which a very slow node may never manage. It
+     * is refused while another one is in progress. */
+    if (!full && group->resign_term == term) {
         tide_log(TIDE_LOG_INFO, "raft",
                  "stepping down: this node is unhealthy and failed to transfer leadership",
                  "group=%u", (unsigned)group->id);
         tide__group_step_down(group->core, tide__now_ms());
-        tide__replica_after_step(group);
-        return;
-    }
-    count = find_successors(group, full, successors);
-    if (count == 0)
-        return;
-    group->resign_term = term;
-    /* Fails if another transfer is in progress. */
-    if (tide__group_transfer(group->core, successors[(group->id + attempt) % count],
-                             tide__now_ms()) == TIDE_OK)
+    } else if (tide__group_transfer(group->core, successors[(group->id + attempt) % count],
+                                    tide__now_ms()) == TIDE_OK) {
+        group->resign_term = term;
         tide_log(TIDE_LOG_INFO, "raft",
                  full ? "transferring leadership: this node has no disk space"
                       : "transferring leadership: this node is unhealthy",
                  "group=%u", (unsigned)group->id);
+    }
     tide__replica_after_step(group);
 }
 

@@ -11,6 +11,10 @@
  * long after a leader on this node has measured one. */
 #define LEADER_TIMING_MS 2000
 
+/* A loop that gets this much CPU time between two checks, a tenth of a core, is not starved. Its
+ * entry takes long on any node, so that time does not count against this one. */
+#define COMPUTING_NS_MIN ((int64_t)TIDE__HEALTH_CHECK_MS * 1000000 / 10)
+
 #define FAULT_HELP "1 while this node avoids leadership because of a gray failure, by cause."
 #define FAULT_GAUGE(name)                                                                          \
     TIDE_GAUGE(name, "tide_raft_node_fault", "cause=\"" #name "\"", FAULT_HELP)
@@ -146,15 +150,16 @@ void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__gr
 
 /* ---- Checks ---- */
 
-/* Returns whether a loop applies an entry, and has used CPU time since *before, which it updates.
- */
-static bool computes(const struct tide__loop *loop, struct timespec *before)
+/* Returns the CPU time that a loop has used since *before, which it updates. Returns 0 unless the
+ * loop applies an entry. */
+static int64_t computed_ns(const struct tide__loop *loop, struct timespec *before)
 {
     const struct timespec last = *before;
 
-    return atomic_load_explicit(&loop->is_applying, memory_order_acquire) &&
-           clock_gettime(loop->cpu_clock, before) == 0 &&
-           (before->tv_sec != last.tv_sec || before->tv_nsec != last.tv_nsec);
+    if (!atomic_load_explicit(&loop->is_applying, memory_order_acquire) ||
+        clock_gettime(loop->cpu_clock, before) != 0)
+        return 0;
+    return (int64_t)(before->tv_sec - last.tv_sec) * 1000000000 + before->tv_nsec - last.tv_nsec;
 }
 
 /* Measures how late this thread was woken, and how long the slowest loop takes for a turn. */
@@ -167,10 +172,14 @@ static void check_threads(struct tide_raft_node *node, struct tide__health_check
         uint64_t turn_ms = 0;
 
         if (!tide__loop_probe(&node->loops[i], &turn_ms)) {
-            if (computes(&node->loops[i], &watchdog->cpu_time[i]))
+            const int64_t used_ns = computed_ns(&node->loops[i], &watchdog->cpu_time[i]);
+
+            if (used_ns > 0)
                 check->loop_computes = true;
             else
                 check->loop_waits = true;
+            if (used_ns >= COMPUTING_NS_MIN)
+                continue;
         }
         check->cpu_ms = tide_max_i64(check->cpu_ms, (int64_t)turn_ms);
     }

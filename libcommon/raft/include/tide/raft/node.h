@@ -230,6 +230,7 @@ struct tide_raft_member {
     bool lagging; /* The member has been missing an entry for seconds. False unless this replica
                    * leads.
                    */
+    bool is_unhealthy; /* Its node has an active fault, so a transfer to it is refused. */
 };
 struct tide_raft_members {
     uint32_t count;
