@@ -34,6 +34,8 @@
  * measure. They take a fixed amount, and one part in KERNEL_PART of the memory. */
 #define KERNEL_BYTES ((uint64_t)6 << 20)
 #define KERNEL_PART 128u
+/* Reserved work may exceed the write limit by this part. Its estimate can be far too high. */
+#define WORK_MARGIN_PART 16u
 
 static struct {
     uint64_t address_max; /* Limit of address space; UINT64_MAX: there is none. */
@@ -152,7 +154,10 @@ static void make_arenas(void)
  * again, so it only keeps new series out. */
 static bool is_over_write_limit(const struct tide_memory_stats *stats)
 {
-    return stats->pinned_bytes > stats->write_limit_bytes + stats->work_bytes;
+    const uint64_t margin = stats->write_limit_bytes / WORK_MARGIN_PART;
+
+    return stats->pinned_bytes >
+           stats->write_limit_bytes + (stats->work_bytes < margin ? stats->work_bytes : margin);
 }
 
 /* Logs when spilling begins and ends, and when it fails. */
