@@ -147,7 +147,10 @@ class Storm:
         # The number of the batch becomes a part of the trace IDs, so that no span repeats an earlier one.
         spans = [
             traces.Span(
-                0xFFFFFFFF << 64 | n, 1, self.begun_s * traces.S + n, attributes={"batch": NUMBER, "id": f"{NUMBER}{n}"}
+                0xFFFFFFFF << 64 | (n + 1),
+                1,
+                self.begun_s * traces.S + n,
+                attributes={"batch": NUMBER, "id": f"{NUMBER}{n}"},
             )
             for n in range(BATCH)
         ]

@@ -32,7 +32,9 @@ ARGUMENTS = {
 }
 # These take longest. `cluster_overhead` and `gray_failure` try the clusters of the benchmarks in the short mode, and
 # test_capacity_costs another workload of `capacity_validation`.
-LONG_ONLY = "capacity_validation cluster_scaling idle ingester_replacement ingester_restart shard_split".split()
+LONG_ONLY = (
+    "capacity_validation cluster_scaling idle ingester_replacement ingester_restart memory_pressure shard_split".split()
+)
 
 
 class Benchmarks(unittest.TestCase):
