@@ -681,6 +681,18 @@ static void test_flush__items_of_one_entry_have_an_order(void **state)
     assert_true(order.tombstone > order.block);
 }
 
+static size_t marked_blocks(struct tide_shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    size_t count;
+
+    pthread_rwlock_rdlock(&state->lock);
+    count = state->marked.count;
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return count;
+}
+
 /* With hardly any room each shard keeps its newest block of a tenant. */
 static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
 {
@@ -707,6 +719,9 @@ static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
     fill(a, "x", flush_now_ms - 500 * HOUR_MS);
     assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, 20 * 101 + 180);
+    /* The garbage collection of these blocks changes the digest, too. */
+    while (marked_blocks(a->store.ingester->shards[0]) > 0)
+        tide_clock_sleep_ms(10);
     assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &before), TIDE_OK);
     store_close(&a->store);
