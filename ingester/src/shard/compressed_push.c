@@ -4,8 +4,8 @@
  * The head may lose a series in between, by a flush, a deletion or a split. Then all replicas skip
  * the item, and the leader proposes the push again as it came. The sender never notices.
  *
- *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED kind bytes(tenant) bytes(compressed)
- * 0*
+ *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED
+ *             kind bytes(tenant) bytes(compressed) padding
  *
  * The kind of the push stays readable, so that an older replica stops before one it does not know.
  */
