@@ -255,7 +255,9 @@ class Blocks(SplitTest):
         self.cluster.wait_settled()
         self.assertEqual(glob.glob(folder + "/*/1/*.block"), [])
         self.cluster.cli("set", "limits.max_global_series_per_user=300")
-        wait_until(lambda: (self.usage("new")["max"], self.usage("new")["applied"]) == (300, True))
+        # The status of a tenant speaks only of its own shards, and the two shards have different tenants.
+        for tenant in ("a", "b", "c"):
+            wait_until(lambda: (self.usage(tenant)["max"], self.usage(tenant)["applied"]) == (300, True))
         self.assertEqual([self.offer(tenant, "y", 400) for tenant in ("a", "b", "c")], [300] * 3)
         self.expect_all()
         for path in obstacles:
