@@ -11,25 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The rate of writes is an average over at least this time, so that a burst splits no shard. */
-#define WRITE_RATE_MS 30000
-
 /* ---- Reports ---- */
-
-static uint64_t write_rate(struct tide_shard *shard)
-{
-    const uint64_t bytes = atomic_load_explicit(&shard->written_bytes, memory_order_relaxed);
-    const int64_t now_ms = tide_clock_mono_ms(), passed_ms = now_ms - shard->write_rate.at_ms;
-
-    if (shard->write_rate.at_ms != 0 && passed_ms < WRITE_RATE_MS)
-        return shard->write_rate.per_second;
-    if (shard->write_rate.at_ms != 0)
-        shard->write_rate.per_second =
-            (bytes - shard->write_rate.bytes) * 1000 / (uint64_t)passed_ms;
-    shard->write_rate.at_ms = now_ms;
-    shard->write_rate.bytes = bytes;
-    return shard->write_rate.per_second;
-}
 
 /* Returns whether this node can hold two more copies of a state. A replica that cannot would stay
  * paused at the split. file_bytes: the most that a checkpoint of it takes. The files of the
@@ -90,18 +72,34 @@ static void add_catalog_positions(struct tide_shard *shard, struct shard_state *
     out->blocks_split_position = known->by_blocks;
 }
 
+static Cluster__ShardReport__Measured measured(const struct load_history *load)
+{
+    if (load->count == 0)
+        return CLUSTER__SHARD_REPORT__MEASURED__NOT_YET;
+    return load->count < TIDE__LOAD_INTERVALS ? CLUSTER__SHARD_REPORT__MEASURED__BRIEFLY
+                                              : CLUSTER__SHARD_REPORT__MEASURED__LONG;
+}
+
 /* Adds what decides about a split. Only for numbered reports, which are made one at a time. */
 static void add_load(struct tide_shard *shard, Cluster__ShardReport *out)
 {
     struct shard_state *state = tide__shard_state(shard);
 
-    /* A follower that catches up applies faster than clients write. */
-    if (!out->leads || shard->write_rate.epoch != state->routing_epoch)
-        shard->write_rate = (struct write_rate){.epoch = state->routing_epoch};
+    if (shard->load_epoch != state->routing_epoch) {
+        shard->load = (struct load_history){.count = 0};
+        shard->load_epoch = state->routing_epoch;
+    }
+    /* Followers measure too, so that a change of leaders loses nothing. The series in the report
+     * may be from before a split, which only makes the peak too high for some minutes. */
+    tide__load_history_observe(&shard->load, tide_clock_mono_ms(),
+                               atomic_load_explicit(&shard->written_bytes, memory_order_relaxed),
+                               out->series);
     if (out->leads) {
         out->split_position = tide__split_position(state, SPLIT_BY_BYTES);
         out->series_split_position = tide__split_position(state, SPLIT_BY_SERIES);
-        out->write_bytes_per_second = write_rate(shard);
+        out->write_bytes_per_second = tide__load_history_write_rate(&shard->load);
+        out->write_rate_measured = measured(&shard->load);
+        out->peak_series = tide__load_history_peak_series(&shard->load);
         add_catalog_positions(shard, state, out);
     }
     tide__state_unref(state);

@@ -8,6 +8,7 @@
 
 #include "catalog_private.h"
 #include "kv_private.h"
+#include "load_history_private.h"
 #include "log_time_private.h"
 #include "quota_table_private.h"
 
@@ -212,13 +213,6 @@ struct tenant_size {
     uint64_t bytes[TIDE_SIGNALS];
 };
 
-/* The last measurement of the bytes that a leader has applied. */
-struct write_rate {
-    uint32_t epoch; /* The routing epoch in which it was taken. */
-    int64_t at_ms;  /* By tide_clock_mono_ms(); 0: never. */
-    uint64_t bytes, per_second;
-};
-
 /* Where to split a shard by its blocks, and the catalog for which that was calculated. */
 struct catalog_positions {
     uint32_t epoch;
@@ -261,10 +255,13 @@ struct tide_shard {
     _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
 
     _Atomic uint64_t written_bytes;  /* Of the pushes applied in this process. Relaxed. */
-    struct write_rate write_rate;    /* For numbered reports alone. */
     _Atomic uint64_t original_bytes; /* Of the pushes whose compressed items are being proposed. */
     _Atomic uint64_t decompressed_bytes; /* Of those applied since the last checkpoint. Relaxed. */
-    struct catalog_positions catalog_positions; /* Likewise. */
+
+    /* For numbered reports alone. */
+    struct catalog_positions catalog_positions;
+    struct load_history load;
+    uint32_t load_epoch; /* The routing epoch in which the load was measured. */
 
     /* For reports: the planned splits that this replica has prepared and failed to prepare, and the
      * monotonic time before which no automatic split should begin. */

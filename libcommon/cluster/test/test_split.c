@@ -147,6 +147,51 @@ static void shards_follow_size_load_and_nodes(void **state)
     assert_int_equal(shards_for(6, 0, 50000000), 8);
 }
 
+/* Returns the report of the leader of a shard. */
+static Cluster__ShardReport *leader_report(uint32_t shard)
+{
+    return &c.shards[TIDE_RAFT_NODE_OF(c.map->shards[shard].replicas[0].id) - 1][shard];
+}
+
+static void a_burst_of_writes_splits_no_shard(void **state)
+{
+    (void)state;
+    begin(3, 0, 50000000);
+    leader_report(0)->write_rate_measured = CLUSTER__SHARD_REPORT__MEASURED__BRIEFLY;
+    assert_false(step());
+    leader_report(0)->write_rate_measured = CLUSTER__SHARD_REPORT__MEASURED__LONG;
+    assert_true(step());
+}
+
+/* The halves of a split begin to measure anew, which must not cause the next split. */
+static void a_shard_without_a_write_rate_makes_no_other_seem_large(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_for(3, 0, 50000000), 4);
+    for (uint32_t shard = 0; shard < 2; shard++) {
+        leader_report(shard)->write_bytes_per_second = 0;
+        leader_report(shard)->write_rate_measured = CLUSTER__SHARD_REPORT__MEASURED__NOT_YET;
+    }
+    assert_false(step());
+    for (uint32_t shard = 0; shard < 2; shard++)
+        leader_report(shard)->write_rate_measured = CLUSTER__SHARD_REPORT__MEASURED__LONG;
+    assert_true(step());
+}
+
+static void a_flushed_shard_makes_no_other_seem_large(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_for(3, 100000, 0), 4);
+    for (uint32_t shard = 0; shard < 2; shard++) {
+        leader_report(shard)->peak_series = leader_report(shard)->series;
+        leader_report(shard)->series = 0;
+    }
+    assert_false(step());
+    for (uint32_t shard = 0; shard < 2; shard++)
+        leader_report(shard)->peak_series = 0;
+    assert_true(step());
+}
+
 static uint32_t shards_with(struct blocks blocks)
 {
     uint32_t count;
@@ -317,6 +362,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(shards_follow_size_load_and_nodes),
+        cmocka_unit_test(a_burst_of_writes_splits_no_shard),
+        cmocka_unit_test(a_shard_without_a_write_rate_makes_no_other_seem_large),
+        cmocka_unit_test(a_flushed_shard_makes_no_other_seem_large),
         cmocka_unit_test(shards_follow_their_blocks),
         cmocka_unit_test(a_split_halves_what_caused_it),
         cmocka_unit_test(a_split_ends_when_the_new_shard_has_a_leader),

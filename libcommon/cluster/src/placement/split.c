@@ -241,11 +241,15 @@ static double spread_threshold(double total, uint32_t nodes, double least)
     return share > least ? share : least;
 }
 
+/* A shard is compared with the sum of all. A sum that is too low would split shards for good, while
+ * one that is too high only delays that. So a shard whose series were just flushed counts with its
+ * peak, and one that has not measured its writes yet holds up all splits by writes. */
 static struct thresholds thresholds_of(const struct reports *reports, uint32_t series_max)
 {
     const struct tide_cluster_map *map = reports->map;
     struct thresholds total = {0, 0}, out = {series_max, (double)UINT64_MAX};
     uint32_t active = 0;
+    bool knows_writes = true;
 
     for (uint32_t i = 0; i < map->node_count; i++)
         active += map->nodes[i].state == TIDE_NODE_ACTIVE;
@@ -256,13 +260,16 @@ static struct thresholds thresholds_of(const struct reports *reports, uint32_t s
 
         if (leader == NULL)
             return out; /* The totals are not known. */
-        total.series += (double)leader->series;
+        total.series += fmax((double)leader->series, (double)leader->peak_series);
         total.bytes_per_second += (double)leader->write_bytes_per_second;
+        if (leader->write_rate_measured == CLUSTER__SHARD_REPORT__MEASURED__NOT_YET)
+            knows_writes = false;
     }
     total.series = spread_threshold(total.series, active, SPREAD_SERIES_MIN);
     out.series = total.series < out.series ? total.series : out.series;
-    out.bytes_per_second =
-        spread_threshold(total.bytes_per_second, active, (double)SPREAD_BYTES_PER_SECOND_MIN);
+    if (knows_writes)
+        out.bytes_per_second =
+            spread_threshold(total.bytes_per_second, active, (double)SPREAD_BYTES_PER_SECOND_MIN);
     return out;
 }
 
@@ -348,11 +355,12 @@ static void consider(const struct reports *reports, struct thresholds thresholds
 {
     const uint32_t s = leader->shard;
     const double stored_bytes = (double)leader->stored_bytes;
+    const bool is_lasting = leader->write_rate_measured == CLUSTER__SHARD_REPORT__MEASURED__LONG;
+    const double bytes_per_second = is_lasting ? (double)leader->write_bytes_per_second : 0;
     enum { SERIES, WRITES, BLOCKS, STORED_BYTES, MEASURES };
     const struct candidate by[MEASURES] = {
         [SERIES] = {{s, leader->series_split_position}, (double)leader->series / thresholds.series},
-        [WRITES] = {{s, leader->split_position},
-                    (double)leader->write_bytes_per_second / thresholds.bytes_per_second},
+        [WRITES] = {{s, leader->split_position}, bytes_per_second / thresholds.bytes_per_second},
         [BLOCKS] = {{s, leader->blocks_split_position}, (double)leader->block_count / BLOCKS_MAX},
         [STORED_BYTES] = {{s, leader->stored_split_position},
                           stored_bytes / stored_threshold(reports, s)}};
