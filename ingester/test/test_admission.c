@@ -9,6 +9,7 @@
 
 #include "support_ingester.h"
 
+#include <stdio.h>
 #include <unistd.h>
 
 static atomic_uint percent;
@@ -25,6 +26,7 @@ static int setup(void **state)
     atomic_store(&percent, 0);
     store_init(&store);
     store.options.memory_percent = memory_percent;
+    store.options.tenants_max = 1000;
     store_open(&store);
     *state = &store;
     return 0;
@@ -166,6 +168,29 @@ static void test_admission__who_is_alone_is_not_large(void **state)
         assert_int_equal(write_at(store, "a", n, 2000), TIDE_OK);
 }
 
+/* Each has less than 1/256 of the heads, but together they fill the memory. */
+static void test_admission__hundreds_of_similar_tenants_are_not_tiny(void **state)
+{
+    enum { TENANTS = 400 };
+    struct store *store = *state;
+    int accepted = 0;
+    char name[16];
+
+    for (int i = 0; i < TENANTS; i++) {
+        (void)snprintf(name, sizeof(name), "t%03d", i);
+        for (int n = 0; n < 1 + i % 2; n++)
+            assert_int_equal(write_at(store, name, n, 1000), TIDE_OK);
+    }
+    atomic_store(&percent, 94);
+    for (int i = 0; i < TENANTS; i += 2) {
+        (void)snprintf(name, sizeof(name), "t%03d", i);
+        accepted +=
+            write_at(store, name, 0, 2000) == TIDE_OK && write_at(store, name, 7, 2000) == TIDE_OK;
+    }
+    assert_in_range(accepted, 0, TENANTS / 4);
+    assert_int_equal(write_at(store, "new", 0, 2000), TIDE_OK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -176,6 +201,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_admission__tenants_are_weighed_over_all_shards, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_admission__who_is_alone_is_not_large, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_admission__hundreds_of_similar_tenants_are_not_tiny,
+                                        setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

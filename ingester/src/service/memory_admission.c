@@ -20,6 +20,9 @@
 #define WEIGH_MS 500
 /* A tenant is tiny below one part in this many of all heads. */
 #define TINY_PART 256u
+/* All tiny tenants together have at most one part in this many. Otherwise, with hundreds of similar
+ * tenants, new series would not end before all writes do. */
+#define ALL_TINY_PART 16u
 
 TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "rejected=\"new_series\"",
              "Pushes rejected in whole or in part because of the memory limit.");
@@ -63,32 +66,62 @@ static enum tide_err weigh_shard(struct tide_shard *shard, struct tide_map *tena
 
 /* Returns the memory of the smallest tenant among the largest ones that together hold half of all.
  * A tenant that is alone is never large, since there is nobody to make room for. */
-static uint64_t large_bytes(const struct tide_map *tenants)
+static uint64_t large_from(const uint64_t *sorted_bytes, size_t count, uint64_t sum)
 {
-    uint64_t *bytes = tide_mem_array(tenants->count, sizeof(*bytes));
-    uint64_t sum = 0, half = 0, large = UINT64_MAX;
+    uint64_t large = UINT64_MAX;
+
+    if (count <= 1)
+        return large;
+    for (uint64_t half = 0; half < sum / 2; half += large)
+        large = sorted_bytes[--count];
+    return large;
+}
+
+/* Returns the memory below which a tenant is tiny. */
+static uint64_t tiny_below(const uint64_t *sorted_bytes, size_t count, uint64_t sum)
+{
+    uint64_t together = 0;
+
+    for (size_t i = 0; i < count && sorted_bytes[i] < sum / TINY_PART; i++) {
+        together += sorted_bytes[i];
+        if (together > sum / ALL_TINY_PART)
+            return sorted_bytes[i];
+    }
+    return sum / TINY_PART;
+}
+
+/* Gives each tenant its class, and removes the tiny ones. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err classify(struct tide_map *tenants)
+{
+    uint64_t *bytes = tide_mem_array(tenants->count + 1, sizeof(*bytes));
+    uint64_t sum = 0, large, tiny;
     size_t count = 0;
 
-    if (bytes != NULL && tenants->count > 1) {
-        TIDE_MAP_EACH (const struct tenant_memory, tenant, tenants) {
-            bytes[count++] = tenant->bytes;
-            sum += tenant->bytes;
-        }
-        qsort(bytes, count, sizeof(*bytes), tide_compare_u64);
-        while (half < sum / 2) {
-            large = bytes[--count];
-            half += large;
-        }
+    if (bytes == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    TIDE_MAP_EACH (const struct tenant_memory, tenant, tenants) {
+        bytes[count++] = tenant->bytes;
+        sum += tenant->bytes;
     }
+    qsort(bytes, count, sizeof(*bytes), tide_compare_u64);
+    large = large_from(bytes, count, sum);
+    tiny = tiny_below(bytes, count, sum);
     tide_mem_free(bytes);
-    return large;
+
+    TIDE_MAP_EACH (struct tenant_memory, tenant, tenants) {
+        tenant->size = tenant->bytes >= large ? SIZE_LARGE : SIZE_MEDIUM;
+        if (tenant->size == SIZE_LARGE || tenant->bytes >= tiny)
+            continue;
+        tide_map_remove(tenants, &tenant->node);
+        tide_mem_free(tenant);
+    }
+    return TIDE_OK;
 }
 
 /* Fills an empty map with the tenants of the node that are not tiny. Errors: TIDE_ERR_NO_MEMORY. */
 static enum tide_err weigh_tenants(struct tide_ingester *ingester, struct tide_map *tenants)
 {
     enum tide_err err = TIDE_OK;
-    uint64_t large, sum = 0;
 
     for (uint32_t id = 0; err == TIDE_OK && id < ingester->shard_count; id++) {
         struct tide_shard *shard = tide__shard_use(ingester, id);
@@ -98,17 +131,7 @@ static enum tide_err weigh_tenants(struct tide_ingester *ingester, struct tide_m
         err = weigh_shard(shard, tenants);
         tide__shard_release(shard);
     }
-    large = large_bytes(tenants);
-    TIDE_MAP_EACH (const struct tenant_memory, tenant, tenants)
-        sum += tenant->bytes;
-    TIDE_MAP_EACH (struct tenant_memory, tenant, tenants) {
-        tenant->size = tenant->bytes >= large ? SIZE_LARGE : SIZE_MEDIUM;
-        if (tenant->size == SIZE_LARGE || tenant->bytes >= sum / TINY_PART)
-            continue;
-        tide_map_remove(tenants, &tenant->node);
-        tide_mem_free(tenant);
-    }
-    return err;
+    return err == TIDE_OK ? classify(tenants) : err;
 }
 
 /* Renews the sizes of the tenants if they are old. Other writes use the old ones meanwhile, so that
