@@ -42,6 +42,10 @@ class Probe:
         """Returns the memory that the kernel cannot drop. The rest of the resident size is mapped files."""
         return self.field("status", "RssAnon", "RssShmem") * 1024
 
+    def written_bytes(self):
+        """Returns what was written to files, in whole pages. Sockets do not count."""
+        return self.field("io", "write_bytes")
+
     def counters(self):
         reads = {"read_bytes": self.field("io", "rchar"), "reads": self.field("io", "syscr")}
         return {**reads, "cpu_s": self.cpu_s(), "wall_s": time.perf_counter()}

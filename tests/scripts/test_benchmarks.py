@@ -18,6 +18,7 @@ CLUSTER = "cluster:shards=3"
 # A scenario runs with `--store tidemark`, unless it has other arguments here, or a test of its name below.
 ARGUMENTS = {
     "capacity_validation": "--workloads churn bucket --jobs 2",
+    "changing_fleet": "--store tidemark,cluster",
     "cluster_overhead": f"--store tidemark,{CLUSTER}",
     "cluster_scaling": "--store cluster",
     "compaction": "--loads tenants daily-dense churn",
@@ -32,9 +33,8 @@ ARGUMENTS = {
 }
 # These take longest. `cluster_overhead` and `gray_failure` try the clusters of the benchmarks in the short mode, and
 # test_capacity_costs another workload of `capacity_validation`.
-LONG_ONLY = (
-    "capacity_validation cluster_scaling idle ingester_replacement ingester_restart memory_pressure shard_split".split()
-)
+LONG_ONLY = """capacity_validation changing_fleet cluster_scaling idle ingester_replacement ingester_restart
+    memory_pressure shard_split""".split()
 
 
 class Benchmarks(unittest.TestCase):
