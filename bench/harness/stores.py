@@ -220,7 +220,8 @@ class TidemarkWithS3(Tidemark):
 
 
 class TidemarkCluster(Tidemark):
-    """A distributor, `ingesters` with blocks on their own disks, and a querier; or `nodes` that have all roles."""
+    """A distributor, `ingesters` with blocks on their own disks, and a querier; or `nodes` that have all roles. If
+    there are rules, the querier is also a ruler."""
 
     keeps_data = False  # Its nodes have other addresses in each run.
 
@@ -229,6 +230,9 @@ class TidemarkCluster(Tidemark):
         counts = (0, 0, 0, nodes) if nodes else (ingesters, 1, 1)
         self.cluster = setup.make_cluster(*counts)
         self.setup, self.options = setup, options
+        if setup.rule_files and not nodes:
+            arguments = self.cluster.queriers[0].args
+            arguments[arguments.index("--target") + 1] = "querier,ruler"
         ordered = sorted(self.cluster.nodes.values(), key=lambda node: node.role != "distributor")
         return [self.configure(node, setup, options) for node in ordered]
 

@@ -23,13 +23,13 @@ from harness import MIB, Failed, pods
 from harness.bench import Size
 from harness.client import REMOTE_WRITE, WRITE_PATH, Client, successful
 from harness.probe import Probe
-from harness.stores import METRICS_STORES, Tidemark, TidemarkCluster
+from harness.stores import METRICS_STORES, Tidemark, TidemarkCluster, VictoriaMetrics
 
 STORES, SUPPORTS = "cluster", METRICS_STORES
 PODS_PER_REQUEST = 20  # Prometheus sends 2,000 samples at a time.
 CONNECTIONS = 16
 RETRY_S = 0.1
-RECORDED_SERVICES = 25
+RECORDED, RECORDED_SERVICES = "service:request_duration:p99", 25
 P99 = 'histogram_quantile(0.99, sum by (le) (rate(%s{service="%s"}[5m])))'
 
 
@@ -200,10 +200,13 @@ def measure(bench, store, pod_count, interval_s):
     record_costs(bench, store, clients, phases)
     time.sleep(store.visible_after_s)
     bench.expect(store, "stored samples", stored_samples(store, clients), sum(clients.acknowledged))
+    if not isinstance(store, VictoriaMetrics):
+        recorded = store.reader.number(f"count({RECORDED})", time.time())
+        bench.expect(store, "recorded series", recorded, min(RECORDED_SERVICES, pod_count))
 
 
 def rule_group(service, interval_s):
-    rule = {"record": "service:request_duration:p99", "expr": P99 % (pods.METRIC, service), "labels": {"job": service}}
+    rule = {"record": RECORDED, "expr": P99 % (pods.METRIC, service), "labels": {"job": service}}
     return {"name": service, "interval": f"{interval_s}s", "rules": [rule]}
 
 
