@@ -85,9 +85,19 @@ void tide_index_snapshot_free(struct tide_index_snapshot *snapshot)
     tide_mem_free(snapshot);
 }
 
-static bool is_dead(const struct tide_index_snapshot *snapshot, uint32_t ref)
+/* Returns the first reference from ref on that has a series in the snapshot, or ref_count. */
+static uint32_t next_series(const struct tide_index_snapshot *snapshot, uint32_t ref)
 {
-    return snapshot->dead != NULL && roaring_bitmap_contains(snapshot->dead, ref);
+    const struct tide_index *index = snapshot->index;
+
+    for (; ref < snapshot->ref_count; ref++) {
+        if (ref < index->first_added &&
+            tide_sparse_next(&index->restored, &ref, sizeof(struct tide__series)) == NULL)
+            ref = index->first_added;
+        if (snapshot->dead == NULL || !roaring_bitmap_contains(snapshot->dead, ref))
+            return ref;
+    }
+    return snapshot->ref_count;
 }
 
 enum tide_err tide_index_snapshot_restrict(struct tide_index_snapshot *snapshot, uint32_t first_key,
@@ -97,13 +107,13 @@ enum tide_err tide_index_snapshot_restrict(struct tide_index_snapshot *snapshot,
         snapshot->dead = roaring_bitmap_create();
     if (snapshot->dead == NULL)
         return TIDE_ERR_NO_MEMORY;
-    roaring_bitmap_remove_run_compression(snapshot->dead); /* Keys are random: no runs remain. */
-    for (uint32_t ref = 0; ref < snapshot->ref_count; ref++) {
-        uint32_t key;
+    /* Keys are random, so no runs remain, unless most references have no series already. */
+    if (snapshot->ref_count / 32 <= snapshot->series_count)
+        roaring_bitmap_remove_run_compression(snapshot->dead);
+    for (uint32_t ref = next_series(snapshot, 0); ref < snapshot->ref_count;
+         ref = next_series(snapshot, ref + 1)) {
+        const uint32_t key = tide__series_at(snapshot->index, ref)->key;
 
-        if (is_dead(snapshot, ref))
-            continue;
-        key = tide__series_at(snapshot->index, ref)->key;
         if (key < first_key || key > last_key) {
             roaring_bitmap_add(snapshot->dead, ref);
             snapshot->series_count--;
@@ -122,12 +132,10 @@ static enum tide_err number(struct tide_index_snapshot *snapshot)
         if (name->values == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    for (uint32_t ref = 0; ref < snapshot->ref_count; ref++) {
-        struct tide__label_list list;
+    for (uint32_t ref = next_series(snapshot, 0); ref < snapshot->ref_count;
+         ref = next_series(snapshot, ref + 1)) {
+        struct tide__label_list list = tide__label_list(snapshot->index, ref);
 
-        if (is_dead(snapshot, ref))
-            continue;
-        list = tide__label_list(snapshot->index, ref);
         snapshot->shapes[list.shape] = 1;
         for (uint32_t i = 0; i < list.count; i++)
             snapshot->names[list.name_ids[i]].values[tide__uvarint_read(&list.values)] = 1;
@@ -214,9 +222,11 @@ static void write_one_series(struct tide_index_snapshot *snapshot, struct tide_b
 
 static void write_series(struct tide_index_snapshot *snapshot, struct tide_buf *buf, size_t end)
 {
-    for (; snapshot->next < snapshot->ref_count && buf->len < end && !buf->failed; snapshot->next++)
-        if (!is_dead(snapshot, snapshot->next))
-            write_one_series(snapshot, buf, snapshot->next);
+    snapshot->next = next_series(snapshot, snapshot->next);
+    while (snapshot->next < snapshot->ref_count && buf->len < end && !buf->failed) {
+        write_one_series(snapshot, buf, snapshot->next);
+        snapshot->next = next_series(snapshot, snapshot->next + 1);
+    }
 }
 
 /* Goes to the next stage if all items of this one have been written. */
@@ -470,6 +480,7 @@ static enum tide_err read_series(struct restore *r, uint32_t ref_max)
 
     if (err == TIDE_OK && ref_count > TIDE_INDEX_REF_MAX)
         return corrupt(r, "there are too many references");
+    index->first_added = ref_count;
     if (err == TIDE_OK)
         err = read_count(r, 6, "the series are truncated", &count);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
@@ -478,6 +489,10 @@ static enum tide_err read_series(struct restore *r, uint32_t ref_max)
         return err;
     err = skip_refs(index, index->ref_count, ref_count);
     index->ref_count = ref_count;
+    if (index->dead != NULL) {
+        roaring_bitmap_run_optimize(index->dead);
+        roaring_bitmap_shrink_to_fit(index->dead);
+    }
     return err;
 }
 
@@ -561,6 +576,7 @@ enum tide_err tide_index_new_after(const struct tide_index *index, struct tide_i
     }
     empty->symbols.seed = index->symbols.seed;
     empty->ref_count = index->ref_count;
+    empty->first_added = index->ref_count;
     *out = empty;
     return TIDE_OK;
 }

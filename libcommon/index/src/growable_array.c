@@ -135,20 +135,6 @@ uint64_t tide__vec_bytes(const struct tide__vec *vec, uint64_t used, unsigned sh
     return sum;
 }
 
-uint64_t tide__vec_growth(uint32_t end, uint32_t item, unsigned shift, size_t item_bytes)
-{
-    const struct part part = part_of(item, shift, item_bytes);
-    const uint64_t bytes = part.count * item_bytes;
-    const bool is_first = end <= part.start;
-
-    if (bytes < LAZY_BYTES)
-        return is_first ? bytes : 0;
-    return is_first || (end - 1 - part.start) * item_bytes / PAGE_BYTES !=
-                           (item - part.start) * item_bytes / PAGE_BYTES
-               ? PAGE_BYTES
-               : 0;
-}
-
 void tide__vec_deinit(struct tide__vec *vec, unsigned shift, size_t item_bytes)
 {
     for (unsigned segment = 0; segment < TIDE__VEC_SEGMENTS; segment++) {

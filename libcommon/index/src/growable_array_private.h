@@ -68,9 +68,6 @@ TIDE_CHECK_RESULT enum tide_err tide__vec_place(struct tide__vec *vec, uint64_t 
 /* Returns the memory held for the first `used` items. */
 uint64_t tide__vec_bytes(const struct tide__vec *vec, uint64_t used, unsigned shift,
                          size_t item_bytes);
-/* Returns by how many bytes memory grows when `item` is used and no item from `end` on was. Large
- * segments grow by pages, so skipped items cost nothing. */
-uint64_t tide__vec_growth(uint32_t end, uint32_t item, unsigned shift, size_t item_bytes);
 void tide__vec_deinit(struct tide__vec *vec, unsigned shift, size_t item_bytes);
 
 #endif

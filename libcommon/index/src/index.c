@@ -40,7 +40,8 @@ void tide_index_unref(struct tide_index *index)
     if (index == NULL || atomic_fetch_sub_explicit(&index->refcount, 1, memory_order_acq_rel) > 1)
         return;
     tide__symbols_deinit(&index->symbols);
-    tide__vec_deinit(&index->series, TIDE__SERIES_SHIFT, sizeof(struct tide__series));
+    tide_sparse_deinit(&index->restored);
+    tide__vec_deinit(&index->added, TIDE__SERIES_SHIFT, sizeof(struct tide__series));
     tide__vec_deinit(&index->labels, TIDE__LABELS_SHIFT, 1);
     tide__table_deinit(&index->series_table);
     tide__postings_deinit(&index->postings);
@@ -220,6 +221,18 @@ static enum tide_err resolve_value(struct tide_index *index, struct tide__name *
     return TIDE_OK;
 }
 
+/* Makes room for the entry of a new series. */
+static enum tide_err reserve_entry(struct tide_index *index, uint32_t ref)
+{
+    void *entry;
+
+    if (ref < index->first_added)
+        return tide_sparse_add(&index->restored, ref, sizeof(struct tide__series), &entry);
+    TIDE_ASSERT(ref == index->ref_count);
+    return tide__vec_reserve(&index->added, ref - index->first_added, TIDE__SERIES_SHIFT,
+                             sizeof(struct tide__series));
+}
+
 enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32_t key,
                                   uint32_t shape_id, const uint32_t *values)
 {
@@ -239,8 +252,7 @@ enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32
     err = tide__vec_place(&index->labels, index->labels_used, bytes, TIDE__LABELS_SHIFT, 1,
                           &position);
     if (err == TIDE_OK)
-        err =
-            tide__vec_reserve(&index->series, ref, TIDE__SERIES_SHIFT, sizeof(struct tide__series));
+        err = reserve_entry(index, ref);
     if (err == TIDE_OK)
         err = tide__table_reserve(&index->series_table, fingerprint);
     for (uint32_t i = 0; i < shape->count && err == TIDE_OK; i++)
@@ -263,9 +275,6 @@ enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32
     }
     index->labels_used = (uint64_t)position + bytes;
     *tide__series_at(index, ref) = (struct tide__series){position, key};
-    index->series_bytes +=
-        tide__vec_growth(index->series_end, ref, TIDE__SERIES_SHIFT, sizeof(struct tide__series));
-    index->series_end = ref + 1;
     tide__table_insert(&index->series_table, fingerprint, ref);
     index->ref_count = ref + 1;
     index->series_count++;
@@ -378,9 +387,12 @@ bool tide_index_contains(const struct tide_index *index, uint32_t ref)
  * reference as described in index.h. */
 static bool series_known(const struct tide_index *index, uint32_t ref)
 {
+    if (ref < index->first_added)
+        return tide__series_at(index, ref) != NULL;
     /* Reads the record instead of comparing with ref_count, which the writer may be changing. */
     return ref < TIDE_INDEX_REF_MAX &&
-           tide__vec_has(&index->series, ref, TIDE__SERIES_SHIFT, sizeof(struct tide__series)) &&
+           tide__vec_has(&index->added, ref - index->first_added, TIDE__SERIES_SHIFT,
+                         sizeof(struct tide__series)) &&
            tide__series_at(index, ref)->labels != 0;
 }
 

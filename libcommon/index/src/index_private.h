@@ -5,6 +5,7 @@
 #include "symbols_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/sparse_array.h"
 
 #include <stdatomic.h>
 
@@ -21,12 +22,15 @@ struct tide__series {
 struct tide_index {
     atomic_uint refcount;
     struct tide__symbols symbols;
-    struct tide__vec series; /* struct tide__series, indexed by reference. */
+    /* Both arrays have a struct tide__series for each reference, and their items never move once
+     * the index has readers. The first has the series that the index was restored with. They may
+     * be far apart, and the array does not change afterwards. The second has all that were added
+     * since, whose references are consecutive from first_added on. */
+    struct tide_sparse_array restored;
+    struct tide__vec added;
     struct tide__vec labels; /* Label lists. Position 0 is not used. */
     uint64_t labels_used;
-    /* Memory of `series` in use. References without a series cost nothing. */
-    uint64_t series_bytes;
-    uint32_t series_end; /* The reference after the last one that has a record. */
+    uint32_t first_added;
     uint32_t ref_count;
     uint32_t series_count;
     uint32_t last_shape; /* Shape of the series added last, or TIDE_INDEX_NONE. */
@@ -37,9 +41,21 @@ struct tide_index {
     uint32_t removed_count;        /* Removed series that still take memory. */
 };
 
+/* Returns the entry of an assigned reference, or NULL if its series was removed before the index
+ * was restored. */
 static inline struct tide__series *tide__series_at(const struct tide_index *index, uint32_t ref)
 {
-    return tide__vec_at(&index->series, ref, TIDE__SERIES_SHIFT, sizeof(struct tide__series));
+    if (ref < index->first_added)
+        return tide_sparse_find(&index->restored, ref, sizeof(struct tide__series));
+    return tide__vec_at(&index->added, ref - index->first_added, TIDE__SERIES_SHIFT,
+                        sizeof(struct tide__series));
+}
+
+/* Returns whether a bitmap with a bit for each reference is no larger than a list of all series.
+ * After much churn it is not. */
+static inline bool tide__refs_are_dense(const struct tide_index *index)
+{
+    return index->ref_count / 32 <= index->series_count;
 }
 
 /* Mixes the order key, because all series of a shard share its leading bits. The odd multiplier is
@@ -73,8 +89,9 @@ static inline struct tide__label_list tide__label_list(const struct tide_index *
     return list;
 }
 
-/* Adds a new series with a reference of at least ref_count, and one value id for each name of the
- * shape. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY, and nothing is added. */
+/* Adds a new series with one value id for each name of the shape. Its reference is ref_count; a
+ * restore may skip references below first_added. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY, and
+ * nothing is added. */
 TIDE_CHECK_RESULT enum tide_err tide__series_append(struct tide_index *index, uint32_t ref,
                                                     uint32_t key, uint32_t shape,
                                                     const uint32_t *values);

@@ -2,9 +2,13 @@
 #include "series_ref_set_private.h"
 
 #include <roaring/roaring.h>
+#include <stdlib.h>
 
 /* Packing is not worth it for fewer bytes of removed series. */
 #define SPARSE_BYTES_MIN ((uint64_t)64 << 10)
+/* An index is sparse if it has more than one removed series for so many others. Then a compaction
+ * copies at most this many series for each removal. */
+#define SPARSE_RATIO 4u
 /* Values that are searched together. */
 #define TOGETHER 16u
 
@@ -113,8 +117,9 @@ bool tide_index_has_unknown(const struct tide_index *index, struct tide_slice na
 struct search {
     const struct tide_index *index;
     const struct tide_index_refs *refs; /* The selected series; NULL: all. */
-    /* One bit for each reference, unless all are selected. Only the first `marked` of refs have
-     * theirs: most searches end before they come to the others. */
+    /* One bit for each reference; NULL if all are selected, or if few references have a series.
+     * Only the first `marked` of refs have theirs: most searches end before they come to the
+     * others. */
     uint8_t *selected;
     size_t marked;
     uint32_t name_id;
@@ -130,15 +135,16 @@ static enum tide_err search_init(struct search *s, const struct tide_index *inde
                                  const struct tide_index_filter *wanted)
 {
     const struct tide__name *name = tide__name_at(&index->symbols, name_id);
+    const bool has_bits = refs != NULL && tide__refs_are_dense(index);
 
     *s = (struct search){.index = index,
                          .refs = refs,
-                         .selected = refs == NULL ? NULL : bits_new(index->ref_count),
+                         .selected = has_bits ? bits_new(index->ref_count) : NULL,
                          .name_id = name_id,
                          .name = name,
                          .seen = bits_new(name->value_count),
                          .wanted = wanted};
-    return (refs != NULL && s->selected == NULL) || s->seen == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    return (has_bits && s->selected == NULL) || s->seen == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 static void search_deinit(struct search *s)
@@ -180,6 +186,9 @@ static bool is_selected(struct search *s, uint32_t ref)
 {
     if (s->refs == NULL)
         return true;
+    if (s->selected == NULL)
+        return s->refs->count > 0 &&
+               bsearch(&ref, s->refs->refs, s->refs->count, sizeof(ref), tide__id_cmp) != NULL;
     while (s->marked < s->refs->count && s->refs->refs[s->marked] <= ref)
         (void)bit_take(s->selected, s->refs->refs[s->marked++]);
     return bit_has(s->selected, ref);
@@ -373,7 +382,9 @@ void tide_index_each_pair(const struct tide_index *index, struct tide_slice name
 
 static uint64_t label_bytes(const struct tide_index *index)
 {
-    return index->series_bytes +
+    return index->restored.bytes +
+           tide__vec_bytes(&index->added, index->ref_count - index->first_added, TIDE__SERIES_SHIFT,
+                           sizeof(struct tide__series)) +
            tide__vec_bytes(&index->labels, index->labels_used, TIDE__LABELS_SHIFT, 1);
 }
 
@@ -394,7 +405,8 @@ static uint64_t dead_bytes(const struct tide_index *index)
 
 bool tide_index_is_sparse(const struct tide_index *index)
 {
-    return index->removed_count > index->series_count && dead_bytes(index) >= SPARSE_BYTES_MIN;
+    return index->removed_count > index->series_count / SPARSE_RATIO &&
+           dead_bytes(index) >= SPARSE_BYTES_MIN;
 }
 
 bool tide_index_is_compact(const struct tide_index *index)

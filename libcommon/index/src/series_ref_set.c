@@ -112,7 +112,7 @@ int tide__id_cmp(const void *a_id, const void *b_id)
     return a < b ? -1 : a > b;
 }
 
-/* Sorts distinct references. Many are sorted with a bitmap of all references. */
+/* Sorts distinct references. Many are sorted with a bitmap of all references, if that is small. */
 static enum tide_err refs_order(struct tide__set *set, uint32_t *refs, size_t count)
 {
     size_t words = set->index->ref_count / 64 + 1;
@@ -125,7 +125,7 @@ static enum tide_err refs_order(struct tide__set *set, uint32_t *refs, size_t co
         next++;
     if (next >= count)
         return TIDE_OK;
-    if (count <= FEW_REFS) {
+    if (count <= FEW_REFS || !tide__refs_are_dense(set->index)) {
         qsort(refs, count, sizeof(*refs), tide__id_cmp);
         return TIDE_OK;
     }

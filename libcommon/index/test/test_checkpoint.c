@@ -167,6 +167,62 @@ static void test_checkpoint__shows_the_moment_it_was_frozen(void **state)
     tide_arena_free(arena);
 }
 
+static bool count_value(void *count, struct tide_slice text)
+{
+    (void)text;
+    ++*(size_t *)count;
+    return true;
+}
+
+/* Few references have a series, so selections and listings must do without a bit for each. */
+static void test_compact__of_scattered_series_is_small_and_complete(void **state)
+{
+    const uint32_t kept = 2200, step = 40;
+    struct tide_arena *arena = tide_arena_new(0);
+    const struct tide_matcher low = support_matcher(arena, "b", TIDE_MATCH_EQ, "0");
+    const struct tide_matcher any = support_matcher(arena, "a", TIDE_MATCH_RE, "x.*");
+    size_t values = 0;
+    const struct tide_index_filter filter = {
+        .give = count_value, .note = count_value, .context = &values};
+    struct tide_index *index, *compact;
+    struct tide_index_stats stats;
+    struct tide_index_refs refs;
+    bool complete = false;
+
+    (void)state;
+    assert_int_equal(tide_index_new(&index), TIDE_OK);
+    for (uint32_t ref = 0; ref < kept * step; ref++) {
+        const uint32_t i = ref / step;
+
+        support_add(index, arena,
+                    ref % step == 0 ? tide_arena_printf(arena, "a=x%u,b=%u", i % 1100, i / 1100)
+                                    : "c=1");
+        if (ref % step != 0)
+            tide_index_remove(index, &ref, 1);
+    }
+    assert_int_equal(tide_index_compact(index, &compact), TIDE_OK);
+    tide_index_stats(compact, &stats);
+    assert_in_range(stats.bytes_labels, 1, kept * 24);
+    assert_int_equal(tide_index_select(compact, &any, 1, NULL, NULL, &refs), TIDE_OK);
+    assert_int_equal(refs.count, kept);
+    for (uint32_t i = 0; i < kept; i++)
+        assert_int_equal(refs.refs[i], i * step);
+    tide_index_refs_deinit(&refs);
+    assert_int_equal(tide_index_select(compact, &low, 1, NULL, NULL, &refs), TIDE_OK);
+    assert_int_equal(
+        tide_index_list_filtered(compact, &refs, TIDE_SLICE("b"), &filter, SIZE_MAX, &complete),
+        TIDE_OK);
+    assert_true(complete);
+    assert_int_equal(values, 1);
+    tide_index_refs_deinit(&refs);
+    assert_int_equal(tide_index_label(compact, 1, TIDE_SLICE("c")).len, 0);
+    assert_int_equal(support_add(compact, arena, "c=1"), kept * step);
+    assert_int_equal(tide_index_label(compact, kept * step, TIDE_SLICE("c")).len, 1);
+    tide_index_unref(compact);
+    tide_index_unref(index);
+    tide_arena_free(arena);
+}
+
 static void test_checkpoint__comes_in_parts(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -252,6 +308,7 @@ int main(void)
         cmocka_unit_test(test_checkpoint__refuses_every_cut_and_every_changed_byte),
         cmocka_unit_test(test_checkpoint__refuses_more_references_than_the_caller_is_ready_for),
         cmocka_unit_test(test_checkpoint__shows_the_moment_it_was_frozen),
+        cmocka_unit_test(test_compact__of_scattered_series_is_small_and_complete),
         cmocka_unit_test(test_checkpoint__comes_in_parts),
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
     };

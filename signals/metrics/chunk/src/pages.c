@@ -23,10 +23,6 @@ static enum tide_err grow_first(struct tide_pages *array, size_t item_bytes)
 
     if (capacity > TIDE_PAGE_ITEMS)
         capacity = TIDE_PAGE_ITEMS;
-    if (array->pages[0] == NULL) { /* tide_pages_extend() added it. */
-        array->first_capacity = capacity;
-        return tide_pages_fill(array, 0, item_bytes);
-    }
     page = tide_mem_realloc(array->pages[0], capacity * item_bytes);
     if (page == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -56,45 +52,10 @@ enum tide_err tide_pages_add(struct tide_pages *array, size_t item_bytes)
             array->first_capacity = capacity;
     } else if (array->count == array->first_capacity && array->page_count == 1) {
         err = grow_first(array, item_bytes);
-    } else {
-        /* The page was dropped, or added by tide_pages_extend(). */
-        err = tide_pages_fill(array, array->count, item_bytes);
     }
     if (err == TIDE_OK)
         array->count++;
     return err;
-}
-
-enum tide_err tide_pages_extend(struct tide_pages *array, uint32_t count)
-{
-    TIDE_ASSERT(array->count == 0);
-    while (array->page_count < ((size_t)count + TIDE_PAGE_ITEMS - 1) / TIDE_PAGE_ITEMS) {
-        enum tide_err err = add_page(array, NULL);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    array->first_capacity = count < TIDE_PAGE_ITEMS ? count : TIDE_PAGE_ITEMS;
-    array->count = count;
-    return TIDE_OK;
-}
-
-enum tide_err tide_pages_fill(struct tide_pages *array, uint32_t index, size_t item_bytes)
-{
-    uint8_t **page = &array->pages[index / TIDE_PAGE_ITEMS];
-
-    if (*page == NULL)
-        *page = tide_mem_array(index < TIDE_PAGE_ITEMS ? array->first_capacity : TIDE_PAGE_ITEMS,
-                               item_bytes);
-    return *page == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
-void tide_pages_drop(struct tide_pages *array, size_t page)
-{
-    tide_mem_free(array->pages[page]);
-    array->pages[page] = NULL;
-    if (page == 0)
-        array->first_capacity = TIDE_PAGE_ITEMS;
 }
 
 enum tide_err tide_pages_copy(const struct tide_pages *array, size_t item_bytes,
@@ -103,17 +64,15 @@ enum tide_err tide_pages_copy(const struct tide_pages *array, size_t item_bytes,
     TIDE_ASSERT(out->page_count == 0);
     for (size_t i = 0; i < array->page_count; i++) {
         size_t count = array->count - i * TIDE_PAGE_ITEMS;
-        uint8_t *page = NULL;
+        uint8_t *page;
         enum tide_err err;
 
         if (count > TIDE_PAGE_ITEMS)
             count = TIDE_PAGE_ITEMS;
-        if (array->pages[i] != NULL) {
-            page = tide_mem_alloc(count * item_bytes);
-            if (page == NULL)
-                return TIDE_ERR_NO_MEMORY;
-            memcpy(page, array->pages[i], count * item_bytes);
-        }
+        page = tide_mem_alloc(count * item_bytes);
+        if (page == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        memcpy(page, array->pages[i], count * item_bytes);
         err = add_page(out, page);
         if (err != TIDE_OK) {
             tide_mem_free(page);
@@ -130,8 +89,7 @@ size_t tide_pages_bytes(const struct tide_pages *array, size_t item_bytes)
     size_t bytes = array->page_capacity * sizeof(*array->pages);
 
     for (size_t i = 0; i < array->page_count; i++)
-        if (array->pages[i] != NULL)
-            bytes += (i == 0 ? array->first_capacity : TIDE_PAGE_ITEMS) * item_bytes;
+        bytes += (i == 0 ? array->first_capacity : TIDE_PAGE_ITEMS) * item_bytes;
     return bytes;
 }
 

@@ -19,6 +19,7 @@ enum tide_err tide_segments_take(struct tide_segments *pool, uint32_t *id)
         segment = tide_segment_at(pool, *id);
     }
     segment->next = 0;
+    pool->used++;
     return TIDE_OK;
 }
 
@@ -29,8 +30,11 @@ void tide_segments_give(struct tide_segments *pool, uint32_t first)
     if (first == 0)
         return;
     last = tide_segment_at(pool, first);
-    while (last->next != 0)
+    pool->used--;
+    while (last->next != 0) {
         last = tide_segment_at(pool, last->next);
+        pool->used--;
+    }
     last->next = pool->free;
     pool->free = first;
 }
@@ -38,6 +42,7 @@ void tide_segments_give(struct tide_segments *pool, uint32_t first)
 enum tide_err tide_segments_copy(const struct tide_segments *pool, struct tide_segments *out)
 {
     out->free = pool->free;
+    out->used = pool->used;
     return tide_pages_copy(&pool->pages, sizeof(struct tide_segment), &out->pages);
 }
 
@@ -50,4 +55,5 @@ void tide_segments_deinit(struct tide_segments *pool)
 {
     tide_pages_deinit(&pool->pages);
     pool->free = 0;
+    pool->used = 0;
 }

@@ -7,6 +7,9 @@
 
 /* Copying is not worth it for fewer bytes of removed chunks. */
 #define REPACK_BYTES_MIN ((uint64_t)256 << 10)
+/* Sealed chunks are copied if one in so many of their bytes is removed. A split removes about half,
+ * so this is safely less. */
+#define CHUNKS_REMOVED_RATIO 3u
 
 /* ---- Extent of a series ---- */
 
@@ -256,17 +259,16 @@ static enum tide_err pack_end(struct tide_head *head, struct packing *packing)
 static enum tide_err repack_chunks(struct tide_head *head)
 {
     struct packing packing = {.chain = {0}};
+    const struct tide__record *r;
     enum tide_err err = TIDE_OK;
 
     if (head->slab_pool.removed < REPACK_BYTES_MIN ||
-        head->slab_pool.removed < head->slab_pool.bytes / 2)
+        head->slab_pool.removed < head->slab_pool.bytes / CHUNKS_REMOVED_RATIO)
         return TIDE_OK;
-    for (uint32_t ref = 0; err == TIDE_OK && ref < head->records.count; ref++) {
-        const struct tide__record *r = tide__record(&head->records, ref);
-
-        if (r != NULL && r->sealed != 0)
+    for (uint32_t ref = 0; err == TIDE_OK && (r = tide__record_next(&head->records, &ref)) != NULL;
+         ref++)
+        if (r->sealed != 0)
             err = pack_series(head, &packing, ref, r->sealed);
-    }
     if (err == TIDE_OK) {
         tide_head_verify(head); /* The copies get new checksums. */
         err = pack_end(head, &packing);
@@ -280,34 +282,33 @@ static enum tide_err repack_chunks(struct tide_head *head)
 
 /* ---- Open chunks ---- */
 
-/* An open chunk rarely has more segments than this. */
-#define SEGMENTS_USUAL 8u
+/* Open chunks are copied if there is more than one free byte for so many bytes of records and open
+ * chunks. Less than that is the usual rise and fall while chunks are filled and sealed. */
+#define OPEN_FREE_RATIO 4u
 
-/* The memory of all open chunks, and how much of it they use. */
+/* The memory of all open chunks, and how much of it has been filled with copies. */
 struct open_chunks {
     struct tide_segments segments;
     struct tide_pages clocks;
     uint32_t segment_count, clock_count;
 };
 
-static void count_open(const struct tide_head *head, struct open_chunks *out)
+static bool open_is_sparse(const struct tide_head *head)
 {
-    for (uint32_t ref = 0; ref < head->records.count; ref++) {
-        const struct tide__record *r = tide__record(&head->records, ref);
+    const uint64_t used = (uint64_t)head->segments.used * sizeof(struct tide_segment) +
+                          (uint64_t)head->clocks_used * sizeof(struct tide__clock);
+    const uint64_t all = (uint64_t)head->segments.pages.count * sizeof(struct tide_segment) +
+                         (uint64_t)head->clocks.count * sizeof(struct tide__clock);
 
-        if (r == NULL)
-            continue;
-        out->clock_count += (r->open.owner & TIDE__TIMED) != 0;
-        out->segment_count += r->open.segment_count;
-    }
+    return all - used > (used + head->records.bytes) / OPEN_FREE_RATIO;
 }
 
 static enum tide_err pages_new(uint32_t count, size_t item_bytes, struct tide_pages *out)
 {
-    enum tide_err err = tide_pages_extend(out, count);
+    enum tide_err err = TIDE_OK;
 
-    for (uint32_t i = 0; err == TIDE_OK && i < count; i += TIDE_PAGE_ITEMS)
-        err = tide_pages_fill(out, i, item_bytes);
+    while (err == TIDE_OK && out->count < count)
+        err = tide_pages_add(out, item_bytes);
     return err;
 }
 
@@ -330,35 +331,29 @@ static void move_open(const struct tide_head *head, struct tide__record *r, stru
     }
 }
 
-/* Frees memory of open chunks if most series have gone. Readers wait for the copy of the others. */
+/* Frees memory of open chunks if many series have gone. Readers wait for the copy of the others. */
 static enum tide_err repack_open(struct tide_head *head)
 {
-    const uint64_t live = tide__index_series(head);
     struct open_chunks old = {.segments = head->segments, .clocks = head->clocks}, packed = {0};
+    struct tide__record *r;
     enum tide_err err;
 
-    if (old.segments.pages.count <= live * SEGMENTS_USUAL && old.clocks.count <= live * 2)
+    if (!open_is_sparse(head))
         return TIDE_OK;
-    count_open(head, &packed);
-    if (old.segments.pages.count <= (uint64_t)packed.segment_count * 2 &&
-        old.clocks.count <= (uint64_t)packed.clock_count * 2)
-        return TIDE_OK;
-    err = pages_new(packed.segment_count, sizeof(struct tide_segment), &packed.segments.pages);
+    err = pages_new(head->segments.used, sizeof(struct tide_segment), &packed.segments.pages);
     if (err == TIDE_OK)
-        err = pages_new(packed.clock_count, sizeof(struct tide__clock), &packed.clocks);
+        err = pages_new(head->clocks_used, sizeof(struct tide__clock), &packed.clocks);
     if (err != TIDE_OK) {
         tide_segments_deinit(&packed.segments);
         tide_pages_deinit(&packed.clocks);
         return err;
     }
-    packed.segment_count = packed.clock_count = 0;
     tide__head_lock_write(head);
-    for (uint32_t ref = 0; ref < head->records.count; ref++) {
-        struct tide__record *r = tide__record(&head->records, ref);
-
-        if (r != NULL)
-            move_open(head, r, &packed);
-    }
+    for (uint32_t ref = 0; (r = tide__record_next(&head->records, &ref)) != NULL; ref++)
+        move_open(head, r, &packed);
+    TIDE_ASSERT(packed.segment_count == head->segments.used);
+    TIDE_ASSERT(packed.clock_count == head->clocks_used);
+    packed.segments.used = packed.segment_count;
     head->segments = packed.segments;
     head->clocks = packed.clocks;
     head->clock_free = 0;

@@ -114,8 +114,7 @@ void tide_head_free(struct tide_head *head)
     tide__columns_deinit(&head->columns);
     tide_segments_deinit(&head->segments);
     tide_pages_deinit(&head->clocks);
-    tide_pages_deinit(&head->records);
-    tide_mem_free(head->live);
+    tide_sparse_deinit(&head->records);
     tide_changes_deinit(&head->changes);
     tide_index_unref(atomic_load(&head->index));
     tide_mem_free(head->hibernation.bytes);
@@ -188,56 +187,62 @@ void tide__head_free_slab_pool(struct tide_head *head, struct tide__slab_pool *s
 
 /* ---- Records and clocks ---- */
 
+struct tide__record *tide__record_next(const struct tide_sparse_array *records, uint32_t *ref)
+{
+    struct tide__record *r;
+
+    while ((r = tide_sparse_next(records, ref, sizeof(*r))) != NULL &&
+           (r->open.owner & TIDE__LIVE) == 0)
+        ++*ref;
+    return r;
+}
+
 enum tide_err tide__head_record_add(struct tide_head *head, uint32_t ref)
 {
     struct tide__record *r;
-    enum tide_err err = tide_mem_grow((void **)&head->live, &head->live_capacity,
-                                      ref / TIDE_PAGE_ITEMS + 1, sizeof(*head->live));
+    void *item;
+    const enum tide_err err = tide_sparse_add(&head->records, ref, sizeof(*r), &item);
 
-    TIDE_ASSERT(ref == head->records.count);
-    if (err == TIDE_OK)
-        err = tide_pages_add(&head->records, sizeof(struct tide__record));
     if (err != TIDE_OK)
         return err;
-    r = tide__record(&head->records, ref);
-    *r = (struct tide__record){.open.owner = TIDE__LIVE};
-    if (ref % TIDE_PAGE_ITEMS == 0)
-        head->live[ref / TIDE_PAGE_ITEMS] = 0;
-    head->live[ref / TIDE_PAGE_ITEMS]++;
+    r = item;
+    TIDE_ASSERT(r->open.owner == 0);
+    r->open.owner = TIDE__LIVE;
     return TIDE_OK;
 }
 
 void tide__head_record_remove(struct tide_head *head, uint32_t ref)
 {
-    uint32_t page = ref / TIDE_PAGE_ITEMS;
-    struct tide__record *r = tide__record(&head->records, ref);
+    const struct tide__record *r = tide__record(&head->records, ref);
 
     TIDE_ASSERT(r != NULL);
     TIDE_ASSERT(r->count == 0);
-    TIDE_ASSERT(head->live[page] > 0);
     if (r->open.owner & TIDE__STARTS)
         tide__starts_remove(&head->starts, ref);
-    *r = (struct tide__record){0};
-    /* References are never reused. So a page without live records can be freed once it is full. */
-    if (--head->live[page] == 0 && (page + 1) * TIDE_PAGE_ITEMS <= head->records.count)
-        tide_pages_drop(&head->records, page);
+    tide_sparse_remove(&head->records, ref, sizeof(*r));
 }
 
 enum tide_err tide__clock_take(struct tide_head *head, uint32_t *id)
 {
+    enum tide_err err = TIDE_OK;
+
     if (head->clock_free != 0) {
         *id = head->clock_free - 1;
         head->clock_free = tide__clock(&head->clocks, *id)->first;
-        return TIDE_OK;
+    } else {
+        *id = head->clocks.count;
+        err = tide_pages_add(&head->clocks, sizeof(struct tide__clock));
     }
-    *id = head->clocks.count;
-    return tide_pages_add(&head->clocks, sizeof(struct tide__clock));
+    if (err == TIDE_OK)
+        head->clocks_used++;
+    return err;
 }
 
 static void clock_give(struct tide_head *head, uint32_t id)
 {
     *tide__clock(&head->clocks, id) = (struct tide__clock){.first = head->clock_free};
     head->clock_free = id + 1;
+    head->clocks_used--;
 }
 
 void tide__open_drop(struct tide_head *head, struct tide__record *r)
@@ -390,8 +395,7 @@ static struct tide_head_stats own_stats_locked(const struct tide_head *head)
         .chunks = head->slab_pool.chunks + head->ooo.chunks + head->histograms.chunks,
         .min_ms = head->min_ms,
         .max_ms = head->max_ms,
-        .bytes_records = tide_pages_bytes(&head->records, sizeof(struct tide__record)) +
-                         sizeof(*head) + head->live_capacity * sizeof(*head->live),
+        .bytes_records = head->records.bytes + sizeof(*head),
         .bytes_open = tide_segments_bytes(&head->segments) +
                       tide_pages_bytes(&head->clocks, sizeof(struct tide__clock)),
         .bytes_sealed = head->slab_pool.bytes - head->slab_pool.mapped +
@@ -401,9 +405,10 @@ static struct tide_head_stats own_stats_locked(const struct tide_head *head)
         .bytes_columns = head->columns.bytes +
                          head->columns.capacity * sizeof(struct tide__column *) +
                          head->columns.slot_count * sizeof(*head->columns.slots),
-        .bytes_out_of_order = head->ooo.bytes - head->ooo.mapped,
-        .bytes_histograms = head->histograms.bytes - head->histograms.mapped,
-        .bytes_starts = head->starts.bytes,
+        .bytes_out_of_order = head->ooo.groups.bytes + head->ooo.bytes - head->ooo.mapped,
+        .bytes_histograms =
+            head->histograms.entries.bytes + head->histograms.bytes - head->histograms.mapped,
+        .bytes_starts = head->starts.entries.bytes + head->starts.bytes,
         .bytes_mapped = mapped_bytes_locked(head),
     };
 }

@@ -12,6 +12,7 @@
 #include "timestamp_columns_private.h"
 #include "write_queue_private.h"
 
+#include "tide/base/sparse_array.h"
 #include "tide/index/index.h"
 #include "tide/signal/changes.h"
 
@@ -75,12 +76,11 @@ struct tide_head {
     /* NULL while the index hibernates. Use tide__head_index() or tide__index_hold(). */
     _Atomic(struct tide_index *) index;
     struct tide__hibernation hibernation;
-    struct tide_pages records; /* struct tide__record, indexed by reference. */
-    uint32_t *live;            /* Number of live series in each page of records. */
-    size_t live_capacity;
+    struct tide_sparse_array records; /* struct tide__record, indexed by reference. */
     struct tide_segments segments;
     struct tide_pages clocks; /* struct tide__clock. */
     uint32_t clock_free;      /* Id of the first free clock, plus 1, or 0. */
+    uint32_t clocks_used;
     struct tide__slab_pool slab_pool;
     struct tide__columns columns;
     uint32_t epoch; /* Changes whenever columns are removed or floor_ms changes. */
@@ -152,14 +152,16 @@ static inline bool tide__head_has_flushed(const struct tide_head *head, uint64_t
  * lock. */
 void tide__head_track_sample(struct tide_head *head, int64_t ts_ms);
 
-/* Returns the record of a series, or NULL if the reference was never assigned or its page has been
- * freed. */
-static inline struct tide__record *tide__record(const struct tide_pages *records, uint32_t ref)
+/* Returns the record of a series. For a reference without a series it returns NULL or a zeroed
+ * record. Records move when a series is added or removed. */
+static inline struct tide__record *tide__record(const struct tide_sparse_array *records,
+                                                uint32_t ref)
 {
-    if (ref >= records->count || records->pages[ref / TIDE_PAGE_ITEMS] == NULL)
-        return NULL;
-    return tide_pages_at(records, ref, sizeof(struct tide__record));
+    return tide_sparse_find(records, ref, sizeof(struct tide__record));
 }
+/* Returns the record of the first series from *ref on, and sets *ref to its reference. Returns NULL
+ * if there is none. */
+struct tide__record *tide__record_next(const struct tide_sparse_array *records, uint32_t *ref);
 
 static inline struct tide__clock *tide__clock(const struct tide_pages *clocks, uint32_t id)
 {

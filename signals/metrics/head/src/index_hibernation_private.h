@@ -12,8 +12,8 @@
 /* A larger index does not hibernate. Making one with this many series takes 50 us. */
 #define TIDE__HIBERNATION_SERIES_MAX 64u
 #define TIDE__HIBERNATION_BYTES_MAX ((uint64_t)64 << 10)
-/* Writing an index looks at each reference that was ever assigned. With this many it takes 130 us,
- * with a million 40 ms. */
+/* An index is made for each read while it hibernates, and the time for that grows with the
+ * references that were ever assigned. */
 #define TIDE__HIBERNATION_REFS_MAX 16384u
 
 /* An index, as tide_index_write() writes it. */

@@ -6,39 +6,38 @@
 
 #include <string.h>
 
-enum tide_err tide__pages_grow(void **pages, size_t *count, uint64_t *bytes, size_t page)
+const struct tide__starts *tide__starts_next(const struct tide__starts_table *table, uint32_t *ref)
 {
-    const size_t old = *count;
-    enum tide_err err = tide_mem_grow(pages, count, page + 1, sizeof(void *));
+    const struct tide__starts *starts;
 
-    if (err != TIDE_OK)
-        return err;
-    memset((char *)*pages + old * sizeof(void *), 0, (*count - old) * sizeof(void *));
-    *bytes += (*count - old) * sizeof(void *);
-    return TIDE_OK;
+    while ((starts = tide_sparse_next(&table->entries, ref, sizeof(*starts))) != NULL &&
+           starts->count == 0)
+        ++*ref;
+    return starts;
+}
+
+/* Returns the entry of a series that has start timestamps. */
+static struct tide__starts *entry_of(struct tide__starts_table *table, uint32_t ref)
+{
+    struct tide__starts *starts = tide_sparse_find(&table->entries, ref, sizeof(*starts));
+
+    TIDE_ASSERT(starts != NULL);
+    TIDE_ASSERT(starts->count > 0);
+    return starts;
 }
 
 /* Gets the entry of a series, with room for two more changes. */
 static enum tide_err get(struct tide__starts_table *table, uint32_t ref, struct tide__starts **out)
 {
-    size_t number = ref / TIDE__STARTS_PAGE, capacity;
     struct tide__starts *starts;
     struct tide__start *changes;
+    size_t capacity;
+    void *item;
+    const enum tide_err err = tide_sparse_add(&table->entries, ref, sizeof(*starts), &item);
 
-    if (number >= table->page_count) {
-        enum tide_err err =
-            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, number);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    if (table->pages[number] == NULL) {
-        table->pages[number] = tide_mem_new(sizeof(struct tide__starts_page));
-        if (table->pages[number] == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        table->bytes += sizeof(struct tide__starts_page);
-    }
-    *out = starts = &table->pages[number]->items[ref % TIDE__STARTS_PAGE];
+    if (err != TIDE_OK)
+        return err;
+    *out = starts = item;
     if (starts->count + 2 <= starts->capacity)
         return TIDE_OK;
     /* Most series never have more than two. */
@@ -56,29 +55,18 @@ static enum tide_err get(struct tide__starts_table *table, uint32_t ref, struct 
 static void set_count(struct tide__starts_table *table, uint32_t ref, struct tide__starts *starts,
                       size_t count)
 {
-    struct tide__starts_page **page = &table->pages[ref / TIDE__STARTS_PAGE];
-
-    if (starts->count == 0 && count > 0) {
+    if (starts->count == 0 && count > 0)
         table->series++;
-        (*page)->used++;
-    }
     table->changes += count - starts->count;
     if (count > 0) {
         starts->count = count;
         return;
     }
-    if (starts->count > 0) {
+    if (starts->count > 0)
         table->series--;
-        (*page)->used--;
-    }
     table->bytes -= starts->capacity * sizeof(*starts->changes);
     tide_mem_free(starts->changes);
-    *starts = (struct tide__starts){0};
-    if ((*page)->used == 0) {
-        tide_mem_free(*page);
-        *page = NULL;
-        table->bytes -= sizeof(struct tide__starts_page);
-    }
+    tide_sparse_remove(&table->entries, ref, sizeof(*starts));
 }
 
 /* Returns the index of the first change after ts_ms. */
@@ -162,21 +150,14 @@ enum tide_err tide__starts_add(struct tide__starts_table *table, uint32_t ref,
 
 void tide__starts_remove(struct tide__starts_table *table, uint32_t ref)
 {
-    const struct tide__starts *found = tide__starts_find(table, ref);
-
-    TIDE_ASSERT(found != NULL);
-    set_count(table, ref, &table->pages[ref / TIDE__STARTS_PAGE]->items[ref % TIDE__STARTS_PAGE],
-              0);
+    set_count(table, ref, entry_of(table, ref), 0);
 }
 
 bool tide__starts_cut(struct tide__starts_table *table, uint32_t ref, int64_t cut_ms)
 {
-    const struct tide__starts *found = tide__starts_find(table, ref);
-    struct tide__starts *starts;
+    struct tide__starts *starts = entry_of(table, ref);
     size_t gone, count;
 
-    TIDE_ASSERT(found != NULL);
-    starts = &table->pages[ref / TIDE__STARTS_PAGE]->items[ref % TIDE__STARTS_PAGE];
     gone = after(starts, cut_ms);
     if (gone > 0 && starts->changes[gone - 1].start_ms != 0)
         gone--; /* This change still applies at the cut. */
@@ -206,11 +187,12 @@ bool tide__starts_fill(const struct tide__starts *starts, const int64_t *times_m
 
 void tide__starts_deinit(struct tide__starts_table *table)
 {
-    for (size_t i = 0; i < table->page_count; i++) {
-        for (size_t k = 0; table->pages[i] != NULL && k < TIDE__STARTS_PAGE; k++)
-            tide_mem_free(table->pages[i]->items[k].changes);
-        tide_mem_free(table->pages[i]);
-    }
-    tide_mem_free(table->pages);
+    const struct tide__starts *starts;
+
+    /* After a failure, an entry without changes may have memory for them. */
+    for (uint32_t ref = 0;
+         (starts = tide_sparse_next(&table->entries, &ref, sizeof(*starts))) != NULL; ref++)
+        tide_mem_free(starts->changes);
+    tide_sparse_deinit(&table->entries);
     *table = (struct tide__starts_table){0};
 }

@@ -4,13 +4,11 @@
 #ifndef TIDE_HEAD_START_TIMESTAMPS_PRIVATE_H
 #define TIDE_HEAD_START_TIMESTAMPS_PRIVATE_H
 
-#include "tide/base/err.h"
+#include "tide/base/sparse_array.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-
-#define TIDE__STARTS_PAGE 64u
 
 /* Samples from from_ms up to the next change have been counted since start_ms. 0 means unknown. */
 struct tide__start {
@@ -26,32 +24,24 @@ struct tide__starts {
     size_t capacity;
 };
 
-struct tide__starts_page {
-    uint32_t used;
-    struct tide__starts items[TIDE__STARTS_PAGE];
-};
-
-/* Indexed by reference, in pages. A zeroed table is empty. */
+/* A zeroed table is empty. */
 struct tide__starts_table {
-    struct tide__starts_page **pages;
-    size_t page_count;
+    struct tide_sparse_array entries; /* struct tide__starts, indexed by reference. */
     uint64_t series;
     uint64_t changes; /* Number of changes of all series. */
-    uint64_t bytes;
+    uint64_t bytes;   /* Memory of the changes. */
 };
 
 /* Returns the entry of a series, or NULL if it has no start timestamps. */
 static inline const struct tide__starts *tide__starts_find(const struct tide__starts_table *table,
                                                            uint32_t ref)
 {
-    size_t page = ref / TIDE__STARTS_PAGE;
-    const struct tide__starts *starts;
+    const struct tide__starts *starts = tide_sparse_find(&table->entries, ref, sizeof(*starts));
 
-    if (page >= table->page_count || table->pages[page] == NULL)
-        return NULL;
-    starts = &table->pages[page]->items[ref % TIDE__STARTS_PAGE];
-    return starts->count == 0 ? NULL : starts;
+    return starts == NULL || starts->count == 0 ? NULL : starts;
 }
+/* Returns the first entry from *ref on, and sets *ref to its series. NULL: there is none. */
+const struct tide__starts *tide__starts_next(const struct tide__starts_table *table, uint32_t *ref);
 
 /* Sets the start timestamp of the sample at ts_ms, without changing that of others. newest: the
  * series has no later sample. *any is set to whether the series has any start timestamps now.
@@ -70,10 +60,5 @@ bool tide__starts_cut(struct tide__starts_table *table, uint32_t ref, int64_t cu
 bool tide__starts_fill(const struct tide__starts *starts, const int64_t *times_ms, size_t count,
                        int64_t *out);
 void tide__starts_deinit(struct tide__starts_table *table);
-
-/* Makes room for a page in a table of pointers to pages, which are NULL at first. Adds what the
- * table grows by to *bytes. */
-TIDE_CHECK_RESULT enum tide_err tide__pages_grow(void **pages, size_t *count, uint64_t *bytes,
-                                                 size_t page);
 
 #endif

@@ -62,17 +62,15 @@ static bool stays(const struct tide_head *head, const struct tide__record *r, in
 static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms,
                                 const struct keeping *keeping)
 {
+    const struct tide__record *r;
     struct tide_index *empty;
     enum tide_err err;
 
     if (tide__index_series(head) == 0)
         return TIDE_OK;
-    for (uint32_t ref = 0; ref < head->records.count; ref++) {
-        const struct tide__record *r = tide__record(&head->records, ref);
-
-        if (r != NULL && (stays(head, r, cut_ms) || is_kept(keeping, ref)))
+    for (uint32_t ref = 0; (r = tide__record_next(&head->records, &ref)) != NULL; ref++)
+        if (stays(head, r, cut_ms) || is_kept(keeping, ref))
             return TIDE_OK;
-    }
     err = tide_index_new_after(tide__head_index(head), &empty);
     if (err == TIDE_OK)
         tide__index_replace(head, empty);
@@ -80,19 +78,20 @@ static enum tide_err drop_index(struct tide_head *head, int64_t cut_ms,
 }
 
 /* Drops open chunks before cut_ms together with their series: all other chunks of these series are
- * older still. Stops after SLICE_REMOVED series. Returns the next reference to check. */
-static uint32_t drop_open(struct tide_head *head, uint32_t first, uint32_t end, int64_t cut_ms,
+ * older still. Checks one slice of the series from `first` on. Returns the next reference to
+ * check. */
+static uint32_t drop_open(struct tide_head *head, uint32_t first, int64_t cut_ms,
                           struct keeping *keeping)
 {
     uint32_t removed[SLICE_REMOVED];
     size_t count = 0;
     uint32_t ref = first;
 
-    for (; ref < end && count < SLICE_REMOVED; ref++) {
-        struct tide__record *r = tide__record(&head->records, ref);
+    for (uint32_t checked = 0; checked < SLICE_SERIES && count < SLICE_REMOVED; checked++, ref++) {
+        struct tide__record *r = tide__record_next(&head->records, &ref);
 
-        if (r == NULL || (r->open.owner & TIDE__LIVE) == 0)
-            continue;
+        if (r == NULL)
+            break;
         if (r->count > 0) {
             if (tide__open_start_ms(head, r) >= cut_ms)
                 continue;
@@ -157,35 +156,30 @@ static enum tide_err recycle_slabs(struct tide_head *head)
 {
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t ref = 0; ref < head->records.count && err == TIDE_OK;) {
-        const uint32_t end =
-            head->records.count - ref < SLICE_SERIES ? head->records.count : ref + SLICE_SERIES;
-
+    for (uint32_t ref = 0; err == TIDE_OK && tide__record_next(&head->records, &ref) != NULL;) {
         tide__head_lock_write(head);
-        for (; ref < end && err == TIDE_OK; ref++) {
-            struct tide__record *r = tide__record(&head->records, ref);
+        for (uint32_t checked = 0; checked < SLICE_SERIES && err == TIDE_OK; checked++, ref++) {
+            struct tide__record *r = tide__record_next(&head->records, &ref);
 
-            if (r != NULL)
-                err = cut_chain(head, r);
+            if (r == NULL)
+                break;
+            err = cut_chain(head, r);
         }
-        if (err == TIDE_OK && end == head->records.count)
-            tide__slab_pool_recycle(&head->slab_pool);
         tide__head_unlock(head);
     }
-    return err;
+    if (err != TIDE_OK)
+        return err;
+    tide__head_lock_write(head);
+    tide__slab_pool_recycle(&head->slab_pool);
+    tide__head_unlock(head);
+    return TIDE_OK;
 }
 
 static void cut_starts(struct tide_head *head, int64_t cut_ms)
 {
-    for (size_t page = 0; page < head->starts.page_count; page++) {
-        for (uint32_t i = 0; i < TIDE__STARTS_PAGE; i++) {
-            uint32_t ref = (uint32_t)page * TIDE__STARTS_PAGE + i;
-
-            if (tide__starts_find(&head->starts, ref) != NULL &&
-                !tide__starts_cut(&head->starts, ref, cut_ms))
-                tide__record(&head->records, ref)->open.owner &= (uint8_t)~TIDE__STARTS;
-        }
-    }
+    for (uint32_t ref = 0; tide__starts_next(&head->starts, &ref) != NULL; ref++)
+        if (!tide__starts_cut(&head->starts, ref, cut_ms))
+            tide__record(&head->records, ref)->open.owner &= (uint8_t)~TIDE__STARTS;
 }
 
 void tide_head_flush_begin(struct tide_head *head, int64_t before_ms)
@@ -242,12 +236,9 @@ enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_
         err = drop_sealed(head, cut_ms);
     if (err == TIDE_OK)
         err = drop_index(head, cut_ms, &keeping);
-    for (uint32_t ref = 0; ref < head->records.count && err == TIDE_OK;) {
-        uint32_t end =
-            head->records.count - ref < SLICE_SERIES ? head->records.count : ref + SLICE_SERIES;
-
+    for (uint32_t ref = 0; err == TIDE_OK && tide__record_next(&head->records, &ref) != NULL;) {
         tide__head_lock_write(head);
-        ref = drop_open(head, ref, end, cut_ms, &keeping);
+        ref = drop_open(head, ref, cut_ms, &keeping);
         tide__head_unlock(head);
     }
     if (err != TIDE_OK)

@@ -319,8 +319,8 @@ static void test_append__keeps_few_ooo_samples_in_little_memory(void **state)
             continue;
         append(head, i, START_MS, 2);
         tide_head_stats(head, &stats);
-        /* 320 bytes for each sample, and 2 for each series, in arrays that double. */
-        assert_in_range(stats.bytes_out_of_order, 1, 128 + (i / 32 + 1) * 320 + i * 4);
+        /* 320 bytes for each sample, and 16 in a table whose one page has a bitmap. */
+        assert_in_range(stats.bytes_out_of_order, 1, 448 + (i / 32 + 1) * (320 + 16));
     }
     tide_head_free(head);
 }
@@ -558,6 +558,66 @@ static void test_head__is_small_with_few_series(void **state)
     assert_int_equal(tide_head_sample_count(restored), 13);
     tide_head_free(restored);
     tide_buf_deinit(&bytes);
+    tide_head_free(head);
+}
+
+/* Adds a series with a few samples of a day, which have a start timestamp. */
+static void add_for_day(struct tide_head *head, uint32_t i, int64_t day)
+{
+    const uint32_t ref = add_series(head, i, 0);
+    const int64_t start_ms = START_MS;
+    struct tide_head_rejects rejects = {0};
+
+    for (int k = 1; k <= 8; k++) {
+        const int64_t ts_ms = START_MS + day * 86400000 + k;
+        const uint64_t bits = tide_value_bits(1.0 / k);
+
+        assert_int_equal(tide_head_append(head, &ref, &ts_ms, &bits, &start_ms, 1, NULL, &rejects),
+                         TIDE_OK);
+    }
+    assert_int_equal(rejects.count, 0);
+}
+
+/* Checks that a head takes at most 1.2 times the memory of a new one with the same series, and
+ * that a restored one does, too. */
+static void expect_memory_of_new_head(struct tide_head *head, int64_t day)
+{
+    struct tide_head *fresh = new_head(), *restored;
+    struct tide_buf bytes = model_checkpoint(head);
+    struct tide_reader reader = tide_reader(tide_buf_view(&bytes));
+
+    for (uint32_t ref = 0; tide_head_next(head, &ref); ref++)
+        add_for_day(fresh, ref, day);
+    assert_int_equal(tide_head_series_count(fresh), tide_head_series_count(head));
+    assert_int_equal(tide_head_restore(&tide_head_options_default, &reader, &restored, NULL),
+                     TIDE_OK);
+    assert_in_range(tide_head_bytes(head), 1, tide_head_bytes(fresh) * 12 / 10);
+    assert_in_range(tide_head_bytes(restored), 1, tide_head_bytes(fresh) * 12 / 10);
+    tide_head_free(restored);
+    tide_head_free(fresh);
+    tide_buf_deinit(&bytes);
+}
+
+/* Each day, new series arrive before those of the day before are dropped. One in 100 stays. */
+static void test_head__has_memory_for_live_series_after_churn_and_splits(void **state)
+{
+    const uint32_t each = 8000, days = 6;
+    struct tide_head *head = new_head();
+
+    (void)state;
+    for (uint32_t day = 0; day < days; day++) {
+        for (uint32_t i = 0; i < (day + 1) * each; i++)
+            if (i % 100 == 0 || i >= day * each)
+                add_for_day(head, i, day);
+        assert_int_equal(tide_head_truncate(head, START_MS + day * INT64_C(86400000)), TIDE_OK);
+        assert_int_equal(tide_head_repack(head), TIDE_OK);
+        expect_memory_of_new_head(head, day);
+    }
+    for (uint32_t ref = 0; tide_head_next(head, &ref); ref++)
+        if (ref % 20 >= 11) /* A split that takes a little less than half. */
+            assert_int_equal(tide_head_remove(head, &ref, 1), TIDE_OK);
+    assert_int_equal(tide_head_repack(head), TIDE_OK);
+    expect_memory_of_new_head(head, days - 1);
     tide_head_free(head);
 }
 
@@ -853,6 +913,7 @@ int main(void)
         cmocka_unit_test(test_truncate__uses_numbers_of_slabs_again),
         cmocka_unit_test(test_store__accepts_nothing_that_it_could_not_restore),
         cmocka_unit_test(test_head__is_small_with_few_series),
+        cmocka_unit_test(test_head__has_memory_for_live_series_after_churn_and_splits),
         cmocka_unit_test(test_restore__of_a_head_without_series_takes_new_ones),
         cmocka_unit_test(test_read__counts_against_the_limits),
         cmocka_unit_test(test_read__frees_timestamps_that_it_cannot_share),

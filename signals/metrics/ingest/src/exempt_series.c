@@ -77,7 +77,7 @@ enum tide_err tide__exempt_count_restored(struct tenant *tenant)
     struct tide_arena *arena;
     enum tide_err err;
 
-    if (table->page_count == 0)
+    if (table->items.count == 0)
         return TIDE_OK;
     arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;

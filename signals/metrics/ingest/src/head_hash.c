@@ -45,15 +45,11 @@ static enum tide_err add_references(struct digest *digest, struct tide_head *hea
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     tide_buf_u32(&digest->block, count);
-    for (uint32_t ref = 0; err == TIDE_OK && ref < count; ref++) {
+    for (uint32_t ref = 0; err == TIDE_OK && tide_head_next(head, &ref); ref++) {
         struct tide_labels labels;
 
         tide_arena_reset(arena);
         err = tide_head_labels(head, ref, arena, &labels);
-        if (err == TIDE_ERR_NOT_FOUND) {
-            err = TIDE_OK;
-            continue;
-        }
         if (err != TIDE_OK)
             break;
         tide_buf_u32(&digest->block, ref);

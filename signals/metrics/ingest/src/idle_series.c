@@ -250,15 +250,15 @@ enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_
         .evicts = evicts,
         .is_limited = limits->series_max != 0 || limits->series_per_metric_max != 0,
         .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
-    const uint32_t ref_count = tide_head_ref_count(tenant->head);
     bool keeps_some = evicts || flush.is_limited || commit->active_since_ms != 0;
     enum tide_err err = TIDE_OK;
 
     if (evicts)
         tide__evicted_count_flush(tenant);
     for (size_t i = 0; i < TENANT_TABLES; i++)
-        keeps_some = keeps_some || tenant->tables[i].page_count > 0;
-    for (uint32_t ref = 0; keeps_some && err == TIDE_OK && ref < ref_count; ref++)
+        keeps_some = keeps_some || tenant->tables[i].items.count > 0;
+    for (uint32_t ref = 0; keeps_some && err == TIDE_OK && tide_head_next(tenant->head, &ref);
+         ref++)
         err = flush_series(&flush, ref);
     return err == TIDE_OK ? truncate_head(tenant, flush.cut_ms) : err;
 }

@@ -5,7 +5,7 @@
 
 /* Limits for one push of a backup, since writes wait while it is made. */
 #define PUSH_BYTES (256u << 10)
-#define PUSH_REFS 65536u
+#define PUSH_SERIES 65536u
 
 static const enum tenant_table state_tables[] = {TABLE_HA, TABLE_DELTAS};
 #define STATE_TABLES (sizeof(state_tables) / sizeof(state_tables[0]))
@@ -128,22 +128,24 @@ static enum tide_err add_series(struct backup *b, uint32_t ref)
 enum tide_err tide__series_states_backup(void *head, uint32_t *position, struct tide_buf *push)
 {
     struct backup b = {.tenant = head};
-    const uint32_t first = *position, end = tide_head_ref_count(b.tenant->head);
-    uint32_t ref = first;
+    uint32_t ref = *position, visited = 0;
     enum tide_err err = TIDE_OK;
 
-    if (first >= end || (b.tenant->tables[TABLE_HA].page_count == 0 &&
-                         b.tenant->tables[TABLE_DELTAS].page_count == 0))
+    if (!tide_head_next(b.tenant->head, &ref) || (b.tenant->tables[TABLE_HA].items.count == 0 &&
+                                                  b.tenant->tables[TABLE_DELTAS].items.count == 0))
         return TIDE_END;
     b.arena = tide_arena_new(0);
     if (b.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     scratch_init(&b.scratch, b.tenant->head);
-    for (; err == TIDE_OK && ref < end && ref - first < PUSH_REFS &&
-           b.builder.series.len + b.builder.states.len < PUSH_BYTES;
-         ref++)
-        if (tide__series_state_exists(b.tenant, ref) && tide_head_contains(b.tenant->head, ref))
+    while (err == TIDE_OK && visited < PUSH_SERIES &&
+           b.builder.series.len + b.builder.states.len < PUSH_BYTES &&
+           tide_head_next(b.tenant->head, &ref)) {
+        if (tide__series_state_exists(b.tenant, ref))
             err = add_series(&b, ref);
+        visited++;
+        ref++;
+    }
     if (err == TIDE_OK && !tide_push_builder_empty(&b.builder))
         err = tide_push_encode(&b.builder, b.tenant->name, 0, push);
     *position = ref;

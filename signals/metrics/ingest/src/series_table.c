@@ -1,55 +1,40 @@
 /* A sparse array with state for some series of a head. */
 #include "series_table_private.h"
 
-#include "tide/base/mem.h"
-
-#define PAGE TIDE__SERIES_TABLE_PAGE
+static void deinit_item(const struct series_table *table, void *item)
+{
+    if (table->type->deinit != NULL)
+        table->type->deinit(item);
+}
 
 void tide__series_table_deinit(struct series_table *table)
 {
-    for (uint32_t ref = 0; tide__series_table_next(table, &ref) != NULL; ref++)
-        tide__series_table_remove(table, ref);
-    for (size_t i = 0; i < table->page_count; i++)
-        tide_mem_free(table->pages[i]);
-    tide_mem_free(table->pages);
-    *table = (struct series_table){.type = table->type};
+    void *item;
+
+    for (uint32_t ref = 0; (item = tide__series_table_next(table, &ref)) != NULL; ref++)
+        deinit_item(table, item);
+    tide_sparse_deinit(&table->items);
 }
 
 void *tide__series_table_next(const struct series_table *table, uint32_t *ref)
 {
-    while (*ref / PAGE < table->page_count) {
-        void *item = tide__series_table_find(table, *ref);
+    void *item;
 
-        if (item != NULL)
-            return item;
-        *ref += table->pages[*ref / PAGE] == NULL ? PAGE - *ref % PAGE : 1;
-    }
-    return NULL;
+    while ((item = tide_sparse_next(&table->items, ref, table->type->item_bytes)) != NULL &&
+           *(const uint32_t *)item == 0)
+        ++*ref;
+    return item;
 }
 
 enum tide_err tide__series_table_add(struct series_table *table, uint32_t ref, void **out)
 {
-    const size_t page = ref / PAGE;
-    enum tide_err err =
-        tide_mem_grow((void **)&table->pages, &table->page_capacity, page + 1, sizeof(uint8_t *));
-
-    if (err != TIDE_OK)
-        return err;
-    while (table->page_count <= page)
-        table->pages[table->page_count++] = NULL;
-    if (table->pages[page] == NULL)
-        table->pages[page] = tide_mem_array(PAGE, table->type->item_bytes);
-    if (table->pages[page] == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    *out = table->pages[page] + ref % PAGE * table->type->item_bytes;
-    return TIDE_OK;
+    return tide_sparse_add(&table->items, ref, table->type->item_bytes, out);
 }
 
-static void clear(const struct series_table_type *type, void *item)
+static void remove_item(struct series_table *table, uint32_t ref, void *item)
 {
-    if (type->deinit != NULL)
-        type->deinit(item);
-    memset(item, 0, type->item_bytes);
+    deinit_item(table, item);
+    tide_sparse_remove(&table->items, ref, table->type->item_bytes);
 }
 
 void tide__series_table_remove(struct series_table *table, uint32_t ref)
@@ -57,28 +42,16 @@ void tide__series_table_remove(struct series_table *table, uint32_t ref)
     void *item = tide__series_table_find(table, ref);
 
     if (item != NULL)
-        clear(table->type, item);
+        remove_item(table, ref, item);
 }
 
 void tide__series_table_prune(struct series_table *table, struct tide_head *head)
 {
-    for (uint32_t page = 0; page < table->page_count; page++) {
-        bool used = false;
+    void *item;
 
-        if (table->pages[page] == NULL)
-            continue;
-        for (uint32_t ref = page * PAGE; ref < (page + 1) * PAGE; ref++) {
-            if (!tide_head_contains(head, ref))
-                tide__series_table_remove(table, ref);
-            used = used || tide__series_table_find(table, ref) != NULL;
-        }
-        if (!used) {
-            tide_mem_free(table->pages[page]);
-            table->pages[page] = NULL;
-        }
-    }
-    while (table->page_count > 0 && table->pages[table->page_count - 1] == NULL)
-        table->page_count--;
+    for (uint32_t ref = 0; (item = tide__series_table_next(table, &ref)) != NULL; ref++)
+        if (!tide_head_contains(head, ref))
+            remove_item(table, ref, item);
 }
 
 void tide__series_table_write(const struct series_table *table, struct tide_buf *out)
@@ -104,7 +77,7 @@ enum tide_err tide__series_table_read_item(struct series_table *table, uint32_t 
     if (err == TIDE_OK && (r->failed || tide__series_table_find(table, ref) == NULL))
         err = TIDE_ERR_CORRUPT;
     if (err != TIDE_OK)
-        clear(table->type, item);
+        remove_item(table, ref, item);
     return err;
 }
 

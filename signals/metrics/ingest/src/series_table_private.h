@@ -3,9 +3,8 @@
 #ifndef TIDE_INGEST_SERIES_TABLE_PRIVATE_H
 #define TIDE_INGEST_SERIES_TABLE_PRIVATE_H
 
+#include "tide/base/sparse_array.h"
 #include "tide/head/head.h"
-
-#define TIDE__SERIES_TABLE_PAGE 256u
 
 /* Describes the items of a table. Each begins with a uint32_t that is 0 if the item is unused. */
 struct series_table_type {
@@ -16,11 +15,10 @@ struct series_table_type {
     enum tide_err (*read)(struct tide_reader *r, void *item);
 };
 
-/* A table that has only its type is empty. */
+/* A table that has only its type is empty. Adding or removing an item may move the others. */
 struct series_table {
     const struct series_table_type *type;
-    uint8_t **pages; /* NULL: a page without items. */
-    size_t page_count, page_capacity;
+    struct tide_sparse_array items;
 };
 
 void tide__series_table_deinit(struct series_table *table);
@@ -28,13 +26,9 @@ void tide__series_table_deinit(struct series_table *table);
 /* Returns the item of a series, or NULL if it has none. */
 static inline void *tide__series_table_find(const struct series_table *table, uint32_t ref)
 {
-    const size_t page = ref / TIDE__SERIES_TABLE_PAGE;
-    void *item;
+    void *item = tide_sparse_find(&table->items, ref, table->type->item_bytes);
 
-    if (page >= table->page_count || table->pages[page] == NULL)
-        return NULL;
-    item = table->pages[page] + ref % TIDE__SERIES_TABLE_PAGE * table->type->item_bytes;
-    return *(const uint32_t *)item == 0 ? NULL : item;
+    return item == NULL || *(const uint32_t *)item == 0 ? NULL : item;
 }
 /* Returns the first item from *ref on, and sets *ref to its series. NULL: there is none. */
 void *tide__series_table_next(const struct series_table *table, uint32_t *ref);
@@ -43,7 +37,7 @@ TIDE_CHECK_RESULT enum tide_err tide__series_table_add(struct series_table *tabl
                                                        void **out);
 /* Removes the item of a series, if it has one. */
 void tide__series_table_remove(struct series_table *table, uint32_t ref);
-/* Removes the items of series that have left the head, and frees empty pages. */
+/* Removes the items of series that have left the head. */
 void tide__series_table_prune(struct series_table *table, struct tide_head *head);
 
 /* Appends the items for checkpoints and digests: docs/format/checkpoint.md. */

@@ -90,7 +90,7 @@ static bool count_before(void *head, int64_t before_ms, bool exact, uint64_t *it
         return has;
     /* The head's estimate depends on its chunks. Count all samples of series that begin earlier. */
     *items = 0;
-    for (uint32_t ref = 0, end = has ? tide_head_ref_count(tenant->head) : 0; ref < end; ref++) {
+    for (uint32_t ref = 0; has && tide_head_next(tenant->head, &ref); ref++) {
         struct tide_head_extent extent;
 
         tide_head_extent(tenant->head, ref, &extent);

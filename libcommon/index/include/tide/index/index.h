@@ -57,8 +57,8 @@ TIDE_CHECK_RESULT enum tide_err tide_index_find(const struct tide_index *index,
  * the references; tide_index_compact() frees that memory (bytes_dead in tide_index_stats). */
 void tide_index_remove(struct tide_index *index, const uint32_t *refs, size_t count);
 
-/* [shared] Returns whether tide_index_compact() is worth its time: more series have been removed
- * than are left. */
+/* [shared] Returns whether tide_index_compact() is worth its time: more than a fifth of the
+ * series that take memory have been removed. */
 bool tide_index_is_sparse(const struct tide_index *index);
 /* [shared] Creates a copy of the index, with the same references, but without the memory of removed
  * series. Ids of names and values may differ. The caller replaces the old index by it; readers of

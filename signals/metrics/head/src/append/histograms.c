@@ -468,17 +468,14 @@ enum tide_err tide__histograms_clear(struct tide_head *head, uint32_t ref)
 
 enum tide_err tide__histograms_truncate(struct tide_head *head, int64_t cut_ms)
 {
-    struct tide__histogram_table *table = &head->histograms;
+    struct tide__histograms *series;
 
-    for (size_t page = 0; page < table->page_count; page++) {
-        for (uint32_t i = 0; i < TIDE__HISTOGRAM_PAGE && table->pages[page] != NULL; i++) {
-            uint32_t ref = (uint32_t)page * TIDE__HISTOGRAM_PAGE + i;
-            struct tide__histograms *series = table->pages[page]->items[i];
-            enum tide_err err = series == NULL ? TIDE_OK : truncate_one(head, ref, series, cut_ms);
+    for (uint32_t ref = 0; (series = tide__histograms_next(&head->histograms, &ref)) != NULL;
+         ref++) {
+        const enum tide_err err = truncate_one(head, ref, series, cut_ms);
 
-            if (err != TIDE_OK)
-                return err;
-        }
+        if (err != TIDE_OK)
+            return err;
     }
     return TIDE_OK;
 }

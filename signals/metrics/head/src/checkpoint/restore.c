@@ -13,7 +13,8 @@ struct input {
     uint32_t *columns; /* Ids of the columns, indexed by number in the file. */
     size_t column_count;
     size_t column_capacity;
-    uint32_t next_ref; /* The reference after the one read last. */
+    uint32_t ref_count; /* That of the index. */
+    uint32_t next_ref;  /* The reference after the one read last. */
     uint32_t series_count;
     uint32_t next_ooo;
     uint32_t next_histograms;
@@ -244,18 +245,16 @@ static enum tide_err read_series(struct input *in, struct tide_reader *r)
     uint8_t open;
     enum tide_err err;
 
-    if (r->failed || gap >= head->records.count - in->next_ref)
+    if (r->failed || gap >= in->ref_count - in->next_ref)
         return TIDE_ERR_CORRUPT;
     ref = in->next_ref + gap;
     if (!tide_index_contains(tide__head_index(head), ref))
         return TIDE_ERR_CORRUPT;
-    err = tide_pages_fill(&head->records, ref, sizeof(*record));
+    err = tide__head_record_add(head, ref);
     if (err != TIDE_OK)
         return err;
     record = tide__record(&head->records, ref);
-    record->open.owner = TIDE__LIVE;
     record->misfits = misfits;
-    head->live[ref / TIDE_PAGE_ITEMS]++;
     in->next_ref = ref + 1;
     in->series_count++;
     for (uint32_t i = 0; i < sealed && err == TIDE_OK; i++)
@@ -342,7 +341,7 @@ static enum tide_err read_ooo(struct input *in, struct tide_reader *r)
     int64_t newest_ms;
     enum tide_err err;
 
-    if (r->failed || gap >= head->records.count - in->next_ooo)
+    if (r->failed || gap >= in->ref_count - in->next_ooo)
         return TIDE_ERR_CORRUPT;
     ref = in->next_ooo + gap;
     in->next_ooo = ref + 1;
@@ -416,7 +415,7 @@ static enum tide_err read_histograms(struct input *in, struct tide_reader *r)
     uint32_t ref;
     enum tide_err err;
 
-    if (chunks == 0 || gap >= head->records.count - in->next_histograms)
+    if (chunks == 0 || gap >= in->ref_count - in->next_histograms)
         return TIDE_ERR_CORRUPT;
     ref = in->next_histograms + gap;
     in->next_histograms = ref + 1;
@@ -452,7 +451,7 @@ static enum tide_err read_starts(struct input *in, struct tide_reader *r)
     uint32_t ref;
     enum tide_err err = TIDE_OK;
 
-    if (count == 0 || gap >= head->records.count - in->next_starts)
+    if (count == 0 || gap >= in->ref_count - in->next_starts)
         return TIDE_ERR_CORRUPT;
     ref = in->next_starts + gap;
     in->next_starts = ref + 1;
@@ -516,20 +515,13 @@ static enum tide_err read_index(struct input *in, struct tide_reader *r)
 {
     struct tide_head *head = in->head;
     struct tide_index *index;
-    uint32_t refs;
-    size_t pages;
     enum tide_err err = tide_index_restore(r, TIDE_INDEX_REF_MAX, &index, in->diag);
 
     if (err != TIDE_OK)
         return err;
     tide_index_unref(atomic_exchange(&head->index, index));
-    refs = tide_index_ref_count(index);
-    pages = refs / TIDE_PAGE_ITEMS + 1;
-    err = tide_mem_grow((void **)&head->live, &head->live_capacity, pages, sizeof(*head->live));
-    if (err != TIDE_OK)
-        return err;
-    memset(head->live, 0, head->live_capacity * sizeof(*head->live));
-    return tide_pages_extend(&head->records, refs);
+    in->ref_count = tide_index_ref_count(index);
+    return TIDE_OK;
 }
 
 static enum tide_err read_items(struct input *in, uint32_t kind, struct tide_reader *payload)
@@ -593,8 +585,8 @@ static bool has_empty(struct tide_head *head)
 {
     int64_t newest_ms;
 
-    for (uint32_t ref = 0; ref < head->records.count; ref++)
-        if (tide_head_contains(head, ref) && !tide_head_newest_ms(head, ref, &newest_ms))
+    for (uint32_t ref = 0; tide_head_next(head, &ref); ref++)
+        if (!tide_head_newest_ms(head, ref, &newest_ms))
             return true;
     return false;
 }

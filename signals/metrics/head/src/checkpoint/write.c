@@ -53,7 +53,7 @@ struct tide_head_frozen {
     struct tide_index *labels; /* Keeps the index alive. */
     struct tide_index_snapshot *index;
     struct tide_buf index_bytes; /* Instead of both, if the index hibernates. */
-    struct tide_pages records;
+    struct tide_sparse_array records;
     struct tide_segments segments;
     struct tide_pages clocks;
     struct frozen_slab *slabs;
@@ -142,17 +142,15 @@ static enum tide_err copy_ooo(const struct tide__ooo_table *table, struct tide_h
 static enum tide_err copy_histograms(const struct tide__histogram_table *table,
                                      struct tide_head_frozen *frozen)
 {
+    const struct tide__histograms *series;
+
     frozen->histograms = tide_mem_array(table->series, sizeof(*frozen->histograms));
     if (frozen->histograms == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < table->page_count * TIDE__HISTOGRAM_PAGE; i++) {
-        const struct tide__histograms *series = tide__histograms_find(table, (uint32_t)i);
-        struct frozen_histograms *copy;
+    for (uint32_t ref = 0; (series = tide__histograms_next(table, &ref)) != NULL; ref++) {
+        struct frozen_histograms *copy = &frozen->histograms[frozen->histogram_count++];
 
-        if (series == NULL)
-            continue;
-        copy = &frozen->histograms[frozen->histogram_count++];
-        copy->ref = (uint32_t)i;
+        copy->ref = ref;
         copy->chunks = tide_mem_array(series->count, sizeof(struct tide__histogram_chunk *));
         tide_buf_slice(&copy->open, tide_buf_view(&series->open.stream));
         if (copy->chunks == NULL || tide_buf_ok(&copy->open) != TIDE_OK)
@@ -168,18 +166,15 @@ static enum tide_err copy_histograms(const struct tide__histogram_table *table,
 static enum tide_err copy_starts(const struct tide__starts_table *table,
                                  struct tide_head_frozen *frozen)
 {
+    const struct tide__starts *starts;
     size_t changes = 0;
 
     frozen->starts = tide_mem_array(table->series, sizeof(*frozen->starts));
     frozen->changes = tide_mem_array(table->changes, sizeof(*frozen->changes));
     if (frozen->starts == NULL || frozen->changes == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < table->page_count * TIDE__STARTS_PAGE; i++) {
-        const struct tide__starts *starts = tide__starts_find(table, (uint32_t)i);
-
-        if (starts == NULL)
-            continue;
-        frozen->starts[frozen->start_count++] = (struct frozen_starts){(uint32_t)i, starts->count};
+    for (uint32_t ref = 0; (starts = tide__starts_next(table, &ref)) != NULL; ref++) {
+        frozen->starts[frozen->start_count++] = (struct frozen_starts){ref, starts->count};
         memcpy(&frozen->changes[changes], starts->changes,
                starts->count * sizeof(*starts->changes));
         changes += starts->count;
@@ -192,7 +187,7 @@ static void frozen_destroy(struct tide_head_frozen *frozen)
     tide_index_snapshot_free(frozen->index);
     tide_index_unref(frozen->labels);
     tide_buf_deinit(&frozen->index_bytes);
-    tide_pages_deinit(&frozen->records);
+    tide_sparse_deinit(&frozen->records);
     tide_segments_deinit(&frozen->segments);
     tide_pages_deinit(&frozen->clocks);
     tide_mem_free(frozen->ooo_samples);
@@ -229,7 +224,7 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
     frozen->max_ms = head->max_ms;
     err = copy_index(head, frozen);
     if (err == TIDE_OK)
-        err = tide_pages_copy(&head->records, sizeof(struct tide__record), &frozen->records);
+        err = tide_sparse_copy(&head->records, sizeof(struct tide__record), &frozen->records);
     if (err == TIDE_OK)
         err = tide_segments_copy(&head->segments, &frozen->segments);
     if (err == TIDE_OK)
@@ -286,16 +281,15 @@ static bool has_series(const struct tide_head_frozen *frozen, uint32_t ref)
 enum tide_err tide_head_frozen_restrict(struct tide_head_frozen *frozen, uint32_t first_key,
                                         uint32_t last_key)
 {
+    struct tide__record *r;
+
     if (frozen->index == NULL)
         return TIDE_OK;
-    for (uint32_t ref = 0; ref < frozen->records.count; ref++) {
-        uint32_t key;
+    for (uint32_t ref = 0; (r = tide__record_next(&frozen->records, &ref)) != NULL; ref++) {
+        const uint32_t key = tide_index_order_key(frozen->labels, ref);
 
-        if (!has_series(frozen, ref))
-            continue;
-        key = tide_index_order_key(frozen->labels, ref);
         if (key < first_key || key > last_key)
-            tide__record(&frozen->records, ref)->open.owner = 0;
+            r->open.owner = 0;
     }
     return tide_index_snapshot_restrict(frozen->index, first_key, last_key);
 }
@@ -463,16 +457,12 @@ static enum tide_err write_record(struct output *out, const struct tide__record 
 
 static enum tide_err write_records(struct output *out)
 {
-    const struct tide_pages *records = &out->frozen->records;
+    const struct tide__record *r;
     uint32_t next = 0; /* The reference after the one written last. */
 
-    for (uint32_t ref = 0; ref < records->count; ref++) {
-        const struct tide__record *r = tide__record(records, ref);
-        enum tide_err err;
+    for (uint32_t ref = 0; (r = tide__record_next(&out->frozen->records, &ref)) != NULL; ref++) {
+        const enum tide_err err = write_record(out, r, ref - next);
 
-        if (r == NULL || (r->open.owner & TIDE__LIVE) == 0)
-            continue;
-        err = write_record(out, r, ref - next);
         if (err != TIDE_OK)
             return err;
         next = ref + 1;

@@ -7,6 +7,7 @@
 
 #include "mmap/mapping_private.h"
 
+#include "tide/base/sparse_array.h"
 #include "tide/chunk/histogram_chunk.h"
 
 /* A chunk is sealed when it has this many samples or this many bytes. */
@@ -16,7 +17,6 @@
  * buffer of this size, if it has enough samples to pay for its first, which is stored in full. */
 #define TIDE__HISTOGRAM_OPEN_BYTES 2048u
 #define TIDE__HISTOGRAM_SAMPLES_MIN 16u
-#define TIDE__HISTOGRAM_PAGE 64u
 
 struct tide__histogram_chunk {
     int64_t first_ms;
@@ -35,20 +35,13 @@ struct tide__histograms {
     struct tide_histogram_chunk open;
 };
 
-struct tide__histogram_page {
-    uint32_t used;
-    struct tide__histograms *items[TIDE__HISTOGRAM_PAGE];
-};
-
-/* Indexed by reference, in pages: series with histograms tend to have neighbouring references. A
- * zeroed table is empty. */
+/* A zeroed table is empty. */
 struct tide__histogram_table {
-    struct tide__histogram_page **pages;
-    size_t page_count;
+    struct tide_sparse_array entries; /* Pointers to struct tide__histograms, by reference. */
     uint64_t series;
     uint64_t samples;
     uint64_t chunks; /* Sealed chunks. */
-    uint64_t bytes;
+    uint64_t bytes;  /* Without those of `entries`. */
     uint64_t mapped; /* The part of bytes that is in the chunk file. */
     /* Scratch memory of the writer, for one histogram or chunk at a time. */
     struct tide_arena *arena;
@@ -60,12 +53,13 @@ struct tide__histogram_table {
 static inline struct tide__histograms *
 tide__histograms_find(const struct tide__histogram_table *table, uint32_t ref)
 {
-    size_t page = ref / TIDE__HISTOGRAM_PAGE;
+    struct tide__histograms *const *entry = tide_sparse_find(&table->entries, ref, sizeof(void *));
 
-    if (page >= table->page_count || table->pages[page] == NULL)
-        return NULL;
-    return table->pages[page]->items[ref % TIDE__HISTOGRAM_PAGE];
+    return entry == NULL ? NULL : *entry;
 }
+/* Returns the first entry from *ref on, and sets *ref to its series. NULL: there is none. */
+struct tide__histograms *tide__histograms_next(const struct tide__histogram_table *table,
+                                               uint32_t *ref);
 
 static inline struct tide_slice tide__histogram_stream(const struct tide__histogram_chunk *chunk)
 {

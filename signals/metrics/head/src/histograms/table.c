@@ -1,6 +1,5 @@
 /* The table of a head's series with native histograms, and their chunks. */
 #include "histograms_private.h"
-#include "start_timestamps_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -14,38 +13,35 @@ struct tide_arena *tide__histogram_arena(struct tide__histogram_table *table)
     return table->arena;
 }
 
+struct tide__histograms *tide__histograms_next(const struct tide__histogram_table *table,
+                                               uint32_t *ref)
+{
+    struct tide__histograms *const *entry;
+
+    for (; (entry = tide_sparse_next(&table->entries, ref, sizeof(void *))) != NULL; ++*ref)
+        if (*entry != NULL)
+            return *entry;
+    return NULL;
+}
+
 enum tide_err tide__histograms_get(struct tide__histogram_table *table, uint32_t ref,
                                    struct tide__histograms **out)
 {
-    size_t number = ref / TIDE__HISTOGRAM_PAGE;
-    struct tide__histogram_page *page;
-    struct tide__histograms *series;
+    struct tide__histograms **entry;
+    void *item;
+    const enum tide_err err = tide_sparse_add(&table->entries, ref, sizeof(void *), &item);
 
-    if (number >= table->page_count) {
-        enum tide_err err =
-            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, number);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    page = table->pages[number];
-    if (page == NULL) {
-        page = table->pages[number] = tide_mem_new(sizeof(*page));
-        if (page == NULL)
+    if (err != TIDE_OK)
+        return err;
+    entry = item;
+    if (*entry == NULL) {
+        *entry = tide_mem_new(sizeof(**entry));
+        if (*entry == NULL)
             return TIDE_ERR_NO_MEMORY;
-        table->bytes += sizeof(*page);
-    }
-    series = page->items[ref % TIDE__HISTOGRAM_PAGE];
-    if (series == NULL) {
-        series = tide_mem_new(sizeof(*series));
-        if (series == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        page->items[ref % TIDE__HISTOGRAM_PAGE] = series;
-        page->used++;
         table->series++;
-        table->bytes += sizeof(*series);
+        table->bytes += sizeof(**entry);
     }
-    *out = series;
+    *out = *entry;
     return TIDE_OK;
 }
 
@@ -65,7 +61,6 @@ static void open_drop(struct tide__histogram_table *table, struct tide__histogra
 
 void tide__histograms_remove(struct tide__histogram_table *table, uint32_t ref)
 {
-    size_t number = ref / TIDE__HISTOGRAM_PAGE;
     struct tide__histograms *series = tide__histograms_find(table, ref);
 
     TIDE_ASSERT(series != NULL);
@@ -75,12 +70,7 @@ void tide__histograms_remove(struct tide__histogram_table *table, uint32_t ref)
     table->bytes -= sizeof(*series) + series->capacity * sizeof(struct tide__histogram_chunk *);
     tide_mem_free(series->chunks);
     tide_mem_free(series);
-    table->pages[number]->items[ref % TIDE__HISTOGRAM_PAGE] = NULL;
-    if (--table->pages[number]->used == 0) {
-        tide_mem_free(table->pages[number]);
-        table->pages[number] = NULL;
-        table->bytes -= sizeof(struct tide__histogram_page);
-    }
+    tide_sparse_remove(&table->entries, ref, sizeof(void *));
 }
 
 struct tide__histogram_chunk *tide__histogram_chunk_new(const struct tide_histogram_chunk *open)
@@ -180,24 +170,17 @@ enum tide_err tide__histograms_add(struct tide__histogram_table *table,
 void tide__histograms_deinit(struct tide__histogram_table *table,
                              const struct tide__mapping *mapping)
 {
-    for (size_t i = 0; i < table->page_count; i++) {
-        struct tide__histogram_page *page = table->pages[i];
+    struct tide__histograms *series;
 
-        for (size_t k = 0; page != NULL && k < TIDE__HISTOGRAM_PAGE; k++) {
-            struct tide__histograms *series = page->items[k];
-
-            if (series == NULL)
-                continue;
-            for (size_t c = 0; c < series->count; c++)
-                if (!tide__is_mapped(mapping, series->chunks[c]))
-                    tide_mem_free(series->chunks[c]);
-            tide_histogram_chunk_deinit(&series->open);
-            tide_mem_free(series->chunks);
-            tide_mem_free(series);
-        }
-        tide_mem_free(page);
+    for (uint32_t ref = 0; (series = tide__histograms_next(table, &ref)) != NULL; ref++) {
+        for (size_t c = 0; c < series->count; c++)
+            if (!tide__is_mapped(mapping, series->chunks[c]))
+                tide_mem_free(series->chunks[c]);
+        tide_histogram_chunk_deinit(&series->open);
+        tide_mem_free(series->chunks);
+        tide_mem_free(series);
     }
-    tide_mem_free(table->pages);
+    tide_sparse_deinit(&table->entries);
     tide_arena_free(table->arena);
     tide_histogram_chunk_deinit(&table->extended);
     *table = (struct tide__histogram_table){0};

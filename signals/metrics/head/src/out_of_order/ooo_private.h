@@ -8,6 +8,7 @@
 
 #include "mmap/mapping_private.h"
 
+#include "tide/base/sparse_array.h"
 #include "tide/chunk/chunk.h"
 #include "tide/model/sample.h"
 
@@ -49,35 +50,23 @@ _Static_assert(sizeof(struct tide__ooo) == 64, "an entry is one cache line");
 /* Entries of neighbouring references are allocated together. Single ones would lie between the
  * first leaves, which are as large and soon freed, and would keep that memory from other uses. */
 #define TIDE__OOO_GROUP 4u
-/* References in a page of the table. */
-#define TIDE__OOO_PAGE 2048u
 
-/* A page reaches only as far as its highest entry needs, so that small heads stay small. */
-struct tide__ooo_page {
-    uint32_t used, capacity;    /* Numbers of groups. */
-    struct tide__ooo *groups[]; /* NULL: none of these series has out-of-order samples. */
-};
-
-/* Indexed by reference, in pages, so that series that are sent together are neighbours in memory. A
- * zeroed table is empty. */
+/* A zeroed table is empty. */
 struct tide__ooo_table {
-    struct tide__ooo_page **pages;
-    size_t page_count;
-    size_t count; /* Number of entries in use. */
-    uint64_t bytes;
+    /* Pointers to groups of entries, indexed by reference divided by TIDE__OOO_GROUP. */
+    struct tide_sparse_array groups;
+    size_t count;    /* Number of entries in use. */
+    uint64_t bytes;  /* Without those of `groups`. */
     uint64_t mapped; /* The part of bytes that is in the chunk file. */
     uint64_t samples;
     uint64_t chunks;
     int64_t last_ms; /* No sample is later than this, or than 1970. */
 };
 
-/* Returns where the table points to the group of a series, or NULL if it does not reach there. */
+/* Returns where the table points to the group of a series, or NULL if it has no such place. */
 static inline struct tide__ooo **tide__ooo_slot(const struct tide__ooo_table *table, uint32_t ref)
 {
-    const uint32_t number = ref / TIDE__OOO_PAGE, group = ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP;
-    struct tide__ooo_page *page = number < table->page_count ? table->pages[number] : NULL;
-
-    return page != NULL && group < page->capacity ? &page->groups[group] : NULL;
+    return tide_sparse_find(&table->groups, ref / TIDE__OOO_GROUP, sizeof(void *));
 }
 /* Returns the place of a series' entry, which may not be in use. NULL if its group is missing. */
 static inline struct tide__ooo *tide__ooo_at(const struct tide__ooo_table *table, uint32_t ref)

@@ -1,68 +1,28 @@
 /* The table of a head's series with out-of-order samples, and their chunks. */
 #include "ooo_private.h"
 
-#include "start_timestamps_private.h"
-
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
 #include <stdlib.h>
 
-#define PAGE_GROUPS_MIN 3u
-#define PAGE_GROUPS_MAX (TIDE__OOO_PAGE / TIDE__OOO_GROUP)
 #define GROUP_BYTES (TIDE__OOO_GROUP * sizeof(struct tide__ooo))
-
-static size_t page_bytes(uint32_t capacity)
-{
-    return sizeof(struct tide__ooo_page) + capacity * sizeof(struct tide__ooo *);
-}
 
 struct tide__ooo *tide__ooo_from(const struct tide__ooo_table *table, uint32_t ref)
 {
-    uint32_t i = ref % TIDE__OOO_PAGE;
+    struct tide__ooo *const *slot;
 
-    for (size_t number = ref / TIDE__OOO_PAGE; number < table->page_count; number++, i = 0) {
-        const struct tide__ooo_page *page = table->pages[number];
+    for (uint32_t number = ref / TIDE__OOO_GROUP;
+         (slot = tide_sparse_next(&table->groups, &number, sizeof(void *))) != NULL; number++) {
+        for (size_t i = 0; *slot != NULL && i < TIDE__OOO_GROUP; i++) {
+            struct tide__ooo *ooo = &(*slot)[i];
 
-        for (; page != NULL && i / TIDE__OOO_GROUP < page->capacity; i++) {
-            struct tide__ooo *group = page->groups[i / TIDE__OOO_GROUP];
-
-            if (group != NULL && group[i % TIDE__OOO_GROUP].leaves != NULL)
-                return &group[i % TIDE__OOO_GROUP];
+            if (ooo->leaves != NULL && ooo->ref >= ref)
+                return ooo;
         }
     }
     return NULL;
-}
-
-/* Gives the table a slot for this reference. */
-static enum tide_err add_slot(struct tide__ooo_table *table, uint32_t ref)
-{
-    const size_t number = ref / TIDE__OOO_PAGE;
-    struct tide__ooo_page *page;
-    uint32_t had, capacity = PAGE_GROUPS_MIN;
-
-    if (number >= table->page_count) {
-        enum tide_err err =
-            tide__pages_grow((void **)&table->pages, &table->page_count, &table->bytes, number);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    had = table->pages[number] == NULL ? 0 : table->pages[number]->capacity;
-    while (capacity <= ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP)
-        capacity = capacity * 2 + 1; /* With the header, the size is a power of two. */
-    capacity = capacity < PAGE_GROUPS_MAX ? capacity : PAGE_GROUPS_MAX;
-    page = tide_mem_realloc(table->pages[number], page_bytes(capacity));
-    if (page == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    if (had == 0)
-        page->used = 0;
-    page->capacity = capacity;
-    memset(&page->groups[had], 0, (capacity - had) * sizeof(struct tide__ooo *));
-    table->bytes += page_bytes(capacity) - (had == 0 ? 0 : page_bytes(had));
-    table->pages[number] = page;
-    return TIDE_OK;
 }
 
 enum tide_err tide__ooo_get(struct tide__ooo_table *table, uint32_t ref, struct tide__ooo **out)
@@ -71,16 +31,14 @@ enum tide_err tide__ooo_get(struct tide__ooo_table *table, uint32_t ref, struct 
 
     if (ooo == NULL) {
         struct tide__ooo *group = tide_mem_new(GROUP_BYTES);
-        struct tide__ooo_page *page;
+        void *slot;
 
-        if (group == NULL ||
-            (tide__ooo_slot(table, ref) == NULL && add_slot(table, ref) != TIDE_OK)) {
+        if (group == NULL || tide_sparse_add(&table->groups, ref / TIDE__OOO_GROUP, sizeof(void *),
+                                             &slot) != TIDE_OK) {
             tide_mem_free(group);
             return TIDE_ERR_NO_MEMORY;
         }
-        page = table->pages[ref / TIDE__OOO_PAGE];
-        page->groups[ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP] = group;
-        page->used++;
+        *(struct tide__ooo **)slot = group;
         table->bytes += GROUP_BYTES;
         ooo = &group[ref % TIDE__OOO_GROUP];
     }
@@ -105,23 +63,18 @@ static void entry_deinit(struct tide__ooo *ooo)
 
 void tide__ooo_remove(struct tide__ooo_table *table, struct tide__ooo *ooo)
 {
-    struct tide__ooo_page **page = &table->pages[ooo->ref / TIDE__OOO_PAGE];
-    struct tide__ooo **group = &(*page)->groups[ooo->ref % TIDE__OOO_PAGE / TIDE__OOO_GROUP];
+    const uint32_t ref = ooo->ref;
+    struct tide__ooo *group = ooo - ref % TIDE__OOO_GROUP;
 
     TIDE_ASSERT(ooo->chunk_count == 0 && ooo->leaf_count == 0);
     entry_deinit(ooo);
     table->count--;
     for (size_t i = 0; i < TIDE__OOO_GROUP; i++)
-        if ((*group)[i].leaves != NULL)
+        if (group[i].leaves != NULL)
             return;
-    tide_mem_free(*group);
-    *group = NULL;
+    tide_mem_free(group);
     table->bytes -= GROUP_BYTES;
-    if (--(*page)->used == 0) {
-        table->bytes -= page_bytes((*page)->capacity);
-        tide_mem_free(*page);
-        *page = NULL;
-    }
+    tide_sparse_remove(&table->groups, ref / TIDE__OOO_GROUP, sizeof(void *));
     if (table->count == 0)
         tide__ooo_deinit(table, NULL);
 }
@@ -217,21 +170,19 @@ void tide__ooo_sort(struct tide_sample *samples, size_t count)
 
 void tide__ooo_deinit(struct tide__ooo_table *table, const struct tide__mapping *mapping)
 {
+    struct tide__ooo *const *slot;
+
     for (const struct tide__ooo *ooo = tide__ooo_from(table, 0); ooo != NULL;
          ooo = tide__ooo_from(table, ooo->ref + 1))
         for (size_t k = 0; k < ooo->chunk_count; k++)
             if (!tide__is_mapped(mapping, ooo->chunks[k]))
                 tide_mem_free(ooo->chunks[k]);
-    for (size_t number = 0; number < table->page_count; number++) {
-        struct tide__ooo_page *page = table->pages[number];
-
-        for (uint32_t i = 0; page != NULL && i < page->capacity; i++) {
-            for (size_t k = 0; page->groups[i] != NULL && k < TIDE__OOO_GROUP; k++)
-                entry_deinit(&page->groups[i][k]);
-            tide_mem_free(page->groups[i]);
-        }
-        tide_mem_free(page);
+    for (uint32_t number = 0;
+         (slot = tide_sparse_next(&table->groups, &number, sizeof(void *))) != NULL; number++) {
+        for (size_t k = 0; *slot != NULL && k < TIDE__OOO_GROUP; k++)
+            entry_deinit(&(*slot)[k]);
+        tide_mem_free(*slot);
     }
-    tide_mem_free(table->pages);
+    tide_sparse_deinit(&table->groups);
     *table = (struct tide__ooo_table){0};
 }

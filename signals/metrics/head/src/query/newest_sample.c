@@ -40,6 +40,11 @@ bool tide_head_contains(struct tide_head *head, uint32_t ref)
     return r != NULL && (r->open.owner & TIDE__LIVE) != 0;
 }
 
+bool tide_head_next(struct tide_head *head, uint32_t *ref)
+{
+    return tide__record_next(&head->records, ref) != NULL;
+}
+
 bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms)
 {
     return tide_head_contains(head, ref) &&

@@ -10,7 +10,7 @@
 /* A zeroed array is empty. All calls for one array must pass the same item_bytes. Refer to items by
  * index, not by address, because the first page moves when it grows. */
 struct tide_pages {
-    uint8_t **pages; /* NULL for dropped pages. */
+    uint8_t **pages;
     size_t page_count;
     size_t page_capacity;
     uint32_t first_capacity; /* Number of items that pages[0] has room for. */
@@ -25,13 +25,6 @@ static inline void *tide_pages_at(const struct tide_pages *array, uint32_t index
 /* Adds an uninitialised item at index count. Errors: TIDE_ERR_NO_MEMORY, also if there are
  * UINT32_MAX items; the array is unchanged. */
 TIDE_CHECK_RESULT enum tide_err tide_pages_add(struct tide_pages *array, size_t item_bytes);
-/* Raises count to a higher number. New pages are not allocated until tide_pages_fill(). */
-TIDE_CHECK_RESULT enum tide_err tide_pages_extend(struct tide_pages *array, uint32_t count);
-/* Allocates the page of this index, zeroed, unless it exists. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_pages_fill(struct tide_pages *array, uint32_t index,
-                                                size_t item_bytes);
-/* Frees a full page with all its items. */
-void tide_pages_drop(struct tide_pages *array, size_t page);
 /* Copies the array into the empty *out, without spare room. The caller frees *out even after a
  * failure. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_pages_copy(const struct tide_pages *array, size_t item_bytes,

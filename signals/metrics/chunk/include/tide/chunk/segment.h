@@ -18,6 +18,7 @@ _Static_assert(sizeof(struct tide_segment) == 32, "two segments fill a cache lin
 struct tide_segments {
     struct tide_pages pages;
     uint32_t free; /* First of the chain of free segments, or 0. */
+    uint32_t used; /* Number of segments that are not in that chain. */
 };
 
 static inline struct tide_segment *tide_segment_at(const struct tide_segments *pool, uint32_t id)

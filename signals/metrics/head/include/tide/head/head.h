@@ -121,6 +121,9 @@ void tide_head_allow_empty(struct tide_head *head);
 
 /* Returns whether the head has a series with this reference. Only for the writer. */
 bool tide_head_contains(struct tide_head *head, uint32_t ref);
+/* Sets *ref to the lowest reference from *ref on that has a series. Returns false if there is none.
+ * Only for the writer. */
+bool tide_head_next(struct tide_head *head, uint32_t *ref);
 /* Gets the time of the newest sample of a series. Returns false if it has none, or does not exist.
  * Only for the writer. */
 bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms);
@@ -166,9 +169,9 @@ TIDE_CHECK_RESULT enum tide_err tide_head_clear(struct tide_head *head, uint32_t
 TIDE_CHECK_RESULT enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
                                                   const struct tide_series_samples *with,
                                                   int64_t min_ms, int64_t max_ms);
-/* Frees the memory of removed chunks and labels by copying the remaining ones. Does so only if more
- * than half is removed, so that copying never costs more than removing did. Call it after removals
- * and truncations. Errors: TIDE_ERR_NO_MEMORY, and nothing is lost. */
+/* Frees the memory of removed chunks and labels by copying the remaining ones. Does so only if a
+ * good part is removed, so that the cost of copying follows the number of removals. Call it after
+ * removals and truncations. Errors: TIDE_ERR_NO_MEMORY, and nothing is lost. */
 TIDE_CHECK_RESULT enum tide_err tide_head_repack(struct tide_head *head);
 /* Lets the index of a small head hibernate if it is not in use: its labels and postings take a
  * sixth of the memory then. The next reader rebuilds the index, which takes up to 50 us. Call it
