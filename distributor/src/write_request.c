@@ -4,9 +4,11 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 TIDE_COUNTER(samples_ok, "tide_distributor_samples_total", "outcome=\"stored\"",
              "Samples of write requests by outcome.");
@@ -21,7 +23,7 @@ TIDE_COUNTER(requests_bad, "tide_distributor_requests_total", "outcome=\"refused
 TIDE_COUNTER(requests_failed, "tide_distributor_requests_total", "outcome=\"failed\"",
              "Write requests by outcome.");
 TIDE_COUNTER(new_series, "tide_distributor_series_with_labels_total", "",
-             "Series sent to their shard with labels after a miss in the reference cache.");
+             "Series sent to their shard without a reference after a miss in the reference cache.");
 TIDE_COUNTER(received_bytes, "tide_distributor_received_bytes_total", "",
              "Compressed bytes of write requests.");
 TIDE_COUNTER(throttled_share, "tide_distributor_throttled_total", "reason=\"tenant_share\"",
@@ -41,18 +43,20 @@ TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
 /* Pauses while blocks are written, which takes seconds. */
 #define BLOCKS_PAUSE_MS_MIN 250
 #define BLOCKS_PAUSE_MS_MAX 2000
+/* A request that has lost references in so many passes uses no cached ones any more. */
+#define LOSING_PASSES_MAX 3u
 
 /* What a request does after all its pushes have completed. next_state() chooses. All states but
  * RESPOND are carried out by resume(), on the distributor's worker at base.due_ms.
  *
  *   SENDING ──▶ RESPOND, NAME_REFUSED ──▶ the response
- *           ──▶ RESEND_ALL, RESEND_RETURNED ──▶ SENDING
- *           ──▶ AWAIT_SPLIT ──▶ SENDING with new routing, or next_state() chooses again */
+ *           ──▶ RESTAGE, RESEND_RETURNED ──▶ SENDING
+ *           ──▶ AWAIT_SPLIT ──▶ next_state() chooses again */
 enum write_state {
     WRITE_SENDING,         /* Pushes are out. */
     WRITE_RESPOND,         /* The outcome is final. */
     WRITE_NAME_REFUSED,    /* The body is read again, to name a rejected series in the response. */
-    WRITE_RESEND_ALL,      /* The body is staged and sent again. */
+    WRITE_RESTAGE,         /* The body is staged again, and what is not stored yet is sent. */
     WRITE_RESEND_RETURNED, /* Only the pushes that came back with their bytes are sent again. */
     WRITE_AWAIT_SPLIT      /* A shard was split, and the routing may lack the new one. */
 };
@@ -62,6 +66,7 @@ struct write_request {
     struct tide__write_body body; /* Borrows from the caller. */
     struct tide__staged staged;   /* The pushes of this pass. */
     enum write_state state;
+    uint32_t losing_passes;          /* Passes in which references were lost. */
     bool is_counted;                 /* The tenant's limit of samples per second knows them. */
     uint64_t samples_stored_earlier; /* By earlier passes. In this one they look like duplicates. */
 
@@ -71,7 +76,8 @@ struct write_request {
     uint32_t pushes_left;
     uint64_t samples_returned; /* Those of the failed pushes. */
     enum tide_err err;         /* The first push that failed. */
-    bool reference_lost;       /* A shard did not know a reference, or has been split. */
+    bool reference_lost;       /* In this pass, a shard did not know a reference. */
+    struct tide_buf lost_refs; /* uint64_t[]: those of all passes. body.lost_refs borrows them. */
     bool has_conflict;         /* A shard has another value for the time of a sample. */
     struct tide__write_outcome outcome;
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
@@ -85,6 +91,7 @@ static void request_free(struct write_request *request)
 {
     tide__staged_free(&request->staged);
     tide_buf_deinit(&request->refused_points);
+    tide_buf_deinit(&request->lost_refs);
     pthread_mutex_destroy(&request->lock);
     tide_mem_free(request);
 }
@@ -280,7 +287,27 @@ static bool has_left(const struct write_request *request, uint32_t shard)
            0;
 }
 
-/* Sends the pushes that have their bytes, which are count: all, or those that came back. */
+/* Notes that the shard of a push does not know the reference of a sample. The lock is held. */
+static void note_lost(struct write_request *request, const struct tide__staged_push *push,
+                      uint32_t sample)
+{
+    const uint64_t lost = tide__shard_ref(push->shard, push->refs[sample]);
+
+    request->reference_lost = true;
+    tide_buf_add(&request->lost_refs, &lost, sizeof(lost));
+}
+
+/* Fails a push for a shard that the tenant has left, without sending it. */
+static void lose_push(struct write_request *request, struct tide__staged_push *push)
+{
+    pthread_mutex_lock(&request->lock);
+    for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++)
+        note_lost(request, push, i);
+    pthread_mutex_unlock(&request->lock);
+    push_done(push, &(struct tide_push_result){.err = TIDE_ERR_STALE_ROUTING});
+}
+
+/* Sends the pushes that have their bytes, which are count. */
 static void send_pushes(struct write_request *request, uint32_t count)
 {
     const struct tide_push_sink *sink = request->base.distributor->options.sink;
@@ -302,7 +329,7 @@ static void send_pushes(struct write_request *request, uint32_t count)
         tide_metric_add(&new_series, push->series_count);
         if (has_left(request, push->shard)) {
             tide_buf_deinit(&bytes);
-            push_done(push, &(struct tide_push_result){.err = TIDE_ERR_STALE_ROUTING});
+            lose_push(request, push);
         } else {
             sink->push(sink->context, push->shard, &bytes, push_done, push);
         }
@@ -311,18 +338,81 @@ static void send_pushes(struct write_request *request, uint32_t count)
         sink->flush(sink->context);
 }
 
+/* Returns whether a push has the same samples as one of the pass before, for the same shard. The
+ * caller checks that no split has taken series from that shard in between. So it can only have
+ * gained some, and that would show in the items. */
+static bool is_same_push(const struct tide__staged_push *push,
+                         const struct tide__staged_push *earlier)
+{
+    const size_t count = (size_t)push->sample_count + push->histogram_count;
+
+    return push->has_deltas == earlier->has_deltas && push->series_count == 0 &&
+           push->sample_count == earlier->sample_count &&
+           push->histogram_count == earlier->histogram_count &&
+           push->exemplar_count == earlier->exemplar_count &&
+           push->metadata_count == earlier->metadata_count &&
+           memcmp(push->items, earlier->items, count * sizeof(*push->items)) == 0;
+}
+
+/* Counts a push as its shard would if it got the push again, and frees its bytes. */
+static void skip_push(struct write_request *request, struct tide__staged_push *push, uint64_t index)
+{
+    struct tide__write_outcome *outcome = &request->outcome;
+
+    outcome->samples_written += push->sample_count;
+    outcome->histograms_written += push->histogram_count;
+    outcome->samples_duplicate += (uint64_t)push->sample_count + push->histogram_count;
+    outcome->exemplars_written += push->exemplar_count;
+    push->index = index;
+    push->is_complete = true;
+    tide_buf_deinit(&push->bytes);
+}
+
+/* Skips the pushes that the pass before has stored completely, and returns how many are left.
+ *
+ * The other pushes are sent whole, although only some of their samples may be missing. These
+ * samples take a few bytes each, and a shard recognizes repeated deltas only in the same groups. */
+static uint32_t skip_stored(struct write_request *request, const struct tide__staged *before,
+                            const struct tide_routing *routing_before)
+{
+    const struct tide_routing *routing = &request->body.routing;
+    uint32_t left = request->staged.count, first = 0;
+
+    for (uint32_t i = 0; i < request->staged.count; i++) {
+        struct tide__staged_push *push = &request->staged.pushes[i];
+
+        while (first < before->count && before->pushes[first].shard < push->shard)
+            first++;
+        for (uint32_t k = first; k < before->count && before->pushes[k].shard == push->shard; k++) {
+            if (!before->pushes[k].is_complete || !is_same_push(push, &before->pushes[k]) ||
+                tide_routing_epoch(routing, push->shard) !=
+                    tide_routing_epoch(routing_before, push->shard))
+                continue;
+            skip_push(request, push, before->pushes[k].index);
+            left--;
+        }
+    }
+    return left;
+}
+
 /* Stages the body and sends the pushes. Nothing is sent unless all of it could be staged. */
 static void run(struct write_request *request)
 {
     struct tide_distributor *distributor = request->base.distributor;
     struct tide__staged *staged = &request->staged;
+    struct tide__staged before = *staged; /* Empty in the first pass. */
+    const struct tide_routing routing_before = request->body.routing;
+    uint32_t count;
     /* How large a compressed body is shows only while it is decoded. */
     struct tide_memory_consumer *outer_consumer = tide_memory_work_for(&distributor->memory);
     enum tide_err err;
 
+    *staged = (struct tide__staged){0};
     request->body.routing = tide__request_routing(&request->base);
     err = tide__stage(distributor->stagers, &request->body, &request->outcome, staged);
     tide_memory_work_for(outer_consumer);
+    count = skip_stored(request, &before, &routing_before);
+    tide__staged_free(&before);
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
     if (err == TIDE_OK)
@@ -332,11 +422,11 @@ static void run(struct write_request *request)
         return;
     }
     count_samples(request);
-    if (staged->count == 0) {
+    if (count == 0) {
         finish(request);
         return;
     }
-    send_pushes(request, staged->count);
+    send_pushes(request, count);
 }
 
 /* ---- The responses of the shards ---- */
@@ -380,6 +470,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
     for (uint32_t i = 0; i < result->reject_count; i++) {
         const struct tide_push_reject *reject = &result->rejects[i];
 
+        if (reject->index >= push->sample_count + push->histogram_count)
+            break; /* A broken peer must not make this read past the arrays of the push. */
         if (reject->why == TIDE_ERR_EXISTS && request->body.replaces)
             continue; /* It is stored, as any write is, beside what blocks have for its time. */
         refused++;
@@ -390,7 +482,7 @@ static void count_refused(struct write_request *request, const struct tide__stag
         else
             request->outcome.client_errors.rejected[tide__client_error_of(reject->why)]++;
         if (reject->why == TIDE_ERR_NOT_FOUND) {
-            request->reference_lost = true;
+            note_lost(request, push, reject->index);
             continue;
         }
         request->outcome.client_errors.counts[tide__client_error_of(reject->why)]++;
@@ -443,6 +535,8 @@ static void push_done(void *context, const struct tide_push_result *result)
     if (result->err == TIDE_OK)
         remember_stored(request->base.distributor->cache, push, result);
     push->index = result->index;
+    push->is_complete =
+        result->err == TIDE_OK && result->reject_count == 0 && result->exemplar_reject_count == 0;
     if (result->rest != NULL) {
         push->bytes = *result->rest;
         *result->rest = (struct tide_buf){0};
@@ -453,7 +547,6 @@ static void push_done(void *context, const struct tide_push_result *result)
     if (result->err != TIDE_OK)
         request->samples_returned += push->sample_count + push->histogram_count;
     request->pushes_left += push->bytes.len > 0;
-    request->reference_lost |= result->err == TIDE_ERR_STALE_ROUTING;
     if (result->err == TIDE_OK)
         count_refused(request, push, result);
     else if (request->err == TIDE_OK)
@@ -487,6 +580,12 @@ static bool must_replace(const struct write_request *request)
            !request->body.replaces;
 }
 
+/* Returns whether the routing has changed since the body was staged. */
+static bool has_newer_routing(const struct write_request *request)
+{
+    return tide__request_routing(&request->base).shard_count != request->body.routing.shard_count;
+}
+
 /* Returns the state after the responses of the shards, and when it is due; 0 means at once. */
 static enum write_state next_state(const struct write_request *request, int64_t *due_ms)
 {
@@ -495,16 +594,18 @@ static enum write_state next_state(const struct write_request *request, int64_t 
     *due_ms = 0;
     if ((request->err == TIDE_OK || is_split) && request->reference_lost &&
         !request->body.with_labels)
-        return WRITE_RESEND_ALL;
+        return WRITE_RESTAGE;
+    if (is_split && has_newer_routing(request))
+        return WRITE_RESTAGE;
     *due_ms = retry_at(request);
     if (*due_ms != 0) {
         if (request->err == TIDE_ERR_OVERLOADED && request->pushes_left == request->pushes_failed)
             return WRITE_RESEND_RETURNED;
-        return is_split ? WRITE_AWAIT_SPLIT : WRITE_RESEND_ALL;
+        return is_split ? WRITE_AWAIT_SPLIT : WRITE_RESTAGE;
     }
     if (request->err != TIDE_OK || request->first_refused == UINT32_MAX)
         return WRITE_RESPOND;
-    return must_replace(request) ? WRITE_RESEND_ALL : WRITE_NAME_REFUSED;
+    return must_replace(request) ? WRITE_RESTAGE : WRITE_NAME_REFUSED;
 }
 
 /* Responds to the request after all its pushes have completed, or queues it for resume(). */
@@ -579,13 +680,28 @@ static void name_refused(struct write_request *request)
     tide_buf_deinit(&name);
 }
 
-/* Sends the whole request again: a sample that is stored twice changes nothing. */
-static void resend_all(struct write_request *request)
+/* Keeps the next pass from using the references that were lost: their series had no samples left
+ * and were dropped, or they are in a new shard. */
+static void avoid_lost(struct write_request *request)
 {
-    /* A series had no samples left and was dropped, or it is in a new shard. */
-    request->body.with_labels |= request->reference_lost;
+    uint64_t *lost = (uint64_t *)(void *)request->lost_refs.ptr;
+    const size_t count = request->lost_refs.len / sizeof(*lost);
+
+    if (count > 0)
+        qsort(lost, count, sizeof(*lost), tide_compare_u64);
+    request->body.lost_refs = lost;
+    request->body.lost_ref_count = count;
+    request->losing_passes++;
+    if (request->losing_passes == LOSING_PASSES_MAX || request->lost_refs.failed)
+        request->body.with_labels = true;
+}
+
+/* Begins another pass over the body. A sample that is stored twice changes nothing. */
+static void restage(struct write_request *request)
+{
+    if (request->reference_lost)
+        avoid_lost(request);
     request->body.replaces |= must_replace(request);
-    tide__staged_free(&request->staged);
     tide_buf_reset(&request->refused_points);
     request->reference_lost = request->has_conflict = false;
     request->err = TIDE_OK;
@@ -603,18 +719,15 @@ static void resume(struct tide__request *base)
     struct write_request *request = (struct write_request *)base;
 
     switch (request->state) {
-    case WRITE_RESEND_ALL:
-        resend_all(request);
+    case WRITE_RESTAGE:
+        restage(request);
         break;
     case WRITE_RESEND_RETURNED:
         request->err = TIDE_OK;
         send_pushes(request, request->pushes_left);
         break;
     case WRITE_AWAIT_SPLIT:
-        if (tide__request_routing(base).shard_count == request->body.routing.shard_count)
-            finish(request); /* The new shard has no leader yet. */
-        else
-            resend_all(request);
+        finish(request); /* It waits again if the new shard has no leader yet. */
         break;
     default:
         TIDE_ASSERT(request->state == WRITE_NAME_REFUSED);

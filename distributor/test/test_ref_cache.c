@@ -86,19 +86,51 @@ static void test_ref_cache__tells_keys_apart_that_share_a_tag(void **state)
     tide__ref_cache_free(cache);
 }
 
-static void test_ref_cache__is_bounded(void **state)
+/* Looks up `count` series as requests do, and puts those that are missing. Returns the hits. */
+static uint32_t scrape(struct tide_ref_cache *cache, uint32_t first, uint32_t count)
+{
+    uint32_t hits = 0, shard, ref;
+
+    for (uint32_t n = first; n < first + count; n++) {
+        if (get(cache, key(n), &shard, &ref)) {
+            assert_int_equal(ref, n);
+            hits++;
+        } else {
+            tide__ref_cache_put(cache, key(n), 0, n);
+        }
+    }
+    return hits;
+}
+
+static void test_ref_cache__serves_as_many_series_as_it_holds(void **state)
 {
     struct tide_ref_cache *cache;
-    uint32_t shard, ref;
 
     (void)state;
     assert_int_equal(tide__ref_cache_new(1000, &cache), TIDE_OK);
-    for (uint32_t n = 0; n < 100000; n++) {
-        tide__ref_cache_put(cache, key(n), 0, n);
-        assert_true(get(cache, key(n), &shard, &ref));
-        assert_true(tide__ref_cache_count(cache) <= 1000);
+    assert_int_equal(scrape(cache, 0, 2000), 0);
+    for (unsigned turn = 0; turn < 50; turn++) {
+        assert_in_range(scrape(cache, 0, 2000), 800, 1000);
+        assert_int_equal(tide__ref_cache_count(cache), 1000);
     }
     assert_true(tide__ref_cache_bytes(cache) <= 2048 * 16);
+    tide__ref_cache_free(cache);
+}
+
+static void test_ref_cache__evicts_ended_series_for_live_ones(void **state)
+{
+    struct tide_ref_cache *cache;
+
+    (void)state;
+    assert_int_equal(tide__ref_cache_new(1000, &cache), TIDE_OK);
+    (void)scrape(cache, 0, 1000);
+    /* 300 series stay, and the others are replaced by 300 new ones. */
+    for (unsigned turn = 0; turn < 200; turn++) {
+        assert_in_range(scrape(cache, 0, 300), 250, 300);
+        (void)scrape(cache, 5000, 300);
+    }
+    assert_in_range(scrape(cache, 5000, 300), 270, 300);
+    assert_int_equal(tide__ref_cache_count(cache), 1000);
     tide__ref_cache_free(cache);
 }
 
@@ -110,10 +142,10 @@ static void test_ref_cache__grows_while_a_reader_takes_long(void **state)
     (void)state;
     assert_int_equal(tide__ref_cache_new(5000, &cache), TIDE_OK);
     tide__ref_cache_begin(cache);
-    for (uint32_t n = 0; n < 6000; n++)
+    for (uint32_t n = 0; n < 4000; n++)
         tide__ref_cache_put(cache, key(n), 0, n);
-    for (uint32_t n = 0; n < 6000; n++) /* It is emptied only after the reader has ended. */
-        assert_int_equal(tide__ref_cache_get(cache, key(n), &shard, &ref), n < 5000);
+    for (uint32_t n = 0; n < 4000; n++)
+        assert_true(tide__ref_cache_get(cache, key(n), &shard, &ref));
     assert_true(tide__ref_cache_bytes(cache) <= (size_t)2 * 8192 * 16);
     tide__ref_cache_end(cache);
     tide__ref_cache_put(cache, key(6000), 0, 3);
@@ -152,7 +184,7 @@ static uint64_t nothing_resident(void)
 static void test_ref_cache__grows_only_within_the_memory_budget(void **state)
 {
     struct tide_ref_cache *cache;
-    uint32_t shard, ref;
+    uint32_t shard, ref, kept = 0;
 
     (void)state;
     tide_memory_budget_set(&(struct tide_memory_budget_options){
@@ -161,9 +193,11 @@ static void test_ref_cache__grows_only_within_the_memory_budget(void **state)
     for (uint32_t n = 0; n < 50000; n++)
         tide__ref_cache_put(cache, key(n), 0, n);
     assert_in_range(tide__ref_cache_bytes(cache), 40000, 85000);
-    /* What it has is kept, and can still be replaced. */
-    tide__ref_cache_put(cache, key(1), 2, 20);
-    assert_true(get(cache, key(1), &shard, &ref));
+    /* What it has can still be replaced. */
+    while (kept < 50000 && !get(cache, key(kept), &shard, &ref))
+        kept++;
+    tide__ref_cache_put(cache, key(kept), 2, 20);
+    assert_true(get(cache, key(kept), &shard, &ref));
     assert_int_equal(ref, 20);
     tide__ref_cache_free(cache);
     tide_memory_budget_set(&(struct tide_memory_budget_options){0});
@@ -218,11 +252,10 @@ static void *read_main(void *context)
     uint32_t shard, ref;
 
     while (!atomic_load(&race->stop)) {
-        /* Always a little ahead of the inserter: a miss that ends at a slot which is being filled.
-         */
+        /* Reads around the inserter: entries that are being moved, and slots being filled. */
         uint32_t from = atomic_load(&race->inserted);
 
-        for (uint32_t n = from; n < from + 3; n++) {
+        for (uint32_t n = from < 100 ? 0 : from - 100; n < from + 3; n++) {
             if (get(race->cache, crowded(n), &shard, &ref) && (ref != n + 1 || shard != n % 4))
                 atomic_fetch_add(&race->wrong, 1);
         }
@@ -239,7 +272,7 @@ static void test_ref_cache__readers_see_whole_entries_while_it_fills(void **stat
     assert_int_equal(tide__ref_cache_new(100, &race.cache), TIDE_OK);
     for (int i = 0; i < 2; i++)
         assert_int_equal(pthread_create(&readers[i], NULL, read_main, &race), 0);
-    for (uint32_t n = 0; n < 1200000; n++) {
+    for (uint32_t n = 0; n < 200000; n++) {
         tide__ref_cache_put(race.cache, crowded(n), n % 4, n + 1);
         atomic_store(&race.inserted, n);
     }
@@ -256,7 +289,8 @@ int main(void)
         cmocka_unit_test(test_ref_cache__keeps_every_entry_while_it_grows),
         cmocka_unit_test(test_ref_cache__a_later_put_replaces),
         cmocka_unit_test(test_ref_cache__tells_keys_apart_that_share_a_tag),
-        cmocka_unit_test(test_ref_cache__is_bounded),
+        cmocka_unit_test(test_ref_cache__serves_as_many_series_as_it_holds),
+        cmocka_unit_test(test_ref_cache__evicts_ended_series_for_live_ones),
         cmocka_unit_test(test_ref_cache__grows_while_a_reader_takes_long),
         cmocka_unit_test(test_ref_cache__works_on_without_memory_to_grow),
         cmocka_unit_test(test_ref_cache__grows_only_within_the_memory_budget),

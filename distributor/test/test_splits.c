@@ -33,7 +33,8 @@ static struct world {
     struct tide_distributor *distributor;
     unsigned stale, looks; /* Rejected pushes, and looks at the routing since the first. */
     unsigned pushes[SHARDS_MAX], stored[ITEMS], labels;
-    uint32_t keys[ITEMS]; /* Of each series. Its reference is its number. */
+    uint32_t keys[ITEMS];   /* Of each series. Its reference is its number. */
+    bool is_dropped[ITEMS]; /* Its reference is unknown until its labels come again. */
     uint64_t written;
     char token[TIDE_TOKEN_BYTES_MAX + 1];
     int status; /* 0: none yet. Guarded by `lock`. */
@@ -78,9 +79,10 @@ static bool store_samples(struct tide_key_range own, struct tide_slice bytes,
 
         if ((push.refs[i] & TIDE_PUSH_NEW) != 0) {
             refs[ref] = item;
+            w.is_dropped[item] = false;
             w.keys[item] = tide_identity_key(push.series[ref].identity);
         }
-        if (tide_keys_have(own, w.keys[item]))
+        if (tide_keys_have(own, w.keys[item]) && !w.is_dropped[item])
             w.stored[item] = 1; /* A sample that is written twice is stored once. */
         else
             rejects[result->reject_count++] = (struct tide_push_reject){i, TIDE_ERR_NOT_FOUND};
@@ -262,16 +264,37 @@ static int tear_down(void **state)
 
 static void test_splits__cached_references_follow_their_series(void **state)
 {
+    unsigned moved = 0;
+
     (void)state;
     write_samples();
     split(0, UINT32_C(1) << 30);
     write_samples();
     assert_int_equal(w.stale, 1); /* Nothing is sent while the routing is the same. */
     assert_int_equal(w.pushes[2], 1);
+    assert_int_equal(w.pushes[1], 2); /* The other shard has got its samples once. */
+    for (unsigned i = 0; i < ITEMS; i++)
+        moved += w.keys[i] >> 30 == 1;
+    assert_int_equal(w.labels, moved);
     w.labels = 0;
     write_samples();
     assert_int_equal(w.labels, 0);
-    expect_token("0:4,1:5,2:2");
+    expect_token("0:4,1:3,2:2");
+}
+
+static void test_splits__a_lost_reference_costs_only_the_labels_of_its_series(void **state)
+{
+    unsigned shard;
+
+    (void)state;
+    write_samples();
+    shard = w.keys[7] >> 31;
+    w.is_dropped[7] = true;
+    w.labels = w.stored[7] = 0;
+    write_samples();
+    assert_int_equal(w.labels, 1);
+    assert_int_equal(w.pushes[shard], 3);
+    assert_int_equal(w.pushes[1 - shard], 2);
 }
 
 /* The routing is new already, but the cache names a shard that has nothing of the tenant. */
@@ -283,7 +306,7 @@ static void test_splits__a_tenant_that_has_moved_needs_no_newer_routing(void **s
     w.known = w.truth;
     write_samples();
     assert_int_equal(w.stale, 0); /* That shard may be down. */
-    expect_token("0:3,2:1");
+    expect_token("0:2,2:1");
 }
 
 static void test_splits__only_the_rejected_push_of_logs_is_divided(void **state)
@@ -333,6 +356,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(test_splits__##name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(cached_references_follow_their_series),
+        TEST(a_lost_reference_costs_only_the_labels_of_its_series),
         TEST(a_tenant_that_has_moved_needs_no_newer_routing),
         TEST(only_the_rejected_push_of_logs_is_divided),
         TEST(only_the_rejected_push_of_spans_is_divided),

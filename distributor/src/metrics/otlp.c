@@ -264,7 +264,8 @@ static enum tide_err take_metric(void *context, const struct tide_otlp_metric *m
     struct tide_metadata metadata;
     uint32_t shard, ref;
 
-    if ((!s->body->with_labels &&
+    /* A shard that has lost series may have lost their metadata, too. */
+    if ((!s->body->with_labels && s->body->lost_ref_count == 0 &&
          tide__ref_cache_get(s->options.cache, metric->key, &shard, &ref)) ||
         !tide_otlp_metadata(s->otlp_reader, metric, &metadata))
         return TIDE_OK;

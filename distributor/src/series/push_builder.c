@@ -305,6 +305,14 @@ static struct tide_hash128 added_key(const struct tide__stager *s, struct tide_h
     return key;
 }
 
+bool tide__stager_is_lost(const struct tide__stager *s, uint32_t shard, uint32_t ref)
+{
+    const uint64_t wanted = tide__shard_ref(shard, ref);
+
+    return bsearch(&wanted, s->body->lost_refs, s->body->lost_ref_count, sizeof(wanted),
+                   tide_compare_u64) != NULL;
+}
+
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref)
 {
@@ -431,15 +439,18 @@ static enum tide_err make_push(const struct tide__stager *s, uint32_t index,
                                        .sample_count = stage->builder.sample_count,
                                        .histogram_count = stage->builder.histogram_count,
                                        .exemplar_count = stage->builder.exemplar_count,
+                                       .metadata_count = stage->builder.metadata_count,
+                                       .has_deltas = stage->builder.deltas,
                                        .series_count = stage->builder.series_count};
     if (tide_buf_ok(&stage->items) != TIDE_OK || tide_buf_ok(&stage->histogram_items) != TIDE_OK ||
         tide_buf_ok(&stage->keys) != TIDE_OK || tide_buf_ok(&stage->stored) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     push->items = joined(&stage->items, &stage->histogram_items);
+    push->refs = joined(&stage->builder.refs, &stage->builder.histogram_refs);
     push->keys = joined(&stage->keys, &(struct tide_buf){0});
     push->stored = joined(&stage->stored, &(struct tide_buf){0});
     push->stored_count = (uint32_t)(stage->stored.len / sizeof(*push->stored));
-    if (push->items == NULL || push->keys == NULL || push->stored == NULL)
+    if (push->items == NULL || push->refs == NULL || push->keys == NULL || push->stored == NULL)
         return TIDE_ERR_NO_MEMORY;
     return tide_push_encode(&stage->builder, s->body->tenant, tide_clock_wall_ms(), &push->bytes);
 }
@@ -472,6 +483,7 @@ void tide__staged_free(struct tide__staged *staged)
     for (uint32_t i = 0; i < staged->count; i++) {
         tide_buf_deinit(&staged->pushes[i].bytes);
         tide_mem_free(staged->pushes[i].items);
+        tide_mem_free(staged->pushes[i].refs);
         tide_mem_free(staged->pushes[i].keys);
         tide_mem_free(staged->pushes[i].stored);
     }

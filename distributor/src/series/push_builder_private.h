@@ -74,12 +74,16 @@ static inline struct tide__shard_stage *tide__stager_stage(struct tide__stager *
     }
     return &s->stages[index];
 }
+/* Returns whether a reference is among the body's lost_refs, which must not be empty. */
+bool tide__stager_is_lost(const struct tide__stager *s, uint32_t shard, uint32_t ref);
 /* Gets the shard and the reference of a series from the cache. Returns false if the cache does not
- * have it, or has learned it from a shard that is newer than the request's routing. */
+ * have it, has learned it from a shard that is newer than the request's routing, or has a reference
+ * that the shard has rejected. */
 static inline bool tide__stager_cached(const struct tide__stager *s, struct tide_hash128 key,
                                        uint32_t *shard, uint32_t *ref)
 {
-    return tide__ref_cache_get(s->options.cache, key, shard, ref) && *shard < s->shard_count;
+    return tide__ref_cache_get(s->options.cache, key, shard, ref) && *shard < s->shard_count &&
+           (s->body->lost_ref_count == 0 || !tide__stager_is_lost(s, *shard, *ref));
 }
 /* Returns the key for the cache of a series that is found by its identity before relabeling. */
 static inline struct tide_hash128 tide__stager_key(const struct tide__stager *s,

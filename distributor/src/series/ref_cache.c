@@ -1,18 +1,28 @@
 #include "ref_cache_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
+#include "tide/base/metrics.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
 
+TIDE_COUNTER(evictions, "tide_distributor_reference_cache_overflows_total", "outcome=\"evicted\"",
+             "Series that found the reference cache full: they evicted another, or were left out.");
+TIDE_COUNTER(left_out, "tide_distributor_reference_cache_overflows_total", "outcome=\"left_out\"",
+             "Series that found the reference cache full: they evicted another, or were left out.");
+
 #define SLOTS_MIN 1024u
+/* A used entry that is drawn for eviction loses its mark once in so many times. */
+#define AGING_PART 8u
 
 /* tag 0 is an empty slot; else it is the high half of the key, which also chooses the slot. packed:
  * 19 bits of the low half, one that says whether the series was looked up lately, 12 of the shard,
- * 32 of the reference. A slot is written packed first, then tag with release, and never given to
- * another key, so a reader that sees the tag sees a packed word of that same key. */
+ * 32 of the reference. A slot that gets another key loses its tag first. So a reader that sees the
+ * same tag before and after the packed word has the word of that key. If the key has left and
+ * come back in between, the 19 bits still tell the words apart. */
 struct slot {
     atomic_uint_fast64_t tag;
     atomic_uint_fast64_t packed;
@@ -32,6 +42,7 @@ struct tide_ref_cache {
     pthread_mutex_t insert_lock; /* One inserter at a time. */
     size_t count;
     size_t count_max;
+    uint64_t draw_count;
 };
 
 static uint64_t tag_of(struct tide_hash128 key)
@@ -116,7 +127,7 @@ static bool find(struct table *table, struct tide_hash128 key, struct slot **slo
     const uint64_t tag = tag_of(key);
 
     for (size_t i = (size_t)tag & table->mask;; i = (i + 1) & table->mask) {
-        /* Acquire pairs with the release in put(): packed belongs to the tag that was seen. */
+        /* Both acquires pair with the releases in slot_set(). */
         uint64_t seen = atomic_load_explicit(&table->slots[i].tag, memory_order_acquire);
 
         *slot = &table->slots[i];
@@ -124,10 +135,21 @@ static bool find(struct table *table, struct tide_hash128 key, struct slot **slo
             return false;
         if (seen != tag)
             continue;
-        *packed = atomic_load_explicit(&table->slots[i].packed, memory_order_relaxed);
-        if (((*packed ^ key.lo) & CHECK_MASK) == 0)
+        *packed = atomic_load_explicit(&table->slots[i].packed, memory_order_acquire);
+        if (((*packed ^ key.lo) & CHECK_MASK) == 0 &&
+            atomic_load_explicit(&table->slots[i].tag, memory_order_relaxed) == tag)
             return true;
     }
+}
+
+/* Writes a slot that readers may be probing. To them it may look empty meanwhile, which is only a
+ * miss. */
+static void slot_set(struct slot *slot, uint64_t tag, uint64_t packed)
+{
+    if (atomic_load_explicit(&slot->tag, memory_order_relaxed) != tag)
+        atomic_store_explicit(&slot->tag, 0, memory_order_relaxed);
+    atomic_store_explicit(&slot->packed, packed, memory_order_release);
+    atomic_store_explicit(&slot->tag, tag, memory_order_release);
 }
 
 bool tide__ref_cache_get(const struct tide_ref_cache *cache, struct tide_hash128 key,
@@ -138,12 +160,12 @@ bool tide__ref_cache_get(const struct tide_ref_cache *cache, struct tide_hash128
 
     if (!find(table_of(cache), key, &slot, &packed))
         return false;
-    /* Fails if the entry is being replaced; the new one is marked anyway. */
+    *shard = (uint32_t)(packed >> 32) & (TIDE_REF_CACHE_SHARDS_MAX - 1);
+    *ref = (uint32_t)packed;
+    /* This comes last: if the slot has changed, `packed` gets the word of another series. */
     if ((packed & USED) == 0)
         (void)atomic_compare_exchange_strong_explicit(&slot->packed, &packed, packed | USED,
                                                       memory_order_relaxed, memory_order_relaxed);
-    *shard = (uint32_t)(packed >> 32) & (TIDE_REF_CACHE_SHARDS_MAX - 1);
-    *ref = (uint32_t)packed;
     return true;
 }
 
@@ -152,11 +174,6 @@ void tide__ref_cache_prefetch(const struct tide_ref_cache *cache, struct tide_ha
     const struct table *table = table_of(cache);
 
     __builtin_prefetch(&table->slots[(size_t)tag_of(key) & table->mask]);
-}
-
-static bool is_full(const struct tide_ref_cache *cache)
-{
-    return cache->count >= cache->count_max;
 }
 
 /* Frees the older tables if no reader probes them now. */
@@ -175,7 +192,7 @@ static bool is_crowded(const struct table *table, size_t count)
     return (count + 1) * 4 > (table->mask + 1) * 3;
 }
 
-enum keep { KEEP_NONE, KEEP_USED, KEEP_ALL };
+enum keep { KEEP_USED, KEEP_ALL };
 
 /* Replaces the table by one of another size, which drops what does not fit. The table stays as it
  * is if there is no memory. */
@@ -186,7 +203,7 @@ static void replace_locked(struct tide_ref_cache *cache, size_t slot_count, enum
 
     if (table == NULL)
         return;
-    for (size_t i = 0; keep != KEEP_NONE && i <= old->mask && !is_crowded(table, count); i++) {
+    for (size_t i = 0; i <= old->mask && !is_crowded(table, count); i++) {
         uint64_t tag = atomic_load_explicit(&old->slots[i].tag, memory_order_relaxed);
         uint64_t packed = atomic_load_explicit(&old->slots[i].packed, memory_order_relaxed);
         size_t at = (size_t)tag & table->mask;
@@ -206,17 +223,86 @@ static void replace_locked(struct tide_ref_cache *cache, size_t slot_count, enum
     cache->count = count;
 }
 
-/* Doubles the table if the process has room for that. A full one is emptied instead, unless readers
- * keep an older one. */
+/* Doubles the table if the process has room for that. */
 static void grow_locked(struct tide_ref_cache *cache)
 {
     const struct table *table = table_of(cache);
     const size_t doubled = (table->mask + 1) * 2;
 
-    if (!is_full(cache) && doubled * sizeof(table->slots[0]) <= tide_memory_room())
+    if (doubled * sizeof(table->slots[0]) <= tide_memory_room())
         replace_locked(cache, doubled, KEEP_ALL);
-    else if (is_full(cache) && table->older == NULL)
-        replace_locked(cache, SLOTS_MIN, KEEP_NONE);
+}
+
+/* Empties a slot, and moves later entries back so that no probe ends before its key (Knuth, TAOCP
+ * 3, 6.4, algorithm R). */
+static void remove_locked(struct tide_ref_cache *cache, size_t hole)
+{
+    struct table *table = table_of(cache);
+
+    for (size_t i = (hole + 1) & table->mask;; i = (i + 1) & table->mask) {
+        const uint64_t tag = atomic_load_explicit(&table->slots[i].tag, memory_order_relaxed);
+        const size_t from_home = (i - (size_t)tag) & table->mask;
+        const size_t from_hole = (i - hole) & table->mask;
+
+        if (tag == 0)
+            break;
+        if (from_home < from_hole)
+            continue;
+        slot_set(&table->slots[hole], tag,
+                 atomic_load_explicit(&table->slots[i].packed, memory_order_relaxed));
+        hole = i;
+    }
+    slot_set(&table->slots[hole], 0, 0);
+    cache->count--;
+}
+
+/* Returns the next of a fixed sequence of random numbers. */
+static uint64_t draw_locked(struct tide_ref_cache *cache)
+{
+    cache->draw_count++;
+    return tide_hash64(TIDE_MAP_KEY(cache->draw_count), 0);
+}
+
+/* Tries to make room for a key in a full cache, and returns whether there is room now.
+ *
+ * Senders repeat all their series in turn. If there are more than fit, evicting the least recently
+ * used one would evict each series just before it comes again, and nothing would ever be found. So
+ * entries that are in use stay, and the cache serves as many series as it holds.
+ *
+ * The candidate is drawn at random, because a hand that sweeps the table would leave long clusters
+ * ahead of it. It gets a second chance as in the CLOCK algorithm, but loses its mark only now and
+ * then. A live series is nearly always marked again before it is drawn next; an ended one is not.
+ */
+static bool evict_locked(struct tide_ref_cache *cache)
+{
+    struct table *table = table_of(cache);
+    size_t at;
+
+    if (cache->count == 0)
+        return false;
+    do
+        at = (size_t)draw_locked(cache) & table->mask;
+    while (atomic_load_explicit(&table->slots[at].tag, memory_order_relaxed) == 0);
+    if ((atomic_load_explicit(&table->slots[at].packed, memory_order_relaxed) & USED) == 0) {
+        remove_locked(cache, at);
+        tide_metric_add(&evictions, 1);
+        return true;
+    }
+    if (draw_locked(cache) % AGING_PART == 0)
+        atomic_fetch_and_explicit(&table->slots[at].packed, ~USED, memory_order_relaxed);
+    tide_metric_add(&left_out, 1);
+    return false;
+}
+
+/* Returns whether a key can be added, after growing the table or evicting an entry if necessary. */
+static bool make_room_locked(struct tide_ref_cache *cache)
+{
+    if (cache->count < cache->count_max && is_crowded(table_of(cache), cache->count))
+        grow_locked(cache);
+    /* A table that could not grow is full, too, since its probes would become long. */
+    if (cache->count < cache->count_max && !is_crowded(table_of(cache), cache->count))
+        return true;
+    return evict_locked(cache);
 }
 
 bool tide__ref_cache_reclaim(struct tide_ref_cache *cache)
@@ -255,30 +341,21 @@ void tide__ref_cache_evict_unused(struct tide_ref_cache *cache)
 void tide__ref_cache_put(struct tide_ref_cache *cache, struct tide_hash128 key, uint32_t shard,
                          uint32_t ref)
 {
-    struct table *table;
     struct slot *slot;
     uint64_t packed;
-    bool is_known;
+    bool has_slot;
 
     TIDE_ASSERT(shard < TIDE_REF_CACHE_SHARDS_MAX);
     pthread_mutex_lock(&cache->insert_lock);
-    table = table_of(cache);
-    if (is_crowded(table, cache->count) || is_full(cache))
-        grow_locked(cache);
-    table = table_of(cache);
-    free_older(table, &cache->readers);
-    is_known = find(table, key, &slot, &packed);
-    /* A table that could not grow takes no further keys, since its probes would become long. */
-    if ((is_known || !is_crowded(table, cache->count)) &&
-        !(is_full(cache) && table->older != NULL)) {
-        if (!is_known)
-            cache->count++;
-        atomic_store_explicit(&slot->packed,
-                              (key.lo & CHECK_MASK) | USED | ((uint64_t)shard << 32) | ref,
-                              memory_order_relaxed);
-        /* Release: a thread that sees the tag sees the packed word of the same key. */
-        atomic_store_explicit(&slot->tag, tag_of(key), memory_order_release);
+    has_slot = find(table_of(cache), key, &slot, &packed);
+    if (!has_slot && make_room_locked(cache)) {
+        (void)find(table_of(cache), key, &slot, &packed); /* Entries may have moved. */
+        cache->count++;
+        has_slot = true;
     }
+    if (has_slot)
+        slot_set(slot, tag_of(key), (key.lo & CHECK_MASK) | USED | ((uint64_t)shard << 32) | ref);
+    free_older(table_of(cache), &cache->readers);
     pthread_mutex_unlock(&cache->insert_lock);
 }
 

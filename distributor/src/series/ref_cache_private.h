@@ -1,5 +1,5 @@
 /* Remembers which shard and reference a series has, keyed by a 128-bit hash, so that its labels are
- * neither parsed nor sent again. A lost or wrong-generation entry costs one push with labels; a
+ * neither parsed nor sent again. A missing or outdated entry costs one lookup by the leader; a
  * false hit would store a sample in the wrong series: 83 bits of a keyed hash are compared, so
  * among 10 million series one is expected in 2e11 such tables.
  *
@@ -21,7 +21,8 @@ _Static_assert(TIDE_SHARDS_MAX <= TIDE_REF_CACHE_SHARDS_MAX, "a slot has no room
 
 struct tide_ref_cache;
 
-/* Makes a cache for at most series_max series. When it is full, it is emptied and fills again. */
+/* Makes a cache for at most series_max series. It is also full if the memory budget has no room
+ * for a larger table. */
 TIDE_CHECK_RESULT enum tide_err tide__ref_cache_new(uint32_t series_max,
                                                     struct tide_ref_cache **out);
 void tide__ref_cache_free(struct tide_ref_cache *cache);
@@ -34,8 +35,8 @@ bool tide__ref_cache_get(const struct tide_ref_cache *cache, struct tide_hash128
                          uint32_t *shard, uint32_t *ref);
 /* Fetches the slot's cache line, a few lookups ahead of the get. */
 void tide__ref_cache_prefetch(const struct tide_ref_cache *cache, struct tide_hash128 key);
-/* Adds a series. Never waits for readers. Skips the series if there is no memory, or if the cache
- * is full and a reader has not ended since it was emptied last. */
+/* Adds a series. Never waits for readers. If the cache is full, the series replaces one that was
+ * not used lately, or is left out. */
 void tide__ref_cache_put(struct tide_ref_cache *cache, struct tide_hash128 key, uint32_t shard,
                          uint32_t ref);
 /* Removes the series that were neither put nor looked up since the last call, if there are many. So

@@ -40,6 +40,12 @@ extern const struct tide__protocol tide__remote_write;
 extern const struct tide__protocol tide__otlp;
 extern const struct tide__protocol tide__otlp_json;
 
+/* Returns a number for a reference of a shard. */
+static inline uint64_t tide__shard_ref(uint32_t shard, uint32_t ref)
+{
+    return (uint64_t)shard << 32 | ref;
+}
+
 /* The body of one request. Slices are borrowed. */
 struct tide__write_body {
     const struct tide__protocol *protocol;
@@ -50,6 +56,10 @@ struct tide__write_body {
     bool is_text;                           /* The body is not a protobuf message. */
     const struct tide__lines_params *lines; /* Only for lines of text. */
     struct tide_routing routing;            /* It decides the shards of new series. */
+    /* The cached references that shards have rejected, sorted: see tide__shard_ref(). Their series
+     * are sent with labels. */
+    const uint64_t *lost_refs;
+    size_t lost_ref_count;
     bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
     bool replaces;    /* Its samples replace stored ones with the same time. */
     /* Imported history, which counts towards no series limit. Its references are not cached,
@@ -98,13 +108,17 @@ struct tide__staged_push {
     struct write_request *request; /* For the sender; staging leaves it NULL. */
     struct tide_trace_span span;   /* For the sender, too. */
     uint32_t shard;
-    uint64_t index; /* For the sender: its place in the log of the shard, once it is stored. */
+    uint64_t index;   /* For the sender: its place in the log of the shard, once it is stored. */
+    bool is_complete; /* For the sender: the shard has stored all its samples and exemplars. */
     struct tide_buf bytes;
     uint32_t
         *items; /* The index in the body of the series of each sample, then of each histogram. */
+    uint32_t *refs; /* The reference of each sample, then of each histogram. */
     uint32_t sample_count;
     uint32_t histogram_count;
     uint32_t exemplar_count;
+    uint32_t metadata_count;
+    bool has_deltas;
     struct tide_hash128 *keys; /* The key in the reference cache of each new series. */
     uint32_t series_count;     /* New series: the length of keys. */
     struct tide__stored *stored;
