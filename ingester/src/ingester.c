@@ -260,10 +260,16 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
                           .bytes = *bytes,
                           .done = done,
                           .done_context = done_context};
+    enum tide_err err;
 
     *bytes = (struct tide_buf){0};
-    if (!tide__throttle_hold(ingester, &write))
+    err = tide__write_expand(ingester, &write);
+    if (err != TIDE_OK) {
+        tide_buf_deinit(&write.bytes);
+        done(done_context, &(struct tide_push_result){.err = err});
+    } else if (!tide__throttle_hold(ingester, &write)) {
         tide__write_submit(ingester, &write);
+    }
 }
 
 static void flush(void *context)

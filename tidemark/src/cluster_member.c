@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/model/push_compression.h"
 #include "tide/object/migration.h"
 #include "tide/peerstore/peerstore.h"
 #include "tide/readrpc/readrpc.h"
@@ -270,7 +271,8 @@ static enum tide_err open_remote(struct member *member)
     const struct tide_push_client_options sink = {.view = member->view,
                                                   .local =
                                                       readiness != NULL ? &readiness->sink : NULL,
-                                                  .local_node = number};
+                                                  .local_node = number,
+                                                  .abbreviate = tide_push_abbreviate};
     const struct tide_cluster_source_options source = {.view = member->view,
                                                        .local =
                                                            node != NULL ? node_source(node) : NULL,

@@ -18,6 +18,10 @@ struct write {
     struct tide_push_summary summary;
 };
 
+/* Replaces an abbreviated push by the whole one, and leaves others as they are. After an error, the
+ * bytes can only be freed. Errors: those of tide_signal.expand; TIDE_ERR_NOT_LEADER. */
+TIDE_CHECK_RESULT enum tide_err tide__write_expand(struct tide_ingester *ingester,
+                                                   struct write *write);
 /* Checks that every replica will be able to apply a push, and fills its summary. A valid push is
  * decoded only by the first call. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
  * TIDE_ERR_INVALID: only the leader itself may write such an item. TIDE_ERR_NO_MEMORY, without

@@ -15,6 +15,53 @@ TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
 /* The reading of another clock usually arrives within this time. */
 #define CLOCK_DELAY_MS 1000
 
+/* Appends the push whose abbreviated form this is, with the labels that the shard has. */
+static enum tide_err expand(struct tide_shard *shard, const struct tide_signal *signal,
+                            struct tide_slice abbreviated, struct tide_buf *out)
+{
+    struct shard_state *state;
+    struct head *head;
+    struct tide_slice tenant;
+    bool has_series;
+    enum tide_err err;
+
+    /* Only the leader can say that a series is new. */
+    if (!tide__shard_proposes(shard))
+        return TIDE_ERR_NOT_LEADER;
+    /* The whole push follows, and is rejected with the reason. */
+    if (signal == NULL || signal->expand == NULL ||
+        !signal->peek(abbreviated, &tenant, &has_series))
+        return TIDE_ERR_NOT_FOUND;
+    state = tide__shard_state(shard);
+    head = tide__state_head_use(state, signal->id, tenant);
+    err = signal->expand(shard->ingester->contexts[signal->id], head == NULL ? NULL : head->data,
+                         abbreviated, out);
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+    return err;
+}
+
+enum tide_err tide__write_expand(struct tide_ingester *ingester, struct write *write)
+{
+    struct tide_buf push = {0};
+    struct tide_slice abbreviated;
+    struct tide_shard *shard;
+    enum tide_err err;
+
+    if (write->bytes.len == 0 || write->bytes.ptr[0] != TIDE_PUSH_ABBREVIATED)
+        return TIDE_OK;
+    shard = tide__shard_use(ingester, write->shard);
+    if (shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    abbreviated = (struct tide_slice){write->bytes.ptr + 1, write->bytes.len - 1};
+    write->signal = tide__push_signal(ingester, abbreviated);
+    err = expand(shard, write->signal, abbreviated, &push);
+    tide__shard_release(shard);
+    tide_buf_deinit(&write->bytes);
+    write->bytes = push;
+    return err;
+}
+
 enum tide_err tide__write_check(const struct tide_ingester *ingester, struct write *write,
                                 struct tide_diag *diag)
 {

@@ -2,10 +2,11 @@
  * head, and each replica has it decompressed against the same head before it is applied.
  *
  * The head may lose a series in between, by a flush, a deletion or a split. Then all replicas skip
- * the item, and the leader proposes the push again as it came. The sender never notices.
+ * the item, and the push must be proposed again. In a cluster the push client does so, because it
+ * keeps each push for retries anyway. A single process has no such client, so the proposal keeps
+ * the push, for which its sender has reserved memory.
  *
- *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED
- *             kind bytes(tenant) bytes(compressed) padding
+ *     item := [TIDE__ITEM_NO_NEW_SERIES] TIDE__ITEM_COMPRESSED kind bytes(compressed) padding
  *
  * The kind of the push stays readable, so that an older replica stops before one it does not know.
  */
@@ -16,16 +17,14 @@
 #include "tide/base/mem.h"
 
 /* The Raft layer bounds its queues and the work of a turn by the size of items. So an item is
- * padded to this part of its push, and the pushes that wait for their items have the limit of its
- * queue. */
+ * padded to this part of its push. */
 #define RATIO_MAX 256u
-#define ORIGINALS_BYTES_MAX TIDE_PUSH_BYTES_MAX
 #define RETRY_MS 10
 
 /* A compressed push on its way through the Raft log. */
 struct proposal {
     struct tide_shard *shard; /* It outlives the proposals of its group. */
-    struct tide_buf original;
+    struct tide_buf original; /* Empty in a cluster. */
     tide_push_done done;
     void *done_context;
 };
@@ -56,7 +55,6 @@ static bool compress(struct tide_shard *shard, struct tide_slice item, struct ti
         tide_buf_slice(out, (struct tide_slice){item.ptr, prefix});
         tide_buf_byte(out, TIDE__ITEM_COMPRESSED);
         tide_buf_byte(out, push.ptr[0]);
-        tide_buf_bytes(out, tenant);
         tide_buf_bytes(out, tide_buf_view(&compressed));
         while (!out->failed && out->len < push.len / RATIO_MAX)
             tide_buf_byte(out, 0);
@@ -69,12 +67,14 @@ static void applied(void *context, const struct tide_push_result *result)
 {
     struct proposal *proposal = context;
 
-    atomic_fetch_sub(&proposal->shard->original_bytes, proposal->original.len);
-    if (result->err == TIDE_ERR_NOT_FOUND)
+    if (result->err != TIDE_ERR_NOT_FOUND)
+        proposal->done(proposal->done_context, result);
+    else if (proposal->original.len == 0)
+        proposal->done(proposal->done_context,
+                       &(struct tide_push_result){.err = TIDE_ERR_UNAVAILABLE});
+    else
         tide__shard_propose(proposal->shard, &proposal->original, proposal->done,
                             proposal->done_context, NULL);
-    else
-        proposal->done(proposal->done_context, result);
     tide_buf_deinit(&proposal->original);
     tide_mem_free(proposal);
 }
@@ -94,12 +94,9 @@ void tide__shard_propose_push(struct tide_shard *shard, struct tide_buf *item, t
     }
     *proposal = (struct proposal){shard, *item, done, done_context};
     *item = (struct tide_buf){0};
-    if (atomic_fetch_add(&shard->original_bytes, proposal->original.len) < ORIGINALS_BYTES_MAX) {
-        tide__shard_propose_more(shard, &compressed, applied, proposal);
-    } else {
-        tide_buf_deinit(&compressed);
-        applied(proposal, &(struct tide_push_result){.err = TIDE_ERR_UNAVAILABLE});
-    }
+    if (shard->ingester->replicas != NULL)
+        tide_buf_deinit(&proposal->original);
+    tide__shard_propose_more(shard, &compressed, applied, proposal);
 }
 
 enum tide_err tide__push_decompress(struct tide_shard *shard, struct tide_slice item,
@@ -107,11 +104,13 @@ enum tide_err tide__push_decompress(struct tide_shard *shard, struct tide_slice 
 {
     struct tide_reader r = tide_reader((struct tide_slice){item.ptr + 1, item.len - 1});
     const struct tide_signal *signal = tide__push_signal(shard->ingester, tide_get_slice(&r, 1));
-    const struct tide_slice tenant = tide_get_bytes(&r);
     const struct tide_slice compressed = tide_get_bytes(&r);
+    struct tide_slice tenant;
     struct head *head;
+    bool has_series;
 
-    if (r.failed || signal == NULL || signal->decompress == NULL)
+    if (r.failed || signal == NULL || signal->decompress == NULL ||
+        !signal->peek(compressed, &tenant, &has_series))
         return TIDE_ERR_CORRUPT;
     head = tide__state_head_find(shard->state, signal->id, tenant);
     for (;;) {

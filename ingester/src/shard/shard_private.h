@@ -254,8 +254,7 @@ struct tide_shard {
     /* For each bulk signal: how many more bytes the others have proposed lately. Relaxed. */
     _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
 
-    _Atomic uint64_t written_bytes;  /* Of the pushes applied in this process. Relaxed. */
-    _Atomic uint64_t original_bytes; /* Of the pushes whose compressed items are being proposed. */
+    _Atomic uint64_t written_bytes;      /* Of the pushes applied in this process. Relaxed. */
     _Atomic uint64_t decompressed_bytes; /* Of those applied since the last checkpoint. Relaxed. */
 
     /* For numbered reports alone. */
@@ -683,7 +682,7 @@ TIDE_CHECK_RESULT enum tide_err tide__push_decompress(struct tide_shard *shard,
 
 /* The first bytes of items that are not pushes: those begin with their kind. A message of
  * proto/store.proto follows. */
-#define TIDE__ITEM_FIRST 0x80u              /* Not used, like 0x8c. */
+#define TIDE__ITEM_FIRST 0x80u              /* Never in the log, like 0x8c. */
 #define TIDE__ITEM_DIGEST 0x81u             /* Digest */
 #define TIDE__ITEM_SEAL 0x82u               /* Seal */
 #define TIDE__ITEM_PUBLISH 0x83u            /* Publish */

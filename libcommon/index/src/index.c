@@ -92,6 +92,20 @@ enum tide_err tide_index_find(const struct tide_index *index, struct tide_hash12
     return TIDE_OK;
 }
 
+size_t tide_index_find_key(const struct tide_index *index, uint32_t key, uint32_t *refs,
+                           size_t refs_max)
+{
+    /* Different keys have different fingerprints, because each step of the mixing is reversible. */
+    struct tide__table_probe probe =
+        tide__table_probe(&index->series_table, tide__series_fingerprint(key));
+    size_t count = 0;
+    uint32_t ref;
+
+    while (count < refs_max && (ref = tide__table_next(&probe)) != TIDE__TABLE_NONE)
+        refs[count++] = ref;
+    return count;
+}
+
 uint32_t tide__series_find(const struct tide_index *index, uint32_t key, uint32_t shape,
                            const uint32_t *values)
 {

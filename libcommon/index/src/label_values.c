@@ -352,8 +352,9 @@ static bool pairs_of(const struct tide_index *index, const struct tide__name *na
     return true;
 }
 
-uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice name,
-                               struct tide_slice value)
+/* Returns the handle of the postings of a label pair, which is 0 if no series has the pair. */
+static uint32_t pair_postings(const struct tide_index *index, struct tide_slice name,
+                              struct tide_slice value)
 {
     const uint32_t name_id = tide__name_find(&index->symbols, name);
     const struct tide__name *entry;
@@ -363,9 +364,23 @@ uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice
         return 0;
     entry = tide__name_at(&index->symbols, name_id);
     id = tide__value_find(&index->symbols, entry, value);
-    return id == TIDE_INDEX_NONE
-               ? 0
-               : tide__postings_count(&index->postings, tide__value_at(entry, id)->postings);
+    return id == TIDE_INDEX_NONE ? 0 : tide__value_at(entry, id)->postings;
+}
+
+uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice name,
+                               struct tide_slice value)
+{
+    return tide__postings_count(&index->postings, pair_postings(index, name, value));
+}
+
+uint32_t tide_index_pair_newest(const struct tide_index *index, struct tide_label pair)
+{
+    struct tide__postings_view view;
+
+    tide__postings_view(&index->postings, pair_postings(index, pair.name, pair.value), &view);
+    if (view.count == 0)
+        return TIDE_INDEX_NONE;
+    return view.bitmap != NULL ? roaring_bitmap_maximum(view.bitmap) : view.refs[view.count - 1];
 }
 
 void tide_index_each_pair(const struct tide_index *index, struct tide_slice name,

@@ -7,7 +7,10 @@
  *
  * It leaves when it gets a response, when its deadline has passed, or when the sink is freed. Its
  * bytes are kept until then. Each try has its own id, so a late response to an earlier try is
- * ignored. */
+ * ignored.
+ *
+ * A push that consists mostly of labels is first sent abbreviated, with hashes in their place. If
+ * the leader lacks one of the series, it says so at once, and the whole push follows. */
 #include "tide/shardrpc/push.h"
 
 #include "handshake_private.h"
@@ -15,6 +18,7 @@
 #include "push_wire_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
@@ -37,6 +41,9 @@
  * in flight. Each push that waits holds the memory and the connection of its request. */
 #define BULKHEAD_PUSHES_MAX 32u
 #define BULKHEAD_BYTES_PART 64u
+/* New series make an abbreviated push a wasted round trip. So after n such pushes in a row, the
+ * shard's next 2^n - 1 pushes are sent whole. This is the highest n. */
+#define ABBREVIATION_MISSES_MAX 6u
 
 TIDE_COUNTER(sent_pushes, "tide_shardrpc_pushes_sent_total", "",
              "Pushes sent to shards of other processes, including retries.");
@@ -47,6 +54,10 @@ TIDE_COUNTER(
     "Pushes retried because there was no leader, the connection broke, or the node rejected them.");
 TIDE_COUNTER(failures, "tide_shardrpc_pushes_failed_total", "",
              "Pushes that failed because no leader accepted them in time.");
+TIDE_COUNTER(abbreviated, "tide_shardrpc_pushes_abbreviated_total", "",
+             "Pushes sent with hashes in place of the labels of their series.");
+TIDE_COUNTER(abbreviation_misses, "tide_shardrpc_pushes_abbreviation_misses_total", "",
+             "Abbreviated pushes that were sent again with labels, because a series was new.");
 TIDE_GAUGE(in_flight, "tide_shardrpc_pushes_in_flight_bytes", "",
            "Bytes of pushes awaiting a response.");
 
@@ -63,9 +74,11 @@ struct push {
     struct link *link; /* WAITING, SENT. */
     uint64_t id;       /* SENT: number of this attempt. */
     uint32_t shard;
-    bool in_bulkhead;  /* Its shard was unavailable when it came. */
-    enum tide_err why; /* Result of the last attempt. */
-    int64_t linked_ms; /* Unless PARKED: when it was routed. */
+    bool in_bulkhead;    /* Its shard was unavailable when it came. */
+    bool is_abbreviated; /* SENT: in this attempt. */
+    bool needs_labels;   /* A leader has lacked one of its series. */
+    enum tide_err why;   /* Result of the last attempt. */
+    int64_t linked_ms;   /* Unless PARKED: when it was routed. */
     int64_t deadline_ms;
     int64_t full_since_ms; /* Since when its leader's disk is full; 0: it is not. */
     int64_t rest_ms;       /* PARKED: it is not tried before this time. */
@@ -83,7 +96,9 @@ struct shard_state {
     int64_t next_try_ms;
     uint32_t failures; /* Consecutive. */
     uint32_t pushes;
-    bool timed_out; /* A push has reached its deadline, and none was stored since. */
+    uint32_t abbreviation_misses; /* Consecutive, up to ABBREVIATION_MISSES_MAX. */
+    uint32_t whole_pushes_left;   /* So many are not abbreviated, although they could be. */
+    bool timed_out;               /* A push has reached its deadline, and none was stored since. */
 };
 
 /* The link to one node. Lives as long as the sink. */
@@ -306,27 +321,79 @@ static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
     return true;
 }
 
+/* ---- Abbreviation; with the lock ---- */
+
+/* Returns whether a push is to be sent abbreviated, and then has that form in `out`. */
+static bool abbreviate(struct push *push, struct tide_buf *out)
+{
+    const struct tide_push_client_options *options = &push->sink->options;
+    struct shard_state *shard = &push->sink->shards[push->shard];
+
+    if (options->abbreviate == NULL || push->needs_labels ||
+        tide_format() < TIDE_FORMAT_COMPRESSED_PUSHES)
+        return false;
+    tide_buf_reset(out);
+    tide_buf_byte(out, TIDE_PUSH_ABBREVIATED);
+    /* A few labels among many samples are not worth the risk of sending these twice. */
+    if (!options->abbreviate(tide_buf_view(&push->bytes), out) || out->failed ||
+        out->len > push->bytes.len / 2)
+        return false;
+    if (shard->whole_pushes_left == 0)
+        return true;
+    shard->whole_pushes_left--;
+    return false;
+}
+
+/* Takes the result of an abbreviated push, which has left its state. Returns true if the leader
+ * needs the labels; the push then waits at the same link again. */
+static bool abbreviation_missed(struct push *push, struct link *link, enum tide_err err,
+                                int64_t now_ms)
+{
+    struct shard_state *shard = &push->sink->shards[push->shard];
+
+    if (err == TIDE_OK)
+        shard->abbreviation_misses = 0;
+    if (err != TIDE_ERR_NOT_FOUND)
+        return false;
+    if (shard->abbreviation_misses < ABBREVIATION_MISSES_MAX)
+        shard->abbreviation_misses++;
+    shard->whole_pushes_left = (1u << shard->abbreviation_misses) - 1;
+    tide_metric_add(&abbreviation_misses, 1);
+    push->needs_labels = true;
+    push->place = WAITING;
+    push->link = link;
+    push->linked_ms = now_ms;
+    list_add(&link->waiting, push);
+    return true;
+}
+
 /* ---- Links ---- */
 
 /* Writes pushes that wait into the next frame. */
 static void next_frame(void *context, struct tide_buf *out)
 {
     struct link *link = context;
+    struct tide_buf short_form = {0};
 
     while (link->waiting.first != NULL && out->len < FRAME_BYTES && slots_grow(link)) {
         struct push *push = link->waiting.first;
+        struct tide_slice bytes;
 
+        push->is_abbreviated = abbreviate(push, &short_form);
+        bytes = tide_buf_view(push->is_abbreviated ? &short_form : &push->bytes);
         list_remove(&link->waiting, push);
         if (out->len == 0)
             tide__push_frame_begin(out, link->next_id);
-        tide__push_frame_add(out, push->shard, tide_buf_view(&push->bytes));
+        tide__push_frame_add(out, push->shard, bytes);
         push->place = SENT;
         push->id = link->next_id++;
         *slot_of(link, push->id) = push;
         list_add(&link->sent, push);
         tide_metric_add(&sent_pushes, 1);
-        tide_metric_add(&sent_bytes, (int64_t)push->bytes.len);
+        tide_metric_add(&sent_bytes, (int64_t)bytes.len);
+        tide_metric_add(&abbreviated, push->is_abbreviated);
     }
+    tide_buf_deinit(&short_form);
     tide__push_frame_compress(out);
 }
 
@@ -337,6 +404,7 @@ static enum tide_err take_responses(void *context, struct tide_buf *message)
     const int64_t now_ms = tide_clock_mono_ms();
     struct tide__push_responses responses;
     enum tide_err err = tide__push_responses_open(tide_buf_view(message), &responses);
+    bool has_misses = false;
 
     tide_arena_reset(link->arena);
     while (err == TIDE_OK) {
@@ -352,14 +420,23 @@ static enum tide_err take_responses(void *context, struct tide_buf *message)
             push = *slot_of(link, id);
         if (push != NULL) {
             leave(push);
-            if (!answered(push, result.err, now_ms))
+            if (push->is_abbreviated && abbreviation_missed(push, link, result.err, now_ms)) {
+                has_misses = true;
                 push = NULL;
+            } else if (!answered(push, result.err, now_ms)) {
+                push = NULL;
+            }
         }
         pthread_mutex_unlock(&sink->lock);
         if (push != NULL) {
             push->done(push->done_context, &result);
             push_free(push);
         }
+    }
+    if (has_misses) { /* These pushes have waited for a batch once already. */
+        pthread_mutex_lock(&sink->lock);
+        tide_rpc_link_flush(&link->rpc);
+        pthread_mutex_unlock(&sink->lock);
     }
     return err == TIDE_END ? TIDE_OK : err;
 }

@@ -10,7 +10,9 @@
 #include "support_view.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <stdio.h>
 
@@ -21,7 +23,8 @@
 enum mood {
     MOOD_STORES,
     MOOD_HOLDS, /* Does not respond until it is released. */
-    MOOD_RESPONSES_ERR
+    MOOD_RESPONSES_ERR,
+    MOOD_NEEDS_LABELS /* Stores all but abbreviated pushes. */
 };
 
 struct held {
@@ -72,6 +75,8 @@ static void node_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
     pthread_mutex_lock(&node->lock);
     mood = node->mood;
     err = mood == MOOD_STORES ? TIDE_OK : node->err;
+    if (mood == MOOD_NEEDS_LABELS && bytes->ptr[0] == TIDE_PUSH_ABBREVIATED)
+        err = TIDE_ERR_NOT_FOUND;
     if (bytes->len < sizeof(node->last))
         snprintf(node->last, sizeof(node->last), "%.*s", (int)bytes->len, (const char *)bytes->ptr);
     if (mood == MOOD_HOLDS) {
@@ -230,6 +235,61 @@ static void test_push__results_come_back_from_the_leader(void **state)
     tide_push_client_free(remote);
     node_stop(&nodes[0]);
     node_stop(&nodes[1]);
+    fake_view_free(view);
+}
+
+/* The labels of a push are what follows a colon. */
+static bool abbreviate(struct tide_slice push, struct tide_buf *out)
+{
+    tide_buf_slice(out, tide_slice_split(&push, ':'));
+    return true;
+}
+
+/* Sends a push `count` times, and returns how many the node has got meanwhile. */
+static uint64_t attempts(struct tide_push_client *remote, struct node *node, const char *text,
+                         unsigned count)
+{
+    const uint64_t before = atomic_load(&node->count);
+
+    for (unsigned i = 0; i < count; i++) {
+        struct outcome outcome;
+
+        send_push(remote, 0, tide_slice_str(text), &outcome);
+        wait_count(&outcome.times, 1);
+        assert_int_equal(outcome.err, TIDE_OK);
+    }
+    return atomic_load(&node->count) - before;
+}
+
+static void test_push__labels_are_left_out_while_the_leader_knows_them(void **state)
+{
+    struct tide_cluster_view *view = fake_view_new(SHARDS);
+    const struct tide_push_client_options options = {.view = view, .abbreviate = abbreviate};
+    struct tide_push_client *remote = NULL;
+    struct node node;
+
+    (void)state;
+    assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
+    node_start(&node, view, 1);
+    fake_view_lead_all(view, 1);
+    tide_format_set(TIDE_FORMAT_COMPRESSED_PUSHES - 1);
+    assert_int_equal(attempts(remote, &node, "x:labels", 1), 1);
+    check_last(&node, "x:labels");
+    tide_format_set(TIDE_FORMAT_COMPRESSED_PUSHES);
+    assert_int_equal(attempts(remote, &node, "x:labels", 3), 3);
+    check_last(&node, "\x80x");
+    assert_int_equal(attempts(remote, &node, "many samples:labels", 1), 1);
+    check_last(&node, "many samples:labels");
+
+    /* The pushes 1, 3, 7, 15, 31, 63, 127 and 191 try it. */
+    node_mood(&node, MOOD_NEEDS_LABELS, TIDE_OK);
+    assert_int_equal(attempts(remote, &node, "x:labels", 200), 208);
+    check_last(&node, "x:labels");
+    node_mood(&node, MOOD_STORES, TIDE_OK);
+    assert_int_equal(attempts(remote, &node, "x:labels", 64), 64);
+    check_last(&node, "\x80x");
+    tide_push_client_free(remote);
+    node_stop(&node);
     fake_view_free(view);
 }
 
@@ -603,6 +663,7 @@ int main(void)
         cmocka_unit_test(test_push__results_come_back_from_the_leader),
         cmocka_unit_test(test_push__a_shard_without_a_leader_leaves_room_for_others),
         cmocka_unit_test(test_push__many_at_once_are_each_answered_once),
+        cmocka_unit_test(test_push__labels_are_left_out_while_the_leader_knows_them),
         cmocka_unit_test(test_push__follows_the_leader),
         cmocka_unit_test(test_push__a_leader_that_dies_is_left),
         cmocka_unit_test(test_push__a_leader_that_hangs_is_left),

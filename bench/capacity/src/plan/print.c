@@ -239,8 +239,8 @@ void tide__print_limits(const struct answer *answer, const char *prefix)
     const double series = tide__capacity_head_series(load);
 
     if (series > CAPACITY_REFERENCES_MAX)
-        printf("%sWarning: a distributor or scraper caches 33 million series. Divide the senders "
-               "or targets among at least %.0f.\n",
+        printf("%sWarning: a distributor or scraper caches 33 million series. The others take "
+               "more CPU time than planned, unless senders or targets are divided among %.0f.\n",
                prefix, ceil(series / CAPACITY_REFERENCES_MAX));
     if (answer->plan->nodes > 1 && series > TIDE_SHARDS_MAX * CAPACITY_SPLIT_SERIES)
         printf("%sWarning: a cluster has at most %u shards, so they grow beyond "

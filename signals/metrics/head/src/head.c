@@ -348,6 +348,32 @@ void tide_head_find_all(struct tide_head *head, const struct tide_push_series *s
     tide_index_unref(index);
 }
 
+size_t tide_head_find_key(struct tide_head *head, uint32_t key, uint32_t *refs, size_t refs_max)
+{
+    struct tide_index *index;
+    size_t count;
+
+    tide__head_lock_read(head);
+    index = tide__index_hold(head);
+    count = tide_index_find_key(index, key, refs, refs_max);
+    tide__head_unlock(head);
+    tide_index_unref(index);
+    return count;
+}
+
+uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair)
+{
+    struct tide_index *index;
+    uint32_t ref;
+
+    tide__head_lock_read(head);
+    index = tide__index_hold(head);
+    ref = tide_index_pair_newest(index, pair);
+    tide__head_unlock(head);
+    tide_index_unref(index);
+    return ref == TIDE_INDEX_NONE ? TIDE_PUSH_NEW : ref;
+}
+
 enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref, struct tide_arena *arena,
                                struct tide_labels *out)
 {

@@ -145,12 +145,22 @@ static enum tide_err truncate_before(void *head, int64_t before_ms)
     return err;
 }
 
-/* ---- Blocks ---- */
+/* ---- The head as the dictionary of pushes ---- */
 
 static void dictionary_find(void *head, const struct tide_push_series *series, size_t count,
                             uint32_t *refs)
 {
     tide_head_find_all(head, series, count, refs);
+}
+
+static size_t dictionary_find_key(void *head, uint32_t key, uint32_t *refs, size_t refs_max)
+{
+    return tide_head_find_key(head, key, refs, refs_max);
+}
+
+static uint32_t dictionary_find_pair(void *head, struct tide_label pair)
+{
+    return tide_head_find_pair(head, pair);
 }
 
 static enum tide_err dictionary_labels(void *head, uint32_t ref, struct tide_arena *arena,
@@ -163,7 +173,20 @@ static struct tide_series_dictionary dictionary_of(const struct tenant *tenant)
 {
     if (tenant == NULL)
         return (struct tide_series_dictionary){0};
-    return (struct tide_series_dictionary){tenant->head, dictionary_find, dictionary_labels};
+    return (struct tide_series_dictionary){.context = tenant->head,
+                                           .find = dictionary_find,
+                                           .find_key = dictionary_find_key,
+                                           .find_pair = dictionary_find_pair,
+                                           .labels = dictionary_labels};
+}
+
+static enum tide_err expand(void *context, void *head, struct tide_slice abbreviated,
+                            struct tide_buf *out)
+{
+    const struct ingest *ingest = context;
+    const struct tide_series_dictionary dictionary = dictionary_of(head);
+
+    return tide_push_expand(abbreviated, &dictionary, ingest->identity_seed, out);
 }
 
 static enum tide_err compress(void *head, struct tide_slice push, struct tide_buf *out)
@@ -199,6 +222,7 @@ const struct tide_signal tide_metrics_signal = {
     .push_kind_last = tide_push_kind_last,
     .peek = tide_push_peek,
     .is_rule_result = is_rule_result,
+    .expand = expand,
     .compress = compress,
     .decompress = decompress,
     .check = tide__push_check,

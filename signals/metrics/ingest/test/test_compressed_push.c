@@ -10,9 +10,9 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
+#include "tide/model/push_compression.h"
 
 #define SERIES 1000
-#define FLOOD_BYTES ((size_t)TIDE_PUSH_BYTES_MAX + (1u << 20))
 #define NAME "a_metric_with_a_name_as_long_as_the_labels_of_some_series_are_together"
 
 /* Adds a sample for each series, with its labels. */
@@ -125,51 +125,59 @@ static void test_compressed_push__is_repeated_with_labels_if_its_series_have_gon
     assert_int_equal(head_samples(race.store), SERIES);
 }
 
-struct flood {
-    struct store *store;
-    struct tide_buf push;
-    atomic_size_t accepted, refused;
-};
-
-static void flood_done(void *context, const struct tide_push_result *result)
+/* Sends the abbreviated form of the push for the first shard, and returns its result. */
+static enum tide_err send_abbreviated(struct store *store, int64_t ts_ms, uint32_t *samples)
 {
-    struct flood *flood = context;
-
-    atomic_fetch_add(result->err == TIDE_OK ? &flood->accepted : &flood->refused, flood->push.len);
-}
-
-/* Runs on the applier, so nothing is applied until all is sent. */
-static void push_too_much(void *context, uint64_t applied)
-{
-    struct flood *flood = context;
-    const struct tide_push_sink *sink = tide_ingester_sink(flood->store->ingester);
-
-    (void)applied;
-    for (size_t sent = 0; sent < FLOOD_BYTES; sent += flood->push.len) {
-        struct tide_buf copy = {0};
-
-        tide_buf_slice(&copy, tide_buf_view(&flood->push));
-        sink->push(sink->context, 0, &copy, flood_done, flood);
-    }
-    sink->flush(sink->context);
-}
-
-static void test_compressed_push__the_pushes_that_a_leader_keeps_are_bounded(void **state)
-{
-    struct flood flood = {.store = *state};
+    const struct tide_push_sink *sink = tide_ingester_sink(store->ingester);
+    struct race race = {.store = store, .err = -1};
+    struct tide_buf push = {0};
     struct request request;
 
-    request_fill(&request, flood.store, 1000);
-    assert_int_equal(tide_push_encode(&request.builders[0], TIDE_SLICE("t"), 1000, &flood.push),
+    request_fill(&request, store, ts_ms);
+    *samples = request.builders[0].sample_count;
+    assert_int_equal(tide_push_encode(&request.builders[0], TIDE_SLICE("t"), ts_ms, &push),
                      TIDE_OK);
     request_deinit(&request);
-    assert_int_equal(
-        tide_raft_group_call(flood.store->ingester->shards[0]->group, push_too_much, &flood),
-        TIDE_OK);
-    while (atomic_load(&flood.accepted) + atomic_load(&flood.refused) < FLOOD_BYTES)
+    tide_buf_byte(&race.push, TIDE_PUSH_ABBREVIATED);
+    assert_true(tide_push_abbreviate(tide_buf_view(&push), &race.push));
+    tide_buf_deinit(&push);
+    sink->push(sink->context, 0, &race.push, race_done, &race);
+    sink->flush(sink->context);
+    while (atomic_load(&race.err) == -1)
         tide_clock_sleep_ms(1);
-    assert_in_range(atomic_load(&flood.accepted), 1, TIDE_PUSH_BYTES_MAX + flood.push.len);
-    tide_buf_deinit(&flood.push);
+    return (enum tide_err)atomic_load(&race.err);
+}
+
+static void test_compressed_push__hashes_are_enough_for_known_series(void **state)
+{
+    struct store *store = *state;
+    uint32_t samples = 0;
+
+    assert_int_equal(send_abbreviated(store, 1000, &samples), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(logged_bytes(store), 0);
+    (void)write_all(store, 1000);
+    assert_int_equal(send_abbreviated(store, 2000, &samples), TIDE_OK);
+    assert_int_equal(head_samples(store), SERIES + samples);
+}
+
+static void test_compressed_push__a_single_new_series_does_not_repeat_known_labels(void **state)
+{
+    struct store *store = *state;
+    struct request request;
+    struct outcome out;
+    uint64_t before;
+
+    (void)write_all(store, 1000);
+    before = logged_bytes(store);
+    request_init(&request, store, "t");
+    request_sample(&request, NAME, SERIES, 1000, 1);
+    request_send(&request, 1000, &out);
+    request_deinit(&request);
+    assert_int_equal(out.err, TIDE_OK);
+    assert_in_range(logged_bytes(store) - before, 20, sizeof(NAME) - 10);
+    store_close(store);
+    store_open(store);
+    assert_int_equal(head_samples(store), SERIES + 1);
 }
 
 static int setup(void **state)
@@ -186,7 +194,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_compressed_push__known_labels_are_not_logged_again),
         TEST(test_compressed_push__is_repeated_with_labels_if_its_series_have_gone),
-        TEST(test_compressed_push__the_pushes_that_a_leader_keeps_are_bounded),
+        TEST(test_compressed_push__hashes_are_enough_for_known_series),
+        TEST(test_compressed_push__a_single_new_series_does_not_repeat_known_labels),
         TEST(test_compressed_push__is_not_written_at_the_level_of_older_programs),
     };
 

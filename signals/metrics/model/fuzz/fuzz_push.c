@@ -135,6 +135,9 @@ static void check_compression(struct tide_slice bytes)
         err = tide_push_decompress(tide_buf_view(&compressed), &none, 0, &out);
         TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_NOT_FOUND);
     }
+    (void)tide_push_abbreviate(bytes, &compressed);
+    err = tide_push_expand(bytes, &none, 0, &out);
+    TIDE_ASSERT(err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT);
     tide_buf_deinit(&compressed);
     tide_buf_deinit(&out);
 }

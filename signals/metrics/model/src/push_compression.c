@@ -1,17 +1,20 @@
-/* A compressed push has the start of the push up to its first series, a frame with an entry for
- * each series, a checksum of their identities, and the rest of the push.
+/* Both short forms begin and end like the push, and differ only in its series.
  *
- * Identities are left out, because 16 random bytes would be half of what a new series takes. They
+ * A compressed push has a frame with an entry for each series, and a checksum of their identities.
+ * Identities are left out, because 16 random bytes would be most of what a new series takes. They
  * are computed again from the labels. So the checksum proves that each reference has led to the
  * labels that were sent, whatever has happened to the dictionary in between. */
 #include "tide/model/push_compression.h"
+
+#include "label_table_private.h"
 
 #include "tide/base/arena.h"
 #include "tide/base/binary.h"
 #include "tide/codec/column_frames.h"
 
-/* Fewer bytes of series are not worth a context of zstd. */
-#define SERIES_BYTES_MIN 1024u
+/* So many series with the same key are tried. Even with 4,096 full shards, a key has less than one
+ * on average. A series that is missed only has to be sent with its labels. */
+#define CANDIDATES_MAX 16u
 /* The dictionary is asked for so many series at a time, for which it takes its lock once. */
 #define BATCH_SERIES 256u
 /* An entry with labels begins with this. Other entries are the step from the previous reference. */
@@ -39,11 +42,108 @@ static uint64_t checksum_add(uint64_t checksum, struct tide_hash128 identity)
     return checksum * UINT64_C(0x9e3779b97f4a7c15) + identity.lo;
 }
 
+/* Appends a series as a push has it. */
+static void series_write(struct tide_hash128 identity, struct tide_labels labels,
+                         struct tide_buf *out)
+{
+    tide_buf_u64(out, identity.hi);
+    tide_buf_u64(out, identity.lo);
+    tide_labels_pack(labels, out);
+}
+
+/* ---- Abbreviation ---- */
+
+bool tide_push_abbreviate(struct tide_slice push, struct tide_buf *out)
+{
+    struct tide_reader r = tide_reader(push);
+    struct tide_slice tenant;
+    bool has_series = false;
+    uint64_t count;
+
+    if (!tide_push_peek(push, &tenant, &has_series) || !has_series)
+        return false;
+    count = start_read(&r, &tenant);
+    tide_buf_slice(out, consumed(push, &r));
+    for (uint64_t i = 0; i < count && !r.failed; i++) {
+        tide_buf_slice(out, tide_get_slice(&r, sizeof(struct tide_hash128)));
+        for (size_t texts = 2 * tide_get_count(&r, 2); texts > 0; texts--)
+            (void)tide_get_bytes(&r);
+    }
+    tide_buf_slice(out, r.rest);
+    return !r.failed && !out->failed;
+}
+
+struct expansion {
+    const struct tide_series_dictionary *dictionary;
+    struct tide_arena *arena; /* Holds the labels of one series. */
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+};
+
+/* Appends the series that has an identity. A head keeps only 32 bits of each identity, so the whole
+ * identity of each candidate is computed from its labels. */
+static enum tide_err series_expand(const struct expansion *e, struct tide_hash128 identity,
+                                   struct tide_buf *out)
+{
+    const struct tide_series_dictionary *dictionary = e->dictionary;
+    uint32_t refs[CANDIDATES_MAX];
+    const size_t count = dictionary->find_key(dictionary->context, tide_identity_key(identity),
+                                              refs, CANDIDATES_MAX);
+
+    for (size_t i = 0; i < count; i++) {
+        struct tide_labels labels = {NULL, 0};
+        enum tide_err err;
+
+        tide_arena_reset(e->arena);
+        err = dictionary->labels(dictionary->context, refs[i], e->arena, &labels);
+        if (err == TIDE_ERR_NO_MEMORY)
+            return err;
+        if (err == TIDE_OK &&
+            tide_hash128_eq(identity, tide_labels_identity(e->tenant, labels, e->identity_seed))) {
+            series_write(identity, labels, out);
+            return tide_buf_ok(out);
+        }
+    }
+    return TIDE_ERR_NOT_FOUND;
+}
+
+enum tide_err tide_push_expand(struct tide_slice abbreviated,
+                               const struct tide_series_dictionary *dictionary,
+                               uint64_t identity_seed, struct tide_buf *out)
+{
+    const size_t len_max = out->len + TIDE_PUSH_BYTES_MAX;
+    struct expansion e = {.dictionary = dictionary, .identity_seed = identity_seed};
+    struct tide_reader r = tide_reader(abbreviated);
+    const uint64_t count = start_read(&r, &e.tenant);
+    enum tide_err err;
+
+    if (r.failed || count > r.rest.len / sizeof(struct tide_hash128))
+        return TIDE_ERR_CORRUPT;
+    if (dictionary->find_key == NULL)
+        return TIDE_ERR_NOT_FOUND;
+    e.arena = tide_arena_new_small();
+    err = e.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    tide_buf_slice(out, consumed(abbreviated, &r));
+    for (uint64_t i = 0; err == TIDE_OK && i < count && out->len <= len_max; i++) {
+        struct tide_hash128 identity;
+
+        identity.hi = tide_get_u64(&r);
+        identity.lo = tide_get_u64(&r);
+        err = series_expand(&e, identity, out);
+    }
+    tide_arena_free(e.arena);
+    if (err != TIDE_OK)
+        return err;
+    tide_buf_slice(out, r.rest);
+    return out->len > len_max ? TIDE_ERR_CORRUPT : tide_buf_ok(out);
+}
+
 /* ---- Compression ---- */
 
 struct compression {
     const struct tide_series_dictionary *dictionary;
     struct tide_frame_writer writer; /* Its arena holds the labels of a batch, too. */
+    struct tide__label_writer labels;
     struct tide_buf entries;
     uint64_t checksum;
     int64_t last_ref;
@@ -70,8 +170,12 @@ static enum tide_err batch_compress(struct compression *c, struct tide_reader *r
     for (size_t i = 0; i < count; i++) {
         c->checksum = checksum_add(c->checksum, series[i].identity);
         if (refs[i] == TIDE_PUSH_NEW) {
+            enum tide_err err;
+
             tide_buf_uvarint(&c->entries, ENTRY_LABELS);
-            tide_labels_pack(series[i].labels, &c->entries);
+            err = tide__label_writer_put(&c->labels, series[i].labels, &c->entries);
+            if (err != TIDE_OK)
+                return err;
         } else {
             tide_buf_uvarint(&c->entries, 1 + tide_zigzag(refs[i] - c->last_ref));
             c->last_ref = refs[i];
@@ -92,8 +196,8 @@ static enum tide_err compress(struct compression *c, struct tide_slice push, str
         err = batch_compress(c, &r, count - first < BATCH_SERIES ? count - first : BATCH_SERIES);
     if (err != TIDE_OK)
         return err;
-    if (consumed(push, &r).len - start.len < SERIES_BYTES_MIN)
-        return TIDE_END;
+    if (c->entries.len > TIDE_PUSH_BYTES_MAX) /* No replica would read such a frame. */
+        return TIDE_ERR_TOO_LARGE;
     tide_frame_put(&c->writer, tide_buf_view(&c->entries));
     tide_buf_slice(out, start);
     tide_buf_slice(out, tide_buf_view(&c->writer.out));
@@ -106,18 +210,21 @@ enum tide_err tide_push_compress(struct tide_slice push,
                                  const struct tide_series_dictionary *dictionary,
                                  struct tide_buf *out)
 {
-    struct compression c = {.dictionary = dictionary, .writer.compression = TIDE_FRAME_FAST};
+    struct compression c = {.dictionary = dictionary,
+                            .writer.compression = TIDE_FRAME_FAST,
+                            .labels.dictionary = dictionary};
     struct tide_slice tenant;
     bool has_series;
     enum tide_err err;
 
     if (!tide_push_peek(push, &tenant, &has_series))
         return TIDE_ERR_CORRUPT;
-    if (!has_series || push.len < SERIES_BYTES_MIN)
+    if (!has_series)
         return TIDE_END;
     c.writer.arena = tide_arena_new(0);
     err = c.writer.arena == NULL ? TIDE_ERR_NO_MEMORY : compress(&c, push, out);
     tide_frame_writer_deinit(&c.writer);
+    tide__label_writer_deinit(&c.labels);
     tide_buf_deinit(&c.entries);
     return err;
 }
@@ -127,7 +234,8 @@ enum tide_err tide_push_compress(struct tide_slice push,
 struct decompression {
     const struct tide_series_dictionary *dictionary;
     struct tide_frame_reader reader;
-    struct tide_arena *labels; /* Those of one series. */
+    struct tide__label_reader table; /* It uses the arena of the reader. */
+    struct tide_arena *labels;       /* Those of one series. */
     struct tide_reader entries;
     int64_t last_ref;
 };
@@ -138,7 +246,7 @@ static enum tide_err entry_read(struct decompression *d, struct tide_labels *out
 
     tide_arena_reset(d->labels);
     if (entry == ENTRY_LABELS)
-        return tide_labels_unpack(&d->entries, d->labels, out);
+        return tide__label_reader_get(&d->table, &d->entries, d->labels, out);
     d->last_ref += tide_unzigzag(entry - 1);
     if (d->last_ref < 0 || d->last_ref >= TIDE_PUSH_NEW)
         return TIDE_ERR_CORRUPT;
@@ -173,9 +281,7 @@ static enum tide_err decompress(struct decompression *d, uint64_t identity_seed,
             return err;
         identity = tide_labels_identity(tenant, labels, identity_seed);
         checksum = checksum_add(checksum, identity);
-        tide_buf_u64(out, identity.hi);
-        tide_buf_u64(out, identity.lo);
-        tide_labels_pack(labels, out);
+        series_write(identity, labels, out);
     }
     tide_buf_slice(out, r->rest);
     if (out->failed)
@@ -193,10 +299,12 @@ enum tide_err tide_push_decompress(struct tide_slice compressed,
         .dictionary = dictionary,
         .reader = {.section = tide_reader(compressed), .arena = tide_arena_new(0)},
         .labels = tide_arena_new_small()};
-    const enum tide_err err = d.reader.arena == NULL || d.labels == NULL
-                                  ? TIDE_ERR_NO_MEMORY
-                                  : decompress(&d, identity_seed, out);
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
 
+    d.table = (struct tide__label_reader){.dictionary = dictionary, .arena = d.reader.arena};
+    if (d.reader.arena != NULL && d.labels != NULL)
+        err = decompress(&d, identity_seed, out);
+    tide__label_reader_deinit(&d.table);
     tide_frame_reader_deinit(&d.reader);
     tide_arena_free(d.labels);
     return err;

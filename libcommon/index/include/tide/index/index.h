@@ -50,6 +50,10 @@ TIDE_CHECK_RESULT enum tide_err tide_index_add(struct tide_index *index,
 TIDE_CHECK_RESULT enum tide_err tide_index_find(const struct tide_index *index,
                                                 struct tide_hash128 identity,
                                                 struct tide_labels labels, uint32_t *ref);
+/* [shared] Gets up to refs_max series whose identities have these top 32 bits, and returns their
+ * number. */
+size_t tide_index_find_key(const struct tide_index *index, uint32_t key, uint32_t *refs,
+                           size_t refs_max);
 
 /* [exclusive] Removes series from all selections, listings and lookups, and with them the values
  * that no series has any more. Unknown and removed references are ignored. Takes about 1 us per
@@ -202,6 +206,8 @@ TIDE_CHECK_RESULT enum tide_err tide_index_list_filtered(const struct tide_index
 /* [shared] Returns how many series have a label pair. */
 uint32_t tide_index_pair_count(const struct tide_index *index, struct tide_slice name,
                                struct tide_slice value);
+/* [shared] Returns the newest series that has a label pair, or TIDE_INDEX_NONE. */
+uint32_t tide_index_pair_newest(const struct tide_index *index, struct tide_label pair);
 /* [shared] Calls sink with each label pair and the number of its series, until sink returns false.
  * name restricts this to one label name; empty means all. */
 typedef bool (*tide_index_pair_sink)(void *context, struct tide_slice name, struct tide_slice value,

@@ -17,6 +17,9 @@ struct tide_push_client_options {
      * directly. May be NULL. */
     const struct tide_push_sink *local;
     uint32_t local_node;
+    /* Appends the form of a push that follows TIDE_PUSH_ABBREVIATED, or returns false if it has
+     * none. NULL: pushes are always sent whole. */
+    bool (*abbreviate)(struct tide_slice push, struct tide_buf *out);
     int64_t timeout_ms; /* A push that no leader has taken by then fails with TIDE_ERR_UNAVAILABLE;
                            0: 10 s. */
     uint64_t in_flight_bytes_max; /* When this many bytes are in flight, further pushes fail with

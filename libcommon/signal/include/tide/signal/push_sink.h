@@ -9,6 +9,10 @@
  * into the push's new series. */
 #define TIDE_PUSH_NEW 0x80000000u
 
+/* This byte precedes an abbreviated push, which has hashes in place of labels. A leader that lacks
+ * one of the series stores nothing, and responds with TIDE_ERR_NOT_FOUND. Format level 8. */
+#define TIDE_PUSH_ABBREVIATED 0x80u
+
 /* Longest encoded push: it must fit into one log entry and one frame. */
 #define TIDE_PUSH_BYTES_MAX (32u << 20)
 

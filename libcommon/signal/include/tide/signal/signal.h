@@ -165,8 +165,14 @@ struct tide_signal {
                            struct tide_diag *diag);
     /* Replaces the sender's clock in a push. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*set_clock)(struct tide_buf *push, int64_t clock_ms);
-    /* Appends a shorter form of a push, which may refer to the series of its tenant's head. head
-     * may be NULL. After anything but TIDE_OK, the push is logged as it is. Optional. */
+    /* Appends the push whose abbreviated form followed TIDE_PUSH_ABBREVIATED. head may be NULL.
+     * Errors: TIDE_ERR_NOT_FOUND, the head lacks a series; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY.
+     * Optional. */
+    enum tide_err (*expand)(void *context, void *head, struct tide_slice abbreviated,
+                            struct tide_buf *out);
+    /* Appends a shorter form of a push, which `peek` can read, and which may refer to the series of
+     * its tenant's head. head may be NULL. After anything but TIDE_OK, the push is logged as it is.
+     * Optional. */
     enum tide_err (*compress)(void *head, struct tide_slice push, struct tide_buf *out);
 
     /* -- Committed pushes. On the applier. -- */

@@ -234,6 +234,10 @@ uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i);
  * lock for all of them, so count should be a few hundred at most. */
 void tide_head_find_all(struct tide_head *head, const struct tide_push_series *series, size_t count,
                         uint32_t *refs);
+/* Gets up to refs_max series with this tide_identity_key(), and returns their number. */
+size_t tide_head_find_key(struct tide_head *head, uint32_t key, uint32_t *refs, size_t refs_max);
+/* Returns the newest series that has a label pair, or TIDE_PUSH_NEW if there is none. */
+uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair);
 /* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_labels(struct tide_head *head, uint32_t ref,
                                                  struct tide_arena *arena, struct tide_labels *out);
