@@ -1,5 +1,5 @@
 /* The client side: channels, their connections, and unary calls. */
-#include "tcp/tcp_private.h"
+#include "tcp/multiplexer_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -21,6 +21,13 @@
 #define FAILING_AGE_MAX_MS 5000
 #define DNS_SCHEME "dns:///"
 
+/* The multiplexer for the streams of one method. It lives as long as its channel. */
+struct multiplexed {
+    struct multiplexed *next;
+    struct tide__mux *mux;
+    const char *method;
+};
+
 struct tide_rpc_channel {
     struct tide_rpc_env *env;
     char *target;
@@ -37,6 +44,7 @@ struct tide_rpc_channel {
     int64_t used_ms;            /* When the last call ended, by the same clock. */
     bool is_suspect;            /* The connection may lead to the wrong peer. */
     struct tide__rpc_outgoing *outgoing;
+    struct multiplexed *multiplexed;
 };
 
 /* ---- Connections ---- */
@@ -268,6 +276,13 @@ void tide_rpc_channel_free(struct tide_rpc_channel *channel)
         pthread_cond_wait(&channel->idle, &channel->lock);
     pthread_mutex_unlock(&channel->lock);
     tide__tcp_streams_deinit(&channel->route.streams);
+    while (channel->multiplexed != NULL) {
+        struct multiplexed *first = channel->multiplexed;
+
+        channel->multiplexed = first->next;
+        tide__mux_free(first->mux);
+        tide_mem_free(first);
+    }
     connection_unref(channel->connection);
     atomic_fetch_sub_explicit(&channel->env->in_use, 1, memory_order_relaxed);
     pthread_cond_destroy(&channel->idle);
@@ -552,20 +567,75 @@ bool tide__tcp_should_try(struct tide_rpc_channel *channel)
            atomic_load_explicit(&channel->route.blocked_ms, memory_order_relaxed);
 }
 
+static void request_ticket(struct tide_rpc_channel *channel, const char *method, const char *suffix,
+                           struct tide__tcp_stream *stream)
+{
+    struct tide_buf request = {0};
+
+    tide_buf_str(&request, method);
+    tide_buf_str(&request, suffix);
+    tide__rpc_call(channel, TIDE__TICKET_METHOD, &request, TICKET_TIMEOUT_MS,
+                   tide__tcp_ticket_received, stream, stream->peer);
+}
+
 enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
                              const struct tide_rpc_stream_handler *handler, void *context,
                              struct tide_buf *first, struct tide_rpc_stream **out)
 {
-    struct tide__tcp_stream *stream = tide__tcp_client_new(&channel->route, handler, context);
-    struct tide_buf request = {0};
+    struct tide__tcp_stream *stream = tide__tcp_client_new(&channel->route, handler, context, NULL);
 
     if (stream == NULL)
         return TIDE_ERR_NO_MEMORY;
     *out = &stream->base;
     if (first != NULL && tide_rpc_stream_send(&stream->base, first, 0) != TIDE_OK)
         tide_rpc_stream_cancel(&stream->base);
-    tide_buf_str(&request, method);
-    tide__rpc_call(channel, TIDE__TICKET_METHOD, &request, TICKET_TIMEOUT_MS,
-                   tide__tcp_ticket_received, stream, stream->peer);
+    request_ticket(channel, method, "", stream);
     return TIDE_OK;
+}
+
+/* ---- Multiplexed streams ---- */
+
+/* Returns the multiplexer of a method, or NULL if there is no memory for it. */
+static struct tide__mux *mux_of_locked(struct tide_rpc_channel *channel, const char *method)
+{
+    struct multiplexed *found = channel->multiplexed;
+
+    while (found != NULL && strcmp(found->method, method) != 0)
+        found = found->next;
+    if (found != NULL)
+        return found->mux;
+    found = tide_mem_new(sizeof(*found));
+    if (found == NULL)
+        return NULL;
+    *found = (struct multiplexed){channel->multiplexed, tide__mux_new(channel->env), method};
+    if (found->mux == NULL) {
+        tide_mem_free(found);
+        return NULL;
+    }
+    channel->multiplexed = found;
+    return found->mux;
+}
+
+enum tide_err tide_rpc_stream_open_multiplexed(struct tide_rpc_channel *channel, const char *method,
+                                               int64_t timeout_ms,
+                                               const struct tide_rpc_stream_handler *handler,
+                                               void *context, struct tide_buf *first, bool last,
+                                               struct tide_rpc_stream **out)
+{
+    struct tide__tcp_stream *carrier = NULL;
+    struct tide__mux *mux;
+
+    pthread_mutex_lock(&channel->lock);
+    mux = mux_of_locked(channel, method);
+    /* The gRPC connection stays open, so that a probe of a busy server needs no handshake. */
+    channel->used_ms = tide_clock_mono_ms();
+    pthread_mutex_unlock(&channel->lock);
+    if (mux != NULL && tide__mux_stream_open(mux, timeout_ms, handler, context, first, last, out))
+        return TIDE_OK;
+    /* No stream waits for a carrier. So an old server or a firewall delays nothing. */
+    if (mux != NULL && tide__tcp_should_try(channel))
+        carrier = tide__mux_connect(mux, &channel->route);
+    if (carrier != NULL)
+        request_ticket(channel, method, TIDE__MUX_SUFFIX, carrier);
+    return tide_rpc_stream_open(channel, method, timeout_ms, handler, context, first, last, out);
 }

@@ -159,6 +159,8 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
     err = start_pollers(env, pollers);
     if (err == TIDE_OK)
         err = tide__tcp_loop_new(&env->tcp);
+    if (err == TIDE_OK)
+        err = tide__tcp_loop_new(&env->carriers);
     if (err != TIDE_OK) {
         tide_rpc_env_free(env);
         return tide_diag_err(diag, err, "failed to start the RPC threads");
@@ -177,6 +179,7 @@ void tide_rpc_env_free(struct tide_rpc_env *env)
     for (uint32_t i = 0; i < env->poller_count; i++)
         stop_poller(&env->pollers[i]);
     tide__tcp_loop_free(env->tcp);
+    tide__tcp_loop_free(env->carriers);
     grpc_resource_quota_unref(env->quota);
     tide__rpc_token_deinit(env);
     grpc_shutdown();

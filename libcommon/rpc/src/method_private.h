@@ -29,7 +29,8 @@ struct tide_rpc_server {
     uint64_t tls_generation;                 /* Guarded by gRPC's credentials. */
     struct tide__tcp_listener *tcp_listener; /* NULL: all streams are calls. */
     struct tide__rpc_tag stopped_tag;
-    atomic_uint node; /* 0: not known. Relaxed: it orders nothing. */
+    atomic_bool is_stopping; /* Relaxed, like the next one. */
+    atomic_uint node;        /* 0: not known. Relaxed: it orders nothing. */
 
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t changed;

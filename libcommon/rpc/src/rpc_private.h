@@ -56,6 +56,9 @@ struct tide__rpc_poller {
 
 struct tide_rpc_env {
     struct tide__tcp_loop *tcp;
+    /* The carriers of multiplexed streams have a thread of their own, so that the responses to
+     * queries delay neither pushes nor Raft frames. */
+    struct tide__tcp_loop *carriers;
     struct tide__rpc_poller pollers[TIDE__RPC_POLLERS_MAX];
     uint32_t poller_count;
     int message_bytes_max;
@@ -307,8 +310,8 @@ void tide__rpc_channel_suspect(struct tide_rpc_channel *channel);
 
 /* ---- Streams: stream_api.c ---- */
 
-/* A stream is a call of gRPC (grpc_stream.c) or has a connection of its own (stream_receive.c).
- * Both begin with this. */
+/* A stream is a call of gRPC (grpc_stream.c), has a connection of its own (stream_receive.c), or
+ * shares one (multiplexer.c). Each kind contains this. */
 struct tide_rpc_stream {
     const struct tide__rpc_stream_kind *kind;
 };

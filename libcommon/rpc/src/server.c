@@ -1,5 +1,6 @@
 /* The RPC server: registers methods, accepts calls and streams, and dispatches them. */
 #include "method_private.h"
+#include "tcp/multiplexer_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
@@ -316,6 +317,19 @@ enum tide_err tide_rpc_server_unary(struct tide_rpc_server *server,
     return TIDE_OK;
 }
 
+/* Adds the method for the carriers of a method's streams. */
+static enum tide_err add_carriers(struct tide__rpc_method *method)
+{
+    char name[TIDE__MUX_METHOD_BYTES];
+    const int len = snprintf(name, sizeof(name), "%s" TIDE__MUX_SUFFIX, method->name);
+
+    TIDE_ASSERT(len < TIDE__MUX_METHOD_BYTES);
+    return tide_rpc_server_streaming(
+        method->server,
+        &(struct tide_rpc_streaming){
+            .method = name, .open = tide__mux_accept, .context = method, .tcp = true});
+}
+
 enum tide_err tide_rpc_server_streaming(struct tide_rpc_server *server,
                                         const struct tide_rpc_streaming *streaming)
 {
@@ -325,8 +339,9 @@ enum tide_err tide_rpc_server_streaming(struct tide_rpc_server *server,
         return TIDE_ERR_NO_MEMORY;
     method->is_stream = true;
     method->streaming = *streaming;
+    method->streaming.method = method->name;
     method->max = streaming->open_max == 0 ? OPEN_DEFAULT : streaming->open_max;
-    return TIDE_OK;
+    return streaming->multiplexed ? add_carriers(method) : TIDE_OK;
 }
 
 enum tide_err tide_rpc_server_proxy(struct tide_rpc_server *server, tide_rpc_resolver resolve,
@@ -521,6 +536,7 @@ static void stop(struct tide_rpc_server *server, int64_t grace_ms)
     const int64_t until_ms = tide_clock_mono_ms() + grace_ms;
     bool in_time = true;
 
+    atomic_store_explicit(&server->is_stopping, true, memory_order_relaxed);
     server->stopped_tag.fn = stopped;
     server->stopped_tag.owner = server;
     tide__rpc_tag_release(&server->stopped_tag);

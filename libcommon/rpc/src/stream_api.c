@@ -1,4 +1,4 @@
-/* The functions of both kinds of streams. */
+/* The functions of all kinds of streams. */
 #include "rpc_private.h"
 
 enum tide_err tide_rpc_stream_send(struct tide_rpc_stream *stream, struct tide_buf *message,

@@ -183,7 +183,7 @@ static void *open_count(void *context, struct tide_rpc_stream *stream,
                         const struct tide_rpc_stream_handler **handler)
 {
     static const struct tide_rpc_stream_handler count = {
-        .message = count_message, .drained = count_on, .closed = count_over};
+        .message = count_message, .end = finish_ok, .drained = count_on, .closed = count_over};
     struct counting *counting = tide_mem_new(sizeof(*counting));
 
     (void)stream;
@@ -255,11 +255,28 @@ void rig_listen(struct rig *rig, uint16_t port)
         {.method = "/test.Rig/Left", .handle = left, .context = rig},
     };
     const struct tide_rpc_streaming streaming[] = {
-        {.method = "/test.Rig/Echoes", .open = open_echoes, .context = rig, .tcp = true},
-        {.method = "/test.Rig/Count", .open = open_count, .context = rig, .tcp = true},
-        {.method = "/test.Rig/Sink", .open = open_sink, .context = rig, .open_max = 2, .tcp = true},
+        {.method = "/test.Rig/Echoes",
+         .open = open_echoes,
+         .context = rig,
+         .tcp = true,
+         .multiplexed = true},
+        {.method = "/test.Rig/Count",
+         .open = open_count,
+         .context = rig,
+         .tcp = true,
+         .multiplexed = true},
+        {.method = "/test.Rig/Sink",
+         .open = open_sink,
+         .context = rig,
+         .open_max = 2,
+         .tcp = true,
+         .multiplexed = true},
         {.method = "/test.Rig/OnlyCalls", .open = open_echoes, .context = rig},
-        {.method = "/test.Rig/Refuse", .open = open_nothing, .context = rig, .tcp = true},
+        {.method = "/test.Rig/Refuse",
+         .open = open_nothing,
+         .context = rig,
+         .tcp = true,
+         .multiplexed = true},
     };
     char address[64];
     struct tide_diag diag = {0};
@@ -361,7 +378,8 @@ static void client_message(void *context, struct tide_rpc_stream *stream, struct
 
     (void)stream;
     pthread_mutex_lock(&client->gate.lock);
-    tide_buf_slice(&client->all, tide_buf_view(message));
+    if (!client->forgets)
+        tide_buf_slice(&client->all, tide_buf_view(message));
     client->messages++;
     pthread_cond_broadcast(&client->gate.cond);
     pthread_mutex_unlock(&client->gate.lock);
@@ -404,6 +422,10 @@ void rig_client_open(struct rig_client *client, struct rig *rig, const char *met
     if (rig->tcp)
         TIDE_ASSERT(tide__tcp_open(rig->channel, method, &handler, client, NULL, &client->stream) ==
                     TIDE_OK);
+    else if (rig->multiplexed)
+        TIDE_ASSERT(tide_rpc_stream_open_multiplexed(rig->channel, method, timeout_ms, &handler,
+                                                     client, NULL, false,
+                                                     &client->stream) == TIDE_OK);
     else
         TIDE_ASSERT(tide_rpc_stream_open(rig->channel, method, timeout_ms, &handler, client, NULL,
                                          false, &client->stream) == TIDE_OK);
@@ -445,6 +467,53 @@ void rig_client_deinit(struct rig_client *client)
 {
     tide_buf_deinit(&client->all);
     rig_gate_deinit(&client->gate);
+}
+
+void rig_wait_all_closed(struct rig *rig)
+{
+    pthread_mutex_lock(&rig->gate.lock);
+    while (rig->streams_closed < rig->streams_opened)
+        rig_gate_wait(&rig->gate);
+    pthread_mutex_unlock(&rig->gate.lock);
+}
+
+/* Opens a stream and ends it. Returns its kind, or NULL if it has failed. */
+static const struct tide__rpc_stream_kind *try_stream(struct rig *rig, const char *method)
+{
+    const struct tide__rpc_stream_kind *kind = NULL;
+    struct rig_client client;
+
+    rig_client_open(&client, rig, method, 0);
+    pthread_mutex_lock(&client.gate.lock);
+    if (client.stream != NULL) {
+        kind = client.stream->kind;
+        tide_rpc_stream_finish(client.stream, TIDE_OK, NULL);
+    }
+    pthread_mutex_unlock(&client.gate.lock);
+    rig_client_wait_closed(&client);
+    rig_client_deinit(&client);
+    return client.err == TIDE_OK ? kind : NULL;
+}
+
+void rig_await_carrier(struct rig *rig, const char *method)
+{
+    const struct tide__rpc_stream_kind *of_grpc = NULL;
+
+    for (int tries = 0;; tries++) {
+        const struct tide__rpc_stream_kind *kind;
+
+        TIDE_ASSERT(tries < 6000);
+        rig->multiplexed = of_grpc != NULL;
+        kind = try_stream(rig, method);
+        if (of_grpc == NULL)
+            of_grpc = kind;
+        if (kind != NULL && kind != of_grpc)
+            break;
+        rig_sleep_ms(10);
+    }
+    rig_wait_all_closed(rig);
+    /* The server counts a stream against its bound until closed() has returned. */
+    tide__tcp_loop_wait(rig->env->carriers);
 }
 
 void rig_pause_sinks(struct rig *rig, bool paused)

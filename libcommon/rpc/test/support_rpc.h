@@ -24,7 +24,8 @@ struct rig {
     struct tide_rpc_server *server;
     struct tide_rpc_channel *channel;
     uint16_t port;
-    bool tcp; /* Streams of clients have connections of their own. */
+    bool tcp;         /* Streams of clients have connections of their own. */
+    bool multiplexed; /* They share one, as soon as it is open. */
 
     struct rig_gate gate; /* Guards what follows. */
     struct tide_rpc_call *held[64];
@@ -64,6 +65,7 @@ struct rig_client {
     struct tide_buf all; /* Messages, one after another. */
     uint64_t messages;
     int drained;
+    bool forgets; /* Messages are only counted. */
     bool closed;
     enum tide_err err;
     char detail[512];
@@ -76,6 +78,11 @@ enum tide_err rig_client_send(struct rig_client *client, struct tide_slice messa
 void rig_client_wait_messages(struct rig_client *client, uint64_t count);
 void rig_client_wait_closed(struct rig_client *client);
 void rig_client_deinit(struct rig_client *client);
+
+/* Makes all further streams of a method multiplexed ones, and waits until they have a carrier. */
+void rig_await_carrier(struct rig *rig, const char *method);
+/* Waits until the server has closed all streams that it has opened. */
+void rig_wait_all_closed(struct rig *rig);
 
 /* Whether sinks take nothing at first. */
 void rig_pause_sinks(struct rig *rig, bool paused);

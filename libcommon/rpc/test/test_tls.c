@@ -270,6 +270,25 @@ static bool gets_in(struct rig *rig, const struct tide_tls_config *files, const 
     return in;
 }
 
+static void test_tls__multiplexed_streams_have_it_too(void **state)
+{
+    struct rig_client client;
+    struct paths paths;
+    struct rig rig;
+
+    (void)state;
+    NEEDS_OPENSSL;
+    rig_start(&rig, use(&paths, "a-ca.pem", "a.pem", "a.key"));
+    rig_await_carrier(&rig, "/test.Rig/Count");
+    rig_client_open(&client, &rig, "/test.Rig/Count", 0);
+    assert_int_equal(rig_client_send(&client, TIDE_SLICE("\x80\0\0\0\0\0\0\0"), 0), TIDE_OK);
+    rig_client_wait_closed(&client);
+    assert_int_equal(client.err, TIDE_OK);
+    assert_int_equal(client.messages, 0x80);
+    rig_client_deinit(&client);
+    rig_stop(&rig);
+}
+
 static void test_tls__tcp_streams_have_it_too(void **state)
 {
     struct rig rig;
@@ -461,6 +480,7 @@ int main(void)
         cmocka_unit_test(test_tls__keeps_out_everybody_else),
         cmocka_unit_test(test_tls__keeps_out_clients_without_a_certificate),
         cmocka_unit_test(test_tls__tcp_streams_have_it_too),
+        cmocka_unit_test(test_tls__multiplexed_streams_have_it_too),
         cmocka_unit_test(test_tls__a_slow_handshake_is_not_taken_for_a_firewall),
         cmocka_unit_test(test_tls__each_mode_admits_the_one_before),
         cmocka_unit_test(test_tls__tcp_streams_trust_an_authority_under_another),

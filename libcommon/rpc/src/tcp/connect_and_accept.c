@@ -107,12 +107,15 @@ void tide__tcp_streams_deinit(struct tide__tcp_streams *streams)
 
 struct tide__tcp_stream *tide__tcp_client_new(struct tide__tcp_route *route,
                                               const struct tide_rpc_stream_handler *handler,
-                                              void *context)
+                                              void *context, tide__tcp_work_fn work)
 {
     struct tide__tcp_stream *stream = tide__tcp_new(route->env);
 
     if (stream == NULL)
         return NULL;
+    if (work != NULL)
+        stream->loop = route->env->carriers;
+    stream->work = work;
     stream->route = route;
     stream->handler = handler;
     stream->context = context;

@@ -60,12 +60,23 @@ static bool may_read(struct tide__tcp_stream *stream)
     return may;
 }
 
+enum tide_err tide__tcp_status_read(struct tide_slice bytes,
+                                    char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1])
+{
+    const uint8_t *nul = bytes.len == 0 ? NULL : memchr(bytes.ptr, '\0', bytes.len);
+    const size_t len = nul == NULL ? bytes.len : (size_t)(nul - bytes.ptr);
+
+    memset(detail, 0, TIDE__RPC_DETAIL_BYTES_MAX + 1);
+    if (nul != NULL && bytes.len - len - 1 <= TIDE__RPC_DETAIL_BYTES_MAX)
+        memcpy(detail, nul + 1, bytes.len - len - 1);
+    return len == 0 ? TIDE_OK : tide__rpc_err_of_name((struct tide_slice){bytes.ptr, len});
+}
+
 /* Handles the frame with which the other side ends the stream. */
 static void take_end(struct tide__tcp_stream *stream, struct tide_slice bytes)
 {
-    const uint8_t *nul = memchr(bytes.ptr, '\0', bytes.len);
-    const size_t len = nul == NULL ? bytes.len : (size_t)(nul - bytes.ptr);
-    char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1] = "";
+    char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1];
+    const enum tide_err err = tide__tcp_status_read(bytes, detail);
 
     stream->drops = true;
     if (stream->route == NULL) {
@@ -73,10 +84,7 @@ static void take_end(struct tide__tcp_stream *stream, struct tide_slice bytes)
             stream->handler->end(stream->context, &stream->base);
         return;
     }
-    if (nul != NULL && bytes.len - len - 1 <= TIDE__RPC_DETAIL_BYTES_MAX)
-        memcpy(detail, nul + 1, bytes.len - len - 1);
-    fail(stream, len == 0 ? TIDE_OK : tide__rpc_err_of_name((struct tide_slice){bytes.ptr, len}),
-         detail);
+    fail(stream, err, detail);
 }
 
 /* Returns whether the stream only tests that the server can be reached: see tide__tcp_open(). */
@@ -329,7 +337,8 @@ static void notify_closed(struct tide__tcp_stream *stream)
     if (stream->closed)
         return;
     stream->closed = true;
-    if (stream->route != NULL && stream->err == TIDE_ERR_UNSUPPORTED) {
+    /* A server may offer TCP streams and no carriers, so their failure says nothing of others. */
+    if (stream->route != NULL && stream->err == TIDE_ERR_UNSUPPORTED && stream->work == NULL) {
         struct tide__tcp_route *route = stream->route;
         const int64_t now_ms = tide_clock_mono_ms();
 
@@ -359,6 +368,48 @@ static void stream_free(struct tide__tcp_stream *stream)
     tide_buf_deinit(&stream->out);
     pthread_mutex_destroy(&stream->lock);
     tide_mem_free(stream);
+}
+
+/* Removes a stream from the list of its loop. */
+static void unlist(struct tide__tcp_stream *stream)
+{
+    if (!stream->listed)
+        return;
+    if (stream->prev != NULL)
+        stream->prev->next = stream->next;
+    else
+        stream->loop->streams = stream->next;
+    if (stream->next != NULL)
+        stream->next->prev = stream->prev;
+    stream->prev = stream->next = NULL;
+    stream->listed = false;
+}
+
+/* Hands a stream to the thread of its next loop, after which this thread must not use it. A server
+ * learns only from the ticket which loop that is. If the stream is scheduled here, it stays until
+ * this thread has come back to it. */
+static void move_to_next_loop(struct tide__tcp_stream *stream)
+{
+    struct tide__tcp_loop *loop = stream->loop;
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = &stream->socket};
+    bool is_kicked;
+
+    pthread_mutex_lock(&stream->lock);
+    pthread_mutex_lock(&loop->lock);
+    is_kicked = stream->is_kicked;
+    pthread_mutex_unlock(&loop->lock);
+    if (!is_kicked) {
+        unlist(stream);
+        count_unfinished(stream, 0);
+        (void)epoll_ctl(loop->epoll, EPOLL_CTL_DEL, stream->socket.fd, NULL);
+        stream->loop = stream->next_loop;
+        stream->next_loop = NULL;
+        if (epoll_ctl(stream->loop->epoll, EPOLL_CTL_ADD, stream->socket.fd, &event) != 0)
+            tide__tcp_fail_locked(stream, TIDE_ERR_NO_MEMORY, "cannot wait for the socket");
+        tide__tcp_watch_locked(stream);
+        tide__tcp_schedule(stream);
+    }
+    pthread_mutex_unlock(&stream->lock);
 }
 
 void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms)
@@ -392,21 +443,19 @@ void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms)
         take_frames(stream);
         receive(stream, now_ms);
     }
-    if (!over)
+    if (!over) {
+        if (stream->work != NULL)
+            stream->work(stream->context, now_ms);
+        if (stream->next_loop != NULL)
+            move_to_next_loop(stream);
         return;
+    }
     notify_closed(stream);
     pthread_mutex_lock(&loop->lock);
     over = !stream->is_kicked && !awaits_ticket;
     pthread_mutex_unlock(&loop->lock);
     if (!over)
         return; /* The loop comes back to it. */
-    if (stream->listed) {
-        if (stream->prev != NULL)
-            stream->prev->next = stream->next;
-        else
-            loop->streams = stream->next;
-        if (stream->next != NULL)
-            stream->next->prev = stream->prev;
-    }
+    unlist(stream);
     stream_free(stream);
 }

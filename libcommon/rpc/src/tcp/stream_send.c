@@ -139,7 +139,14 @@ static enum tide_err add_locked(struct tide__tcp_stream *stream, uint8_t kind,
     return TIDE_OK;
 }
 
-/* Adds the end of the stream: the name of an error, or nothing, and its detail. */
+void tide__tcp_status_write(enum tide_err err, const char *detail, struct tide_buf *out)
+{
+    tide_buf_str(out, err == TIDE_OK ? "" : tide_err_name(err));
+    tide_buf_byte(out, '\0');
+    tide_buf_str(out, detail);
+}
+
+/* Adds the frame that ends the stream. */
 static void end_locked(struct tide__tcp_stream *stream, enum tide_err err, const char *detail)
 {
     struct tide_buf bytes = {0};
@@ -149,9 +156,7 @@ static void end_locked(struct tide__tcp_stream *stream, enum tide_err err, const
         stream->err = err;
         tide__rpc_detail(stream->detail, detail);
     }
-    tide_buf_str(&bytes, err == TIDE_OK ? "" : tide_err_name(err));
-    tide_buf_byte(&bytes, '\0');
-    tide_buf_str(&bytes, detail == NULL ? "" : stream->detail);
+    tide__tcp_status_write(err, detail == NULL ? "" : stream->detail, &bytes);
     if (bytes.failed || add_locked(stream, TIDE__FRAME_END, &bytes) != TIDE_OK)
         tide__tcp_fail_locked(stream, TIDE_ERR_NO_MEMORY, "no memory");
     tide_buf_deinit(&bytes);

@@ -56,9 +56,14 @@ enum tide__tcp_state {
     TIDE__TCP_FAILED, /* Will be closed by the loop's thread. */
 };
 
+/* Does what is due for the owner of a carrier (multiplexer.c). The loop's thread calls it with the
+ * stream's context after each of its events, and at least once a second. */
+typedef void (*tide__tcp_work_fn)(void *context, int64_t now_ms);
+
 struct tide__tcp_stream {
     struct tide_rpc_stream base;
-    struct tide__tcp_loop *loop;
+    struct tide__tcp_loop *loop;             /* Changed by the loop's thread, under `lock`. */
+    tide__tcp_work_fn work;                  /* NULL unless it is a carrier. */
     struct tide__tcp_route *route;           /* Client. */
     struct tide__tcp_listener *tcp_listener; /* Server. */
     struct tide__rpc_method *method;         /* Server: once it is open. */
@@ -73,8 +78,9 @@ struct tide__tcp_stream {
 
     /* Only the loop's thread uses these. */
     struct tide__tcp_stream *prev, *next;
-    struct tide_buf in;      /* Received bytes that are not handled yet. */
-    size_t unfinished_bytes; /* How many of them count against the limit of all streams. */
+    struct tide__tcp_loop *next_loop; /* The stream is to move there. NULL: it stays. */
+    struct tide_buf in;               /* Received bytes that are not handled yet. */
+    size_t unfinished_bytes;          /* How many of them count against the limit of all streams. */
     int64_t received_ms;
     int message_bytes_max;
     bool listed;
@@ -113,10 +119,16 @@ void tide__tcp_fail_locked(struct tide__tcp_stream *stream, enum tide_err err, c
  * calls this after tide__tcp_schedule(), and regularly for all streams. */
 void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms);
 
+/* Returns the error in the bytes of tide__tcp_status_write(), and copies its detail, if any. */
+enum tide_err tide__tcp_status_read(struct tide_slice bytes,
+                                    char detail[TIDE__RPC_DETAIL_BYTES_MAX + 1]);
+
 /* ---- Sending: stream_send.c ---- */
 
 extern const struct tide__rpc_stream_kind tide__tcp_kind;
 
+/* Appends how a stream has ended: the name of an error, or nothing, and its detail. */
+void tide__tcp_status_write(enum tide_err err, const char *detail, struct tide_buf *out);
 /* Tells epoll what the stream waits for. */
 void tide__tcp_watch_locked(struct tide__tcp_stream *stream);
 /* Receives like recv() without waiting, also over TLS. */
@@ -130,10 +142,11 @@ void tide__tcp_ping_locked(struct tide__tcp_stream *stream, int64_t now_ms);
 
 /* ---- Opening: connect_and_accept.c ---- */
 
-/* Returns a new stream of a client, which waits for its ticket. NULL: no memory. */
+/* Returns a new stream of a client, which waits for its ticket. With `work` it is a carrier. NULL:
+ * no memory. */
 struct tide__tcp_stream *tide__tcp_client_new(struct tide__tcp_route *route,
                                               const struct tide_rpc_stream_handler *handler,
-                                              void *context);
+                                              void *context, tide__tcp_work_fn work);
 /* Takes the response with the port and the ticket, and begins to connect. context is the stream. */
 void tide__tcp_ticket_received(void *context, enum tide_err err, const char *detail,
                                struct tide_buf *answer);

@@ -358,6 +358,17 @@ enum tide_err sim_tide_rpc_stream_open(struct tide_rpc_channel *channel, const c
 }
 REPLACE(tide_rpc_stream_open);
 
+/* There is no TCP transport here, so such a stream is an ordinary one. */
+static enum tide_err sim_tide_rpc_stream_open_multiplexed(
+    struct tide_rpc_channel *channel, const char *method, int64_t timeout_ms,
+    const struct tide_rpc_stream_handler *handler, void *context, struct tide_buf *first, bool last,
+    struct tide_rpc_stream **out)
+{
+    return sim_tide_rpc_stream_open(channel, method, timeout_ms, handler, context, first, last,
+                                    out);
+}
+REPLACE(tide_rpc_stream_open_multiplexed);
+
 void os_rpc_release(struct process *process, bool is_silent)
 {
     struct tide_rpc_env *env = rpc_env_of(process->machine);

@@ -142,6 +142,10 @@ struct tide_rpc_streaming {
     /* Clients may open the stream on a connection of its own, without gRPC. Then queue_bytes_max
      * must be 0 for all its messages. */
     bool tcp;
+    /* Clients may open the stream with tide_rpc_stream_open_multiplexed(). tide_rpc_options.admits
+     * is then asked about the method with the suffix "/Multiplexed". Such a stream must not be
+     * paused, and its closed() may come up to a second after the server has finished it. */
+    bool multiplexed;
 };
 TIDE_CHECK_RESULT enum tide_err
 tide_rpc_server_streaming(struct tide_rpc_server *server,
@@ -207,5 +211,13 @@ TIDE_CHECK_RESULT enum tide_err tide_rpc_stream_open(struct tide_rpc_channel *ch
                                                      const struct tide_rpc_stream_handler *handler,
                                                      void *context, struct tide_buf *first,
                                                      bool last, struct tide_rpc_stream **out);
+/* Does the same on a TCP connection that all such streams of the method share, which takes much
+ * less CPU time. Until there is one, and if the server offers none, the stream goes over gRPC. It
+ * must not be paused, and its timeout may come up to a second late. method must be static. */
+TIDE_CHECK_RESULT enum tide_err
+tide_rpc_stream_open_multiplexed(struct tide_rpc_channel *channel, const char *method,
+                                 int64_t timeout_ms, const struct tide_rpc_stream_handler *handler,
+                                 void *context, struct tide_buf *first, bool last,
+                                 struct tide_rpc_stream **out);
 
 #endif
