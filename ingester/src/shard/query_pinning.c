@@ -108,26 +108,44 @@ static bool shard_is_stuck(const struct tide_shard *shard)
            !shard->ingester->is_known_leader(shard);
 }
 
-static void start_proof(struct confirmation *confirmation, const struct tide_query_limits *limits,
-                        int64_t timeout_ms)
+/* Returns whether a shard needs a proof and may get one. Otherwise its result is final. */
+static bool needs_proof(struct confirmation *confirmation, const struct tide_query_limits *limits)
 {
-    struct tide_shard *shard = confirmation->shard;
+    const struct tide_shard *shard = confirmation->shard;
 
     if (shard == NULL || is_confirmed(shard, limits)) {
         confirmation->err = shard == NULL ? TIDE_ERR_NOT_LEADER : TIDE_OK;
-        return;
+        return false;
     }
-    if (shard_is_stuck(shard))
-        return;
-    pthread_mutex_lock(&confirmation->confirmations->lock);
-    confirmation->confirmations->refs++;
-    pthread_mutex_unlock(&confirmation->confirmations->lock);
-    if (limits != NULL && limits->anywhere && timeout_ms > FOLLOWER_TIMEOUT_MS &&
-        !atomic_load_explicit(&shard->leads, memory_order_relaxed))
-        timeout_ms = FOLLOWER_TIMEOUT_MS;
-    confirmation->begun_ns = tide_clock_mono_ns();
-    tide_raft_read(shard->group, limits != NULL && limits->anywhere, timeout_ms, proven,
-                   confirmation);
+    return !shard_is_stuck(shard);
+}
+
+/* Starts the proofs of all shards at once, so that their messages share frames. requests has room
+ * for all shards. */
+static void start_proofs(struct tide_ingester *ingester, struct confirmations *confirmations,
+                         const struct tide_query_limits *limits, int64_t timeout_ms,
+                         struct tide_raft_read_request *requests)
+{
+    const bool anywhere = limits != NULL && limits->anywhere;
+    const int64_t follower_ms =
+        anywhere && timeout_ms > FOLLOWER_TIMEOUT_MS ? FOLLOWER_TIMEOUT_MS : timeout_ms;
+    size_t count = 0;
+
+    for (size_t i = 0; i < confirmations->count; i++) {
+        struct confirmation *confirmation = &confirmations->list[i];
+        struct tide_shard *shard = tide__shard_use(ingester, confirmation->id);
+        bool leads;
+
+        confirmation->shard = shard;
+        if (!needs_proof(confirmation, limits))
+            continue;
+        leads = atomic_load_explicit(&shard->leads, memory_order_relaxed);
+        confirmation->begun_ns = tide_clock_mono_ns();
+        requests[count++] = (struct tide_raft_read_request){
+            shard->group, leads ? timeout_ms : follower_ms, confirmation};
+    }
+    confirmations->refs += count; /* No other thread knows them yet. */
+    tide_raft_read(requests, count, anywhere, proven);
 }
 
 static bool any_is_stuck(const struct confirmations *confirmations)
@@ -138,19 +156,11 @@ static bool any_is_stuck(const struct confirmations *confirmations)
     return false;
 }
 
-/* Starts all proofs and waits for them. Their loop threads end them after timeout_ms at most,
- * unless they are stuck. */
-static void ask(struct tide_ingester *ingester, struct confirmations *confirmations,
-                const struct tide_query_limits *limits, int64_t timeout_ms)
+/* Waits for the proofs. Their loop threads end them in time, unless they are stuck. */
+static void await_proofs(struct confirmations *confirmations)
 {
     bool is_stuck = false;
 
-    for (size_t i = 0; i < confirmations->count; i++) {
-        struct confirmation *confirmation = &confirmations->list[i];
-
-        confirmation->shard = tide__shard_use(ingester, confirmation->id);
-        start_proof(confirmation, limits, timeout_ms);
-    }
     pthread_mutex_lock(&confirmations->lock);
     while (confirmations->refs > 1 && !is_stuck) {
         if (tide_cond_wait_ms(&confirmations->all, &confirmations->lock, STUCK_POLL_MS))
@@ -225,14 +235,19 @@ static enum tide_err pin_confirmed(struct tide_ingester *ingester,
                                    struct tide_diag *diag)
 {
     struct confirmations *confirmations;
+    struct tide_raft_read_request *requests;
     int64_t timeout_ms;
     enum tide_err err = time_left(limits, &timeout_ms);
 
     if (err != TIDE_OK)
         return err;
     confirmations = tide_mem_new(sizeof(*confirmations) + count * sizeof(confirmations->list[0]));
-    if (confirmations == NULL)
+    requests = tide_mem_array(count, sizeof(*requests));
+    if (confirmations == NULL || requests == NULL) {
+        tide_mem_free(confirmations);
+        tide_mem_free(requests);
         return TIDE_ERR_NO_MEMORY;
+    }
     pthread_mutex_init(&confirmations->lock, NULL);
     tide_cond_init(&confirmations->all);
     confirmations->refs = 1;
@@ -240,7 +255,9 @@ static enum tide_err pin_confirmed(struct tide_ingester *ingester,
     for (size_t i = 0; i < count; i++)
         confirmations->list[i] = (struct confirmation){
             .confirmations = confirmations, .id = shard_of(select, i), .err = TIDE_ERR_UNAVAILABLE};
-    ask(ingester, confirmations, limits, timeout_ms);
+    start_proofs(ingester, confirmations, limits, timeout_ms, requests);
+    tide_mem_free(requests);
+    await_proofs(confirmations);
     err = take(confirmations, limits, out, diag);
     pthread_mutex_lock(&confirmations->lock);
     confirmations_unref_locked(confirmations);

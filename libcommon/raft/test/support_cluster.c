@@ -85,6 +85,17 @@ static void net_send(void *context, uint32_t node, struct tide_buf *bytes)
     pthread_mutex_unlock(&cluster->lock);
 }
 
+/* A node may respond to a frame while it receives it, which is under the lock of the cluster. */
+static void recursive_lock_init(pthread_mutex_t *lock)
+{
+    pthread_mutexattr_t attributes;
+
+    pthread_mutexattr_init(&attributes);
+    pthread_mutexattr_settype(&attributes, PTHREAD_MUTEX_RECURSIVE);
+    pthread_mutex_init(lock, &attributes);
+    pthread_mutexattr_destroy(&attributes);
+}
+
 static void deliver_locked(struct cluster *cluster)
 {
     struct cluster_frame *frame = cluster->frames;
@@ -371,7 +382,7 @@ static void open_with(struct cluster *cluster, uint32_t node_count, uint32_t vot
     cluster->node_count = node_count;
     cluster->group_count = group_count;
     cluster->random = 88172645463325252u;
-    pthread_mutex_init(&cluster->lock, NULL);
+    recursive_lock_init(&cluster->lock);
     pthread_cond_init(&cluster->posted, NULL);
     assert_int_equal(pthread_create(&cluster->network_thread, NULL, network_main, cluster), 0);
     for (uint32_t node = 0; node < node_count; node++) {
@@ -479,7 +490,9 @@ enum tide_err cluster_read(struct cluster *cluster, uint32_t node, uint32_t grou
     enum tide_err err;
 
     outcome_init(&outcome, &cluster->apps[node][group]);
-    tide_raft_read(cluster->groups[node][group], true, timeout_ms, read_done, &outcome);
+    tide_raft_read(
+        &(struct tide_raft_read_request){cluster->groups[node][group], timeout_ms, &outcome}, 1,
+        true, read_done);
     err = outcome_wait(&outcome);
     *count = outcome.count;
     return err;

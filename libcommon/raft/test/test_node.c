@@ -548,7 +548,7 @@ static enum tide_err read_now(struct tide_raft_group *group, uint64_t *applied)
 
     pthread_mutex_init(&outcome.lock, NULL);
     pthread_cond_init(&outcome.changed, NULL);
-    tide_raft_read(group, false, 5000, read_done, &outcome);
+    tide_raft_read(&(struct tide_raft_read_request){group, 5000, &outcome}, 1, false, read_done);
     pthread_mutex_lock(&outcome.lock);
     while (!outcome.done)
         pthread_cond_wait(&outcome.changed, &outcome.lock);

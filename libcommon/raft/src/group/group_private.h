@@ -235,7 +235,7 @@ struct tide__group_hooks {
 };
 
 /* All patches of libraft_patches_private.h. */
-#define TIDE__PATCHES_ALL 4194303u
+#define TIDE__PATCHES_ALL 8388607u
 
 struct tide__group_options {
     struct tide__group_hooks hooks;
@@ -301,7 +301,7 @@ TIDE_CHECK_RESULT enum tide_err tide__group_snapshot(struct tide__group *group, 
 void tide__group_fetched(struct tide__group *group, struct tide__snapshot *snapshot);
 
 /* Submits a list of reads, linked by next, that share a round of messages. read_done is called for
- * each, possibly before this returns. */
+ * each, possibly before this returns. With an empty list, the reads in progress notice the time. */
 void tide__group_read(struct tide__group *group, struct tide__read *reads, uint64_t now_ms);
 
 /* ---- Members; call these on the leader ---- */

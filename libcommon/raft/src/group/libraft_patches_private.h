@@ -54,6 +54,8 @@
 /* Reads: a replica that does not lead serves them only if the members are still those that it has
  * asked. */
 #define TIDE__PATCH_READ_MEMBERS 16384u
+/* Reads: most rounds ask only as many voters as they need. This only saves messages. */
+#define TIDE__PATCH_READ_THRIFTY 4194304u
 
 /* Quiescence: a quiescent group wakes when another replica has been silent for too long. */
 #define TIDE__PATCH_WAKE 32768u

@@ -12,10 +12,19 @@
  * that is applied here. This needs no response of the leader. The majorities overlap if the members
  * are the same or differ by one. If there was a second change, a voter of the first one has the
  * entry of that change in its log. This replica then applies the entry, notices that its members
- * have changed, and fails the read. */
+ * have changed, and fails the read.
+ *
+ * Any majority will do, so most rounds ask only one (thrifty rounds: Moraru, Andersen and Kaminsky
+ * 2013). Once a second a round asks all voters, and the next ones ask those who responded first. If
+ * they are late, the others are asked, too. A replica that has entries to apply asks all, because
+ * the request makes the leader tell it when these are committed. This choice decides only how long
+ * a read takes, never what it sees. */
 #include "libraft_patches_private.h"
 
 #define RESEND_MS 100
+/* How long the voters that were fastest are asked alone, and how long a round waits for them. */
+#define THRIFTY_MS 1000
+#define THRIFTY_WAIT_MS 10
 
 static void finish_reads(struct tide__group *group, struct tide__read **list, enum tide_err err)
 {
@@ -59,11 +68,11 @@ static void expire(struct tide__group *group, struct tide__read **list)
     }
 }
 
-static void send_requests(struct tide__group *group)
+/* Sends the request of the round to the voters that are fast, or to those that are not. */
+static void ask(struct tide__group *group, bool fast)
 {
     struct tide__reads *reads = &group->reads;
 
-    reads->sent_ms = group->now_ms;
     for (uint32_t i = 0; i < reads->members.count; i++) {
         struct tide__message message = {.type = TIDE__READ_REQUEST,
                                         .from = group->raft.id,
@@ -72,9 +81,45 @@ static void send_requests(struct tide__group *group)
                                         .round = reads->round,
                                         .with_index = !reads->leads};
 
-        if (reads->members.list[i].role == TIDE__ROLE_VOTER && !reads->answered[i])
+        if (reads->members.list[i].role == TIDE__ROLE_VOTER && !reads->answered[i] &&
+            reads->is_fast[i] == fast)
             group->hooks.send(group->hooks.context, &message, 0);
     }
+}
+
+static void send_requests(struct tide__group *group)
+{
+    group->reads.sent_ms = group->now_ms;
+    ask(group, true);
+    if (!group->reads.is_thrifty)
+        ask(group, false);
+}
+
+/* Makes a thrifty round one that asks all voters. */
+static void ask_the_others(struct tide__group *group)
+{
+    group->reads.is_thrifty = false;
+    ask(group, false);
+}
+
+static bool may_be_thrifty(const struct tide__group *group)
+{
+    const struct tide__reads *reads = &group->reads;
+
+    return group->now_ms < reads->thrifty_until_ms &&
+           (reads->leads || group->applied >= group->raft.last_index);
+}
+
+/* Remembers the voters that have won the round, unless those of an earlier one still count. */
+static void note_fast_voters(struct tide__group *group)
+{
+    struct tide__reads *reads = &group->reads;
+
+    if (reads->is_thrifty || group->now_ms < reads->thrifty_until_ms ||
+        !tide__patch_enabled(group, TIDE__PATCH_READ_THRIFTY))
+        return;
+    memcpy(reads->is_fast, reads->answered, sizeof(reads->is_fast));
+    reads->thrifty_until_ms = group->now_ms + THRIFTY_MS;
 }
 
 /* Returns whether the members are still those that the read's round has asked. Before they were
@@ -98,6 +143,10 @@ static void round_start(struct tide__group *group)
     reads->rounds++;
     reads->term = group->raft.current_term;
     reads->leads = group->raft.state == RAFT_LEADER;
+    if (reads->members_index != group->raft.conf_index)
+        reads->thrifty_until_ms = 0;
+    reads->members_index = group->raft.conf_index;
+    reads->is_thrifty = may_be_thrifty(group);
     tide__group_members(group, &reads->members);
     for (uint32_t i = 0; i < reads->members.count; i++)
         reads->answered[i] = reads->members.list[i].id == group->raft.id;
@@ -172,7 +221,8 @@ void tide__reads_work(struct tide__group *group, bool tick)
         expire(group, &reads->waiting);
         expire(group, &reads->confirming);
         expire(group, &reads->confirmed);
-        if (reads->confirming != NULL && group->now_ms - reads->sent_ms >= RESEND_MS)
+        if (reads->confirming != NULL && !reads->is_thrifty &&
+            group->now_ms - reads->sent_ms >= RESEND_MS)
             send_requests(group);
     }
     for (;;) {
@@ -180,8 +230,14 @@ void tide__reads_work(struct tide__group *group, bool tick)
             round_start(group);
         if (reads->confirming == NULL || !round_is_won(group))
             break;
+        note_fast_voters(group);
         append(&reads->confirmed, reads->confirming);
         reads->confirming = NULL;
+    }
+    if (reads->confirming != NULL && reads->is_thrifty &&
+        group->now_ms - reads->sent_ms >= THRIFTY_WAIT_MS) {
+        reads->thrifty_until_ms = 0;
+        ask_the_others(group);
     }
     answer_applied(group);
 }
@@ -216,6 +272,9 @@ void tide__reads_receive(struct tide__group *group, const struct tide__message *
     for (uint32_t i = 0; i < reads->members.count; i++)
         if (reads->members.list[i].id == message->from)
             reads->answered[i] = true;
+    if (reads->is_thrifty && !reads->leads && message->log_index > group->applied &&
+        message->from != group->raft.leader)
+        ask_the_others(group);
     tide__reads_work(group, false);
 }
 

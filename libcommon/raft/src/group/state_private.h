@@ -30,7 +30,11 @@ struct tide__reads {
     bool leads;    /* Whether this replica led when the round began. */
     uint64_t sent_ms;
     struct tide__members members; /* The members when the round began. */
+    uint64_t members_index;       /* The entry that has them. */
+    uint64_t thrifty_until_ms;    /* Until then rounds may ask only the fast voters. */
+    bool is_thrifty;              /* This round has asked no others so far. */
     bool answered[TIDE__MEMBERS_MAX];
+    bool is_fast[TIDE__MEMBERS_MAX];
 };
 
 /* The state of a member, as the leader knows it. */

@@ -1,7 +1,12 @@
 /* A loop thread repeats these steps: calls from other threads, messages from other nodes, new
  * proposals, completed operations, ticks, and a part of each group's backlog. Proposals come before
  * completed operations, because those lead to applying entries: so the log already has its next
- * batch, and other nodes have their messages, while the application works. */
+ * batch, and other nodes have their messages, while the application works.
+ *
+ * Waking a thread costs more CPU time than all else that the confirmation of a read takes. So a
+ * thread that starts reads or receives their messages borrows a loop that sleeps, and does these
+ * steps itself. They change neither the log nor the term, and apply nothing. If the loop's thread
+ * wakes meanwhile, it waits. If it is awake already, it gets the work as usual. */
 #include "node_private.h"
 
 #include "tide/base/assert.h"
@@ -35,6 +40,8 @@
 #define OLD_MESSAGES_MS 2000
 /* Longest time for the backlog in one turn, so that heartbeats are not delayed. */
 #define WORK_MS_MAX 50
+/* A thread that has borrowed a loop empties its queue at most so often, since it has other work. */
+#define BORROWED_TURNS_MAX 4
 
 TIDE_COUNTER(received_total, "tide_raft_received_messages_total", "",
              "Raft messages received for replicas on this node.");
@@ -320,6 +327,32 @@ static int64_t idle_ms(const struct tide__loop *loop, uint64_t beat_each)
     return beat_each - passed_ms < IDLE_MS_MAX ? (int64_t)(beat_each - passed_ms) : IDLE_MS_MAX;
 }
 
+/* Returns whether something other than received messages needs a turn. */
+static bool has_events_locked(const struct tide__loop *loop)
+{
+    return loop->done != NULL || loop->ready != NULL || loop->calls != NULL || loop->broken ||
+           loop->recovered || loop->stopping || loop->probed_ms != 0;
+}
+
+static struct tide__received *take_received_locked(struct tide__loop *loop)
+{
+    struct tide__received *received = loop->received;
+
+    loop->received = NULL;
+    loop->received_next = &loop->received;
+    loop->received_bytes = 0;
+    return received;
+}
+
+static void sleep_locked(struct tide__loop *loop, int64_t wait_ms)
+{
+    loop->sleep_ms = wait_ms;
+    (void)tide_cond_wait_ms(&loop->wake, &loop->lock, wait_ms);
+    loop->sleep_ms = 0;
+    while (loop->is_borrowed)
+        pthread_cond_wait(&loop->wake, &loop->lock);
+}
+
 /* wait_ms: how long to wait if there is nothing to do. */
 static void turn_take(struct tide__loop *loop, int64_t wait_ms, struct turn *turn)
 {
@@ -328,12 +361,10 @@ static void turn_take(struct tide__loop *loop, int64_t wait_ms, struct turn *tur
         loop->probe_ms = tide__now_ms() - loop->probed_ms;
         loop->probed_ms = 0;
     }
-    if (wait_ms > 0 && loop->done == NULL && loop->ready == NULL && loop->calls == NULL &&
-        loop->received == NULL && !loop->broken && !loop->recovered && !loop->stopping &&
-        loop->probed_ms == 0)
-        (void)tide_cond_wait_ms(&loop->wake, &loop->lock, wait_ms);
+    if (wait_ms > 0 && loop->received == NULL && !has_events_locked(loop))
+        sleep_locked(loop, wait_ms);
     loop->probe_taken = loop->probed_ms != 0;
-    *turn = (struct turn){loop->done,   loop->ready,     loop->calls,   loop->received,
+    *turn = (struct turn){loop->done,   loop->ready,     loop->calls,   take_received_locked(loop),
                           loop->broken, loop->recovered, loop->stopping};
     loop->done = NULL;
     loop->done_next = &loop->done;
@@ -344,9 +375,6 @@ static void turn_take(struct tide__loop *loop, int64_t wait_ms, struct turn *tur
     }
     loop->calls = NULL;
     loop->calls_next = &loop->calls;
-    loop->received = NULL;
-    loop->received_next = &loop->received;
-    loop->received_bytes = 0;
     loop->broken = false;
     loop->recovered = false;
     pthread_mutex_unlock(&loop->lock);
@@ -389,6 +417,11 @@ static bool is_dropped(const struct tide__loop *loop, const struct tide__message
            (message->type == TIDE__TIMEOUT_NOW && is_unfit(loop->node));
 }
 
+static bool is_for_reads(const struct tide__message *message)
+{
+    return message->type == TIDE__READ_REQUEST || message->type == TIDE__READ_RESPONSE;
+}
+
 static void receive(struct tide__loop *loop, struct tide__received *received)
 {
     struct tide_raft_group *touched = NULL;
@@ -403,7 +436,9 @@ static void receive(struct tide__loop *loop, struct tide__received *received)
             tide__group_receive(group->core, &received->message, tide__now_ms());
             tide__replica_note_leader_commit(group, &received->message);
             tide_metric_add(&received_total, 1);
-            if (!group->touched) {
+            if (is_for_reads(&received->message)) {
+                tide__replica_after_read_step(group);
+            } else if (!group->touched) {
                 group->touched = true;
                 group->next_touched = touched;
                 touched = group;
@@ -586,6 +621,63 @@ static void *loop_main(void *context)
     return NULL;
 }
 
+/* ---- Borrowing a loop ---- */
+
+/* Returns whether the loop's thread sleeps, and has no work but messages of reads. */
+static bool may_sleep_on_locked(const struct tide__loop *loop)
+{
+    if (loop->sleep_ms == 0 || has_events_locked(loop))
+        return false;
+    for (const struct tide__received *received = loop->received; received != NULL;
+         received = received->next)
+        if (!is_for_reads(&received->message))
+            return false;
+    return true;
+}
+
+static bool borrow_locked(struct tide__loop *loop)
+{
+    if (loop->is_borrowed || !may_sleep_on_locked(loop))
+        return false;
+    loop->is_borrowed = true;
+    return true;
+}
+
+bool tide__loop_borrow(struct tide__loop *loop)
+{
+    bool is_borrowed;
+
+    pthread_mutex_lock(&loop->lock);
+    is_borrowed = borrow_locked(loop);
+    pthread_mutex_unlock(&loop->lock);
+    return is_borrowed;
+}
+
+void tide__loop_give_back(struct tide__loop *loop)
+{
+    bool wakes;
+
+    for (int turns = 0;; turns++) {
+        struct tide__received *received;
+
+        tide__outbox_flush(loop);
+        pthread_mutex_lock(&loop->lock);
+        TIDE_ASSERT(loop->is_borrowed);
+        if (turns == BORROWED_TURNS_MAX || loop->received == NULL || !may_sleep_on_locked(loop))
+            break;
+        received = take_received_locked(loop);
+        pthread_mutex_unlock(&loop->lock);
+        receive(loop, received);
+    }
+    /* The thread may wait for the loop, have messages, or sleep too long for the ticks of reads. */
+    wakes = loop->sleep_ms == 0 || loop->received != NULL ||
+            (loop->ticking != NULL && loop->sleep_ms > TICK_MS);
+    loop->is_borrowed = false;
+    pthread_mutex_unlock(&loop->lock);
+    if (wakes)
+        pthread_cond_signal(&loop->wake);
+}
+
 /* ---- Called from other threads ---- */
 
 bool tide__loop_is_fresh(const struct tide__loop *loop, uint64_t now_ms)
@@ -598,10 +690,10 @@ bool tide__loop_is_fresh(const struct tide__loop *loop, uint64_t now_ms)
 void tide__loop_receive(struct tide__loop *loop, struct tide__received *list)
 {
     struct tide__received *dropped = NULL;
-    bool first;
+    bool first, is_borrowed;
 
     pthread_mutex_lock(&loop->lock);
-    first = loop->received == NULL;
+    first = loop->received == NULL && !loop->is_borrowed; /* A borrower looks at the queue. */
     while (list != NULL) {
         struct tide__received *received = list;
         const size_t bytes = sizeof(*received) + received->bytes;
@@ -617,8 +709,11 @@ void tide__loop_receive(struct tide__loop *loop, struct tide__received *list)
             dropped = received;
         }
     }
+    is_borrowed = first && borrow_locked(loop);
     pthread_mutex_unlock(&loop->lock);
-    if (first)
+    if (is_borrowed)
+        tide__loop_give_back(loop);
+    else if (first)
         pthread_cond_signal(&loop->wake);
     while (dropped != NULL) {
         struct tide__received *next = dropped->next;

@@ -543,24 +543,25 @@ void tide_raft_purge(struct tide_raft_node *node)
     tide__wal_purge(node->wal);
 }
 
-void tide_raft_read(struct tide_raft_group *group, bool anywhere, int64_t timeout_ms,
-                    tide_raft_read_done done, void *context)
+/* Adds a read to the new ones of its group, or fails it and returns false. */
+static bool submit_read(const struct tide_raft_read_request *request, bool anywhere,
+                        tide_raft_read_done done)
 {
+    struct tide_raft_group *group = request->group;
     struct tide__reading *reading = tide_mem_new(sizeof(*reading));
     enum tide_err err = reading == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    bool first = false;
 
     if (err == TIDE_OK) {
         reading->done = done;
-        reading->context = context;
+        reading->context = request->context;
         reading->read.anywhere = anywhere;
-        reading->read.until_ms = tide__now_ms() + (uint64_t)(timeout_ms > 0 ? timeout_ms : 0);
+        reading->read.until_ms =
+            tide__now_ms() + (uint64_t)(request->timeout_ms > 0 ? request->timeout_ms : 0);
         pthread_mutex_lock(&group->lock);
         if (group->failed != TIDE_OK ||
             atomic_load_explicit(&group->node->closing, memory_order_relaxed)) {
             err = TIDE_ERR_UNAVAILABLE;
         } else {
-            first = group->reads == NULL;
             reading->read.next = group->reads;
             group->reads = &reading->read;
         }
@@ -568,9 +569,46 @@ void tide_raft_read(struct tide_raft_group *group, bool anywhere, int64_t timeou
     }
     if (err != TIDE_OK) {
         tide_mem_free(reading);
-        done(context, err, 0);
-    } else if (first) {
-        tide__loop_list_group(group->loop, group, true);
+        done(request->context, err, 0);
+    }
+    return err == TIDE_OK;
+}
+
+/* Starts the reads of the groups of one loop. requests[0] is one of them. */
+static void read_on_loop(const struct tide_raft_read_request *requests, size_t count, bool anywhere,
+                         tide_raft_read_done done)
+{
+    struct tide__loop *loop = requests[0].group->loop;
+    const bool is_borrowed = tide__loop_borrow(loop);
+
+    for (size_t i = 0; i < count; i++) {
+        struct tide_raft_group *group = requests[i].group;
+
+        if (group->loop != loop || !submit_read(&requests[i], anywhere, done))
+            continue;
+        if (is_borrowed)
+            tide__replica_start_reads(group);
+        else
+            tide__loop_list_group(loop, group, false);
+    }
+    if (is_borrowed)
+        tide__loop_give_back(loop);
+    else
+        tide__loop_wake(loop);
+}
+
+void tide_raft_read(const struct tide_raft_read_request *requests, size_t count, bool anywhere,
+                    tide_raft_read_done done)
+{
+    bool is_started[TIDE__LOOPS_MAX] = {false};
+
+    for (size_t i = 0; i < count; i++) {
+        const uint32_t loop = requests[i].group->loop->number;
+
+        TIDE_ASSERT(requests[i].group->node == requests[0].group->node);
+        if (!is_started[loop])
+            read_on_loop(requests + i, count - i, anywhere, done);
+        is_started[loop] = true;
     }
 }
 

@@ -1,7 +1,8 @@
 /* The parts of a node: node.c (the interface), group_event_loop.c (loop threads), replica.c (a
  * group on its loop), apply.c (applying entries), proposals.c, unsafe_recovery.c, and outbox.c
  * (messages to other nodes). Locks: no other lock is taken, and no hook is called, while
- * group->lock or loop->lock is held. Fields without a lock belong to the group's loop thread. */
+ * group->lock or loop->lock is held. Fields without a lock belong to the group's loop thread, or to
+ * the thread that has borrowed the loop while that one sleeps. */
 #ifndef TIDE_RAFT_NODE_NODE_PRIVATE_H
 #define TIDE_RAFT_NODE_NODE_PRIVATE_H
 
@@ -212,6 +213,8 @@ struct tide__loop {
     bool broken;    /* The log's generation has ended. */
     bool recovered; /* The log has a new generation. */
     bool stopping;
+    int64_t sleep_ms;   /* The thread sleeps for so long at most. 0: it is awake. */
+    bool is_borrowed;   /* See tide__loop_borrow(). */
     uint64_t probed_ms; /* When the watchdog asked for a turn; 0: that turn has ended, */
     uint64_t probe_ms;  /* and this is how long it took. */
     bool probe_taken;   /* The current turn is that turn. */
@@ -307,6 +310,11 @@ enum tide_err tide__loop_call(struct tide__loop *loop, struct tide__call *call);
 void tide__loop_call_end(struct tide__loop *loop, struct tide__call *call, enum tide_err err);
 /* Takes over a list of received messages. Drops those for which there is no room. */
 void tide__loop_receive(struct tide__loop *loop, struct tide__received *received);
+/* Lets the calling thread start reads in place of a loop thread that sleeps and has nothing to do.
+ * Returns false if that is not so. Otherwise the caller must soon give the loop back. */
+TIDE_CHECK_RESULT bool tide__loop_borrow(struct tide__loop *loop);
+/* Sends the messages of the borrower, and handles those of reads that have arrived meanwhile. */
+void tide__loop_give_back(struct tide__loop *loop);
 /* The hooks of the log; their context is set later. */
 extern const struct tide__wal_hooks tide__loop_wal_hooks;
 
@@ -327,6 +335,11 @@ void tide__replica_fail_all(struct tide_raft_group *group, enum tide_err err);
 /* Must be called after each call to the core. Updates the statistics, and does what the core has
  * requested. */
 void tide__replica_after_step(struct tide_raft_group *group);
+/* Replaces that function after calls that concern only reads. Like the next one, it calls no
+ * function of the application, so a thread that has borrowed the loop may call it. */
+void tide__replica_after_read_step(struct tide_raft_group *group);
+/* Passes the reads that other threads have submitted to the core. */
+void tide__replica_start_reads(struct tide_raft_group *group);
 /* Takes note of what the leader has committed, if the message says it. */
 void tide__replica_note_leader_commit(struct tide_raft_group *group,
                                       const struct tide__message *message);
@@ -384,6 +397,8 @@ void tide__proposals_submit(struct tide_raft_group *group);
 uint64_t tide__quiesce_last_contact(void *context, uint64_t replica);
 /* Must be called after each call to the core. Notes whether the group is quiescent. */
 void tide__quiesce_update(struct tide_raft_group *group, const struct tide__group_status *status);
+/* Makes the loop tick a group, until tide__quiesce_update() finds that it needs no more ticks. */
+void tide__quiesce_need_ticks(struct tide_raft_group *group);
 /* Returns a time for stats.complete_ms if this replica is quiescent and does not lead; otherwise 0.
  */
 uint64_t tide__quiesce_complete_ms(const struct tide_raft_group *group);

@@ -19,10 +19,19 @@ uint64_t tide__quiesce_last_contact(void *context, uint64_t replica)
     return heard_ms;
 }
 
+void tide__quiesce_need_ticks(struct tide_raft_group *group)
+{
+    group->idles = false;
+    if (group->ticks)
+        return;
+    group->ticks = true;
+    group->next_ticking = group->loop->ticking;
+    group->loop->ticking = group;
+}
+
 void tide__quiesce_update(struct tide_raft_group *group, const struct tide__group_status *status)
 {
     struct tide_raft_node *node = group->node;
-    struct tide__loop *loop = group->loop;
     bool rested, quiescent, changed;
 
     /* Only this thread writes quiescence.key, so it may read it without the lock. */
@@ -45,11 +54,8 @@ void tide__quiesce_update(struct tide_raft_group *group, const struct tide__grou
             group->app.quiescent(group->app.context, quiescent);
     }
     group->idles = status->quiescent && !status->reading && group->peer_reader == NULL;
-    if (!group->idles && !group->ticks) {
-        group->ticks = true;
-        group->next_ticking = loop->ticking;
-        loop->ticking = group;
-    }
+    if (!group->idles)
+        tide__quiesce_need_ticks(group);
 }
 
 uint64_t tide__quiesce_complete_ms(const struct tide_raft_group *group)

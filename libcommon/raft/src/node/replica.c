@@ -418,6 +418,25 @@ void tide__replica_note_leader_commit(struct tide_raft_group *group,
     group->heard_ms = now_ms;
 }
 
+static void count_read_rounds(struct tide_raft_group *group,
+                              const struct tide__group_status *status)
+{
+    if (status->read_rounds == group->read_rounds)
+        return;
+    tide_metric_add(&read_rounds_total, (int64_t)(status->read_rounds - group->read_rounds));
+    group->read_rounds = status->read_rounds;
+}
+
+void tide__replica_after_read_step(struct tide_raft_group *group)
+{
+    struct tide__group_status status;
+
+    tide__group_status(group->core, &status);
+    count_read_rounds(group, &status);
+    if (status.reading) /* Ticks repeat the requests, and end reads that take too long. */
+        tide__quiesce_need_ticks(group);
+}
+
 void tide__replica_after_step(struct tide_raft_group *group)
 {
     const bool stopped = atomic_load_explicit(&group->stopped_index, memory_order_relaxed) != 0;
@@ -456,10 +475,7 @@ void tide__replica_after_step(struct tide_raft_group *group)
         tide__wal_reader_close(group->node->wal, group->reader);
         group->reader = NULL;
     }
-    if (status.read_rounds != group->read_rounds) {
-        tide_metric_add(&read_rounds_total, (int64_t)(status.read_rounds - group->read_rounds));
-        group->read_rounds = status.read_rounds;
-    }
+    count_read_rounds(group, &status);
     if (status.state == TIDE__LEADER && status.term != group->elected_term) {
         group->elected_term = status.term;
         tide_metric_add(&elections_total, 1);
@@ -617,7 +633,7 @@ void tide__replica_free(struct tide_raft_group *group)
 
 /* ---- Submissions from other threads ---- */
 
-static void start_reads(struct tide_raft_group *group)
+void tide__replica_start_reads(struct tide_raft_group *group)
 {
     struct tide__read *reads = reads_take(group);
 
@@ -627,7 +643,7 @@ static void start_reads(struct tide_raft_group *group)
         tide_metric_add(&reads_total, 1);
     if (group->core != NULL) {
         tide__group_read(group->core, reads, tide__now_ms());
-        tide__replica_after_step(group);
+        tide__replica_after_read_step(group);
     } else {
         reads_end(group, reads, closed_read_err(group));
     }
@@ -663,7 +679,7 @@ static void end_fetch(struct tide_raft_group *group)
 void tide__replica_process_submitted(struct tide_raft_group *group)
 {
     end_fetch(group);
-    start_reads(group);
+    tide__replica_start_reads(group);
     tide__proposals_submit(group);
 }
 
@@ -702,8 +718,10 @@ void tide__replica_tick(struct tide_raft_group *group, bool beat)
         return;
     }
     /* All leaders tick at the same time, so that their heartbeats to a node share a frame. */
-    if (group->announced.leader == group->replica && !beat)
+    if (group->announced.leader == group->replica && !beat) {
+        tide__group_read(group->core, NULL, tide__now_ms()); /* A read may ask more voters now. */
         return;
+    }
     group->starved = false; /* Memory may be available again. */
     tide__group_tick(group->core, tide__now_ms());
     tide__replica_after_step(group);

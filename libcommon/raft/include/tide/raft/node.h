@@ -162,7 +162,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_node_group(struct tide_raft_node *node
                                                      uint64_t *replica);
 
 /* Receives a frame from another node, taking over its content. Errors: TIDE_ERR_CORRUPT, the frame
- * is unreadable and was dropped. Threads: any. */
+ * is unreadable and was dropped. It may send responses and end reads. Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_receive(struct tide_raft_node *node, uint32_t from,
                                                   struct tide_buf *frame);
 /* Waits until the group leads and has applied everything that its log had when it was opened, or
@@ -199,16 +199,27 @@ void tide_raft_purge(struct tide_raft_node *node);
 
 /* ---- Reads ---- */
 
-/* Makes sure that a read will see everything that was acknowledged before it. Calls done once, on
- * the loop thread. TIDE_OK means that everything committed before the call is applied here, which a
- * majority has confirmed. `anywhere`: this replica need not lead, and the leader need not respond.
+struct tide_raft_read_request {
+    struct tide_raft_group *group;
+    int64_t timeout_ms;
+    void *context; /* For done. */
+};
+
+/* Makes sure that a read of some groups of a node will see everything that was acknowledged before
+ * it. Their messages to another node share a frame, and one round of messages serves all waiting
+ * reads of a group.
+ *
+ * Calls done once for each request, on any thread, possibly before this returns. It does not run
+ * together with the functions of the group's application, and must not block. TIDE_OK means that
+ * everything committed before the call is applied here, which a majority has confirmed.
+ * `anywhere`: the replicas need not lead, and their leaders need not respond.
+ *
  * Errors: TIDE_ERR_NOT_LEADER, the replica does not lead; with `anywhere`, it does not know the
  * members yet. TIDE_ERR_UNAVAILABLE, there was an election, there was no majority within
- * timeout_ms, the entries have not come here by then, or the group is closing. One round of
- * messages serves all waiting reads. Threads: any. */
+ * timeout_ms, the entries have not come here by then, or the group is closing. Threads: any. */
 typedef void (*tide_raft_read_done)(void *context, enum tide_err err, uint64_t applied);
-void tide_raft_read(struct tide_raft_group *group, bool anywhere, int64_t timeout_ms,
-                    tide_raft_read_done done, void *context);
+void tide_raft_read(const struct tide_raft_read_request *requests, size_t count, bool anywhere,
+                    tide_raft_read_done done);
 
 /* ---- Checkpoints of other replicas ---- */
 
