@@ -46,5 +46,6 @@ def run(bench, series=Size(100_000, 500), scrapes=20, repeats=Size(200, 3)):
             timings = bench.query(stores, query, repeats, seconds=REQUEST_S, warmup=max(2, repeats // 10))
             for store, timing in timings.items():
                 bench.record(store, query.name + ", ms", statistics.median(timing.ms))
+                bench.record(store, query.name + ", CPU ms", statistics.median(timing.cpu_ms))
         for store in stores:
             fleet.verify(bench, store)

@@ -44,6 +44,9 @@ struct evaluation {
     struct tide__rule_state *state;
     int64_t eval_time_ns;
     int64_t data_ms; /* The time whose data is read, and that results get. */
+    /* When the evaluation began, or last stored results, by tide_clock_mono_ns(). Its queries must
+     * see the writes before that time, so one confirmation of each replica serves them all. */
+    int64_t read_begun_ns;
     /* Results that are not stored yet: those of rules that no later rule has read. */
     struct tide__rule_state *waiting[WAITING_RULES_MAX];
     uint64_t waiting_metrics[WAITING_RULES_MAX];
@@ -410,6 +413,7 @@ static enum tide_err query(const struct evaluation *e, struct tide_engine_result
                                               .start_ms = e->data_ms};
     const int64_t start_ns = tide_clock_mono_ns();
 
+    limits->received_mono_ns = e->read_begun_ns; /* A repetition gets a new confirmation. */
     for (int tries = 1;; tries++) {
         const enum tide_err err = tide__rule_query(e->env, &params, limits, result, e->diag);
 
@@ -489,6 +493,7 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
         err = TIDE_OK;
     }
     e->waiting_count = e->waiting_series = 0;
+    e->read_begun_ns = tide_clock_mono_ns();
     tide_metric_add(&refused_samples, (int64_t)refused);
     return err;
 }
@@ -594,6 +599,7 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
                            .group = group,
                            .eval_time_ns = eval_time_ns,
                            .group_state = state,
+                           .read_begun_ns = start_ns,
                            .data_ms = tide__data_ms(group, eval_time_ns),
                            .arena = tide_arena_new(0)};
     enum tide_err err = TIDE_OK;

@@ -5,7 +5,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 AT_S = 1_700_000_000
 SERIES = 100
@@ -84,6 +84,15 @@ class FollowerReads(unittest.TestCase):
             lambda reads: sorted(reads) == [0, 0, 6],
             "tide_raft_reads_total",
         )
+
+    def test_reads_share_lasting_connections(self):
+        def multiplexed():
+            before = self.querier.metrics()["tide_rpc_multiplexed_streams_total"]
+            for _ in range(6):
+                self.sum(self.querier)
+            return self.querier.metrics()["tide_rpc_multiplexed_streams_total"] - before
+
+        wait_until(lambda: multiplexed() == 6)
 
     def test_a_querier_prefers_its_zone(self):
         self.assert_increase(lambda: [self.sum(self.in_zone_b) for _ in range(6)], lambda served: served == [0, 6, 0])

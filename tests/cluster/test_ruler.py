@@ -1,5 +1,6 @@
 """Three nodes share groups of rules, from a file and from a client. When one is killed, the others go on with its
 groups: no moment is missing, and no alert restarts."""
+import json
 import os
 import tempfile
 import time
@@ -105,6 +106,33 @@ class Ruler(unittest.TestCase):
         distributor.kill()
         wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_suppressed_total"] > 0 or not alerts())
         self.assertEqual([alert["state"] for alert in alerts()], ["firing"])
+
+    def test_rules_share_a_confirmation_until_one_reads_another(self):
+        independent = [{"record": "own:%d" % n, "expr": "sum(load) or vector(%d)" % n} for n in range(100)]
+        chain = [{"record": "r:0", "expr": "vector(time())"}]
+        chain += [{"record": "r:%d" % n, "expr": "sum(r:%d)" % (n - 1)} for n in range(1, 5)]
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/rules.yml"
+        with open(path, "w") as f:
+            json.dump({"groups": [{"name": "g", "rules": independent + chain}]}, f)
+        more = "ruler: {rule_files: ['%s'], evaluation_interval: 1s, max_ingestion_wait: 0s}" % path
+        cluster = self.enterContext(Cluster(distributors=0, queriers=1, shards=1, more=more))
+        querier, ruler = cluster.queriers[0], cluster.add("r1", "ruler").start()
+
+        def counts():
+            confirmations = sum(node.metrics()["tide_raft_reads_total"] for node in cluster.ingesters)
+            return confirmations, ruler.metrics()["tide_ruler_rule_evaluations_total"]
+
+        def are_shared():
+            confirmations, evaluations = counts()
+            wait_until(lambda: counts()[1] >= evaluations + 200)
+            now = counts()
+            return now[0] - confirmations < (now[1] - evaluations) / 3
+
+        wait_until(are_shared)
+        wait_until(lambda: len(self.values(querier, 4)) >= 3)
+        # With an old confirmation, a follower would still have the result of the evaluation before.
+        for at_s, value in querier.query("r:4[1m]", time.time())[0]["values"]:
+            self.assertAlmostEqual(float(value), at_s, delta=0.01)
 
     def test_a_handover_is_no_outage(self):
         """A series ends while the group moves to a ruler that has just started."""

@@ -12,7 +12,7 @@
 /* A session lives until the caller has left and all streams are closed. */
 struct tide_read_session {
     pthread_mutex_t lock; /* Guards the fields below and all calls. */
-    pthread_cond_t moved; /* A message has arrived, or a stream has closed. */
+    pthread_cond_t moved; /* An index or a page has arrived, or a stream has closed. */
     uint32_t refs;
 };
 struct tide_read_session *tide__read_session_new(void);

@@ -104,24 +104,33 @@ static bool retry_sequentially(struct tide__read_round *round, enum tide_err err
     return true;
 }
 
+/* Returns the number that tells nodes which read a request belongs to, or 0. With a coarse clock,
+ * another read may begin at the same time. But none does once the clock has advanced, so all reads
+ * with this number have begun before any request carries it. */
+static uint64_t read_number_of(const struct tide__read_round *round)
+{
+    return tide_clock_mono_ns() > round->begun_ns ? (uint64_t)round->begun_ns : 0;
+}
+
 enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, size_t count,
                               struct tide_read_call *primary)
 {
     struct tide_read_fanout *fan = round->fan;
     struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->view, node);
     struct tide_shard_range *ranges = ranges_of(round, count);
+    struct tide__read_call_options options = {.shards = round->shards,
+                                              .ranges = ranges,
+                                              .shard_count = count,
+                                              .memory_bytes_max = memory_share(round),
+                                              .read_number = read_number_of(round),
+                                              .anywhere = !fan->leaders_only};
     struct tide_read_call *call;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
+    if (options.read_number != 0)
+        options.read_process = tide_cluster_view_process_id(fan->view);
     if (channel != NULL && ranges != NULL)
-        err = tide__read_call_open(
-            fan, channel, node,
-            (struct tide__read_call_options){.shards = round->shards,
-                                             .ranges = ranges,
-                                             .shard_count = count,
-                                             .memory_bytes_max = memory_share(round),
-                                             .anywhere = !fan->leaders_only},
-            &call);
+        err = tide__read_call_open(fan, channel, node, options, &call);
     tide_mem_free(ranges);
     if (err != TIDE_OK)
         return TIDE_ERR_UNAVAILABLE;
@@ -185,7 +194,7 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
         local->limits.read_consistency = fan->limits->read_consistency;
     }
     local->limits.anywhere = !fan->leaders_only;
-    local->limits.received_mono_ns = tide_clock_mono_ns();
+    local->limits.received_mono_ns = round->begun_ns != 0 ? round->begun_ns : tide_clock_mono_ns();
     local->limits.missing = on_local_missing;
     local->limits.missing_context = round;
     err = fan->handler->run_local(fan->context, local, &diag);
@@ -543,6 +552,7 @@ static enum tide_err run_rounds(struct tide__read_round *round)
         }
         if (err != TIDE_OK || unanswered(round) == 0)
             return err;
+        round->begun_ns = 0; /* A new confirmation makes a replica catch up, as with a split. */
         if (!round->goes_on && !tide__read_has_untried_replica(round) &&
             !pause_before_next(round, rounds, &err))
             break;
@@ -556,7 +566,8 @@ static enum tide_err run_rounds(struct tide__read_round *round)
 
 enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
 {
-    struct tide__read_round round = {.fan = fan};
+    struct tide__read_round round = {
+        .fan = fan, .begun_ns = fan->limits != NULL ? fan->limits->received_mono_ns : 0};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     fan->session = tide__read_session_new();

@@ -156,6 +156,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
 {
     struct tide_read_call *call = context;
     enum tide_err err;
+    bool wakes;
 
     pthread_mutex_lock(&call->session->lock);
     call->heard_ms = tide_clock_mono_ms();
@@ -172,8 +173,11 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
         call->err = err;
         tide_rpc_stream_cancel(stream);
     }
-    pthread_cond_broadcast(&call->session->moved);
+    /* Results are of no use to the caller before the stream has closed. */
+    wakes = call->opened || call->err != TIDE_OK;
     pthread_mutex_unlock(&call->session->lock);
+    if (wakes) /* The stream's reference keeps the session. */
+        pthread_cond_broadcast(&call->session->moved);
     tide_buf_deinit(bytes);
 }
 
@@ -192,7 +196,10 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     }
     if (call->handler->closed != NULL)
         call->handler->closed(call->state, closed_error(call));
+    /* A thread that is woken while the lock is held often has to sleep again. */
+    pthread_mutex_unlock(&call->session->lock);
     pthread_cond_broadcast(&call->session->moved);
+    pthread_mutex_lock(&call->session->lock);
     call_unlock_unref(call);
 }
 
@@ -270,8 +277,9 @@ enum tide_err tide__read_call_open(const struct tide_read_fanout *fanout,
     call->begun_ms = call->heard_ms = tide_clock_mono_ms();
     pthread_mutex_lock(&session->lock);
     if (err == TIDE_OK)
-        err = tide_rpc_stream_open(channel, "/tide.Read/Stream", timeout_ms, &handler, call,
-                                   &message, fanout->handler->index == NULL, &call->stream);
+        err = tide_rpc_stream_open_multiplexed(channel, "/tide.Read/Stream", timeout_ms, &handler,
+                                               call, &message, fanout->handler->index == NULL,
+                                               &call->stream);
     if (err == TIDE_OK)
         session->refs++;
     pthread_mutex_unlock(&session->lock);

@@ -23,18 +23,22 @@ static bool is_in_zone(const struct tide_cluster_map *map, uint32_t node, const 
 }
 
 /* Returns a higher number for a better node. Each criterion outweighs all later ones. The leader
- * waits for no other replica to catch up, so it is preferred once something has failed. */
+ * waits for no other replica to catch up, so it is preferred once something has failed. The
+ * queries of a rule group stay in their process if they can, since rulers have spread the groups
+ * already. */
 static unsigned rank_of(const struct tide__read_round *round, const struct tide_cluster_map *map,
                         const struct tide__read_shard *wanted, uint32_t node)
 {
     struct tide_cluster_view *view = round->fan->view;
     const bool is_suspect = tide_cluster_view_is_suspect(view, node);
-    unsigned rank = is_suspect ? 0 : 8;
+    unsigned rank = is_suspect ? 0 : 16;
 
     if ((is_suspect || wanted->why != TIDE_OK) &&
         tide_cluster_view_leader(view, wanted->shard, NULL) == node)
-        rank += 4;
+        rank += 8;
     if (is_in_zone(map, node, tide_cluster_view_zone(view)))
+        rank += 4;
+    if (round->begun_ns != 0 && round->fan->has_local && node == round->fan->local_node)
         rank += 2;
     return rank + is_chosen(round, node);
 }

@@ -24,8 +24,11 @@ struct tide__read_round {
     uint32_t *shards;         /* Scratch: room for all wanted shards. */
     size_t first_call;        /* Calls before it belong to earlier rounds. */
     int64_t until_ms;         /* No round begins after it. */
-    bool waited_long;         /* There was time enough for a lost ingester to come back. */
-    size_t node_count;        /* Nodes that get a request in this round. */
+    /* When the read began, if it has other fan-outs whose confirmations serve this one. Otherwise,
+     * and in retries, it is 0. */
+    int64_t begun_ns;
+    bool waited_long;  /* There was time enough for a lost ingester to come back. */
+    size_t node_count; /* Nodes that get a request in this round. */
     /* A node needed more than its part of the query's memory. From then on the nodes are queried
      * one at a time, and each may use all that is left. */
     bool sequential;

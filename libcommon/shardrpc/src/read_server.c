@@ -8,6 +8,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
@@ -26,6 +27,8 @@
 /* A cursor with up to this many entries is opened with a single message. */
 #define SMALL_ENTRIES 256u
 #define THREADS_MAX 64u
+/* Reads with several requests that are remembered. One that is forgotten is confirmed again. */
+#define ARRIVALS 256u
 
 TIDE_COUNTER(calls_total, "tide_shardrpc_reads_served_total", "",
              "Selections and other reads by other processes.");
@@ -35,6 +38,12 @@ TIDE_COUNTER(refused_total, "tide_shardrpc_reads_refused_total", "",
              "Reads by other processes that were refused because the queue was full.");
 TIDE_GAUGE(calls_open, "tide_shardrpc_reads_in_flight", "",
            "Reads by other processes that are in progress. A selection counts until it is freed.");
+
+/* When a request of a read with several ones has arrived. See read_process in read.proto. */
+struct arrival {
+    uint64_t process, number;
+    int64_t mono_ns;
+};
 
 struct tide_read_server {
     struct tide_read_server_options options;
@@ -46,13 +55,15 @@ struct tide_read_server {
     bool stopping;
     struct tide_arena *scratch[THREADS_MAX]; /* Arenas for pages that no task uses now. */
     uint32_t scratch_count;
+    struct arrival arrivals[ARRIVALS]; /* By a hash of the read. */
 
     pthread_cond_t idle; /* The last call was freed. */
     uint32_t tenant_max; /* Threads that one tenant may use. One is left for the others. */
     struct tide_worker *worker;
 };
 
-/* One stream. It is freed once the stream is closed and all its tasks are done. */
+/* One stream. What its read holds is released once the stream has ended and all its tasks are done.
+ * The rest is freed when the stream is closed as well, which may be much later. */
 struct call {
     struct tide_read_server *server;
     struct tide_query_limits limits;
@@ -66,6 +77,8 @@ struct call {
     bool opened;   /* Pages may be requested. */
     uint32_t lane; /* Lane of the tenant, once the request has arrived. */
     bool failed;
+    bool is_finished; /* This side has ended the stream, and takes no more tasks. */
+    bool is_released;
 
     const struct tide_read_ops *ops;
     struct tide_read_cursor cursor;
@@ -86,30 +99,44 @@ static void end_span(const struct call *call)
                        (struct tide_labels){&tenant, 1});
 }
 
-static void call_free(struct call *call)
+static void call_release(struct call *call)
 {
-    struct tide_read_server *server = call->server;
-
     end_span(call);
     if (call->cursor.state != NULL)
         call->ops->close(call->cursor.state);
     if (call->limits.consumer != NULL)
         tide_memory_consumer_end(call->limits.consumer);
     tide_arena_free(call->arena);
+    tide_metric_add(&calls_open, -1);
+}
+
+static void call_free(struct call *call)
+{
+    struct tide_read_server *server = call->server;
+
     pthread_cond_destroy(&call->drained);
     pthread_mutex_destroy(&call->lock);
     tide_mem_free(call);
-    tide_metric_add(&calls_open, -1);
     pthread_mutex_lock(&server->lock);
     if (--server->call_count == 0)
         pthread_cond_broadcast(&server->idle);
     pthread_mutex_unlock(&server->lock);
 }
 
+/* Releases the lock, and what the call no longer needs. */
 static void call_unlock(struct call *call)
 {
-    const bool last = call->stream == NULL && call->tasks == 0;
+    bool last;
 
+    if ((call->stream == NULL || call->is_finished) && call->tasks == 0 && !call->is_released) {
+        call->is_released = true;
+        call->tasks++; /* Keeps the call if its stream closes meanwhile. */
+        pthread_mutex_unlock(&call->lock);
+        call_release(call);
+        pthread_mutex_lock(&call->lock);
+        call->tasks--;
+    }
+    last = call->stream == NULL && call->tasks == 0;
     pthread_mutex_unlock(&call->lock);
     if (last)
         call_free(call);
@@ -130,6 +157,7 @@ static enum tide_err call_send(struct call *call, struct tide_buf *message, bool
         pthread_cond_wait(&call->drained, &call->lock);
         err = TIDE_ERR_CANCELED;
     }
+    call->is_finished = call->is_finished || (last && err == TIDE_OK);
     pthread_mutex_unlock(&call->lock);
     return err;
 }
@@ -137,10 +165,12 @@ static enum tide_err call_send(struct call *call, struct tide_buf *message, bool
 static void call_finish(struct call *call, enum tide_err err, const char *detail)
 {
     pthread_mutex_lock(&call->lock);
-    call->failed = call->failed || err != TIDE_OK;
+    if (!call->is_finished) /* Otherwise another thread may be releasing the call. */
+        call->failed = err != TIDE_OK;
+    call->is_finished = true;
     if (call->stream != NULL)
         tide_rpc_stream_finish(call->stream, err, detail);
-    pthread_mutex_unlock(&call->lock);
+    call_unlock(call);
 }
 
 /* ---- Responses ---- */
@@ -251,6 +281,26 @@ static enum tide_err send_index(struct responses *responses)
 
 /* ---- Tasks ---- */
 
+/* Returns when the read of a request has first reached this process, as far as that is known.
+ * received_ns is when the request itself has. */
+static int64_t first_arrival_ns(struct tide_read_server *server, const Read__Request *request,
+                                int64_t received_ns)
+{
+    const struct arrival own = {request->read_process, request->read_number, received_ns};
+    const struct tide_slice number = {(const uint8_t *)&own.number, sizeof(own.number)};
+    struct arrival *first = &server->arrivals[tide_hash64(number, own.process) % ARRIVALS];
+    int64_t first_ns;
+
+    if (own.number == 0)
+        return received_ns;
+    pthread_mutex_lock(&server->lock);
+    if (first->process != own.process || first->number != own.number)
+        *first = own;
+    first_ns = first->mono_ns;
+    pthread_mutex_unlock(&server->lock);
+    return first_ns;
+}
+
 static void limits_set(struct call *call, const Read__Request *request)
 {
     const uint64_t left_ms = request->timeout_ms == 0 || request->timeout_ms > TIMEOUT_MS_MAX
@@ -258,6 +308,8 @@ static void limits_set(struct call *call, const Read__Request *request)
                                  : request->timeout_ms;
 
     call->limits.deadline_mono_ms = tide_clock_mono_ms() + (int64_t)left_ms;
+    call->limits.received_mono_ns =
+        first_arrival_ns(call->server, request, call->limits.received_mono_ns);
     call->limits.memory_bytes_max = request->memory_bytes_max;
     call->limits.samples_max = request->samples_max;
     call->limits.series_max = request->series_max;
@@ -446,8 +498,9 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     struct tide__read_task *task = tide_mem_new(sizeof(*task));
     enum tide_err err = TIDE_OK;
 
+    (void)stream;
     if (task == NULL) {
-        tide_rpc_stream_finish(stream, TIDE_ERR_NO_MEMORY, NULL);
+        call_finish(call, TIDE_ERR_NO_MEMORY, NULL);
         return;
     }
     *task = (struct tide__read_task){.call = call, .message = *message};
@@ -458,7 +511,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     if (task->opens)
         call->lane = tide__read_lane_of(tide_buf_view(&task->message));
     task->lane = call->lane;
-    if (!task->opens && !call->opened)
+    if (call->is_finished || (!task->opens && !call->opened))
         err = TIDE_ERR_CORRUPT;
     else
         call->tasks++;
@@ -472,9 +525,8 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     }
     if (err == TIDE_OK)
         return;
-    tide_rpc_stream_finish(stream, err,
-                           err == TIDE_ERR_UNAVAILABLE ? "too many reads are queued"
-                                                       : "no cursor is open");
+    call_finish(call, err,
+                err == TIDE_ERR_UNAVAILABLE ? "too many reads are queued" : "no cursor is open");
     tide_buf_deinit(&task->message);
     tide_mem_free(task);
 }
@@ -486,11 +538,12 @@ static void on_end(void *context, struct tide_rpc_stream *stream)
     struct call *call = context;
     bool ends;
 
+    (void)stream;
     pthread_mutex_lock(&call->lock);
     ends = call->opened || !call->asked;
     pthread_mutex_unlock(&call->lock);
     if (ends)
-        tide_rpc_stream_finish(stream, TIDE_OK, NULL);
+        call_finish(call, TIDE_OK, NULL);
 }
 
 static void on_drained(void *context, struct tide_rpc_stream *stream)
@@ -558,7 +611,7 @@ enum tide_err tide_read_serve(struct tide_rpc_server *server,
 {
     struct tide_read_server *read = tide_mem_new(sizeof(*read));
     struct tide_rpc_streaming streaming = {
-        .method = "/tide.Read/Stream", .open = on_open, .context = read};
+        .method = "/tide.Read/Stream", .open = on_open, .context = read, .multiplexed = true};
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
     uint32_t wanted = options->threads != 0 ? options->threads : cores < 1 ? 1 : (uint32_t)cores;
     enum tide_err err;

@@ -51,6 +51,8 @@ enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
     request.timeout_ms = options->timeout_ms;
     request.memory_bytes_max = options->memory_bytes_max;
     request.anywhere = options->anywhere;
+    request.read_process = options->read_process;
+    request.read_number = options->read_number;
     request.n_trace = tide_trace_is_recorded(from) ? 3 : 0;
     request.trace = trace;
     if (limits != NULL) {

@@ -24,8 +24,9 @@ struct tide__read_call_options {
     const struct tide_shard_range *ranges; /* For each shard. NULL: not checked. */
     size_t shard_count;
     uint64_t timeout_ms;
-    uint64_t memory_bytes_max; /* The node's share of the query's memory. 0: no limit. */
-    bool anywhere;             /* The node need not be the leader. */
+    uint64_t memory_bytes_max;          /* The node's share of the query's memory. 0: no limit. */
+    uint64_t read_process, read_number; /* See read.proto. */
+    bool anywhere;                      /* The node need not be the leader. */
 };
 /* Appends a read.Request. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err

@@ -174,6 +174,11 @@ bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
     return (atomic_load(&view->suspects) >> node & 1) != 0;
 }
 
+uint64_t tide_cluster_view_process_id(const struct tide_cluster_view *view)
+{
+    return (uintptr_t)view;
+}
+
 const char *tide_cluster_view_zone(const struct tide_cluster_view *view)
 {
     (void)view;

@@ -11,6 +11,7 @@
 #include "read_client_private.h"
 #include "support_view.h"
 
+#include "tide/base/clock.h"
 #include "tide/shardrpc/read_server.h"
 
 #define SHARDS 6u
@@ -23,7 +24,8 @@ static struct tide_cluster_view *view;
 static struct tide_rpc_server *servers[NODES];
 static struct tide_read_server *reads[NODES];
 static _Atomic uint64_t cursors_closed;
-static atomic_bool is_overloaded; /* For one request. */
+static atomic_bool is_overloaded;   /* For one request. */
+static _Atomic int64_t received_ns; /* In the limits of the last request. */
 
 /* ---- The server's side ---- */
 
@@ -39,6 +41,7 @@ static enum tide_err toy_open(const void *source, const struct tide_read_request
     enum tide_err err = TIDE_OK;
 
     (void)source;
+    received_ns = request->limits->received_mono_ns;
     if (atomic_exchange(&is_overloaded, false))
         return TIDE_ERR_OVERLOADED;
     if (!tide_slice_eq(request->tenant, TIDE_SLICE("team")))
@@ -257,6 +260,42 @@ static void test_read__an_overloaded_node_is_asked_again(void **state)
     tide_read_fanout_deinit(&fanout);
 }
 
+/* Reads a shard as a part of a read that began at begun_ns. Returns the time after which the node
+ * has to confirm it. */
+static int64_t confirmed_after_ns(int64_t begun_ns)
+{
+    static const uint32_t shard = 0;
+    unsigned seen[SHARDS] = {0};
+    struct tide_query_limits limits = {.received_mono_ns = begun_ns};
+    struct tide_read_fanout fanout = fanout_of(&results_only, seen);
+
+    fanout.limits = &limits;
+    fanout.shards = &shard;
+    fanout.shard_count = 1;
+    assert_int_equal(tide_read_fanout_run(&fanout), TIDE_OK);
+    tide_read_fanout_deinit(&fanout);
+    return received_ns;
+}
+
+static void test_read__only_requests_of_one_read_share_a_confirmation(void **state)
+{
+    const int64_t before_ns = tide_clock_mono_ns();
+    const int64_t future_ns = before_ns + INT64_C(3600000000000);
+    const int64_t first_ns = confirmed_after_ns(1); /* The node does not compare clocks. */
+    int64_t last_ns;
+
+    (void)state;
+    assert_true(first_ns >= before_ns);
+    assert_true(confirmed_after_ns(1) == first_ns);
+    is_overloaded = true; /* A retry is confirmed again. */
+    assert_true(confirmed_after_ns(1) > first_ns);
+    assert_true(confirmed_after_ns(2) > first_ns);
+    last_ns = confirmed_after_ns(0);
+    assert_true(confirmed_after_ns(0) > last_ns);
+    last_ns = confirmed_after_ns(future_ns); /* Another read may still begin at that time. */
+    assert_true(confirmed_after_ns(future_ns) > last_ns);
+}
+
 static void test_read__requests_round_trip_and_are_checked(void **state)
 {
     static const struct {
@@ -322,6 +361,7 @@ int main(void)
         cmocka_unit_test(test_read__a_cursor_has_an_index_and_pages),
         cmocka_unit_test(test_read__errors_of_the_server_reach_the_client),
         cmocka_unit_test(test_read__an_overloaded_node_is_asked_again),
+        cmocka_unit_test(test_read__only_requests_of_one_read_share_a_confirmation),
         cmocka_unit_test(test_read__requests_round_trip_and_are_checked),
         cmocka_unit_test(test_read__long_messages_are_sampled_before_compression),
     };

@@ -70,8 +70,8 @@ struct tide_query_limits {
     /* Any replica may serve the read, after it has confirmed that it has all acknowledged
      * writes. */
     bool anywhere;
-    /* For such a read: when it reached this process, by tide_clock_mono_ns(). A confirmation that
-     * began later is not repeated. 0: each selection has its own. */
+    /* When the read began here, by tide_clock_mono_ns(); queries may share it. A confirmation that
+     * began later is not repeated, here or on other nodes. 0: each selection has its own. */
     int64_t received_mono_ns;
     /* Set if the query fails because a shard will not be available soon. The query is then not
      * retried. */
