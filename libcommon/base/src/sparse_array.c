@@ -13,10 +13,21 @@
 
 /* ---- Pages ---- */
 
+static bool has_bitmap(const struct tide_sparse_page *page)
+{
+    return page->offsets != NULL && page->count > TIDE_SPARSE_LIST_MAX;
+}
+
+static size_t offsets_bytes(const struct tide_sparse_page *page)
+{
+    if (page->offsets == NULL)
+        return 0;
+    return has_bitmap(page) ? sizeof(struct tide_sparse_bitmap) : page->count * sizeof(uint16_t);
+}
+
 static size_t page_bytes(const struct tide_sparse_page *page, size_t item_bytes)
 {
-    return sizeof(*page) + page->capacity * item_bytes +
-           (page->bitmap == NULL ? 0 : sizeof(*page->bitmap));
+    return sizeof(*page) + page->capacity * item_bytes + offsets_bytes(page);
 }
 
 static void page_free(struct tide_sparse_page *page)
@@ -24,7 +35,7 @@ static void page_free(struct tide_sparse_page *page)
     if (page == NULL)
         return;
     tide_mem_free(page->items);
-    tide_mem_free(page->bitmap);
+    tide_mem_free(page->offsets);
     tide_mem_free(page);
 }
 
@@ -61,49 +72,123 @@ static enum tide_err set_capacity(struct tide_sparse_array *array, struct tide_s
     return TIDE_OK;
 }
 
-static void compute_ranks(struct tide_sparse_bitmap *bitmap)
-{
-    uint32_t rank = 0;
-
-    for (uint32_t word = 0; word < PAGE_WORDS; word++) {
-        bitmap->ranks[word] = (uint16_t)rank;
-        rank += (uint32_t)__builtin_popcountll(bitmap->words[word]);
-    }
-}
-
-/* Gives a page a bitmap, unless it has one. */
-static enum tide_err add_bitmap(struct tide_sparse_array *array, struct tide_sparse_page *page)
-{
-    if (page->bitmap != NULL)
-        return TIDE_OK;
-    page->bitmap = tide_mem_new(sizeof(*page->bitmap));
-    if (page->bitmap == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    array->bytes += sizeof(*page->bitmap);
-    for (uint32_t offset = page->first; offset < (uint32_t)page->first + page->count; offset++)
-        page->bitmap->words[offset / 64] |= UINT64_C(1) << offset % 64;
-    compute_ranks(page->bitmap);
-    return TIDE_OK;
-}
+/* ---- The offsets of a page ---- */
 
 /* Returns the first offset from `from` on that has an item, or PAGE_ITEMS. */
 static uint32_t next_offset(const struct tide_sparse_page *page, uint32_t from)
 {
+    const struct tide_sparse_bitmap *bitmap = page->offsets;
     uint64_t wanted = UINT64_MAX << from % 64;
 
-    if (page->bitmap == NULL) {
+    if (page->offsets == NULL) {
         if (from < page->first)
             return page->first;
         return from - page->first < page->count ? from : PAGE_ITEMS;
     }
+    if (!has_bitmap(page)) {
+        const uint16_t *list = page->offsets;
+        const uint32_t place = tide_sparse_search(list, page->count, from);
+
+        return place < page->count ? list[place] : PAGE_ITEMS;
+    }
     for (uint32_t word = from / 64; word < PAGE_WORDS; word++) {
-        const uint64_t bits = page->bitmap->words[word] & wanted;
+        const uint64_t bits = bitmap->words[word] & wanted;
 
         if (bits != 0)
             return word * 64 + (uint32_t)__builtin_ctzll(bits);
         wanted = UINT64_MAX;
     }
     return PAGE_ITEMS;
+}
+
+/* Lists the offsets of a page in their order. Returns their number. */
+static uint32_t get_offsets(const struct tide_sparse_page *page, uint16_t list[PAGE_ITEMS])
+{
+    const uint32_t count = page->count;
+
+    if (page->offsets != NULL && !has_bitmap(page)) {
+        memcpy(list, page->offsets, count * sizeof(*list));
+        return count;
+    }
+    for (uint32_t place = 0, from = 0; place < count; place++) {
+        list[place] = (uint16_t)next_offset(page, from);
+        from = list[place] + 1u;
+    }
+    return count;
+}
+
+/* Returns the bitmap of a list of offsets, or NULL if there is no memory. */
+static struct tide_sparse_bitmap *bitmap_new(const uint16_t *list, uint32_t count)
+{
+    struct tide_sparse_bitmap *bitmap = tide_mem_new(sizeof(*bitmap));
+    uint32_t rank = 0;
+
+    if (bitmap == NULL)
+        return NULL;
+    for (uint32_t place = 0; place < count; place++)
+        bitmap->words[list[place] / 64] |= UINT64_C(1) << list[place] % 64;
+    for (uint32_t word = 0; word < PAGE_WORDS; word++) {
+        bitmap->ranks[word] = (uint16_t)rank;
+        rank += (uint32_t)__builtin_popcountll(bitmap->words[word]);
+    }
+    return bitmap;
+}
+
+/* Replaces the offsets and the count of a page, in the form that suits the list. The caller then
+ * moves the items to match. Errors: TIDE_ERR_NO_MEMORY, and the page is unchanged. */
+static enum tide_err set_offsets(struct tide_sparse_array *array, struct tide_sparse_page *page,
+                                 const uint16_t *list, uint32_t count)
+{
+    void *offsets = NULL;
+
+    TIDE_ASSERT(count > 0);
+    if (list[0] + count - 1 != list[count - 1]) {
+        const bool is_list = count <= TIDE_SPARSE_LIST_MAX;
+
+        offsets = is_list ? tide_mem_alloc(count * sizeof(*list)) : bitmap_new(list, count);
+        if (offsets == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        if (is_list)
+            memcpy(offsets, list, count * sizeof(*list));
+    }
+    array->bytes -= offsets_bytes(page);
+    array->count -= page->count;
+    tide_mem_free(page->offsets);
+    page->offsets = offsets;
+    page->first = list[0];
+    page->count = (uint16_t)count;
+    array->bytes += offsets_bytes(page);
+    array->count += count;
+    return TIDE_OK;
+}
+
+/* Adds an offset that the page does not have, and gets the place for its item. Errors: as
+ * set_offsets(). */
+static enum tide_err add_offset(struct tide_sparse_array *array, struct tide_sparse_page *page,
+                                uint32_t offset, uint32_t *place)
+{
+    if (page->offsets == NULL && offset == (uint32_t)page->first + page->count) {
+        *place = page->count;
+    } else if (has_bitmap(page)) {
+        struct tide_sparse_bitmap *bitmap = page->offsets;
+
+        *place = tide_sparse_rank(bitmap, offset);
+        bitmap->words[offset / 64] |= UINT64_C(1) << offset % 64;
+        for (uint32_t word = offset / 64 + 1; word < PAGE_WORDS; word++)
+            bitmap->ranks[word]++;
+    } else {
+        uint16_t list[PAGE_ITEMS];
+        const uint32_t count = get_offsets(page, list);
+
+        TIDE_ASSERT(count > 0); /* The first offset of a page is consecutive. */
+        *place = tide_sparse_search(list, count, offset);
+        memmove(list + *place + 1, list + *place, (count - *place) * sizeof(*list));
+        list[*place] = (uint16_t)offset;
+        return set_offsets(array, page, list, count + 1);
+    }
+    page->count++;
+    array->count++;
+    return TIDE_OK;
 }
 
 void *tide_sparse_next(const struct tide_sparse_array *array, uint32_t *index, size_t item_bytes)
@@ -131,13 +216,18 @@ static enum tide_err extend(struct tide_sparse_array *array, size_t number, size
 {
     struct tide_sparse_page *last =
         array->page_count == 0 ? NULL : array->pages[array->page_count - 1];
-    const size_t capacity = array->page_capacity;
-    enum tide_err err = tide_mem_grow((void **)&array->pages, &array->page_capacity, number + 1,
-                                      sizeof(struct tide_sparse_page *));
 
-    if (err != TIDE_OK)
-        return err;
-    array->bytes += (array->page_capacity - capacity) * sizeof(struct tide_sparse_page *);
+    if (number >= array->page_capacity) {
+        /* Little spare room, because the table may be most of the memory of a sparse array. */
+        const size_t capacity = number + number / 8 + 1;
+        struct tide_sparse_page **pages = tide_mem_realloc(array->pages, capacity * sizeof(void *));
+
+        if (pages == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        array->bytes += (capacity - array->page_capacity) * sizeof(void *);
+        array->pages = pages;
+        array->page_capacity = capacity;
+    }
     while (array->page_count <= number)
         array->pages[array->page_count++] = NULL;
     return last == NULL ? TIDE_OK : set_capacity(array, last, last->count, item_bytes);
@@ -165,7 +255,7 @@ static enum tide_err add_page(struct tide_sparse_array *array, uint32_t index, s
 static enum tide_err insert(struct tide_sparse_array *array, struct tide_sparse_page *page,
                             uint32_t offset, size_t item_bytes, void **out)
 {
-    uint32_t place = page->count;
+    uint32_t place = 0;
     uint8_t *item;
     enum tide_err err = TIDE_OK;
 
@@ -176,21 +266,13 @@ static enum tide_err insert(struct tide_sparse_array *array, struct tide_sparse_
 
         err = set_capacity(array, page, capacity < PAGE_ITEMS ? capacity : PAGE_ITEMS, item_bytes);
     }
-    if (err == TIDE_OK && offset != (uint32_t)page->first + page->count)
-        err = add_bitmap(array, page);
+    if (err == TIDE_OK)
+        err = add_offset(array, page, offset, &place);
     if (err != TIDE_OK)
         return err;
-    if (page->bitmap != NULL) {
-        place = tide_sparse_rank(page->bitmap, offset);
-        page->bitmap->words[offset / 64] |= UINT64_C(1) << offset % 64;
-        for (uint32_t word = offset / 64 + 1; word < PAGE_WORDS; word++)
-            page->bitmap->ranks[word]++;
-    }
     item = page->items + place * item_bytes;
-    memmove(item + item_bytes, item, (page->count - place) * item_bytes);
+    memmove(item + item_bytes, item, (page->count - 1 - place) * item_bytes);
     memset(item, 0, item_bytes);
-    page->count++;
-    array->count++;
     *out = item;
     return TIDE_OK;
 }
@@ -225,53 +307,34 @@ static bool is_unused(const uint8_t *item, size_t item_bytes)
     return item[0] == 0 && memcmp(item, item + 1, item_bytes - 1) == 0;
 }
 
-/* Moves the items in use together, and clears the bits of the others. Returns the offset of the
- * last item, if one is left. */
-static uint32_t drop_unused(struct tide_sparse_page *page, size_t item_bytes)
-{
-    const uint8_t *item = page->items;
-    uint32_t kept = 0, last = 0;
-
-    for (uint32_t offset = next_offset(page, 0); offset < PAGE_ITEMS;
-         offset = next_offset(page, offset + 1)) {
-        if (is_unused(item, item_bytes)) {
-            page->bitmap->words[offset / 64] &= ~(UINT64_C(1) << offset % 64);
-        } else {
-            memmove(page->items + kept * item_bytes, item, item_bytes);
-            kept++;
-            last = offset;
-        }
-        item += item_bytes;
-    }
-    page->count = (uint16_t)kept;
-    compute_ranks(page->bitmap);
-    return last;
-}
-
 /* Frees the memory of the unused items of a page. If that needs memory and there is none, the page
  * only stays larger, and a later removal tries again. */
 static void pack(struct tide_sparse_array *array, size_t number, size_t item_bytes)
 {
     struct tide_sparse_page *page = array->pages[number];
-    uint32_t last;
+    uint16_t list[PAGE_ITEMS];
+    uint16_t places[PAGE_ITEMS]; /* Those of the items in use. */
+    const uint32_t count = get_offsets(page, list);
+    uint32_t kept = 0;
 
-    if (add_bitmap(array, page) != TIDE_OK)
-        return;
-    array->count -= page->count;
-    last = drop_unused(page, item_bytes);
-    array->count += page->count;
-    if (page->count == 0) {
+    for (uint32_t place = 0; place < count; place++) {
+        if (is_unused(page->items + place * item_bytes, item_bytes))
+            continue;
+        list[kept] = list[place];
+        places[kept++] = (uint16_t)place;
+    }
+    if (kept == 0) {
+        array->count -= count;
         array->bytes -= page_bytes(page, item_bytes);
         array->pages[number] = NULL;
         page_free(page);
         return;
     }
-    page->first = (uint16_t)next_offset(page, 0);
-    if (last - page->first + 1 == page->count) {
-        array->bytes -= sizeof(*page->bitmap);
-        tide_mem_free(page->bitmap);
-        page->bitmap = NULL;
-    }
+    if (set_offsets(array, page, list, kept) != TIDE_OK)
+        return;
+    for (uint32_t place = 0; place < kept; place++)
+        memmove(page->items + place * item_bytes, page->items + places[place] * item_bytes,
+                item_bytes);
     if (set_capacity(array, page, page->count, item_bytes) == TIDE_OK)
         page->removals = 0;
 }
@@ -305,14 +368,14 @@ static struct tide_sparse_page *page_copy(const struct tide_sparse_page *page, s
     copy->first = page->first;
     copy->count = page->count;
     copy->removals = page->removals;
-    if (page->bitmap == NULL)
+    if (page->offsets == NULL)
         return copy;
-    copy->bitmap = tide_mem_alloc(sizeof(*copy->bitmap));
-    if (copy->bitmap == NULL) {
+    copy->offsets = tide_mem_alloc(offsets_bytes(page));
+    if (copy->offsets == NULL) {
         page_free(copy);
         return NULL;
     }
-    *copy->bitmap = *page->bitmap;
+    memcpy(copy->offsets, page->offsets, offsets_bytes(page));
     return copy;
 }
 

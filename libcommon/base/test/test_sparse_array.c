@@ -58,9 +58,12 @@ static void expect(const struct tide_sparse_array *array, const bool used[MODEL_
     for (size_t i = 0; i < array->page_count; i++) {
         const struct tide_sparse_page *page = array->pages[i];
 
-        if (page != NULL)
-            bytes += sizeof(*page) + page->capacity * ITEM +
-                     (page->bitmap == NULL ? 0 : sizeof(*page->bitmap));
+        if (page == NULL)
+            continue;
+        bytes += sizeof(*page) + page->capacity * ITEM;
+        if (page->offsets != NULL)
+            bytes += page->count <= TIDE_SPARSE_LIST_MAX ? page->count * sizeof(uint16_t)
+                                                         : sizeof(struct tide_sparse_bitmap);
     }
     assert_int_equal(array->bytes, bytes);
 }
@@ -69,7 +72,7 @@ static void expect(const struct tide_sparse_array *array, const bool used[MODEL_
  * somewhere in it. */
 static void change_range(struct tide_sparse_array *array, bool used[MODEL_ITEMS], uint64_t *seed)
 {
-    static const uint32_t percents[] = {100, 100, 99, 50, 1};
+    static const uint32_t percents[] = {100, 100, 97, 50, 2};
     const uint32_t first = random_below(seed, 2) == 0 ? 0 : random_below(seed, MODEL_ITEMS);
     const uint32_t count = 1 + random_below(seed, MODEL_ITEMS - first);
     const uint32_t percent = percents[random_below(seed, 5)];
@@ -127,6 +130,10 @@ static void test_sparse__takes_memory_for_the_items_in_use(void **state)
         tide_sparse_remove(&array, index, ITEM);
     assert_in_range(array.bytes, count / 2 * ITEM, count / 2 * ITEM * 112 / 100);
     for (uint32_t index = 1; index < count; index += 2)
+        if (index % (PAGE / 2) != 1)
+            tide_sparse_remove(&array, index, ITEM);
+    assert_in_range(array.bytes, 1, count / PAGE * (2 * ITEM + 40));
+    for (uint32_t index = 1; index < count; index += PAGE / 2)
         tide_sparse_remove(&array, index, ITEM);
     assert_int_equal(array.bytes, 0);
 }

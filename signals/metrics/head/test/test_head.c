@@ -319,8 +319,8 @@ static void test_append__keeps_few_ooo_samples_in_little_memory(void **state)
             continue;
         append(head, i, START_MS, 2);
         tide_head_stats(head, &stats);
-        /* 320 bytes for each sample, and 16 in a table whose one page has a bitmap. */
-        assert_in_range(stats.bytes_out_of_order, 1, 448 + (i / 32 + 1) * (320 + 16));
+        /* 320 bytes for each sample, and 16 in the table. */
+        assert_in_range(stats.bytes_out_of_order, 1, 128 + (i / 32 + 1) * (320 + 16));
     }
     tide_head_free(head);
 }
