@@ -4,8 +4,9 @@
 #include <roaring/roaring.h>
 #include <stdlib.h>
 
-/* Packing is not worth it for fewer bytes of removed series. */
-#define SPARSE_BYTES_MIN ((uint64_t)64 << 10)
+/* Packing is not worth it for fewer bytes of removed series. With their postings and their part
+ * of the series table, they take two to three times as much. */
+#define SPARSE_BYTES_MIN ((uint64_t)4 << 10)
 /* An index is sparse if it has more than one removed series for so many others. Then a compaction
  * copies at most this many series for each removal. */
 #define SPARSE_RATIO 4u
