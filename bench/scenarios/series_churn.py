@@ -70,8 +70,8 @@ def run(bench, series=Size(200_000, 500), days=Size(30, 2), shards=Size(16, 2)):
             write(store, last_scrape)
             split(store, shards)
             old = memory(bench, store, len(numbers), "after churn and splits")
-        with bench.open(spec, settings=settings) as store:
-            split(store, shards)
+        # Splits of empty shards would divide the tenants, and leave all series of this one in the same shard.
+        with bench.open(spec, settings={**settings, "shards": shards}) as store:
             write(store, last_scrape)
             new = memory(bench, store, len(numbers), "new")
             bench.record(store, "heads, times those of the new replica", old / new)
