@@ -223,6 +223,37 @@ static void test_compact__of_scattered_series_is_small_and_complete(void **state
     tide_arena_free(arena);
 }
 
+static void test_index__rejects_new_series_after_the_last_reference(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const struct tide_labels labels = support_labels(arena, "a=2");
+    struct tide_index *index, *compact;
+    struct tide_buf buf = {0};
+    struct tide_reader reader;
+    uint32_t ref = 0;
+    bool created = false;
+
+    (void)state;
+    tide_buf_str(&buf, "TIDX\1");
+    tide_buf_u64(&buf, 0);     /* The seed. */
+    tide_buf_uvarint(&buf, 0); /* Names. */
+    tide_buf_uvarint(&buf, 0); /* Shapes. */
+    tide_buf_uvarint(&buf, TIDE_INDEX_REF_MAX - 1);
+    tide_buf_uvarint(&buf, 0); /* Series. */
+    tide_buf_u32(&buf, tide_crc32c(0, tide_buf_view(&buf)));
+    reader = tide_reader(tide_buf_view(&buf));
+    assert_int_equal(tide_index_restore(&reader, TIDE_INDEX_REF_MAX, &index, NULL), TIDE_OK);
+    assert_int_equal(support_add(index, arena, "a=1"), TIDE_INDEX_REF_MAX - 1);
+    assert_int_equal(tide_index_compact(index, &compact), TIDE_OK);
+    assert_int_equal(tide_index_add(compact, support_identity(labels), labels, &ref, &created),
+                     TIDE_ERR_LIMIT);
+    assert_string_equal(support_select(compact, arena, NULL, 0), "2147483646");
+    tide_index_unref(compact);
+    tide_index_unref(index);
+    tide_buf_deinit(&buf);
+    tide_arena_free(arena);
+}
+
 static void test_checkpoint__comes_in_parts(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -309,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_checkpoint__refuses_more_references_than_the_caller_is_ready_for),
         cmocka_unit_test(test_checkpoint__shows_the_moment_it_was_frozen),
         cmocka_unit_test(test_compact__of_scattered_series_is_small_and_complete),
+        cmocka_unit_test(test_index__rejects_new_series_after_the_last_reference),
         cmocka_unit_test(test_checkpoint__comes_in_parts),
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
     };

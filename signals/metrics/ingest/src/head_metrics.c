@@ -25,14 +25,18 @@ struct totals {
     uint64_t series, samples, chunks;
     uint64_t bytes[PURPOSES];
     uint64_t exemplar_bytes;
+    uint64_t references_max;
 };
 
 static void add_tenant(void *context, void *head)
 {
     struct totals *sum = context;
     struct tenant *tenant = head;
+    const uint32_t references = tide_head_ref_count(tenant->head);
     struct tide_head_stats stats;
 
+    if (references > sum->references_max)
+        sum->references_max = references;
     tide_head_stats(tenant->head, &stats);
     sum->series += stats.series;
     sum->samples += stats.samples;
@@ -65,6 +69,9 @@ void tide__ingest_collect(void *context, struct tide_buf *out)
     tide__ha_counters_print(&ingest->ha_counters, out);
     tide_metrics_family(out, "tide_head_series", "gauge", "Series in the heads.");
     tide_metrics_sample(out, "tide_head_series", "", (double)sum.series);
+    tide_metrics_family(out, "tide_head_series_references_max", "gauge",
+                        "The most series references that one head has given out.");
+    tide_metrics_sample(out, "tide_head_series_references_max", "", (double)sum.references_max);
     tide_metrics_family(out, "tide_head_samples", "gauge", "Samples in the heads.");
     tide_metrics_sample(out, "tide_head_samples", "", (double)sum.samples);
     tide_metrics_family(out, "tide_head_chunks", "gauge", "Sealed chunks in the heads.");
