@@ -14,8 +14,8 @@
 #define CHECKPOINT_POLL_MS 500
 /* A checkpoint waits so long for other work to end, which may hang in a store. */
 #define CHECKPOINT_MEMORY_WAIT_MS 30000
-/* Compressed labels take long to replay for their size. So this part of their full size counts as
- * log, too. With more, a distributor's restart would cause checkpoints. */
+/* Compressed labels take long to replay for their size. So this part of their decompressed size
+ * counts as log, too. With more, a distributor's restart would cause checkpoints. */
 #define DECOMPRESSED_PART 8u
 
 /* ---- Checkpoints ---- */

@@ -361,6 +361,21 @@ size_t tide_head_find_key(struct tide_head *head, uint32_t key, uint32_t *refs, 
     return count;
 }
 
+bool tide_head_series_key(struct tide_head *head, uint32_t ref, uint32_t *out)
+{
+    struct tide_index *index;
+    bool is_there;
+
+    tide__head_lock_read(head);
+    index = tide__index_hold(head);
+    is_there = tide_index_contains(index, ref);
+    if (is_there)
+        *out = tide_index_order_key(index, ref);
+    tide__head_unlock(head);
+    tide_index_unref(index);
+    return is_there;
+}
+
 uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair)
 {
     struct tide_index *index;

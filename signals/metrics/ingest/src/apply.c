@@ -4,6 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/model/push_compression.h"
 
 TIDE_COUNTER(applied_samples, "tide_ingester_samples_applied_total", "",
              "Samples applied from the Raft log, including duplicate and rejected ones.");
@@ -121,8 +122,12 @@ static enum tide_err exemplar_series(struct tenant *tenant, const struct tide_pu
                                      uint32_t ref, struct tide_arena *arena,
                                      struct tide_labels *out)
 {
+    uint32_t resolved = 0;
+
     if ((ref & TIDE_PUSH_NEW) == 0)
         return tide_head_labels(tenant->head, ref - tenant->ref_base, arena, out);
+    if (tide_push_series_resolved(&push->series[ref & ~TIDE_PUSH_NEW], &resolved))
+        return tide_head_labels(tenant->head, resolved, arena, out);
     *out = push->series[ref & ~TIDE_PUSH_NEW].labels;
     return TIDE_OK;
 }

@@ -2,6 +2,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/metrics.h"
+#include "tide/model/push_compression.h"
 
 TIDE_COUNTER(labelled_series, "tide_ingester_series_with_labels_total", "",
              "Series received with labels instead of a reference, whether new or existing.");
@@ -124,9 +125,12 @@ static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
         const struct tide_push_series *series = &push->series[i];
         const bool creates = new_refs[i] == 0 && !no_new_series;
 
-        whys[i] =
-            creates ? add_series(applier, tenant, series, &new_refs[i])
-                    : tide_head_find(tenant->head, series->identity, series->labels, &new_refs[i]);
+        if (tide_push_series_resolved(series, &new_refs[i]))
+            whys[i] = tide_head_contains(tenant->head, new_refs[i]) ? TIDE_OK : TIDE_ERR_NOT_FOUND;
+        else if (creates)
+            whys[i] = add_series(applier, tenant, series, &new_refs[i]);
+        else
+            whys[i] = tide_head_find(tenant->head, series->identity, series->labels, &new_refs[i]);
         if (whys[i] == TIDE_OK && tenant->evicted.count > 0)
             whys[i] = tide__evicted_resume(tenant, series->identity, new_refs[i]);
         if (whys[i] == TIDE_OK && !push->generated && tide__is_exempt(tenant, new_refs[i]))

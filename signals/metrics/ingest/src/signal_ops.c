@@ -163,6 +163,11 @@ static uint32_t dictionary_find_pair(void *head, struct tide_label pair)
     return tide_head_find_pair(head, pair);
 }
 
+static bool dictionary_key(void *head, uint32_t ref, uint32_t *out)
+{
+    return tide_head_series_key(head, ref, out);
+}
+
 static enum tide_err dictionary_labels(void *head, uint32_t ref, struct tide_arena *arena,
                                        struct tide_labels *out)
 {
@@ -177,6 +182,7 @@ static struct tide_series_dictionary dictionary_of(const struct tenant *tenant)
                                            .find = dictionary_find,
                                            .find_key = dictionary_find_key,
                                            .find_pair = dictionary_find_pair,
+                                           .key = dictionary_key,
                                            .labels = dictionary_labels};
 }
 
@@ -196,13 +202,24 @@ static enum tide_err compress(void *head, struct tide_slice push, struct tide_bu
     return tide_push_compress(push, &dictionary, out);
 }
 
+/* Returns whether applying a push may need the labels or the identities of series that the head
+ * has: for an exemption from the limits, or for a saved state. tenant may be NULL. */
+static bool needs_known_labels(const struct tenant *tenant, uint8_t kind)
+{
+    return kind == TIDE_PUSH_GENERATED || kind == TIDE_PUSH_SERIES_STATES ||
+           (tenant != NULL && (tenant->exempt.series > 0 || tenant->evicted.count > 0));
+}
+
 static enum tide_err decompress(void *context, void *head, struct tide_slice compressed,
                                 struct tide_buf *out)
 {
     const struct ingest *ingest = context;
     const struct tide_series_dictionary dictionary = dictionary_of(head);
+    const enum tide_known_series known = needs_known_labels(head, compressed.ptr[0])
+                                             ? TIDE_KNOWN_SERIES_RESTORED
+                                             : TIDE_KNOWN_SERIES_RESOLVED;
 
-    return tide_push_decompress(compressed, &dictionary, ingest->identity_seed, out);
+    return tide_push_decompress(compressed, &dictionary, ingest->identity_seed, known, out);
 }
 
 static bool is_rule_result(struct tide_slice push)

@@ -32,6 +32,15 @@ static uint64_t logged_bytes(struct store *store)
     return bytes;
 }
 
+static uint64_t decompressed_bytes(struct store *store)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        bytes += atomic_load(&store->ingester->shards[id]->decompressed_bytes);
+    return bytes;
+}
+
 /* Returns by how much the logs grow for each series. */
 static uint64_t write_all(struct store *store, int64_t ts_ms)
 {
@@ -65,9 +74,13 @@ static uint64_t head_samples(struct store *store)
 static void test_compressed_push__known_labels_are_not_logged_again(void **state)
 {
     struct store *store = *state;
+    uint64_t before;
 
     assert_in_range(write_all(store, 1000), 3, 20);
+    before = decompressed_bytes(store);
     assert_in_range(write_all(store, 2000), 0, 2);
+    /* Nor are they restored, which would take long and bring the next checkpoint closer. */
+    assert_in_range(decompressed_bytes(store) - before, 1, 20 * SERIES);
     store_close(store);
     store_open(store);
     assert_int_equal(head_samples(store), 2 * SERIES);

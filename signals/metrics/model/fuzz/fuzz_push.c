@@ -127,12 +127,13 @@ static void check_compression(struct tide_slice bytes)
 {
     const struct tide_series_dictionary none = {0};
     struct tide_buf compressed = {0}, out = {0};
-    enum tide_err err = tide_push_decompress(bytes, &none, 0, &out);
+    enum tide_err err = tide_push_decompress(bytes, &none, 0, TIDE_KNOWN_SERIES_RESTORED, &out);
 
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT);
     if (tide_push_compress(bytes, &none, &compressed) == TIDE_OK) {
         /* NOT_FOUND means that an identity does not belong to its labels. */
-        err = tide_push_decompress(tide_buf_view(&compressed), &none, 0, &out);
+        err = tide_push_decompress(tide_buf_view(&compressed), &none, 0, TIDE_KNOWN_SERIES_RESTORED,
+                                   &out);
         TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_NOT_FOUND);
     }
     (void)tide_push_abbreviate(bytes, &compressed);

@@ -2,8 +2,10 @@
  *
  * A compressed push has a frame with an entry for each series, and a checksum of their identities.
  * Identities are left out, because 16 random bytes would be most of what a new series takes. They
- * are computed again from the labels. So the checksum proves that each reference has led to the
- * labels that were sent, whatever has happened to the dictionary in between. */
+ * are computed again from the labels, and the checksum proves that these are the labels that were
+ * sent. Of a series with a reference, it has only the key, which needs no labels. That is enough,
+ * because a reference stands for another series only if the tenant's head was removed and made
+ * again while the push was on its way through the log. */
 #include "tide/model/push_compression.h"
 
 #include "label_table_private.h"
@@ -37,9 +39,10 @@ static struct tide_slice consumed(struct tide_slice all, const struct tide_reade
 
 /* Identities are keyed hashes, so no sender can choose two lists with the same checksum. The odd
  * factor makes it depend on their order. */
-static uint64_t checksum_add(uint64_t checksum, struct tide_hash128 identity)
+static uint64_t checksum_add(uint64_t checksum, struct tide_hash128 identity, bool is_known)
 {
-    return checksum * UINT64_C(0x9e3779b97f4a7c15) + identity.lo;
+    return checksum * UINT64_C(0x9e3779b97f4a7c15) +
+           (is_known ? tide_identity_key(identity) : identity.lo);
 }
 
 /* Appends a series as a push has it. */
@@ -168,7 +171,7 @@ static enum tide_err batch_compress(struct compression *c, struct tide_reader *r
     if (c->dictionary->find != NULL)
         c->dictionary->find(c->dictionary->context, series, count, refs);
     for (size_t i = 0; i < count; i++) {
-        c->checksum = checksum_add(c->checksum, series[i].identity);
+        c->checksum = checksum_add(c->checksum, series[i].identity, refs[i] != TIDE_PUSH_NEW);
         if (refs[i] == TIDE_PUSH_NEW) {
             enum tide_err err;
 
@@ -237,33 +240,71 @@ struct decompression {
     struct tide__label_reader table; /* It uses the arena of the reader. */
     struct tide_arena *labels;       /* Those of one series. */
     struct tide_reader entries;
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+    uint64_t checksum;
     int64_t last_ref;
+    enum tide_known_series known;
 };
 
-static enum tide_err entry_read(struct decompression *d, struct tide_labels *out)
+/* Reads the labels that follow ENTRY_LABELS. */
+static enum tide_err new_series_read(struct decompression *d, struct tide_push_series *out)
 {
-    const uint64_t entry = tide_get_uvarint_max(&d->entries, UINT32_MAX);
+    const enum tide_err err =
+        tide__label_reader_get(&d->table, &d->entries, d->labels, &out->labels);
 
-    tide_arena_reset(d->labels);
-    if (entry == ENTRY_LABELS)
-        return tide__label_reader_get(&d->table, &d->entries, d->labels, out);
+    if (err == TIDE_OK)
+        out->identity = tide_labels_identity(d->tenant, out->labels, d->identity_seed);
+    return err;
+}
+
+static enum tide_err known_series_read(struct decompression *d, uint64_t entry,
+                                       struct tide_push_series *out)
+{
+    const struct tide_series_dictionary *dictionary = d->dictionary;
+    uint32_t ref, key = 0;
+    enum tide_err err;
+
     d->last_ref += tide_unzigzag(entry - 1);
     if (d->last_ref < 0 || d->last_ref >= TIDE_PUSH_NEW)
         return TIDE_ERR_CORRUPT;
-    if (d->dictionary->labels == NULL)
+    ref = (uint32_t)d->last_ref;
+    if (dictionary->key == NULL || !dictionary->key(dictionary->context, ref, &key))
         return TIDE_ERR_NOT_FOUND;
-    return d->dictionary->labels(d->dictionary->context, (uint32_t)d->last_ref, d->labels, out);
+    if (d->known == TIDE_KNOWN_SERIES_RESOLVED) {
+        out->identity = (struct tide_hash128){.hi = (uint64_t)key << 32, .lo = ref};
+        return TIDE_OK;
+    }
+    err = dictionary->labels(dictionary->context, ref, d->labels, &out->labels);
+    if (err == TIDE_OK)
+        out->identity = tide_labels_identity(d->tenant, out->labels, d->identity_seed);
+    return err;
 }
 
-static enum tide_err decompress(struct decompression *d, uint64_t identity_seed,
-                                struct tide_buf *out)
+/* Appends the series of the next entry. */
+static enum tide_err entry_decompress(struct decompression *d, struct tide_buf *out)
+{
+    const uint64_t entry = tide_get_uvarint_max(&d->entries, UINT32_MAX);
+    const bool is_known = entry != ENTRY_LABELS;
+    struct tide_push_series series = {.labels = {NULL, 0}};
+    enum tide_err err;
+
+    tide_arena_reset(d->labels);
+    err = is_known ? known_series_read(d, entry, &series) : new_series_read(d, &series);
+    if (err != TIDE_OK)
+        return err;
+    d->checksum = checksum_add(d->checksum, series.identity, is_known);
+    series_write(series.identity, series.labels, out);
+    return TIDE_OK;
+}
+
+static enum tide_err decompress(struct decompression *d, struct tide_buf *out)
 {
     struct tide_reader *r = &d->reader.section;
     const struct tide_slice all = r->rest;
     const size_t len_max = out->len + TIDE_PUSH_BYTES_MAX;
-    struct tide_slice tenant;
-    const uint64_t count = start_read(r, &tenant);
-    uint64_t checksum = 0, expected;
+    const uint64_t count = start_read(r, &d->tenant);
+    uint64_t expected;
 
     if (r->failed)
         return TIDE_ERR_CORRUPT;
@@ -273,37 +314,35 @@ static enum tide_err decompress(struct decompression *d, uint64_t identity_seed,
     if (!tide_frame_expect(&d->reader, true))
         return d->reader.err;
     for (uint64_t i = 0; i < count && out->len <= len_max; i++) {
-        struct tide_labels labels;
-        struct tide_hash128 identity;
-        const enum tide_err err = entry_read(d, &labels);
+        const enum tide_err err = entry_decompress(d, out);
 
         if (err != TIDE_OK)
             return err;
-        identity = tide_labels_identity(tenant, labels, identity_seed);
-        checksum = checksum_add(checksum, identity);
-        series_write(identity, labels, out);
     }
     tide_buf_slice(out, r->rest);
     if (out->failed)
         return TIDE_ERR_NO_MEMORY;
-    if (checksum != expected)
+    if (d->checksum != expected)
         return TIDE_ERR_NOT_FOUND;
     return out->len > len_max ? TIDE_ERR_CORRUPT : tide_get_end(&d->entries);
 }
 
 enum tide_err tide_push_decompress(struct tide_slice compressed,
                                    const struct tide_series_dictionary *dictionary,
-                                   uint64_t identity_seed, struct tide_buf *out)
+                                   uint64_t identity_seed, enum tide_known_series known,
+                                   struct tide_buf *out)
 {
     struct decompression d = {
         .dictionary = dictionary,
+        .identity_seed = identity_seed,
+        .known = known,
         .reader = {.section = tide_reader(compressed), .arena = tide_arena_new(0)},
         .labels = tide_arena_new_small()};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     d.table = (struct tide__label_reader){.dictionary = dictionary, .arena = d.reader.arena};
     if (d.reader.arena != NULL && d.labels != NULL)
-        err = decompress(&d, identity_seed, out);
+        err = decompress(&d, out);
     tide__label_reader_deinit(&d.table);
     tide_frame_reader_deinit(&d.reader);
     tide_arena_free(d.labels);

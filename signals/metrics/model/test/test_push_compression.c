@@ -66,6 +66,16 @@ static size_t find_key(void *context, uint32_t key, uint32_t *refs, size_t refs_
     return count;
 }
 
+static bool key_of(void *context, uint32_t ref, uint32_t *out)
+{
+    (void)context;
+    if (ref - model.shift >= model.known)
+        return false;
+    *out = tide_identity_key(
+        tide_labels_identity(TIDE_SLICE("t"), labels_of(ref - model.shift), SEED));
+    return true;
+}
+
 static uint32_t find_pair(void *context, struct tide_label pair)
 {
     (void)context;
@@ -75,7 +85,8 @@ static uint32_t find_pair(void *context, struct tide_label pair)
     return TIDE_PUSH_NEW;
 }
 
-static const struct tide_series_dictionary dictionary = {NULL, find, find_key, find_pair, labels};
+static const struct tide_series_dictionary dictionary = {NULL,      find,   find_key,
+                                                         find_pair, key_of, labels};
 static const struct tide_series_dictionary empty = {0};
 
 /* Encodes a push with a sample for each of `count` series, which come in steps through all. */
@@ -108,7 +119,8 @@ static size_t round_trip(uint32_t first, uint32_t count, uint32_t step,
 
     encode_from(first, count, step, &push);
     assert_int_equal(tide_push_compress(tide_buf_view(&push), with, &compressed), TIDE_OK);
-    assert_int_equal(tide_push_decompress(tide_buf_view(&compressed), with, SEED, &restored),
+    assert_int_equal(tide_push_decompress(tide_buf_view(&compressed), with, SEED,
+                                          TIDE_KNOWN_SERIES_RESTORED, &restored),
                      TIDE_OK);
     assert_true(tide_slice_eq(tide_buf_view(&push), tide_buf_view(&restored)));
     bytes = compressed.len;
@@ -189,7 +201,8 @@ static void test_push_compression__restores_more_pairs_than_its_table_holds(void
     }
     assert_int_equal(tide_push_encode(&b, TIDE_SLICE("t"), 2000, &push), TIDE_OK);
     assert_int_equal(tide_push_compress(tide_buf_view(&push), &empty, &compressed), TIDE_OK);
-    assert_int_equal(tide_push_decompress(tide_buf_view(&compressed), &empty, SEED, &restored),
+    assert_int_equal(tide_push_decompress(tide_buf_view(&compressed), &empty, SEED,
+                                          TIDE_KNOWN_SERIES_RESTORED, &restored),
                      TIDE_OK);
     assert_true(tide_slice_eq(tide_buf_view(&push), tide_buf_view(&restored)));
     tide_push_builder_deinit(&b);
@@ -202,8 +215,11 @@ static enum tide_err decompressed(struct tide_slice bytes,
                                   const struct tide_series_dictionary *with)
 {
     struct tide_buf out = {0};
-    const enum tide_err err = tide_push_decompress(bytes, with, SEED, &out);
+    const enum tide_err err =
+        tide_push_decompress(bytes, with, SEED, TIDE_KNOWN_SERIES_RESOLVED, &out);
 
+    assert_int_equal(tide_push_decompress(bytes, with, SEED, TIDE_KNOWN_SERIES_RESTORED, &out),
+                     err);
     tide_buf_deinit(&out);
     return err;
 }
@@ -260,7 +276,7 @@ static void test_push_compression__writes_the_documented_bytes(void **state)
                    "\x05\x00\x25" /* The name of its second pair, with another value. */
                    "11-checkout-7d9c5b6f4-of-a-deployment"
                    "\x06"                             /* Its third pair. */
-                   "\x1c\xef\xb3\x69\x79\x07\x8a\x38" /* The checksum, and then the samples. */
+                   "\x11\x19\xf2\x61\xa7\x61\x97\xa8" /* The checksum, and then the samples. */
                    "\x02\x00\x80\x80\x80\x80\x10\x02\x00\xd0\x0f\x02\x00\x00");
     struct tide_buf push = {0}, compressed = {0};
 
@@ -280,7 +296,8 @@ static enum tide_err compress_and_restore(void *push, uint64_t *digest)
     enum tide_err err = tide_push_compress(tide_buf_view(push), &dictionary, &compressed);
 
     if (err == TIDE_OK)
-        err = tide_push_decompress(tide_buf_view(&compressed), &dictionary, SEED, &restored);
+        err = tide_push_decompress(tide_buf_view(&compressed), &dictionary, SEED,
+                                   TIDE_KNOWN_SERIES_RESTORED, &restored);
     *digest = tide_hash64(tide_buf_view(&restored), 0);
     tide_buf_deinit(&compressed);
     tide_buf_deinit(&restored);

@@ -177,8 +177,9 @@ struct tide_signal {
 
     /* -- Committed pushes. On the applier. -- */
 
-    /* Appends the push that `compress` was given. head may be NULL. Errors: TIDE_ERR_NOT_FOUND, the
-     * head has lost a series; TIDE_ERR_CORRUPT; TIDE_ERR_NO_MEMORY. Optional, with `compress`. */
+    /* Appends the push that `compress` was given, or one with the same effect on this head. head
+     * may be NULL. Errors: TIDE_ERR_NOT_FOUND, the head has lost a series; TIDE_ERR_CORRUPT;
+     * TIDE_ERR_NO_MEMORY. Optional, with `compress`. */
     enum tide_err (*decompress)(void *context, void *head, struct tide_slice compressed,
                                 struct tide_buf *out);
     /* Decodes a push into the applier, and changes no head. Sets result.err to reject the whole

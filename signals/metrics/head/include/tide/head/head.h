@@ -236,6 +236,8 @@ void tide_head_find_all(struct tide_head *head, const struct tide_push_series *s
                         uint32_t *refs);
 /* Gets up to refs_max series with this tide_identity_key(), and returns their number. */
 size_t tide_head_find_key(struct tide_head *head, uint32_t key, uint32_t *refs, size_t refs_max);
+/* Gets the tide_identity_key() of a series. Returns false if the head does not have it. */
+bool tide_head_series_key(struct tide_head *head, uint32_t ref, uint32_t *out);
 /* Returns the newest series that has a label pair, or TIDE_PUSH_NEW if there is none. */
 uint32_t tide_head_find_pair(struct tide_head *head, struct tide_label pair);
 /* Copies the labels of a series into arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */

@@ -1,5 +1,5 @@
 /* The two short forms of a push. Both leave out labels that the shard has, and both are turned back
- * into the push that was sent before anything else looks at it.
+ * into a push before anything else looks at them.
  *
  *   abbreviated  On the way to the leader. It has only the identity of each series.
  *   compressed   In the Raft log. A series that the shard has is its reference, and the others take
@@ -21,6 +21,8 @@ struct tide_series_dictionary {
     size_t (*find_key)(void *context, uint32_t key, uint32_t *refs, size_t refs_max);
     /* Returns a series that has a label pair, or TIDE_PUSH_NEW if there is none. */
     uint32_t (*find_pair)(void *context, struct tide_label pair);
+    /* Gets the tide_identity_key() of a series. Returns false if there is no such series. */
+    bool (*key)(void *context, uint32_t ref, uint32_t *out);
     /* Gets the labels of a series, in arena. Errors: TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*labels)(void *context, uint32_t ref, struct tide_arena *arena,
                             struct tide_labels *out);
@@ -45,11 +47,30 @@ TIDE_CHECK_RESULT enum tide_err tide_push_compress(struct tide_slice push,
                                                    const struct tide_series_dictionary *dictionary,
                                                    struct tide_buf *out);
 
+/* What decompression makes of the series that the dictionary had. */
+enum tide_known_series {
+    TIDE_KNOWN_SERIES_RESTORED, /* They get their labels and identities back. */
+    /* They become resolved series, which takes a small part of the time. A resolved series has no
+     * labels, and in place of its identity only its key and its reference. */
+    TIDE_KNOWN_SERIES_RESOLVED
+};
+
+/* Returns whether a series is a resolved one, and then gets its reference. No sender can pass a
+ * series for one, because it would need an identity in which 65 bits are zero. */
+static inline bool tide_push_series_resolved(const struct tide_push_series *series, uint32_t *ref)
+{
+    if (series->labels.count > 0 || (uint32_t)series->identity.hi != 0 ||
+        series->identity.lo >= TIDE_PUSH_NEW)
+        return false;
+    *ref = (uint32_t)series->identity.lo;
+    return true;
+}
+
 /* Appends the push that was compressed, of at most TIDE_PUSH_BYTES_MAX. It may still be invalid.
  * Errors: TIDE_ERR_NOT_FOUND, a reference no longer stands for the same series; TIDE_ERR_CORRUPT;
  * TIDE_ERR_NO_MEMORY. After an error, out may have a part. */
 TIDE_CHECK_RESULT enum tide_err
 tide_push_decompress(struct tide_slice compressed, const struct tide_series_dictionary *dictionary,
-                     uint64_t identity_seed, struct tide_buf *out);
+                     uint64_t identity_seed, enum tide_known_series known, struct tide_buf *out);
 
 #endif
