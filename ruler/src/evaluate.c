@@ -1,5 +1,6 @@
 /* Evaluates all rules of a group at one evaluation time. */
 #include "labels_private.h"
+#include "rule_batch_private.h"
 #include "template_queries_private.h"
 
 #include "tide/base/assert.h"
@@ -47,6 +48,8 @@ struct evaluation {
     /* When the evaluation began, or last stored results, by tide_clock_mono_ns(). Its queries must
      * see the writes before that time, so one confirmation of each replica serves them all. */
     int64_t read_begun_ns;
+    struct tide__rule_batch batch;
+    const struct tide_source *batch_source; /* For the rule's first query. NULL: there is none. */
     /* Results that are not stored yet: those of rules that no later rule has read. */
     struct tide__rule_state *waiting[WAITING_RULES_MAX];
     uint64_t waiting_metrics[WAITING_RULES_MAX];
@@ -384,6 +387,11 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
 
 /* ---- Groups ---- */
 
+static size_t rule_index(const struct evaluation *e)
+{
+    return (size_t)(e->rule - e->group->rules);
+}
+
 /* Returns whether what has been done since start_ns can be done again before the deadline. */
 static bool has_time(const struct tide__eval_context *env, int64_t start_ns)
 {
@@ -407,15 +415,16 @@ static bool note_result(struct tide__rule_state *state, const struct tide_engine
 static enum tide_err query(const struct evaluation *e, struct tide_engine_result **result,
                            struct tide_query_limits *limits)
 {
-    const struct tide_engine_params params = {.expr = e->rule->query,
-                                              .tenant = e->group->tenant,
-                                              .instant = true,
-                                              .start_ms = e->data_ms};
+    const struct tide_engine_params params = tide__rule_params(e->group, rule_index(e), e->data_ms);
+    struct tide__eval_context env = *e->env;
     const int64_t start_ns = tide_clock_mono_ns();
 
-    limits->received_mono_ns = e->read_begun_ns; /* A repetition gets a new confirmation. */
+    /* Only the first query may use the batch and the confirmations of the evaluation. */
+    limits->received_mono_ns = e->read_begun_ns;
+    if (e->batch_source != NULL)
+        env.source = e->batch_source;
     for (int tries = 1;; tries++) {
-        const enum tide_err err = tide__rule_query(e->env, &params, limits, result, e->diag);
+        const enum tide_err err = tide__rule_query(&env, &params, limits, result, e->diag);
 
         if (err != TIDE_OK || !e->rule->alerts || e->rule->logql.len > 0 ||
             !note_result(e->state, *result) || tries == TRIES_MAX || !has_time(e->env, start_ns))
@@ -423,6 +432,7 @@ static enum tide_err query(const struct evaluation *e, struct tide_engine_result
         tide__rule_query_end(limits, *result);
         *result = NULL;
         *limits = (struct tide_query_limits){0};
+        env.source = e->env->source;
     }
 }
 
@@ -516,6 +526,19 @@ static bool has_histograms(const struct tide_engine_result *result)
     return false;
 }
 
+/* Sends the requests of the rule and of the next ones, if that is due. Returns by how much the time
+ * of the rule must be corrected, so that each rule of a batch has an equal share of its time. */
+static int64_t join_batch(struct evaluation *e)
+{
+    const int64_t start_ns = tide_clock_mono_ns();
+
+    tide__rule_batch_advance(&e->batch, rule_index(e), e->waiting_metrics, e->waiting_count,
+                             e->read_begun_ns);
+    e->batch_source = tide__rule_batch_source(&e->batch, rule_index(e));
+    return (e->batch_source != NULL ? (int64_t)e->batch.share_ns : 0) -
+           (tide_clock_mono_ns() - start_ns);
+}
+
 /* Evaluates a rule. Returns an error only if the same evaluation time should be retried. */
 static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
 {
@@ -525,10 +548,12 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     const int64_t start_ns = tide_clock_mono_ns();
     const uint64_t charged_bytes = e->state->charge.bytes;
     enum tide_err stored = TIDE_OK;
+    int64_t correction_ns;
     enum tide_err err;
 
     if (must_store(e))
         stored = store(e, diag);
+    correction_ns = join_batch(e);
     e->diag = &why;
     e->bytes = 0;
     e->state->charge.quota = e->env->quota;
@@ -557,7 +582,7 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
                    : why.text[0] != '\0' ? why.text
                                          : tide_err_text(err));
     e->state->evaluated_ns = tide_clock_wall_ms() * 1000000;
-    e->state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns);
+    e->state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns + correction_ns);
     tide_metric_add(&evaluations, 1);
     tide_metric_add(&evaluation_failures, err != TIDE_OK);
     e->diag = NULL;
@@ -606,6 +631,7 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
 
     if (e.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
+    e.batch = (struct tide__rule_batch){.env = env, .state = state, .data_ms = e.data_ms};
     /* If a rule has to wait, the others are evaluated all the same: some of them may be alerts
      * about the reason. */
     for (size_t i = 0; i < group->rule_count && err != TIDE_ERR_CANCELED; i++) {
@@ -617,6 +643,7 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
         if (err == TIDE_OK || failure == TIDE_ERR_CANCELED)
             err = failure;
     }
+    tide__rule_batch_end(&e.batch);
     if (err != TIDE_ERR_CANCELED) {
         const enum tide_err failure = store(&e, diag);
 

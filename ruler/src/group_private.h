@@ -110,6 +110,9 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_sta
 
 /* ---- rule_query.c ---- */
 
+/* Returns the query of rule i of a group for the data of this time. */
+struct tide_engine_params tide__rule_params(const struct tide__group *group, size_t i,
+                                            int64_t data_ms);
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
 int64_t tide__rule_deadline(const struct tide__eval_context *env);
 /* Lets a read with these limits leave out unavailable shards, if the evaluation allows that. */

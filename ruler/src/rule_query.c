@@ -5,6 +5,15 @@
 #include "tide/base/memory_budget.h"
 #include "tide/signal/query_memory.h"
 
+struct tide_engine_params tide__rule_params(const struct tide__group *group, size_t i,
+                                            int64_t data_ms)
+{
+    return (struct tide_engine_params){.expr = group->rules[i].query,
+                                       .tenant = group->tenant,
+                                       .instant = true,
+                                       .start_ms = data_ms};
+}
+
 int64_t tide__rule_deadline(const struct tide__eval_context *env)
 {
     const int64_t own_ms = tide_clock_mono_ms() + env->timeout_ms;

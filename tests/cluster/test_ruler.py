@@ -129,6 +129,7 @@ class Ruler(unittest.TestCase):
             return now[0] - confirmations < (now[1] - evaluations) / 3
 
         wait_until(are_shared)
+        wait_until(lambda: ruler.metrics()["tide_ruler_batched_queries_total"] > 0)
         wait_until(lambda: len(self.values(querier, 4)) >= 3)
         # With an old confirmation, a follower would still have the result of the evaluation before.
         for at_s, value in querier.query("r:4[1m]", time.time())[0]["values"]:

@@ -309,13 +309,18 @@ enum tide_err tide__engine_begin(struct tide_engine *engine,
     return err;
 }
 
+bool tide__engine_pushes_down(const struct tide_engine *engine)
+{
+    return engine->uses_pushdown && tide_clock_mono_ms() >= engine->pushdown_from_ms;
+}
+
 /* Evaluates a query with pushdown. If an ingester does not support it, such as during an upgrade,
  * pushdown is paused. */
 static enum tide_err run_with_pushdown(struct tide_engine *engine, struct tide__eval *eval)
 {
     enum tide_err err = TIDE_OK;
 
-    if (engine->uses_pushdown && tide_clock_mono_ms() >= atomic_load(&engine->pushdown_from_ms))
+    if (tide__engine_pushes_down(engine))
         err = tide__pushdown_plan(eval);
     if (err == TIDE_OK)
         err = tide__engine_run(eval);

@@ -168,6 +168,8 @@ TIDE_CHECK_RESULT enum tide_err tide__engine_begin(struct tide_engine *engine,
 /* Lets a query use the results cache. Without this call, it may do so only if it must not omit
  * shards. */
 void tide__engine_use_cache(const struct tide_engine *engine, struct tide__eval *eval);
+/* Returns whether the engine pushes queries down now. */
+bool tide__engine_pushes_down(const struct tide_engine *engine);
 /* Evaluates the query for its result. Errors: as tide_engine_query(). */
 TIDE_CHECK_RESULT enum tide_err tide__engine_run(struct tide__eval *eval);
 /* Frees the query. After an error, gives its message to diag first. */

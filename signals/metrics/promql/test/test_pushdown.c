@@ -571,6 +571,135 @@ static void test_pushdown__leave_out_a_shard_that_is_lost_meanwhile(void **state
     world_deinit(&w);
 }
 
+/* Returns a batch with the requests of some range queries. */
+static struct tide_pushdown_batch *batch_of(const struct world *w, const struct tide_source *source,
+                                            const char *const *queries, size_t count,
+                                            struct tide_query_limits *limits)
+{
+    const struct tide_slice tenant = range_query(TIDE_SLICE("")).tenant;
+    struct tide_pushdown_batch *batch =
+        tide_pushdown_batch_new(w->pushdowns, source, tenant, limits);
+
+    assert_non_null(batch);
+    for (size_t i = 0; i < count; i++)
+        tide_pushdown_batch_add(batch, range_query(tide_slice_str(queries[i])));
+    return batch;
+}
+
+/* Checks that a query has the same result from a batch as from all series. */
+static void expect_same_from_batch(const struct world *w, const struct tide_pushdown_batch *batch,
+                                   const char *query)
+{
+    const struct tide_engine_params params = range_query(tide_slice_str(query));
+    struct support_result whole = support_ask(w->whole, &params, &w->samples->source, NULL);
+    struct support_result batched =
+        support_ask(w->pushdowns, &params, tide_pushdown_batch_source(batch), NULL);
+    struct tide_buf difference = {0};
+
+    support_results_compare(&whole, &batched, &difference);
+    if (difference.len > 0)
+        fail_msg("%s: %.*s", query, TIDE_SLICE_ARGS(tide_buf_view(&difference)));
+    support_result_free(&whole);
+    support_result_free(&batched);
+}
+
+static void test_pushdown__of_a_batch_are_one_request(void **state)
+{
+    static const char *const queries[] = {"sum by (job) (rate(a_total[5m]))",
+                                          "vector(1)",
+                                          "min(b) / max(b)",
+                                          "sum(native)",
+                                          "sum(nosuch)",
+                                          "min(b) / max(b)"};
+    struct tide_query_limits limits = {0};
+    struct tide_pushdown_batch *batch;
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 3);
+    assert_null(tide_pushdown_batch_new(w.whole, &w.samples->source, TIDE_SLICE("t"), &limits));
+    batch = batch_of(&w, &w.sharded.source, queries, 6, &limits);
+    assert_int_equal(tide_pushdown_batch_count(batch), 5);
+    assert_int_equal(tide_pushdown_batch_send(batch), TIDE_OK);
+    for (size_t i = 0; i < 6; i++)
+        expect_same_from_batch(&w, batch, queries[i]);
+    assert_int_equal(w.sharded.requests, 1);
+    expect_same_from_batch(&w, batch, "count(b)");
+    assert_int_equal(w.sharded.requests, 2);
+    assert_true(atomic_load(&limits.memory_bytes) > 0);
+    tide_pushdown_batch_free(batch);
+    assert_int_equal(atomic_load(&limits.memory_bytes), 0);
+    world_deinit(&w);
+}
+
+static void test_pushdown__of_a_failed_batch_are_sent_again(void **state)
+{
+    static const char *const queries[] = {"sum(b)", "count(b)"};
+    struct tide_query_limits limits = {0};
+    struct tide_pushdown_batch *batch;
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 3);
+    batch = batch_of(&w, &w.sharded.source, queries, 2, &limits);
+    w.sharded.last = TIDE_ERR_UNAVAILABLE; /* After some responses. */
+    assert_int_equal(tide_pushdown_batch_send(batch), TIDE_ERR_UNAVAILABLE);
+    w.sharded.last = TIDE_OK;
+    expect_same_from_batch(&w, batch, queries[1]);
+    assert_int_equal(w.sharded.requests, 2);
+    tide_pushdown_batch_free(batch);
+    world_deinit(&w);
+}
+
+/* The querier asks another node for the shard, so no query of the batch may keep its data. */
+static void test_pushdown__of_a_batch_all_leave_out_a_lost_shard(void **state)
+{
+    static const char *const queries[] = {"sum(a_total)", "sum(b)"};
+    static const uint32_t shards[] = {5, 7};
+    struct told told = {0};
+    struct losing losing = {0};
+    struct tide_buf bytes = {0};
+    const struct tide_source lost = {.context = &losing, .select = select_losing};
+    const struct tide_source keeps = {.context = &bytes, .request = keep_request};
+    struct tide_source_request request = {.kind = TIDE_REQUEST_PUSHDOWN,
+                                          .select = {.shards = shards, .shard_count = 2}};
+    struct tide_query_limits own = {0}, limits = {.missing = on_missing, .missing_context = &told};
+    struct tide_pushdown_batch *batch;
+    struct tide_pushdown *server;
+    const struct tide_source *source;
+    struct tide_diag diag = {""};
+    struct world w;
+
+    (void)state;
+    world_init(&w, some_samples(), 1);
+    losing.samples = w.samples;
+    batch = batch_of(&w, &keeps, queries, 2, &own);
+    assert_int_equal(tide_pushdown_batch_send(batch), TIDE_OK);
+    assert_int_equal(
+        tide_pushdown_new(&(struct tide_pushdown_options){.engine = w.whole, .samples = &lost},
+                          &server),
+        TIDE_OK);
+    source = tide_pushdown_source(server);
+    request.pushdown.encoded = tide_buf_view(&bytes);
+    assert_int_equal(source->request(source->context, &request, &limits,
+                                     (struct tide_response_sink){&told, count_answer}, &diag),
+                     TIDE_OK);
+    assert_int_equal(told.missing, 1);
+    assert_int_equal(told.answers, 4); /* A sum and a summary for each. */
+    assert_int_equal(losing.selections, 4);
+    assert_int_equal(losing.shards_seen[2], 1);
+    for (request.pushdown.encoded.len--; request.pushdown.encoded.len > 0;
+         request.pushdown.encoded.len--)
+        assert_int_not_equal(source->request(source->context, &request, &limits,
+                                             (struct tide_response_sink){&told, count_answer},
+                                             &diag),
+                             TIDE_OK);
+    tide_pushdown_free(server);
+    tide_pushdown_batch_free(batch);
+    tide_buf_deinit(&bytes);
+    world_deinit(&w);
+}
+
 static const struct tide_series_set_ops *true_ops;
 static struct tide_query_limits *reading;
 
@@ -825,6 +954,9 @@ int main(void)
         cmocka_unit_test(test_pushdown__does_not_change_results),
         cmocka_unit_test(test_pushdown__does_not_change_results_for_hostile_samples),
         cmocka_unit_test(test_pushdown__leave_out_a_shard_that_is_lost_meanwhile),
+        cmocka_unit_test(test_pushdown__of_a_batch_are_one_request),
+        cmocka_unit_test(test_pushdown__of_a_failed_batch_are_sent_again),
+        cmocka_unit_test(test_pushdown__of_a_batch_all_leave_out_a_lost_shard),
         cmocka_unit_test(test_pushdown__are_declined_if_a_block_cannot_be_read),
         cmocka_unit_test(test_pushdown__survive_each_failed_allocation),
         cmocka_unit_test(test_pushdown__rejects_truncated_responses),

@@ -33,7 +33,10 @@ struct lost {
 
 struct serving {
     const struct tide_pushdown *pushdown;
-    struct tide__pushdown_request pushdown_request;
+    struct tide__pushdown_request *requests; /* Only a batch has more than one. */
+    size_t request_count;
+    bool is_batch;
+    const struct tide__pushdown_request *request; /* The one that is being evaluated. */
     struct tide_query_limits *limits;
     struct tide_source source; /* Selects from `shards` only. */
     uint32_t *shards;
@@ -194,8 +197,11 @@ static void responses_free(struct serving *a)
 static enum tide_err response_add(struct serving *a, struct tide_buf *text)
 {
     struct response *response = tide_mem_new(sizeof(*response));
-    enum tide_err err = response == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(text);
+    enum tide_err err;
 
+    if (a->is_batch) /* The last byte says which request it belongs to. */
+        tide_buf_byte(text, (uint8_t)(a->request - a->requests));
+    err = response == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(text);
     if (err == TIDE_OK)
         err = tide_query_memory_charge(&a->memory, text->len);
     if (err != TIDE_OK) {
@@ -240,7 +246,7 @@ static const struct tide_expr *find_node(const struct tide__eval *eval,
 static enum tide_err evaluate_node(struct serving *a, struct tide__eval *eval,
                                    const struct tide_expr *node)
 {
-    const struct tide__pushdown_target *target = &a->pushdown_request.targets[a->target];
+    const struct tide__pushdown_target *target = &a->request->targets[a->target];
     const struct tide__partial_sink sink = {a, take_piece};
     const struct tide_expr *selector = tide__lineage_selector(node);
     const uint64_t scope = eval->scope;
@@ -265,7 +271,7 @@ static enum tide_err evaluate_node(struct serving *a, struct tide__eval *eval,
 
 static enum tide_err evaluate_target(struct serving *a, struct tide__eval *eval)
 {
-    const struct tide__pushdown_target *target = &a->pushdown_request.targets[a->target];
+    const struct tide__pushdown_target *target = &a->request->targets[a->target];
     const struct tide_expr *node = find_node(eval, eval->query.root, target->node);
     const uint64_t samples = atomic_load(&a->limits->samples);
     const int64_t start_ns = tide_clock_mono_ns();
@@ -332,17 +338,17 @@ static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
 {
     const uint64_t series = atomic_load(&a->limits->series);
     const uint64_t samples = atomic_load(&a->limits->samples);
-    const uint64_t matrix_bytes_max = a->pushdown_request.matrix_bytes_max;
+    const uint64_t matrix_bytes_max = a->request->matrix_bytes_max;
     struct tide__interval interval = {.steps_max = SIZE_MAX}; /* The querier limits the steps. */
     struct tide__eval *eval;
-    enum tide_err err = tide__engine_begin(a->pushdown->options.engine, &a->pushdown_request.params,
+    enum tide_err err = tide__engine_begin(a->pushdown->options.engine, &a->request->params,
                                            &a->source, a->limits, &eval, diag);
 
     if (err != TIDE_OK)
         return err;
     a->eval = eval;
-    eval->subquery_step_ms = a->pushdown_request.subquery_step_ms;
-    eval->use_start_timestamps = a->pushdown_request.use_start_timestamps;
+    eval->subquery_step_ms = a->request->subquery_step_ms;
+    eval->use_start_timestamps = a->request->use_start_timestamps;
     if (matrix_bytes_max > 0) {
         eval->interval = &interval;
         if (matrix_bytes_max < eval->matrix_bytes_max)
@@ -352,16 +358,16 @@ static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
         (struct tide_slice){(const uint8_t *)a->shards, a->shard_count * sizeof(*a->shards)}, 0);
     /* No result is kept that lacks samples: see on_missing(). */
     tide__engine_use_cache(a->pushdown->options.engine, eval);
-    if (a->pushdown_request.is_optimized)
+    if (a->request->is_optimized)
         err = tide__optimize(eval, true);
     if (err == TIDE_OK && eval->explains)
         err = tide__engine_run(eval);
-    for (a->target = 0; err == TIDE_OK && a->target < a->pushdown_request.count; a->target++)
+    for (a->target = 0; err == TIDE_OK && a->target < a->request->count; a->target++)
         err = evaluate_target(a, eval);
     if (err == TIDE_OK)
         err = summarize(a, eval, atomic_load(&a->limits->series) - series,
                         atomic_load(&a->limits->samples) - samples);
-    else if (matrix_bytes_max > 0 && tide__is_memory_limit(eval, err))
+    else if (matrix_bytes_max > 0 && !a->is_batch && tide__is_memory_limit(eval, err))
         err = request_split(a, &interval);
     if (err == TIDE_OK) /* Blocks that cannot be read are omitted, without an error. */
         err = find_missing(a);
@@ -372,6 +378,19 @@ static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
         diag = NULL;
     }
     tide__engine_end(eval, err, diag);
+    return err;
+}
+
+/* Evaluates all requests on the same shards. The querier asks another node for a lost shard with
+ * the whole batch, so a loss stops this, and no response may keep data of that shard. */
+static enum tide_err evaluate_all(struct serving *a, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < a->request_count; i++) {
+        a->request = &a->requests[i];
+        err = evaluate(a, diag);
+    }
     return err;
 }
 
@@ -391,7 +410,7 @@ static enum tide_err serve_all(struct serving *a, struct tide_response_sink sink
         }
         a->limits->stalled = on_stalled;
         a->limits->stalled_context = a;
-        err = evaluate(a, diag);
+        err = evaluate_all(a, diag);
         a->limits->stalled = stalled;
         a->limits->stalled_context = stalled_context;
         a->limits->missing = missing;
@@ -409,6 +428,28 @@ static enum tide_err serve_all(struct serving *a, struct tide_response_sink sink
         if (!sink.take(sink.context,
                        &(union tide_source_response){.text = tide_buf_view(&response->text)}))
             break;
+    return err;
+}
+
+/* Decodes a single request or a batch into arena. */
+static enum tide_err read_requests(struct serving *a, const struct tide_source_request *request,
+                                   struct tide_arena *arena)
+{
+    struct tide_slice encoded[TIDE_PUSHDOWN_BATCH_MAX] = {request->pushdown.encoded};
+    size_t count = 0;
+    enum tide_err err = tide__pushdown_batch_read(request->pushdown.encoded, encoded, &count);
+
+    if (err != TIDE_OK)
+        return err;
+    a->is_batch = count > 0;
+    a->request_count = a->is_batch ? count : 1;
+    a->requests = tide_arena_new_array(arena, a->request_count, sizeof(*a->requests));
+    if (a->requests == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < a->request_count; i++) {
+        err = tide__pushdown_request_read(encoded[i], arena, &a->requests[i]);
+        a->requests[i].params.tenant = request->select.tenant;
+    }
     return err;
 }
 
@@ -435,9 +476,8 @@ static enum tide_err serve_request(const struct tide_pushdown *pushdown,
         a.lost = tide_arena_new_array(arena, count, sizeof(*a.lost));
     }
     if (a.shards != NULL && a.lost != NULL)
-        err = tide__pushdown_request_read(request->pushdown.encoded, arena, &a.pushdown_request);
+        err = read_requests(&a, request, arena);
     if (err == TIDE_OK) {
-        a.pushdown_request.params.tenant = request->select.tenant;
         tide_copy(a.shards, request->select.shards, count * sizeof(*a.shards));
         a.shard_count = count;
         err = serve_all(&a, sink, diag);

@@ -6,6 +6,8 @@
 #define VERSION 3u
 /* The request of an optimized query, whose targets have more fields. */
 #define VERSION_OPTIMIZED 4u
+/* Several requests of the other versions. */
+#define VERSION_BATCH 5u
 /* Flags of a request. */
 #define INSTANT 1u
 #define NO_CACHE 2u
@@ -150,6 +152,32 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
             err = get_join_inputs(&r, arena, &filters_left, &out->targets[i]);
     }
     return err == TIDE_OK ? tide_get_end(&r) : err;
+}
+
+/* ---- Batches ---- */
+
+void tide__pushdown_batch_write(const struct tide_slice *requests, size_t count,
+                                struct tide_buf *out)
+{
+    tide_buf_byte(out, VERSION_BATCH);
+    tide_buf_uvarint(out, count);
+    for (size_t i = 0; i < count; i++)
+        tide_buf_bytes(out, requests[i]);
+}
+
+enum tide_err tide__pushdown_batch_read(struct tide_slice bytes,
+                                        struct tide_slice requests[TIDE_PUSHDOWN_BATCH_MAX],
+                                        size_t *count)
+{
+    struct tide_reader r = tide_reader(bytes);
+
+    *count = 0;
+    if (tide_get_byte(&r) != VERSION_BATCH)
+        return TIDE_OK;
+    *count = (size_t)tide_get_uvarint_max(&r, TIDE_PUSHDOWN_BATCH_MAX);
+    for (size_t i = 0; i < *count && !r.failed; i++)
+        requests[i] = tide_get_bytes(&r);
+    return *count == 0 ? TIDE_ERR_CORRUPT : tide_get_end(&r);
 }
 
 /* ---- Summaries ---- */

@@ -4,6 +4,8 @@
 
 #include "optimizer/optimizer_private.h"
 
+#include "tide/promql/pushdown.h"
+
 /* Maximum number of pushed-down subexpressions of one query. Further nodes are read as series. */
 #define TIDE__PUSHDOWN_MAX 1000u
 
@@ -37,6 +39,15 @@ void tide__pushdown_request_write(const struct tide__pushdown_request *request,
 TIDE_CHECK_RESULT enum tide_err tide__pushdown_request_read(struct tide_slice bytes,
                                                             struct tide_arena *arena,
                                                             struct tide__pushdown_request *out);
+
+/* Appends a batch of encoded requests. Check tide_buf_ok() afterwards. */
+void tide__pushdown_batch_write(const struct tide_slice *requests, size_t count,
+                                struct tide_buf *out);
+/* Finds the requests of a batch, which are borrowed. *count is 0 if the bytes are no batch. Errors:
+ * TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err
+tide__pushdown_batch_read(struct tide_slice bytes,
+                          struct tide_slice requests[TIDE_PUSHDOWN_BATCH_MAX], size_t *count);
 
 /* ---- Responses ---- */
 
