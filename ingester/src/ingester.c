@@ -411,6 +411,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     if (err == TIDE_OK)
         err = tide__flusher_start(ingester, diag);
     if (err == TIDE_OK)
+        err = tide__autovacuum_start(ingester);
+    if (err == TIDE_OK)
         err = tide__history_start(ingester);
     if (err == TIDE_OK)
         err = tide__migration_start(ingester);
@@ -470,6 +472,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
         tide__migration_stop(ingester);
         tide__repair_stop(ingester);
         tide__flusher_stop(ingester);
+        tide__autovacuum_stop(ingester);
         tide__history_stop(ingester);
         tide_worker_stop(ingester->background);
         tide__replicas_stop(ingester);
@@ -495,6 +498,7 @@ void tide_ingester_close(struct tide_ingester *ingester)
     tide__migration_stop(ingester);
     tide__repair_stop(ingester);
     tide__flusher_stop(ingester);
+    tide__autovacuum_stop(ingester);
     tide__history_stop(ingester);
     tide_worker_stop(ingester->background);
     tide__replicas_stop(ingester);

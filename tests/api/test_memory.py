@@ -7,7 +7,7 @@ import unittest
 from tidemark import Tidemark, v1_series
 
 AT_MS = 1_700_000_000_000
-LIMIT = 850 << 20  # Code, libraries and the stacks of threads take 650 MiB of it, and an eighth is kept free.
+LIMIT = 870 << 20  # Code, libraries and the stacks of threads take 670 MiB of it, and an eighth is kept free.
 BATCH = 1000
 
 

@@ -15,6 +15,12 @@ void tide__flusher_stop(struct tide_ingester *ingester);
 /* Makes the flusher look for due shards now. Threads: any. */
 void tide__flusher_wake(struct tide_ingester *ingester);
 
+/* ---- autovacuum.c ---- */
+
+/* The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__autovacuum_start(struct tide_ingester *ingester);
+void tide__autovacuum_stop(struct tide_ingester *ingester);
+
 /* ---- flush_policy.c ---- */
 
 /* Returns the time from which items are still in the heads, unless a flush is requested. */

@@ -98,6 +98,32 @@ static void end_seal(struct tide_shard *shard)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to abort a flush", "shard=%u", shard->id);
 }
 
+/* Proposes steps until the shard has no vacuum left. Errors: those of the log; TIDE_ERR_CANCELED.
+ */
+static enum tide_err finish_vacuum(struct flusher *flusher, struct tide_shard *shard)
+{
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && tide__shard_is_vacuuming(shard))
+        err = atomic_load_explicit(&flusher->stop, memory_order_relaxed)
+                  ? TIDE_ERR_CANCELED
+                  : tide__vacuum_propose(shard);
+    return err;
+}
+
+/* Makes sure that the flush will end with a vacuum, if the format level allows that, and that no
+ * earlier vacuum is left. */
+static enum tide_err prepare_vacuum(struct flusher *flusher, struct tide_shard *shard)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    const bool has_vacuums = atomic_load_explicit(&state->has_vacuums, memory_order_relaxed);
+
+    tide__state_unref(state);
+    if (!has_vacuums && tide_format() >= TIDE_FORMAT_VACUUMS)
+        return tide__vacuum_propose(shard);
+    return finish_vacuum(flusher, shard);
+}
+
 /* Moves the items before m.cut_ms from the heads of a shard into blocks. The store is checked
  * before they are made and before they are published, since a folder may be unmounted at any time.
  */
@@ -115,6 +141,8 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     m.stop = &flusher->stop;
     if (err == TIDE_OK)
         err = tide__history_check_writer(shard->ingester, TIER_HOT, shard->id, diag);
+    if (err == TIDE_OK && signal->vacuum != NULL)
+        err = prepare_vacuum(flusher, shard);
     if (err == TIDE_OK)
         err = tide_upload_init(&m.upload, diag);
     if (err == TIDE_OK)
@@ -134,6 +162,9 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
         may_be_published = err != TIDE_ERR_CONFLICT;
     }
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    /* The blocks are published even if this fails. Then autovacuum.c goes on, here or elsewhere. */
+    if (err == TIDE_OK && signal->vacuum != NULL)
+        (void)finish_vacuum(flusher, shard);
     if (err == TIDE_OK)
         shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
     else
@@ -173,7 +204,9 @@ static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *s
 
     if (tide__seal_is_abandoned(shard))
         end_seal(shard);
-    *soon = false;
+    *soon = tide__shard_is_vacuuming(shard);
+    if (*soon) /* The heads may still have samples that are in blocks already. */
+        return TIDE_OK;
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
         struct flush_job job = {.shard = shard, .signal = tide__signal(flusher->ingester, id)};
         bool own_soon = false;

@@ -12,22 +12,28 @@
 /* No further checkpoint begins after this part of a turn, so that the worker's other duties go on.
  */
 #define TURN_MS 200
+/* A round waits so long for vacuums, which allow no checkpoint. One without a leader never ends. */
+#define VACUUM_WAIT_MS 120000
 
 TIDE_COUNTER(purges, "tide_ingester_wal_purges_total", "",
              "Hourly rounds that remove deleted data from checkpoints and from the Raft log.");
 
-static void purge_shard(struct tide_shard *shard)
+/* Returns false if the shard must be tried again, which it may ask for only if may_wait is set. */
+static bool purge_shard(struct tide_shard *shard, bool may_wait)
 {
     struct tide_diag diag = {{0}};
     const enum tide_err err =
         tide__shard_has_stopped(shard) ? TIDE_OK : tide__checkpoint_take(shard, &diag);
 
+    if (err == TIDE_ERR_BUSY && may_wait)
+        return false;
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "checkpoint failed; deleted data may stay on disk for another hour",
                  "shard=%u error=%s", shard->id,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     tide_raft_expire_entries(shard->group);
+    return true;
 }
 
 void tide__wal_purge_turn(struct tide_ingester *ingester)
@@ -42,14 +48,17 @@ void tide__wal_purge_turn(struct tide_ingester *ingester)
         return;
     for (; ingester->purge_shard < ingester->shard_count; ingester->purge_shard++) {
         struct tide_shard *shard;
+        bool is_purged;
 
         if (tide_clock_mono_ms() - now_ms > TURN_MS)
             return;
         shard = tide__shard_use(ingester, ingester->purge_shard);
-        if (shard != NULL) {
-            purge_shard(shard);
-            tide__shard_release(shard);
-        }
+        if (shard == NULL)
+            continue;
+        is_purged = purge_shard(shard, now_ms - ingester->purge_ms < VACUUM_WAIT_MS);
+        tide__shard_release(shard);
+        if (!is_purged)
+            return;
     }
     tide_raft_purge(ingester->node);
     ingester->purge_shard = 0;

@@ -43,7 +43,8 @@ struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
         .backfill_ms =
             tide__backfill_before(shard->ingester, tide__signal(shard->ingester, signal), clock_ms),
         .sealed_ms = tide__sealed_before(state, signal),
-        .defer_is_full = tide__defer_is_full(state)};
+        .defer_is_full = tide__defer_is_full(state),
+        .vacuums = state->has_vacuums};
 }
 
 /* ---- Pushes ---- */
@@ -182,7 +183,7 @@ static void shard_recovery_item(void *context, struct tide_buf *item)
 }
 
 /* Implements tide_raft_app.uses_reserve. Retention, compaction and tiering relieve a full disk, and
- * their blocks are deleted only after a manifest. */
+ * their blocks are deleted only after a manifest. The log is cut only after a vacuum. */
 static bool shard_uses_reserve(struct tide_slice item)
 {
     switch (item.len == 0 ? 0 : item.ptr[0]) {
@@ -195,6 +196,7 @@ static bool shard_uses_reserve(struct tide_slice item)
     case TIDE__ITEM_MOVE:
     case TIDE__ITEM_LAST_MANIFEST:
     case TIDE__ITEM_EDIT:
+    case TIDE__ITEM_VACUUM:
         return true;
     default:
         return false;

@@ -69,19 +69,16 @@ void tide__published_begin(struct shard_state *state)
 static enum tide_err expire_heads(struct shard_state *state)
 {
     bool removed = false;
+    enum tide_err err = TIDE_OK;
 
-    TIDE__EACH_HEAD (head, state) {
-        const enum tide_err err =
-            head->signal->expire == NULL
-                ? TIDE_OK
-                : head->signal->expire(head->data, state->time.now_ms, &removed);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    if (removed)
+    TIDE__EACH_HEAD (head, state)
+        if (err == TIDE_OK && head->signal->expire != NULL)
+            err = head->signal->expire(head->data, state->time.now_ms, &removed);
+    if (err == TIDE_OK)
+        err = tide__vacuum(state, state->has_vacuums ? TIDE__VACUUM_BUDGET : TIDE__VACUUM_ALL);
+    if (err == TIDE_OK && removed)
         tide__state_prune(state);
-    return TIDE_OK;
+    return err;
 }
 
 static enum tide_err apply_clock(struct tide_shard *shard, const Store__Clock *clock)
@@ -200,6 +197,8 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_PUBLISH:
     case TIDE__ITEM_PUBLISH_ACTIVE:
         return tide__apply_publish(shard, message, outcome);
+    case TIDE__ITEM_VACUUM:
+        return tide__apply_vacuum(shard, message);
     case TIDE__ITEM_REPLACE:
         return tide__apply_replace(shard, message, outcome);
     case TIDE__ITEM_CLOCK:

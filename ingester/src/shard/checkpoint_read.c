@@ -88,6 +88,7 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
                                 .signal = (enum tide_signal_id)message->seal_signal,
                                 .cut_ms = message->seal_cut_ms,
                                 .deferred_samples = message->seal_deferred};
+    state->has_vacuums = message->has_vacuums;
     state->blocks.reserved_index = message->seal_blocks;
     state->blocks.last = message->blocks_last;
     err = tide__kv_restore(&state->kv, message->kv_entries, message->n_kv_entries);

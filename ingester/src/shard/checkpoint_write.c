@@ -93,6 +93,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
         published_ms[i] = atomic_load_explicit(&state->published_ms[i], memory_order_relaxed);
     message.published_ms = published_ms;
     message.n_published_ms = TIDE_SIGNALS;
+    message.has_vacuums = state->has_vacuums;
     message.seal_signal = state->seal.signal;
     message.seal = state->seal.index;
     message.seal_cut_ms = state->seal.cut_ms;
@@ -147,6 +148,7 @@ static void freeze_state(struct frozen_shard *frozen, struct shard_state *state,
     struct tide_buf history = {0};
 
     TIDE_ASSERT(applied + 1 >= state->next_index); /* Else the log would be cut too late. */
+    TIDE_ASSERT(!state->is_vacuuming);
     frozen->state = tide__state_ref(state);
     frozen->index = applied;
     tide_buf_slice(&frozen->header, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC));
@@ -180,6 +182,10 @@ static void freeze(void *context, uint64_t applied)
     if (epoch > 0 &&
         (epoch >= shard->ingester->complete_count || (pending != 0 && epoch >= pending)))
         return;
+    if (shard->state->is_vacuuming) { /* Checkpoints have no form for half a vacuum. */
+        frozen->err = TIDE_ERR_BUSY;
+        return;
+    }
     freeze_state(frozen, shard->state, shard->id, applied);
     frozen->decompressed_bytes =
         atomic_load_explicit(&shard->decompressed_bytes, memory_order_relaxed);
@@ -330,8 +336,8 @@ enum tide_err tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *
         atomic_fetch_sub_explicit(&shard->decompressed_bytes, frozen.decompressed_bytes,
                                   memory_order_relaxed);
     pthread_mutex_unlock(&shard->freeze_lock);
-    if (err == TIDE_OK && frozen.index == 0)
-        return TIDE_OK;
+    if ((err == TIDE_OK || err == TIDE_ERR_BUSY) && frozen.index == 0)
+        return err;
     tide_metric_add(err == TIDE_OK ? &checkpoints : &checkpoint_failures, 1);
     tide_metric_observe(&checkpoint_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)

@@ -1,9 +1,11 @@
 /* The replicated part of a flush, which takes two commands:
  *
  *   SEAL     has a signal and a time, the cut. From now on the signal remembers the items before
- * the cut that still arrive, which are called deferred. So blocks can be built from the live heads,
- * however long that takes. PUBLISH  has the new blocks. They join the catalog, and the heads drop
- * all items before the cut except the deferred ones. An item that is in a block too counts once.
+ *            the cut that still arrive, which are called deferred. So blocks can be built from the
+ *            live heads, however long that takes.
+ *   PUBLISH  has the new blocks. They join the catalog, and the heads drop all items before the cut
+ *            except the deferred ones, at once or in a vacuum (vacuum.c). An item that is in a
+ * block too counts once.
  *
  * A SEAL replaces the one before, and a PUBLISH is valid only for the last SEAL. So a new leader
  * can start over, whatever the old one has done. The SEAL reserves a catalog index for the blocks,
@@ -16,9 +18,9 @@
 #include <stdio.h>
 
 /* Limit for one shard. Beyond it, pushes with such samples get TIDE_ERR_OVERLOADED until the blocks
- * are published, and distributors send them again for a while. Putting this many samples back takes
- * a quarter of a second, in which the loop thread does nothing else; with more, other nodes could
- * take it for dead. */
+ * are published, and distributors send them again for a while. They may all belong to one series,
+ * and putting them back then takes a quarter of a second, in which the loop thread does nothing
+ * else. With vacuums, the usual samples of scrapes do not count. */
 #define DEFERRED_SAMPLES_MAX 2000000u
 
 /* ---- While a shard is sealed ---- */
@@ -77,12 +79,20 @@ static void unseal(struct shard_state *state)
 enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const Store__Seal *seal)
 {
     struct shard_state *state = shard->state;
+    const struct tide_signal *signal = tide__signal(shard->ingester, seal->signal);
     const bool ends = seal->cut_ms == INT64_MIN;
     enum tide_err err;
 
     if (seal->signal >= TIDE_SIGNALS)
         return TIDE_ERR_CORRUPT;
     TIDE_ASSERT(index > 0);
+    /* A vacuum needs the deferred items of its own seal. Leaders let it end first, so little or
+     * nothing is left to do here. */
+    if (!ends && state->is_vacuuming && signal != NULL && signal->vacuum != NULL) {
+        err = tide__vacuum(state, TIDE__VACUUM_ALL);
+        if (err != TIDE_OK)
+            return err;
+    }
     unseal(state); /* The heads still have all deferred items. */
     state->seal.signal = (enum tide_signal_id)seal->signal;
     state->seal.index = ends ? 0 : index;
@@ -98,6 +108,18 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
                             (struct upload){.id = seal->upload, .left_ms = TIDE__UPLOAD_MS});
     pthread_rwlock_unlock(&state->lock);
     return err;
+}
+
+enum tide_err tide__apply_vacuum(struct tide_shard *shard, const Store__Vacuum *vacuum)
+{
+    struct shard_state *state = shard->state;
+    const Store__Seal end = {.cut_ms = INT64_MIN, .signal = state->seal.signal};
+
+    if (state->has_vacuums)
+        return tide__vacuum(state, vacuum->budget);
+    /* Heads remember deferred items differently from now on, so a flush must begin again. */
+    state->has_vacuums = true;
+    return state->seal.index == 0 ? TIDE_OK : tide__apply_seal(shard, state->next_index, &end);
 }
 
 /* Returns TIDE_ERR_CORRUPT if one of the entries is invalid. Then nothing of the item is applied.
@@ -120,6 +142,7 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
     struct tide_flush_commit commit = {.cut_ms = state->seal.cut_ms,
                                        .now_ms = state->time.now_ms,
                                        .evicts = publish->evicts,
+                                       .vacuums = state->has_vacuums,
                                        .active_since_ms = publish->active_since_ms};
 
     if (head == NULL || head->signal->id != state->seal.signal)
@@ -172,6 +195,8 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
         err = commit_heads(state, publish);
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);
     unseal(state);
+    if (err == TIDE_OK && state->has_vacuums)
+        err = tide__vacuum(state, TIDE__VACUUM_BUDGET);
     if (!publish->is_partial)
         atomic_store_explicit(&state->published_ms[state->seal.signal], state->time.now_ms,
                               memory_order_relaxed);

@@ -2,6 +2,7 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/compare.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
@@ -34,6 +35,19 @@ struct head *tide__state_head_next(const struct shard_state *state, const struct
         if (state->heads[i] != NULL)
             return state->heads[i];
     return NULL;
+}
+
+static int compare_heads(const void *a, const void *b)
+{
+    const struct head *x = *(const struct head *const *)a, *y = *(const struct head *const *)b;
+    const int order = tide_slice_cmp(x->tenant, y->tenant);
+
+    return order != 0 ? order : (int)x->signal->id - (int)y->signal->id;
+}
+
+void tide__heads_sort(struct head **heads, size_t count)
+{
+    tide_sort(heads, count, sizeof(struct head *), compare_heads);
 }
 
 struct head *tide__state_head_find(const struct shard_state *state, enum tide_signal_id signal,

@@ -34,6 +34,8 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
     case TIDE__ITEM_PUBLISH:
     case TIDE__ITEM_PUBLISH_ACTIVE:
         return &store__publish__descriptor;
+    case TIDE__ITEM_VACUUM:
+        return &store__vacuum__descriptor;
     case TIDE__ITEM_REPLACE:
         return &store__replace__descriptor;
     case TIDE__ITEM_CLOCK:

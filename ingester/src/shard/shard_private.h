@@ -140,6 +140,9 @@ struct shard_state {
     int64_t truncated_ms; /* Time of the log when retention last deleted samples, in steps of ten
                              minutes. */
     struct seal seal;
+    /* Other threads read these two as hints; see vacuum.c. Relaxed. */
+    _Atomic bool has_vacuums;  /* The log has had a VACUUM item. */
+    _Atomic bool is_vacuuming; /* A head waits for the next one. */
     /* Other threads read these two as statistics. Relaxed. */
     _Atomic int64_t now_ms; /* time.now_ms. */
     /* now_ms when blocks were published last, or when the first push came; INT64_MIN: neither has
@@ -376,6 +379,7 @@ struct tide_ingester {
     pthread_mutex_t ownership_locks[TIERS]; /* Level 0. Held while a store is checked or claimed. */
     bool is_attached; /* Without a cluster: the data directory began on an existing store. */
     struct readers readers;
+    struct autovacuum *autovacuum;
     struct tide_worker *_Atomic size_worker; /* See size_retention.c. NULL: not started. */
     int64_t size_round_ms; /* For that worker: no round begins before this monotonic time. */
     struct tide_map
@@ -591,6 +595,9 @@ struct head *tide__state_head_find(const struct shard_state *state, enum tide_si
 struct head *tide__state_head_use(struct shard_state *state, enum tide_signal_id signal,
                                   struct tide_slice tenant);
 struct head *tide__state_head_ref(struct head *head);
+/* Sorts heads by tenant and signal. Unlike their order in the table, that is equal on all replicas.
+ */
+void tide__heads_sort(struct head **heads, size_t count);
 void tide__state_head_unref(struct head *head); /* NULL is allowed. */
 /* Returns the head after this one, or the first for NULL. For the applier, or under state->lock. */
 struct head *tide__state_head_next(const struct shard_state *state, const struct head *head);
@@ -709,8 +716,9 @@ TIDE_CHECK_RESULT enum tide_err tide__push_decompress(struct tide_shard *shard,
 #define TIDE__ITEM_EDIT 0x99u               /* history.Edit */
 #define TIDE__ITEM_UPLOAD 0x9au             /* history.Upload */
 #define TIDE__ITEM_COMPRESSED 0x9bu         /* a compressed push */
+#define TIDE__ITEM_VACUUM 0x9cu             /* Vacuum */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_COMPRESSED
+#define TIDE__ITEM_LAST TIDE__ITEM_VACUUM
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -844,11 +852,27 @@ void tide__defer_rejected(struct shard_state *state);
  * tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index,
                                                  const Store__Seal *seal);
+TIDE_CHECK_RESULT enum tide_err tide__apply_vacuum(struct tide_shard *shard,
+                                                   const Store__Vacuum *vacuum);
 TIDE_CHECK_RESULT enum tide_err tide__apply_publish(struct tide_shard *shard,
                                                     const Store__Publish *publish,
                                                     enum tide_err *outcome);
 TIDE_CHECK_RESULT enum tide_err
 tide__apply_replace(struct tide_shard *shard, const Store__Replace *change, enum tide_err *outcome);
+
+/* ---- vacuum.c ---- */
+
+/* The budget of a step, which takes about 5 ms. Items that begin a vacuum take the first step
+ * themselves, so all replicas must have the same number. */
+#define TIDE__VACUUM_BUDGET 65536u
+#define TIDE__VACUUM_ALL INT64_MAX
+
+/* Continues the vacuums of the heads. For the applier. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__vacuum(struct shard_state *state, int64_t budget);
+/* Returns whether the shard waits for a VACUUM item. Threads: any. */
+bool tide__shard_is_vacuuming(struct tide_shard *shard);
+/* Proposes one step, and waits for it. Errors: those of the log. */
+TIDE_CHECK_RESULT enum tide_err tide__vacuum_propose(struct tide_shard *shard);
 
 /* ---- split.c ---- */
 
@@ -860,8 +884,8 @@ uint64_t tide__split_position(struct shard_state *state, enum split_measure meas
  * of their names. Sink also gets the restorable ones. For the applier, or under state->lock. */
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
                             const struct tide_catalog_sink *sink);
-/* Retires the state. *outcome: TIDE_ERR_CONFLICT if other blocks were copied than are needed now.
- * Errors: as tide__item_apply(). */
+/* Retires the state. *outcome: TIDE_ERR_CONFLICT if other blocks were copied than are needed now,
+ * or during a vacuum. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err
 tide__apply_split(struct tide_shard *shard, const Store__Split *split, enum tide_err *outcome);
 /* Returns the range of one half of a split at a position. */
@@ -974,7 +998,8 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_save(struct shard_state *state,
                                                       const char *path, Store__Manifest *manifest,
                                                       struct tide_diag *diag);
 /* Writes a checkpoint of the shard's state at its applied index and drops the log before it. Does
- * nothing while the shard is being split. Under ingester->lock. */
+ * nothing while the shard is being split. Returns TIDE_ERR_BUSY during a vacuum. Under
+ * ingester->lock. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_take(struct tide_shard *shard,
                                                       struct tide_diag *diag);
 

@@ -229,7 +229,8 @@ enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *sp
         *outcome = TIDE_ERR_INVALID;
         return TIDE_OK;
     }
-    if (split->blocks_hash != tide__split_blocks(state, split->position, NULL)) {
+    if (state->is_vacuuming ||
+        split->blocks_hash != tide__split_blocks(state, split->position, NULL)) {
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }

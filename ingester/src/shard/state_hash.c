@@ -5,16 +5,6 @@
 
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
-static int compare_heads(const void *a, const void *b)
-{
-    const struct head *x = *(const struct head *const *)a, *y = *(const struct head *const *)b;
-    const int order = tide_slice_cmp(x->tenant, y->tenant);
-
-    return order != 0 ? order : (int)x->signal->id - (int)y->signal->id;
-}
-
 static enum tide_err add_head(const struct head *head, struct tide_buf *out)
 {
     struct tide_hash128 hash;
@@ -32,7 +22,7 @@ static enum tide_err add_head(const struct head *head, struct tide_buf *out)
 
 enum tide_err tide__digest(struct shard_state *state, struct tide_hash128 *out)
 {
-    const struct head **heads = tide_mem_array(state->head_count, sizeof(struct head *));
+    struct head **heads = tide_mem_array(state->head_count, sizeof(struct head *));
     struct tide_buf bytes = {0};
     size_t count = 0;
     enum tide_err err = TIDE_OK;
@@ -41,7 +31,7 @@ enum tide_err tide__digest(struct shard_state *state, struct tide_hash128 *out)
         return TIDE_ERR_NO_MEMORY;
     TIDE__EACH_HEAD (head, state)
         heads[count++] = head;
-    qsort(heads, count, sizeof(struct head *), compare_heads);
+    tide__heads_sort(heads, count);
     /* Replicas may differ in their deletion marks, because 0.2.0 has kept none. */
     tide__state_write(state, 0, 0, TIDE_SLICE(""), &bytes);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)

@@ -548,18 +548,34 @@ enum tide_err tide_index_restore(struct tide_reader *reader, uint32_t ref_max,
 
 /* ---- Packing ---- */
 
-enum tide_err tide_index_compact(const struct tide_index *index, struct tide_index **out)
+enum tide_err tide_index_snapshot_copy(struct tide_index_snapshot *snapshot,
+                                       struct tide_index **out)
 {
     struct tide_buf buf = {0};
-    enum tide_err err = tide_index_write(index, &buf);
+    enum tide_err err;
 
-    if (err == TIDE_OK) {
+    do
+        err = tide_index_snapshot_next(snapshot, &buf);
+    while (err == TIDE_OK);
+    if (err == TIDE_END) {
         struct tide_reader reader = {.rest = tide_buf_view(&buf)};
 
         err = tide_index_restore(&reader, TIDE_INDEX_REF_MAX, out, NULL);
         TIDE_ASSERT(err != TIDE_ERR_CORRUPT);
     }
     tide_buf_deinit(&buf);
+    return err;
+}
+
+enum tide_err tide_index_compact(const struct tide_index *index, struct tide_index **out)
+{
+    struct tide_index_snapshot *snapshot;
+    enum tide_err err = tide_index_snapshot_new(index, &snapshot);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide_index_snapshot_copy(snapshot, out);
+    tide_index_snapshot_free(snapshot);
     return err;
 }
 

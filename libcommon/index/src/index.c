@@ -362,22 +362,87 @@ static void remove_one(struct tide_index *index, uint32_t ref)
                        tide__series_fingerprint(tide__series_at(index, ref)->key), ref);
     index->series_count--;
     index->removed_count++;
+    if (index->dead == NULL)
+        index->dead = roaring_bitmap_create();
+    TIDE_ASSERT(index->dead != NULL);
+    roaring_bitmap_add(index->dead, ref);
 }
 
 void tide_index_remove(struct tide_index *index, const uint32_t *refs, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
-        if (!tide_index_contains(index, refs[i]))
-            continue;
-        remove_one(index, refs[i]);
-        if (index->dead == NULL)
-            index->dead = roaring_bitmap_create();
-        TIDE_ASSERT(index->dead != NULL);
-        roaring_bitmap_add(index->dead, refs[i]);
-    }
+    for (size_t i = 0; i < count; i++)
+        if (tide_index_contains(index, refs[i]))
+            remove_one(index, refs[i]);
     if (index->dead != NULL)
         roaring_bitmap_run_optimize(index->dead);
 }
+
+/* ---- Catching up ---- */
+
+/* Removes the series that the original has lost, while *changes_left is above 0. */
+static enum tide_err repeat_removals(struct tide_index *copy, const struct tide_index *original,
+                                     size_t *changes_left)
+{
+    roaring_bitmap_t *removed;
+
+    if (original->dead == NULL)
+        return TIDE_OK;
+    removed = copy->dead == NULL ? roaring_bitmap_copy(original->dead)
+                                 : roaring_bitmap_andnot(original->dead, copy->dead);
+    if (removed == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (; *changes_left > 0 && !roaring_bitmap_is_empty(removed); --*changes_left) {
+        const uint32_t ref = roaring_bitmap_minimum(removed);
+
+        if (ref >= copy->ref_count)
+            break;
+        remove_one(copy, ref);
+        roaring_bitmap_remove(removed, ref);
+    }
+    roaring_bitmap_free(removed);
+    return TIDE_OK;
+}
+
+/* Adds the series with the next reference. If the original has removed it, so does the copy. */
+static enum tide_err repeat_addition(struct tide_index *copy, const struct tide_index *original,
+                                     struct tide_arena *arena)
+{
+    const uint32_t ref = copy->ref_count;
+    struct tide_labels labels;
+    enum tide_err err = tide_index_labels(original, ref, arena, &labels);
+
+    if (err == TIDE_OK)
+        err = add(copy, tide__series_at(original, ref)->key, labels);
+    if (err == TIDE_OK && !tide_index_contains(original, ref))
+        remove_one(copy, ref);
+    tide_arena_reset(arena);
+    return err;
+}
+
+enum tide_err tide_index_catch_up(struct tide_index *copy, const struct tide_index *original,
+                                  size_t changes_max)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    size_t changes_left = changes_max;
+    /* Removals come first, because the same labels may have been added again. */
+    enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY : repeat_removals(copy, original, &changes_left);
+
+    if (copy->symbols.seed == 0)
+        copy->symbols.seed = original->symbols.seed;
+    for (; err == TIDE_OK && changes_left > 0 && copy->ref_count < original->ref_count;
+         changes_left--)
+        err = repeat_addition(copy, original, arena);
+    tide_arena_free(arena);
+    if (err != TIDE_OK || changes_left == 0)
+        return err;
+    TIDE_ASSERT(copy->series_count == original->series_count);
+    if (copy->dead != NULL)
+        roaring_bitmap_run_optimize(copy->dead);
+    return TIDE_END;
+}
+
+/* ---- Counts ---- */
 
 uint32_t tide_index_ref_count(const struct tide_index *index)
 {

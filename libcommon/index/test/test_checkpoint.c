@@ -254,6 +254,45 @@ static void test_index__rejects_new_series_after_the_last_reference(void **state
     tide_arena_free(arena);
 }
 
+static void test_checkpoint__a_copy_catches_up_with_its_original(void **state)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    const struct tide_matcher any = support_matcher(arena, "a", TIDE_MATCH_NE, "");
+    struct tide_index_snapshot *snapshot;
+    struct tide_index *index, *copy;
+    unsigned calls = 1;
+    enum tide_err err;
+
+    (void)state;
+    assert_int_equal(tide_index_new(&index), TIDE_OK);
+    support_add(index, arena, "a=0");
+    support_add(index, arena, "a=1");
+    support_add(index, arena, "a=2");
+    tide_index_remove(index, &(uint32_t){0}, 1);
+    assert_int_equal(tide_index_snapshot_new(index, &snapshot), TIDE_OK);
+    /* The same labels come back twice, and only their last reference stays. */
+    tide_index_remove(index, &(uint32_t){1}, 1);
+    assert_int_equal(support_add(index, arena, "a=1"), 3);
+    tide_index_remove(index, &(uint32_t){3}, 1);
+    assert_int_equal(support_add(index, arena, "a=1"), 4);
+    support_add(index, arena, "a=5,b=1");
+    assert_int_equal(tide_index_snapshot_copy(snapshot, &copy), TIDE_OK);
+    tide_index_snapshot_free(snapshot);
+    assert_string_equal(support_select(copy, arena, &any, 1), "1 2");
+
+    for (; (err = tide_index_catch_up(copy, index, 1)) == TIDE_OK; calls++)
+        if (calls == 3)
+            tide_index_remove(index, &(uint32_t){2}, 1);
+    assert_int_equal(err, TIDE_END);
+    assert_int_equal(calls, 6);
+    assert_string_equal(support_select(copy, arena, &any, 1), "4 5");
+    assert_int_equal(tide_index_label(copy, 5, TIDE_SLICE("b")).len, 1);
+    assert_int_equal(support_add(copy, arena, "a=2"), 6);
+    tide_index_unref(copy);
+    tide_index_unref(index);
+    tide_arena_free(arena);
+}
+
 static void test_checkpoint__comes_in_parts(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -341,6 +380,7 @@ int main(void)
         cmocka_unit_test(test_checkpoint__shows_the_moment_it_was_frozen),
         cmocka_unit_test(test_compact__of_scattered_series_is_small_and_complete),
         cmocka_unit_test(test_index__rejects_new_series_after_the_last_reference),
+        cmocka_unit_test(test_checkpoint__a_copy_catches_up_with_its_original),
         cmocka_unit_test(test_checkpoint__comes_in_parts),
         cmocka_unit_test(test_checkpoint__survives_each_failed_allocation),
     };

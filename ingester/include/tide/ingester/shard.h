@@ -41,6 +41,7 @@ struct tide_push_bounds {
      * deferred: they must survive tide_signal.flush_commit. */
     int64_t sealed_ms;
     bool defer_is_full; /* Reject a push with such items with TIDE_ERR_OVERLOADED. */
+    bool vacuums;       /* The value that tide_flush_commit.vacuums will have. */
 };
 
 /* Returns the bounds for a push whose sender's clock showed clock_ms. */

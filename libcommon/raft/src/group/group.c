@@ -391,8 +391,11 @@ static bool apply_some(struct tide__group *group)
         return false;
     group->stalled = false;
     while (err == TIDE_OK && !group->stalled && bytes < group->apply_bytes_max &&
-           (index = next_to_apply(group, limit)) != 0)
+           (index = next_to_apply(group, limit)) != 0) {
         err = apply_one(group, index, &bytes);
+        if (group->hooks.yields != NULL && group->hooks.yields(group->hooks.context))
+            break;
+    }
     if (err != TIDE_OK)
         group_kill(group, err, "a committed entry cannot be read");
     if (group->applied == before)

@@ -210,6 +210,8 @@ struct tide__group_hooks {
     /* Applies a committed entry, which is borrowed. Called for every index and every type, in
      * order. If it returns false, the entry cannot be applied now, and is passed again later. */
     bool (*apply)(void *context, uint64_t index, const struct tide__entry *entry);
+    /* Returns whether further entries should be left to a later step. May be NULL. */
+    bool (*yields)(void *context);
     /* Fetches the data of a snapshot, then calls tide__group_fetched(). If that fails, the group is
      * closed and opened again. Owns one reference. */
     void (*fetch)(void *context, struct tide__snapshot *snapshot);

@@ -11,6 +11,9 @@
 
 /* Amount applied by a group before others get their turn. */
 #define APPLY_BYTES_MAX ((uint64_t)1 << 20)
+/* Small entries may take long, too. So once a turn of its loop has lasted this long, a group
+ * applies only one entry in each step, and heartbeats and other groups are not delayed. */
+#define APPLY_TURN_MS_MAX 50
 /* Applied entries that a leader keeps in memory for members that are slightly behind. */
 #define CACHE_BYTES_MAX ((uint64_t)1 << 20)
 /* Size of the entries that are kept before a checkpoint if there are other members. MIN is always
@@ -174,6 +177,14 @@ static enum tide_err hook_load(void *context, uint64_t index, struct tide__entry
         tide_diag_set(group->diag, "%s", diag.text);
     }
     return err;
+}
+
+static bool hook_yields(void *context)
+{
+    const struct tide_raft_group *group = context;
+    const uint64_t turn_ms = atomic_load_explicit(&group->loop->turn_ms, memory_order_relaxed);
+
+    return tide__now_ms() > turn_ms + APPLY_TURN_MS_MAX;
 }
 
 static void hook_fetch(void *context, struct tide__snapshot *snapshot)
@@ -540,6 +551,7 @@ enum tide_err tide__replica_start(struct tide_raft_group *group, const struct ti
                   .send = hook_send,
                   .load = hook_load,
                   .apply = tide__apply_entry,
+                  .yields = hook_yields,
                   .fetch = hook_fetch,
                   .restore = hook_restore,
                   .read_done = hook_read_done,

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/signal/signal.h"
 
 /* Copying is not worth it for fewer bytes of removed chunks. */
 #define REPACK_BYTES_MIN ((uint64_t)256 << 10)
@@ -58,8 +59,8 @@ void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_ext
     r = tide__record(&head->records, ref);
     if (r != NULL && r->count > 0)
         include(out, r->count, tide__open_first_ms(head, r), tide__open_last_ms(head, r));
-    for (uint32_t id = r == NULL ? 0 : r->sealed;
-         (chunk = tide__slab_pool_at(&head->slab_pool, id)); id = chunk->older) {
+    for (uint32_t id = r == NULL ? 0 : r->sealed; (chunk = tide__chain_at(head, r, id));
+         id = chunk->older) {
         int64_t first_ms, last_ms;
 
         tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
@@ -80,16 +81,15 @@ static enum tide_err clear_locked(struct tide_head *head, uint32_t ref, struct t
     enum tide_err err = TIDE_OK;
 
     if (r->open.owner & TIDE__OOO)
-        err = tide__ooo_clear(head, ref);
+        err = tide__ooo_truncate(head, ref, INT64_MAX);
     if (err == TIDE_OK && (r->open.owner & TIDE__HISTOGRAMS) != 0)
-        err = tide__histograms_clear(head, ref);
+        err = tide__histograms_truncate(head, ref, INT64_MAX);
     if (err != TIDE_OK)
         return err;
     if (r->open.owner & TIDE__STARTS)
         tide__starts_remove(&head->starts, ref);
     r->open.owner &= (uint8_t)~TIDE__STARTS;
-    for (uint32_t id = r->sealed; (chunk = tide__slab_pool_at(&head->slab_pool, id));
-         id = chunk->older)
+    for (uint32_t id = r->sealed; (chunk = tide__chain_at(head, r, id)); id = chunk->older)
         tide__slab_pool_remove(&head->slab_pool, id);
     r->sealed = 0;
     if (r->count > 0)
@@ -155,19 +155,25 @@ enum tide_err tide_head_clear(struct tide_head *head, uint32_t ref)
 
 /* ---- Replacing ---- */
 
-/* Appends sample i of s to a series that has no sample of this time. */
-static enum tide_err append_again(struct tide_head *head, uint32_t ref, struct tide__record *r,
-                                  const struct tide_series_samples *s, size_t i)
+enum tide_err tide__append_again(struct tide_head *head, uint32_t ref, struct tide__record *r,
+                                 const struct tide_series_samples *samples)
 {
-    const struct tide_histogram *h = s->histograms == NULL ? NULL : s->histograms[i];
-    enum tide__outcome outcome;
-    enum tide_err err = h == NULL
-                            ? tide__sample_append(head, ref, r, s->times_ms[i],
-                                                  tide_value_bits(s->values[i]), &outcome)
-                            : tide__histogram_append(head, ref, r, s->times_ms[i], h, &outcome);
+    enum tide_err err = TIDE_OK;
 
-    if (err == TIDE_OK && outcome == TIDE__STORED && s->starts_ms != NULL)
-        err = tide__start_store(head, ref, r, s->times_ms[i], s->starts_ms[i]);
+    TIDE_ASSERT(r->generation == head->generation);
+    for (size_t i = 0; i < samples->count && err == TIDE_OK; i++) {
+        const struct tide_histogram *h =
+            samples->histograms == NULL ? NULL : samples->histograms[i];
+        const int64_t ts_ms = samples->times_ms[i];
+        const int64_t start_ms = samples->starts_ms == NULL ? 0 : samples->starts_ms[i];
+        const uint64_t bits = tide_value_bits(samples->values[i]);
+        enum tide__outcome outcome = TIDE__STORED;
+
+        err = h == NULL ? tide__sample_append(head, ref, r, ts_ms, bits, &outcome)
+                        : tide__histogram_append(head, ref, r, ts_ms, h, &outcome);
+        if (err == TIDE_OK && outcome == TIDE__STORED)
+            err = tide__start_store(head, ref, r, ts_ms, start_ms);
+    }
     return err;
 }
 
@@ -182,8 +188,8 @@ enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
     tide__head_lock_write(head);
     tide_changes_mark(&head->changes, min_ms, max_ms);
     err = clear_locked(head, ref, r);
-    for (size_t i = 0; i < with->count && err == TIDE_OK; i++)
-        err = append_again(head, ref, r, with, i);
+    if (err == TIDE_OK)
+        err = tide__append_again(head, ref, r, with);
     tide__head_unlock(head);
     return err;
 }
@@ -365,6 +371,9 @@ static enum tide_err repack_open(struct tide_head *head)
 
 /* ---- Labels ---- */
 
+/* The writer copies so many series of an index in about 10 ms. */
+#define COMPACTED_AT_ONCE_MAX 8192u
+
 /* Replaces the index by a packed copy. */
 static enum tide_err repack_labels(struct tide_head *head)
 {
@@ -378,16 +387,81 @@ static enum tide_err repack_labels(struct tide_head *head)
         return tide__index_hibernate(head);
     if (!tide_index_is_sparse(old))
         return TIDE_OK;
+    if (head->options.compacts_in_background &&
+        tide_index_series_count(old) > COMPACTED_AT_ONCE_MAX) {
+        atomic_store_explicit(&head->needs_compaction, true, memory_order_relaxed);
+        return TIDE_OK;
+    }
     err = tide_index_compact(old, &packed);
     if (err == TIDE_OK)
         tide__index_replace(head, packed);
     return err;
 }
 
+bool tide_head_needs_compaction(const struct tide_head *head)
+{
+    return atomic_load_explicit(&head->needs_compaction, memory_order_relaxed);
+}
+
+/* A copy of the index that has yet to replace the original. */
+struct compaction {
+    struct tide_head *head;
+    struct tide_index *original;
+    struct tide_index *copy;
+    enum tide_err err; /* TIDE_END: the copy has been installed, or is not needed any more. */
+};
+
+/* Runs on the writer. */
+static void catch_up(void *context)
+{
+    struct compaction *compaction = context;
+    struct tide_head *head = compaction->head;
+
+    if (atomic_load(&head->index) != compaction->original) {
+        compaction->err = TIDE_END;
+        return;
+    }
+    compaction->err =
+        tide_index_catch_up(compaction->copy, compaction->original, COMPACTED_AT_ONCE_MAX);
+    if (compaction->err != TIDE_END)
+        return;
+    tide__index_replace(head, tide_index_ref(compaction->copy));
+    atomic_store_explicit(&head->needs_compaction, tide_index_is_sparse(compaction->copy),
+                          memory_order_relaxed);
+}
+
+enum tide_err tide_head_compact_index(struct tide_head *head,
+                                      const struct tide_applier_call *writer)
+{
+    struct compaction compaction = {.head = head};
+    struct tide_index_snapshot *snapshot = NULL;
+    enum tide_err err = TIDE_OK;
+
+    tide__head_lock_read(head);
+    atomic_store_explicit(&head->needs_compaction, false, memory_order_relaxed);
+    compaction.original = tide__index_hold(head);
+    if (tide_index_is_sparse(compaction.original))
+        err = tide_index_snapshot_new(compaction.original, &snapshot);
+    tide__head_unlock(head);
+
+    if (snapshot != NULL)
+        err = tide_index_snapshot_copy(snapshot, &compaction.copy);
+    tide_index_snapshot_free(snapshot);
+    while (compaction.copy != NULL && err == TIDE_OK && compaction.err == TIDE_OK)
+        err = writer->call(writer->context, catch_up, &compaction);
+
+    tide_index_unref(compaction.copy);
+    tide_index_unref(compaction.original); /* Freeing it takes long, too. */
+    return err == TIDE_OK && compaction.err != TIDE_END ? compaction.err : err;
+}
+
 enum tide_err tide_head_repack(struct tide_head *head)
 {
-    enum tide_err err = repack_chunks(head);
+    enum tide_err err;
 
+    if (head->truncation != NULL) /* Its end frees more, and is followed by another call. */
+        return TIDE_OK;
+    err = repack_chunks(head);
     if (err == TIDE_OK)
         err = repack_open(head);
     return err == TIDE_OK ? repack_labels(head) : err;

@@ -115,6 +115,7 @@ void tide_head_free(struct tide_head *head)
     tide_segments_deinit(&head->segments);
     tide_pages_deinit(&head->clocks);
     tide_sparse_deinit(&head->records);
+    tide_mem_free(head->truncation);
     tide_changes_deinit(&head->changes);
     tide_index_unref(atomic_load(&head->index));
     tide_mem_free(head->hibernation.bytes);
@@ -129,6 +130,12 @@ void tide__head_track_sample(struct tide_head *head, int64_t ts_ms)
     head->min_ms = ts_ms < head->min_ms ? ts_ms : head->min_ms;
     head->max_ms = ts_ms > head->max_ms ? ts_ms : head->max_ms;
     tide_changes_mark(&head->changes, ts_ms, ts_ms);
+    if (head->truncation != NULL) {
+        struct tide__truncation *truncation = head->truncation;
+
+        truncation->min_ms = ts_ms < truncation->min_ms ? ts_ms : truncation->min_ms;
+        truncation->max_ms = ts_ms > truncation->max_ms ? ts_ms : truncation->max_ms;
+    }
 }
 
 void tide_head_mark_changed(struct tide_head *head, int64_t min_ms, int64_t max_ms)
@@ -208,6 +215,7 @@ enum tide_err tide__head_record_add(struct tide_head *head, uint32_t ref)
     r = item;
     TIDE_ASSERT(r->open.owner == 0);
     r->open.owner = TIDE__LIVE;
+    r->generation = head->generation;
     return TIDE_OK;
 }
 
@@ -217,6 +225,8 @@ void tide__head_record_remove(struct tide_head *head, uint32_t ref)
 
     TIDE_ASSERT(r != NULL);
     TIDE_ASSERT(r->count == 0);
+    if (r->generation != head->generation)
+        head->truncation->series_left--;
     if (r->open.owner & TIDE__STARTS)
         tide__starts_remove(&head->starts, ref);
     tide_sparse_remove(&head->records, ref, sizeof(*r));

@@ -46,7 +46,7 @@ struct tide__record {
     uint16_t count;  /* Number of samples in the open chunk. */
     uint16_t cut;    /* Number of samples at which it is sealed. */
     uint8_t misfits;
-    uint8_t spare; /* Always 0. */
+    uint8_t generation; /* That of the head, or the one before if it awaits a truncation. */
 };
 _Static_assert(sizeof(struct tide__record) == 64, "a sample touches one cache line");
 
@@ -67,6 +67,15 @@ struct tide__scratch {
     double values[TIDE_CHUNK_SAMPLES_MAX];
 };
 
+/* A truncation that has begun: see truncate.c. */
+struct tide__truncation {
+    int64_t cut_ms;
+    int64_t min_ms, max_ms; /* The time range that the head will have at the end. */
+    uint32_t series_left;   /* Those that await it. */
+    bool has_empty;         /* A series stays without samples. */
+    bool recycles;          /* Chains are cut, so that dead slab numbers can be used again. */
+};
+
 struct tide_head {
     struct tide_head_options options;
     /* Level 4 in docs/LOCKS.md. Prefers writers. Guards all fields below. Only the writer changes
@@ -83,9 +92,12 @@ struct tide_head {
     uint32_t clocks_used;
     struct tide__slab_pool slab_pool;
     struct tide__columns columns;
-    uint32_t epoch; /* Changes whenever columns are removed or floor_ms changes. */
-    /* Readers ignore samples before this time. It is set during a truncation, which works in
-     * slices, so that no reader sees half of it. Otherwise INT64_MIN. */
+    uint32_t epoch;                /* Changes whenever columns are removed or floor_ms changes. */
+    uint8_t generation;            /* Each truncation flips it between 0 and 1. */
+    _Atomic bool needs_compaction; /* See tide_head_needs_compaction(). Relaxed: a hint. */
+    struct tide__truncation *truncation; /* NULL: none has begun. */
+    /* Readers ignore samples before this time. It is set during tide_head_truncate(), which works
+     * in slices, so that no reader sees half of it. Otherwise INT64_MIN. */
     int64_t floor_ms;
     uint64_t flushes; /* Incremented when a flush begins and when it ends: odd in between. */
     /* Value of moves at the end of the last move that could contain samples of any time. */
@@ -162,6 +174,19 @@ static inline struct tide__record *tide__record(const struct tide_sparse_array *
 /* Returns the record of the first series from *ref on, and sets *ref to its reference. Returns NULL
  * if there is none. */
 struct tide__record *tide__record_next(const struct tide_sparse_array *records, uint32_t *ref);
+
+/* Returns a chunk in the chain of a series, or NULL where the chain ends. For a truncated series,
+ * it ends at the first retired partition. */
+static inline struct tide__sealed *tide__chain_at(const struct tide_head *head,
+                                                  const struct tide__record *r, uint32_t id)
+{
+    struct tide__sealed *chunk = tide__slab_pool_at(&head->slab_pool, id);
+
+    if (chunk != NULL && head->truncation != NULL && r->generation == head->generation &&
+        tide__slab_pool_slab(&head->slab_pool, id)->partition->is_retired)
+        return NULL;
+    return chunk;
+}
 
 static inline struct tide__clock *tide__clock(const struct tide_pages *clocks, uint32_t id)
 {
@@ -277,13 +302,16 @@ TIDE_CHECK_RESULT enum tide_err tide__head_reject(struct tide_head_rejects *reje
                                                   enum tide_err why);
 /* Limits time_range, which may be NULL, to timestamps within TIDE_HEAD_TIME_MS_MAX. */
 struct tide_head_time_range tide__head_time_range(const struct tide_head_time_range *time_range);
-/* Drops the histograms of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__histograms_truncate(struct tide_head *head, int64_t cut_ms);
-/* Drops the out-of-order samples of partitions before cut_ms. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__ooo_truncate(struct tide_head *head, int64_t cut_ms);
-/* Drop all histograms, or all out-of-order samples, of a series that has some. Errors:
+/* Drop the histograms, or the out-of-order samples, of the partitions before cut_ms. The series
+ * must have some. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__histograms_truncate(struct tide_head *head, uint32_t ref,
+                                                          int64_t cut_ms);
+TIDE_CHECK_RESULT enum tide_err tide__ooo_truncate(struct tide_head *head, uint32_t ref,
+                                                   int64_t cut_ms);
+/* Appends samples under the lock, to a series that has none at their times. Errors:
  * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__histograms_clear(struct tide_head *head, uint32_t ref);
-TIDE_CHECK_RESULT enum tide_err tide__ooo_clear(struct tide_head *head, uint32_t ref);
+TIDE_CHECK_RESULT enum tide_err tide__append_again(struct tide_head *head, uint32_t ref,
+                                                   struct tide__record *r,
+                                                   const struct tide_series_samples *samples);
 
 #endif

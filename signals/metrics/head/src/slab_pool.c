@@ -185,22 +185,36 @@ enum tide_err tide__slab_pool_copy(struct tide__slab_pool *slab_pool,
     return TIDE_OK;
 }
 
-enum tide_err tide__slab_pool_drop(struct tide__slab_pool *slab_pool, int64_t cut_ms,
-                                   struct tide__slab **slabs, size_t *count)
+void tide__slab_pool_retire(struct tide__slab_pool *slab_pool, int64_t cut_ms)
 {
-    size_t partitions = lower_bound(slab_pool, cut_ms), capacity = 0, n = 0;
-    struct tide__slab *dropped = NULL;
-    enum tide_err err;
+    const size_t count = lower_bound(slab_pool, cut_ms);
 
-    for (size_t i = 0; i < partitions; i++)
-        for (uint32_t s = slab_pool->partitions[i]->slab; s != 0; s = slab_pool->slabs[s].next)
-            n++;
-    err = tide_mem_grow((void **)&dropped, &capacity, n + 1, sizeof(*dropped));
-    if (err != TIDE_OK)
-        return err;
-    n = 0;
-    for (size_t i = 0; i < partitions; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct tide__partition *partition = slab_pool->partitions[i];
+
+        partition->is_retired = true;
+        partition->next_retired = slab_pool->retired;
+        slab_pool->retired = partition;
+        for (uint32_t s = partition->slab; s != 0; s = slab_pool->slabs[s].next)
+            slab_pool->retired_slabs++;
+    }
+    slab_pool->partition_count -= count;
+    if (count > 0)
+        memmove(slab_pool->partitions, &slab_pool->partitions[count],
+                slab_pool->partition_count * sizeof(struct tide__partition *));
+    slab_pool->recent = NULL;
+}
+
+enum tide_err tide__slab_pool_drop_retired(struct tide__slab_pool *slab_pool,
+                                           struct tide__slab **slabs, size_t *count)
+{
+    struct tide__slab *dropped = tide_mem_array(slab_pool->retired_slabs, sizeof(*dropped));
+    size_t n = 0;
+
+    if (dropped == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (slab_pool->retired != NULL) {
+        struct tide__partition *partition = slab_pool->retired;
         uint32_t next;
 
         for (uint32_t s = partition->slab; s != 0; s = next) {
@@ -214,13 +228,11 @@ enum tide_err tide__slab_pool_drop(struct tide__slab_pool *slab_pool, int64_t cu
         slab_pool->removed -= partition->removed;
         slab_pool->samples -= partition->samples;
         slab_pool->chunks -= partition->chunks;
+        slab_pool->retired = partition->next_retired;
         tide_mem_free(partition);
     }
-    slab_pool->partition_count -= partitions;
-    if (partitions > 0)
-        memmove(slab_pool->partitions, &slab_pool->partitions[partitions],
-                slab_pool->partition_count * sizeof(struct tide__partition *));
-    slab_pool->recent = NULL;
+    TIDE_ASSERT(n == slab_pool->retired_slabs);
+    slab_pool->retired_slabs = 0;
     *slabs = dropped;
     *count = n;
     return TIDE_OK;
@@ -245,6 +257,10 @@ void tide__slab_pool_deinit(struct tide__slab_pool *slab_pool)
         tide_mem_free(slab_pool->slabs[i].memory);
     for (size_t i = 0; i < slab_pool->partition_count; i++)
         tide_mem_free(slab_pool->partitions[i]);
+    for (struct tide__partition *at = slab_pool->retired, *next; at != NULL; at = next) {
+        next = at->next_retired;
+        tide_mem_free(at);
+    }
     tide_mem_free(slab_pool->partitions);
     tide_mem_free(slab_pool->slabs);
     *slab_pool = (struct tide__slab_pool){0};

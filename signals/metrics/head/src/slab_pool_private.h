@@ -49,6 +49,8 @@ struct tide__partition {
     uint64_t chunks;
     uint64_t bytes;   /* Memory of all slabs. */
     uint64_t removed; /* Bytes of removed chunks, which no chain refers to any more. */
+    bool is_retired;  /* It gets no more chunks, and is dropped soon. */
+    struct tide__partition *next_retired;
 };
 
 struct tide__slab {
@@ -73,6 +75,8 @@ struct tide__slab_pool {
     struct tide__partition **partitions; /* Sorted by start. */
     size_t partition_count;
     size_t partition_capacity;
+    struct tide__partition *retired; /* A list of those that are no longer in `partitions`. */
+    uint32_t retired_slabs;
     struct tide__partition *recent; /* The partition that was used last, or NULL. */
     uint64_t bytes;
     uint64_t removed; /* The part of bytes that removed chunks take. */
@@ -140,12 +144,14 @@ TIDE_CHECK_RESULT enum tide_err tide__slab_pool_copy(struct tide__slab_pool *sla
                                                      uint32_t from_id, uint32_t older,
                                                      uint32_t *id);
 
-/* Drops the partitions that start before cut_ms. The caller frees the memory of their slabs, and
- * *slabs, which is an array of *count of them. Errors: TIDE_ERR_NO_MEMORY, and nothing is dropped.
- */
-TIDE_CHECK_RESULT enum tide_err tide__slab_pool_drop(struct tide__slab_pool *slab_pool,
-                                                     int64_t cut_ms, struct tide__slab **slabs,
-                                                     size_t *count);
+/* Retires the partitions that start before cut_ms. Their chunks can still be read and removed, but
+ * later chunks of the same times go into new partitions. */
+void tide__slab_pool_retire(struct tide__slab_pool *slab_pool, int64_t cut_ms);
+/* Drops the retired partitions. The caller frees the memory of their slabs, and *slabs, which is an
+ * array of *count of them. Errors: TIDE_ERR_NO_MEMORY, and nothing is dropped. */
+TIDE_CHECK_RESULT enum tide_err tide__slab_pool_drop_retired(struct tide__slab_pool *slab_pool,
+                                                             struct tide__slab **slabs,
+                                                             size_t *count);
 /* Makes all dead slab numbers available again. The caller has removed all references to them from
  * the chains. */
 void tide__slab_pool_recycle(struct tide__slab_pool *slab_pool);

@@ -161,28 +161,30 @@ static void clear_slot(struct tide__columns *columns, size_t slot)
     columns->slot_used--;
 }
 
+void tide__columns_retire(struct tide__columns *columns, int64_t cut_ms)
+{
+    for (size_t id = 0; id < columns->count; id++) {
+        struct tide__column *column = columns->items[id];
+        size_t slot;
+
+        if (column == NULL || column->start_ms >= cut_ms)
+            continue;
+        column->is_retired = true;
+        slot = probe(columns, column->target, column->start_ms);
+        if (columns->slots[slot] != 0) /* Otherwise another track of the target has cleared it. */
+            clear_slot(columns, slot);
+    }
+}
+
 enum tide_err tide__columns_remove(struct tide__columns *columns, uint32_t id, void **rows)
 {
     struct tide__column *column = columns->items[id];
-    size_t slot = probe(columns, column->target, column->start_ms);
     enum tide_err err = tide_mem_grow((void **)&columns->free_ids, &columns->free_capacity,
                                       columns->free_count + 1, sizeof(*columns->free_ids));
 
+    TIDE_ASSERT(column->is_retired);
     if (err != TIDE_OK)
         return err;
-    TIDE_ASSERT(columns->slots[slot] != 0);
-    if (columns->slots[slot] == id + 1) {
-        if (column->next_track == TIDE__COLUMN_NONE)
-            clear_slot(columns, slot);
-        else
-            columns->slots[slot] = column->next_track + 1;
-    } else {
-        struct tide__column *before = columns->items[columns->slots[slot] - 1];
-
-        while (before->next_track != id)
-            before = columns->items[before->next_track];
-        before->next_track = column->next_track;
-    }
     columns->free_ids[columns->free_count++] = id;
     columns->items[id] = NULL;
     columns->bytes -= sizeof(*column) + column->capacity * sizeof(*column->offsets);

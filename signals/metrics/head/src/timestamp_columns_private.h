@@ -26,6 +26,7 @@ struct tide__column {
     /* Id of the next higher track of the same target and partition, or TIDE__COLUMN_NONE. */
     uint32_t next_track;
     uint32_t track;
+    bool is_retired; /* It is no longer found, and is removed soon. */
 };
 
 /* A zeroed table is empty. */
@@ -77,7 +78,11 @@ TIDE_CHECK_RESULT enum tide_err tide__columns_add(struct tide__columns *columns,
 TIDE_CHECK_RESULT enum tide_err tide__columns_add_row(struct tide__columns *columns,
                                                       struct tide__column *column, uint32_t offset,
                                                       void **old);
-/* Removes a column. The caller frees *rows. Errors: TIDE_ERR_NO_MEMORY, and the column stays. */
+/* Retires the columns of the partitions before cut_ms. Their rows can still be read, but later
+ * chunks of the same times get new columns. */
+void tide__columns_retire(struct tide__columns *columns, int64_t cut_ms);
+/* Removes a retired column. The caller frees *rows. Errors: TIDE_ERR_NO_MEMORY, and the column
+ * stays. */
 TIDE_CHECK_RESULT enum tide_err tide__columns_remove(struct tide__columns *columns, uint32_t id,
                                                      void **rows);
 void tide__columns_deinit(struct tide__columns *columns);

@@ -463,10 +463,9 @@ void model_scrape(struct model *m)
     send_batch(m, &b);
 }
 
-void model_backfill(struct model *m)
+static void backfill(struct model *m, struct model_series *s)
 {
     static struct batch b;
-    struct model_series *s = &m->series[below(m, m->count)];
     int64_t ts_ms = m->now_ms - (int64_t)below(m, 10) * m->options.partition_ms;
     bool ascends = below(m, 2) == 0;
     size_t count = (size_t)below(m, 300);
@@ -478,12 +477,38 @@ void model_backfill(struct model *m)
     send_batch(m, &b);
 }
 
+void model_backfill(struct model *m)
+{
+    backfill(m, &m->series[below(m, m->count)]);
+}
+
 void model_hibernate(struct tide_head *head)
 {
     const struct tide_index *index = atomic_load(&head->index);
 
     if (index != NULL && tide_index_is_compact(index))
         assert_int_equal(tide__index_hibernate(head), TIDE_OK);
+}
+
+/* Drops the samples before cut_ms from the model, after the head has done so. */
+static void drop_before(struct model *m, struct model_series *s, int64_t cut_ms)
+{
+    const size_t gone = position(s, cut_ms);
+
+    drop_histograms(s, histogram_position(s, cut_ms));
+    s->count -= gone;
+    if (gone > 0)
+        memmove(s->samples, &s->samples[gone], s->count * sizeof(*s->samples));
+    if (gone > 0)
+        memmove(s->starts_ms, &s->starts_ms[gone], s->count * sizeof(*s->starts_ms));
+    if (s->count == 0 && s->histogram_count == 0 && s->exists) {
+        static struct batch b;
+
+        s->exists = false;
+        add_float(m, &b, NULL, s->ref, m->now_ms, 0);
+        add_histogram(m, &b, NULL, s->ref, m->now_ms, make_histogram(m, s));
+        send_batch(m, &b);
+    }
 }
 
 void model_truncate(struct model *m, int64_t before_ms)
@@ -493,25 +518,48 @@ void model_truncate(struct model *m, int64_t before_ms)
 
     assert_int_equal(tide_head_truncate(m->head, before_ms), TIDE_OK);
     assert_int_equal(tide_head_repack(m->head), TIDE_OK);
+    for (size_t i = 0; i < m->count; i++)
+        drop_before(m, &m->series[i], cut_ms);
+}
+
+/* Truncates one series, which keeps its samples from from_ms on. */
+static void truncate_series(struct model *m, struct model_series *s, int64_t from_ms,
+                            int64_t cut_ms)
+{
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_head_truncated series = {.ref = s->ref};
+
+    assert_true(tide_head_awaits_truncation(m->head, s->ref));
+    if (from_ms < cut_ms) {
+        assert_int_equal(tide_head_read_range(m->head, &s->ref, 1, from_ms, cut_ms - 1, &batch),
+                         TIDE_OK);
+        series.kept[0] = &batch.series[0];
+    }
+    assert_int_equal(tide_head_truncate_series(m->head, &series, 1), TIDE_OK);
+    assert_false(tide_head_awaits_truncation(m->head, s->ref));
+    tide_arena_free(batch.arena);
+    drop_before(m, s, from_ms);
+}
+
+void model_truncate_in_steps(struct model *m, int64_t before_ms)
+{
+    const int64_t cut_ms = tide__partition_start(m->head, before_ms);
+
+    assert_int_equal(tide_head_truncate_begin(m->head, before_ms), TIDE_OK);
     for (size_t i = 0; i < m->count; i++) {
         struct model_series *s = &m->series[i];
-        size_t gone = position(s, cut_ms);
 
-        drop_histograms(s, histogram_position(s, cut_ms));
-        s->count -= gone;
-        if (gone > 0)
-            memmove(s->samples, &s->samples[gone], s->count * sizeof(*s->samples));
-        if (gone > 0)
-            memmove(s->starts_ms, &s->starts_ms[gone], s->count * sizeof(*s->starts_ms));
-        if (s->count == 0 && s->histogram_count == 0 && s->exists) {
-            static struct batch b;
-
-            s->exists = false;
-            add_float(m, &b, NULL, s->ref, m->now_ms, 0);
-            add_histogram(m, &b, NULL, s->ref, m->now_ms, make_histogram(m, s));
-            send_batch(m, &b);
-        }
+        if (s->exists)
+            truncate_series(m, s, cut_ms - (int64_t)below(m, 4) * m->options.partition_ms * 2 / 3,
+                            cut_ms);
+        if (below(m, 4) == 0)
+            backfill(m, s);
+        if (below(m, 8) == 0)
+            model_compare(m);
     }
+    model_scrape(m);
+    assert_int_equal(tide_head_truncate_end(m->head), TIDE_OK);
+    assert_int_equal(tide_head_repack(m->head), TIDE_OK);
 }
 
 /* ---- Comparing ---- */
@@ -585,7 +633,10 @@ static void compare_stats(struct model *m)
     }
     tide_head_stats(m->head, &stats);
     assert_int_equal(stats.series, series);
-    assert_int_equal(stats.samples, samples);
+    if (m->head->truncation == NULL)
+        assert_int_equal(stats.samples, samples);
+    else /* Retired chunks count until they are freed. */
+        assert_true(stats.samples >= samples);
     for (size_t i = 0; i < m->count; i++) {
         const struct model_series *s = &m->series[i];
 

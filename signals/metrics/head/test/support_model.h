@@ -69,6 +69,8 @@ void model_scrape(struct model *m);
 /* An ascending backfill of one series. */
 void model_backfill(struct model *m);
 void model_truncate(struct model *m, int64_t before_ms);
+/* Truncates one series after another, with appends and reads in between. Most keep some samples. */
+void model_truncate_in_steps(struct model *m, int64_t before_ms);
 /* Makes the index hibernate, if it is awake and packed. */
 void model_hibernate(struct tide_head *head);
 /* Returns the folder for temporary files. */

@@ -19,6 +19,9 @@ static void work(struct model *m, int steps, bool restarts)
         if (choice < 1)
             model_truncate(m, m->now_ms - (int64_t)(model_random(&m->random) % 8) *
                                               m->options.partition_ms);
+        else if (choice == 63)
+            model_truncate_in_steps(m, m->now_ms - ((int64_t)(model_random(&m->random) % 6) - 1) *
+                                                       m->options.partition_ms);
         else if (choice < 3)
             model_backfill(m);
         else if (choice < 4 && restarts)

@@ -220,19 +220,21 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
                            const struct tide_push *push, const struct tide__resolved *refs,
                            const struct tide_head_time_range *range)
 {
-    enum tide_err err;
+    bool has_late = false;
+    enum tide_err err = tide__defer_begin(applier, tenant, push, refs, &has_late);
 
     applier->rejects.count = applier->rejects.duplicates = 0;
-    err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits, push->starts_ms,
-                           push->sample_count, range, &applier->rejects);
+    if (err == TIDE_OK)
+        err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits,
+                               push->starts_ms, push->sample_count, range, &applier->rejects);
     if (err == TIDE_OK)
         err = tide_head_append_histograms(tenant->head, refs->histograms, push->histogram_times_ms,
                                           push->histograms, push->histogram_starts_ms,
                                           push->histogram_count, push->sample_count, range,
                                           &applier->rejects);
     applier->duplicates += applier->rejects.duplicates;
-    if (err == TIDE_OK)
-        err = tide__defer(applier, tenant, push, refs->samples, refs->histograms);
+    if (err == TIDE_OK && has_late)
+        err = tide__defer_late(applier, tenant, push, refs);
     return err == TIDE_OK && !push->replaces ? accept_zeros(applier, tenant, push, refs->samples)
                                              : err;
 }
@@ -308,6 +310,10 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)
         err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);
+    if (err == TIDE_OK)
+        err = tide__vacuum_ahead(tenant, refs.samples, push->sample_count);
+    if (err == TIDE_OK)
+        err = tide__vacuum_ahead(tenant, refs.histograms, push->histogram_count);
     if (err == TIDE_OK)
         err = push->ha_replica_count > 0
                   ? append_deduplicated(applier, tenant, push, &refs, &range, result)

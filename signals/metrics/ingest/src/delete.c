@@ -108,8 +108,10 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
 {
     const struct tide_tombstone *t = d->t;
     struct tide_head_extent extent;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = d->tenant == NULL ? TIDE_OK : tide__vacuum_ahead(d->tenant, &ref, 1);
 
+    if (err != TIDE_OK)
+        return err;
     tide_head_extent(d->head, ref, &extent);
     if ((is_touched(&extent, t) && is_covered(&extent, t)) ||
         (d->tenant != NULL && tide__idle_ends_within(d->tenant, ref, t->min_ms, t->max_ms))) {

@@ -1,12 +1,114 @@
-/* Ends flushes. Blocks are built from the live head, so they may miss samples before the cut that
- * arrive meanwhile. These deferred samples are copied to a second head as well. When the blocks are
- * published, the head drops all samples before the cut, and gets the deferred ones back. */
+/* Remembers the deferred samples of a flush: those before the cut that arrive after the seal.
+ * Blocks are built from the live head, so they may miss these, and the head must keep them.
+ *
+ * Nearly all of them are newer than the other samples of their series. So it is enough to note for
+ * each series from which time on all its samples are deferred: TABLE_DEFERRED. The others are
+ * called late, and are copied to a second head. In a shard without vacuums, all count as late. */
 #include "ingest_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* ---- Deferred samples ---- */
+/* So many deferred samples of each series do not count towards the limit of the shard, unless they
+ * are late. That is the scrapes of a flush that takes an hour. */
+#define UNCOUNTED_SAMPLES 256u
+
+/* ---- Series with deferred samples ---- */
+
+static void write_series(const void *item, struct tide_buf *out)
+{
+    const struct deferred_series *series = item;
+
+    tide_buf_uvarint(out, series->count);
+    tide_buf_byte(out, (uint8_t)series->has_late);
+    tide_buf_varint(out, series->from_ms);
+}
+
+static enum tide_err read_series(struct tide_reader *r, void *item)
+{
+    struct deferred_series *series = item;
+
+    series->count = (uint32_t)tide_get_uvarint_max(r, UINT32_MAX);
+    series->has_late = tide_get_kind(r, 1);
+    series->from_ms = tide_get_varint(r);
+    return tide_get_ok(r);
+}
+
+const struct series_table_type tide__deferred_type = {sizeof(struct deferred_series), NULL,
+                                                      write_series, read_series};
+
+static bool is_late(const struct tenant *tenant, uint32_t ref, int64_t ts_ms)
+{
+    const struct deferred_series *series =
+        tide__series_table_find(&tenant->tables[TABLE_DEFERRED], ref);
+
+    return series == NULL || ts_ms < series->from_ms;
+}
+
+/* Gets the item of a series that is about to get a deferred sample, and counts that sample. */
+static enum tide_err count_sample(struct tenant *tenant, uint32_t ref, struct deferred_series **out)
+{
+    void *item = NULL;
+    const enum tide_err err = tide__series_table_add(&tenant->tables[TABLE_DEFERRED], ref, &item);
+    struct deferred_series *series = item;
+    int64_t newest_ms;
+
+    if (err != TIDE_OK)
+        return err;
+    if (series->count == 0)
+        series->from_ms =
+            tide_head_newest_ms(tenant->head, ref, &newest_ms) ? newest_ms + 1 : INT64_MIN;
+    if (series->count < UINT32_MAX)
+        series->count++;
+    *out = series;
+    return TIDE_OK;
+}
+
+static enum tide_err note_column(struct applier *applier, struct tenant *tenant,
+                                 const uint32_t *refs, const int64_t *times_ms, size_t count,
+                                 bool *has_late)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct deferred_series *series = NULL;
+        enum tide_err err;
+
+        if (times_ms[i] >= applier->bounds.sealed_ms || !tide_head_contains(tenant->head, refs[i]))
+            continue;
+        err = count_sample(tenant, refs[i], &series);
+        if (err != TIDE_OK)
+            return err;
+        if (times_ms[i] < series->from_ms) {
+            series->has_late = 1;
+            *has_late = true;
+        } else if (series->count > UNCOUNTED_SAMPLES) {
+            tide_shard_deferred_add(applier->shard, 1);
+        }
+    }
+    return TIDE_OK;
+}
+
+enum tide_err tide__defer_begin(struct applier *applier, struct tenant *tenant,
+                                const struct tide_push *push, const struct tide__resolved *refs,
+                                bool *has_late)
+{
+    enum tide_err err;
+
+    *has_late = false;
+    if (!tide__has_sealed(applier, push))
+        return TIDE_OK;
+    TIDE_ASSERT(!tide__is_truncating(tenant));
+    if (!applier->bounds.vacuums) {
+        *has_late = true;
+        return TIDE_OK;
+    }
+    err = note_column(applier, tenant, refs->samples, push->times_ms, push->sample_count, has_late);
+    if (err != TIDE_OK)
+        return err;
+    return note_column(applier, tenant, refs->histograms, push->histogram_times_ms,
+                       push->histogram_count, has_late);
+}
+
+/* ---- Late samples ---- */
 
 struct deferred *tide__deferred_ref(struct deferred *deferred)
 {
@@ -154,8 +256,8 @@ static bool is_refused(const struct tide_head_rejects *rejects, size_t index, si
     return *at < rejects->count && rejects->items[*at].index == index;
 }
 
-static enum tide_err defer(struct applier *applier, struct references *r,
-                           const struct tide_push *push, const uint32_t *refs,
+static enum tide_err defer(struct applier *applier, const struct tenant *tenant,
+                           struct references *r, const struct tide_push *push, const uint32_t *refs,
                            const uint32_t *histogram_refs)
 {
     const int64_t cut_ms = applier->bounds.sealed_ms;
@@ -165,7 +267,8 @@ static enum tide_err defer(struct applier *applier, struct references *r,
     uint32_t ref = 0;
 
     for (size_t i = 0; err == TIDE_OK && i < push->sample_count; i++) {
-        if (push->times_ms[i] >= cut_ms || is_refused(&applier->rejects, i, &at))
+        if (push->times_ms[i] >= cut_ms || is_refused(&applier->rejects, i, &at) ||
+            !is_late(tenant, refs[i], push->times_ms[i]))
             continue;
         err = reference(r, refs[i], &ref);
         columns_add(&floats, ref, push->times_ms[i], &push->bits[i], sizeof(push->bits[i]),
@@ -173,7 +276,8 @@ static enum tide_err defer(struct applier *applier, struct references *r,
     }
     for (size_t i = 0; err == TIDE_OK && i < push->histogram_count; i++) {
         if (push->histogram_times_ms[i] >= cut_ms ||
-            is_refused(&applier->rejects, push->sample_count + i, &at))
+            is_refused(&applier->rejects, push->sample_count + i, &at) ||
+            !is_late(tenant, histogram_refs[i], push->histogram_times_ms[i]))
             continue;
         err = reference(r, histogram_refs[i], &ref);
         columns_add(&histograms, ref, push->histogram_times_ms[i], &push->histograms[i],
@@ -190,24 +294,22 @@ static enum tide_err defer(struct applier *applier, struct references *r,
     return err;
 }
 
-enum tide_err tide__defer(struct applier *applier, struct tenant *tenant,
-                          const struct tide_push *push, const uint32_t *refs,
-                          const uint32_t *histogram_refs)
+enum tide_err tide__defer_late(struct applier *applier, struct tenant *tenant,
+                               const struct tide_push *push, const struct tide__resolved *refs)
 {
     struct references r = {.from = tenant->head,
                            .tenant = tenant->name,
                            .identity_seed = applier->ingest->identity_seed};
     enum tide_err err = TIDE_OK;
 
-    if (!tide__has_sealed(applier, push))
-        return TIDE_OK;
     if (tenant->deferred == NULL)
         err = tide__deferred_new(applier->ingest, NULL, &tenant->deferred);
     if (err != TIDE_OK)
         return err;
     r.to = tenant->deferred->head;
     r.arena = tide_arena_new(0);
-    err = r.arena == NULL ? TIDE_ERR_NO_MEMORY : defer(applier, &r, push, refs, histogram_refs);
+    err = r.arena == NULL ? TIDE_ERR_NO_MEMORY
+                          : defer(applier, tenant, &r, push, refs->samples, refs->histograms);
     tide_arena_free(r.arena);
     return err;
 }
@@ -260,9 +362,29 @@ enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,
     return err;
 }
 
-/* Puts the samples that were kept apart back, in the order of identity, which is the same on every
- * replica. */
-static enum tide_err put_back(struct tenant *tenant)
+enum tide_err tide__deferred_read_late(struct tenant *tenant, uint32_t ref,
+                                       struct tide_batch *batch)
+{
+    struct tide_labels labels;
+    uint32_t late_ref = 0;
+    enum tide_err err;
+
+    if (tenant->deferred == NULL)
+        return TIDE_END;
+    tide_arena_reset(batch->arena);
+    err = tide_head_labels(tenant->head, ref, batch->arena, &labels);
+    if (err == TIDE_OK)
+        err = tide_head_find(
+            tenant->deferred->head,
+            tide_labels_identity(tenant->name, labels, tenant->ingest->identity_seed), labels,
+            &late_ref);
+    if (err == TIDE_ERR_NOT_FOUND) /* Its late samples were rejected or deleted. */
+        return TIDE_END;
+    return err == TIDE_OK ? tide_head_read(tenant->deferred->head, late_ref, batch) : err;
+}
+
+/* Series are created in the order of identity, which is the same on every replica. */
+enum tide_err tide__deferred_put_back(struct tenant *tenant)
 {
     const struct tide_select all = {
         .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
@@ -295,29 +417,18 @@ static enum tide_err put_back(struct tenant *tenant)
         set->ops->free(set);
     tide_arena_free(arena);
     tide_arena_free(batch.arena);
+    TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=
+                                      tide_head_sample_count(tenant->deferred->head));
     return err;
-}
-
-enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit)
-{
-    struct tenant *tenant = head;
-    enum tide_err err;
-
-    tide_head_flush_begin(tenant->head, commit->cut_ms);
-    err = tide__tenant_flush(tenant, commit);
-    if (err == TIDE_OK && tenant->deferred != NULL) {
-        err = put_back(tenant);
-        TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=
-                                          tide_head_sample_count(tenant->deferred->head));
-    }
-    tide_head_flush_end(tenant->head);
-    return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
 }
 
 void tide__unseal(void *head)
 {
     struct tenant *tenant = head;
 
+    if (tide__is_truncating(tenant)) /* The end of the vacuum calls this again. */
+        return;
+    tide__series_table_deinit(&tenant->tables[TABLE_DEFERRED]);
     tide__deferred_unref(tenant->deferred);
     tenant->deferred = NULL;
 }

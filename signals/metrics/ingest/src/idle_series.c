@@ -92,9 +92,14 @@ enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref, int64_t newest
 
 /* ---- Removing series ---- */
 
-static bool is_idle(void *tenant, uint32_t ref)
+bool tide__is_idle(const struct tenant *tenant, uint32_t ref)
 {
     return idle_of(tenant, ref) != NULL;
+}
+
+static bool is_idle(void *tenant, uint32_t ref)
+{
+    return tide__is_idle(tenant, ref);
 }
 
 static void prune(struct tenant *tenant)
@@ -143,31 +148,37 @@ bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t m
 
 /* ---- Flushes ---- */
 
-struct flush {
-    struct tenant *tenant;
-    int64_t cut_ms;
-    int64_t now_ms;          /* INT64_MIN: not known. */
-    int64_t active_since_ms; /* INT64_MAX: no series stays just because it is active. */
-    bool evicts;
-    bool is_limited;  /* The tenant has a limit on its series. */
-    bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
-};
-
-static bool writes_depend_on(const struct flush *flush, uint32_t ref)
+struct idle_rules tide__idle_rules(const struct tide_flush_commit *commit)
 {
-    return (flush->is_limited && !tide__is_exempt(flush->tenant, ref)) ||
-           tide__series_state_exists(flush->tenant, ref);
+    const struct tide_tenant_limits *limits = commit->limits;
+
+    return (struct idle_rules){
+        .cut_ms = commit->cut_ms,
+        .now_ms = commit->now_ms,
+        .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
+        .evicts = commit->evicts,
+        .is_limited = limits->series_max != 0 || limits->series_per_metric_max != 0};
 }
 
-static uint32_t count_spared(const struct tenant *tenant)
+static bool writes_depend_on(const struct tenant *tenant, const struct idle_rules *rules,
+                             uint32_t ref)
 {
-    const struct series_table *table = &tenant->tables[TABLE_IDLE];
-    const struct idle *idle;
-    uint32_t count = 0;
+    return (rules->is_limited && !tide__is_exempt(tenant, ref)) ||
+           tide__series_state_exists(tenant, ref);
+}
 
-    for (uint32_t ref = 0; (idle = tide__series_table_next(table, &ref)) != NULL; ref++)
-        count += idle->spared > 0 && !has_samples(tenant, ref);
-    return count;
+bool tide__idle_count(const struct tenant *tenant, struct idle_rules *rules, uint32_t *ref,
+                      int64_t *budget)
+{
+    for (; *budget > 0; --*budget, ++*ref) {
+        const struct idle *idle = tide__series_table_next(&tenant->tables[TABLE_IDLE], ref);
+
+        /* It matters only whether there are that many. */
+        if (idle == NULL || rules->spared == EVICTED_MIN)
+            return true;
+        rules->spared += idle->spared > 0 && !has_samples(tenant, *ref);
+    }
+    return false;
 }
 
 static int64_t expiry_of(int64_t newest_ms, int64_t now_ms)
@@ -191,109 +202,102 @@ enum tide_err tide__idle_restore(struct tenant *tenant, uint32_t ref, int64_t ne
 }
 
 /* Keeps a series whose last samples are about to leave the head. */
-static enum tide_err keep(const struct flush *flush, uint32_t ref, int64_t newest_ms)
+static enum tide_err keep(struct tenant *tenant, const struct idle_rules *rules, uint32_t ref,
+                          int64_t newest_ms)
 {
-    const struct idle *before = idle_of(flush->tenant, ref);
+    const struct idle *before = idle_of(tenant, ref);
     void *item;
     enum tide_err err;
 
     if (before != NULL && before->newest_ms > newest_ms)
         newest_ms = before->newest_ms;
-    err = tide__series_table_add(&flush->tenant->tables[TABLE_IDLE], ref, &item);
+    err = tide__series_table_add(&tenant->tables[TABLE_IDLE], ref, &item);
     if (err != TIDE_OK)
         return err;
     *(struct idle *)item = (struct idle){.used = 1,
-                                         .spared = flush->evicts,
+                                         .spared = rules->evicts,
                                          .newest_ms = newest_ms,
-                                         .expires_ms = expiry_of(newest_ms, flush->now_ms)};
-    return tide__deltas_save_sum(flush->tenant, ref);
+                                         .expires_ms = expiry_of(newest_ms, rules->now_ms)};
+    return tide__deltas_save_sum(tenant, ref);
 }
 
 /* Returns whether an evicting flush removes a series that is idle already, or else counts the
  * flush. */
-static bool is_evicted(const struct flush *flush, uint32_t ref, struct idle *idle)
+static bool is_evicted(const struct tenant *tenant, const struct idle_rules *rules, uint32_t ref,
+                       struct idle *idle)
 {
+    const bool evicts_many = rules->spared >= EVICTED_MIN;
+
     if (idle->spared == SPARED_MAX ||
-        (idle->spared > 0 && (flush->evicts_many || !writes_depend_on(flush, ref))))
+        (idle->spared > 0 && (evicts_many || !writes_depend_on(tenant, rules, ref))))
         return true;
     idle->spared++;
     return false;
 }
 
-static enum tide_err flush_series(const struct flush *flush, uint32_t ref)
+enum tide_err tide__idle_decide(struct tenant *tenant, const struct idle_rules *rules, uint32_t ref,
+                                bool is_in_use)
 {
-    struct idle *idle = idle_of(flush->tenant, ref);
+    struct idle *idle = idle_of(tenant, ref);
     int64_t newest_ms;
-    const bool is_written = tide_head_newest_ms(flush->tenant->head, ref, &newest_ms);
+    const bool is_written = tide_head_newest_ms(tenant->head, ref, &newest_ms);
     enum tide_err err = TIDE_OK;
 
-    if (is_written && newest_ms < flush->cut_ms &&
-        (flush->evicts || newest_ms >= flush->active_since_ms || writes_depend_on(flush, ref)))
-        return keep(flush, ref, newest_ms);
-    if (idle == NULL || !(is_written || (flush->evicts && is_evicted(flush, ref, idle))))
+    if (is_written && newest_ms < rules->cut_ms &&
+        (is_in_use || rules->evicts || newest_ms >= rules->active_since_ms ||
+         writes_depend_on(tenant, rules, ref)))
+        return keep(tenant, rules, ref, newest_ms);
+    if (idle == NULL)
         return TIDE_OK;
-    if (!is_written && tide__series_state_exists(flush->tenant, ref))
-        err = tide__evicted_add(flush->tenant, ref, idle->newest_ms, idle->expires_ms);
-    tide__series_table_remove(&flush->tenant->tables[TABLE_IDLE], ref);
+    if (!is_written) {
+        if (is_in_use || !rules->evicts || !is_evicted(tenant, rules, ref, idle))
+            return TIDE_OK;
+        if (tide__series_state_exists(tenant, ref))
+            err = tide__evicted_add(tenant, ref, idle->newest_ms, idle->expires_ms);
+    }
+    tide__series_table_remove(&tenant->tables[TABLE_IDLE], ref);
     return err;
 }
 
 enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_commit *commit)
 {
-    const struct tide_tenant_limits *limits = commit->limits;
-    const bool evicts = commit->evicts;
-    const struct flush flush = {
-        .tenant = tenant,
-        .cut_ms = commit->cut_ms,
-        .now_ms = commit->now_ms,
-        .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
-        .evicts = evicts,
-        .is_limited = limits->series_max != 0 || limits->series_per_metric_max != 0,
-        .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
-    bool keeps_some = evicts || flush.is_limited || commit->active_since_ms != 0;
+    struct idle_rules rules = tide__idle_rules(commit);
     enum tide_err err = TIDE_OK;
 
-    if (evicts)
-        tide__evicted_count_flush(tenant);
-    for (size_t i = 0; i < TENANT_TABLES; i++)
-        keeps_some = keeps_some || tenant->tables[i].items.count > 0;
-    for (uint32_t ref = 0; keeps_some && err == TIDE_OK && tide_head_next(tenant->head, &ref);
-         ref++)
-        err = flush_series(&flush, ref);
-    return err == TIDE_OK ? truncate_head(tenant, flush.cut_ms) : err;
+    if (rules.evicts)
+        (void)tide__idle_count(tenant, &rules, &(uint32_t){0}, &(int64_t){INT64_MAX});
+    for (uint32_t ref = 0; err == TIDE_OK && tide_head_next(tenant->head, &ref); ref++)
+        err = tide__idle_decide(tenant, &rules, ref, false);
+    return err == TIDE_OK ? truncate_head(tenant, rules.cut_ms) : err;
 }
 
 /* ---- Expiry ---- */
 
-enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some)
+enum tide_err tide__idle_expire(struct tenant *tenant, int64_t *budget)
 {
-    struct tenant *tenant = head;
     struct series_table *table = &tenant->tables[TABLE_IDLE];
-    const uint32_t before = tide_head_series_count(tenant->head);
+    struct vacuum *vacuum = tenant->vacuum;
     uint32_t expired[SLICE_SERIES];
-    const struct idle *idle;
     size_t count = 0;
     enum tide_err err = TIDE_OK;
 
-    if (tide__evicted_expire(tenant, now_ms, INT64_MIN))
-        *some = true;
-    for (uint32_t ref = 0; err == TIDE_OK && (idle = tide__series_table_next(table, &ref)) != NULL;
-         ref++) {
-        if (idle->expires_ms > now_ms)
+    for (; *budget > 0 && count < SLICE_SERIES; --*budget, vacuum->next_ref++) {
+        const struct idle *idle = tide__series_table_next(table, &vacuum->next_ref);
+
+        if (idle == NULL)
+            break;
+        if (idle->expires_ms > vacuum->rules.now_ms)
             continue;
-        tide__series_table_remove(table, ref);
-        if (!has_samples(tenant, ref))
-            expired[count++] = ref;
-        if (count == SLICE_SERIES) {
-            err = tide__tenant_remove(tenant, expired, count);
-            count = 0;
-        }
+        *budget -= TIDE__VACUUM_CHANGE_COST;
+        tide__series_table_remove(table, vacuum->next_ref);
+        if (!has_samples(tenant, vacuum->next_ref))
+            expired[count++] = vacuum->next_ref;
     }
-    if (err == TIDE_OK && count > 0)
+    if (count > 0) {
+        vacuum->has_removed = true;
         err = tide__tenant_remove(tenant, expired, count);
-    if (err != TIDE_OK || tide_head_series_count(tenant->head) == before)
-        return err;
-    *some = true;
-    prune(tenant);
-    return tide_head_repack(tenant->head);
+    }
+    if (err == TIDE_OK && tide__series_table_next(table, &vacuum->next_ref) == NULL)
+        return TIDE_END;
+    return err;
 }

@@ -45,7 +45,7 @@ struct applier {
     size_t duplicates; /* Samples that were sent before, or by another replica of an HA pair. */
 };
 
-/* Copies of the samples before the cut of a flush that have arrived during it; see
+/* Copies of the late samples that have arrived during a flush; see
  * flush_deferred_samples.c. Reference-counted, since a checkpoint may still read them. */
 struct deferred {
     atomic_uint_fast32_t refs;
@@ -54,11 +54,36 @@ struct deferred {
 
 /* The state of single series beside their samples. Checkpoints have this order. */
 enum tenant_table {
-    TABLE_HA,     /* HA deduplication: ha_tracker.c. */
-    TABLE_DELTAS, /* Sums of deltas: delta_to_cumulative.c. */
-    TABLE_IDLE,   /* Series that stay without samples: idle_series.c. */
-    TABLE_EXEMPT, /* Series that count towards no limit: exempt_series.c. */
+    TABLE_HA,       /* HA deduplication: ha_tracker.c. */
+    TABLE_DELTAS,   /* Sums of deltas: delta_to_cumulative.c. */
+    TABLE_IDLE,     /* Series that stay without samples: idle_series.c. */
+    TABLE_EXEMPT,   /* Series that count towards no limit: exempt_series.c. */
+    TABLE_DEFERRED, /* Series with deferred samples: flush_deferred_samples.c. */
     TENANT_TABLES
+};
+
+/* What a flush does to series whose samples leave the head; see idle_series.c. */
+struct idle_rules {
+    int64_t cut_ms;
+    int64_t now_ms;          /* INT64_MIN: not known. */
+    int64_t active_since_ms; /* INT64_MAX: no series stays just because it is active. */
+    uint32_t spared;         /* Series that have been idle since the last evicting flush. */
+    bool evicts;
+    bool is_limited; /* The tenant has a limit on its series. */
+};
+
+enum vacuum_phase {
+    VACUUM_COUNT,    /* Counts idle_rules.spared for an evicting flush. VACUUM_TRUNCATE follows. */
+    VACUUM_TRUNCATE, /* Drops the samples that a flush has published. */
+    VACUUM_EXPIRE    /* Removes the idle series that have expired at rules.now_ms. */
+};
+
+/* A pass over the series of a head, in steps; see vacuum.c. */
+struct vacuum {
+    struct idle_rules rules;
+    enum vacuum_phase phase;
+    uint32_t next_ref;
+    bool has_removed; /* In VACUUM_EXPIRE: a series is gone. */
 };
 
 /* The number of items in TABLE_EXEMPT. Only the applier writes it. */
@@ -82,8 +107,15 @@ struct tenant {
     struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
     struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
+    struct vacuum *vacuum;                     /* For the applier alone; NULL: there is none. */
     struct exempt_counts exempt;
 };
+
+/* Returns whether a vacuum is ending a flush, and so still needs its deferred samples. */
+static inline bool tide__is_truncating(const struct tenant *tenant)
+{
+    return tenant->vacuum != NULL && tenant->vacuum->phase != VACUUM_EXPIRE;
+}
 
 /* ---- tenant_head.c, head_hash.c, head_metrics.c ---- */
 
@@ -185,8 +217,17 @@ TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct applier *applier, struct 
 /* ---- idle_series.c ---- */
 
 extern const struct series_table_type tide__idle_type;
-/* Drops the samples before the cut, which are in blocks now. Keeps the series that later writes
- * depend on. */
+struct idle_rules tide__idle_rules(const struct tide_flush_commit *commit);
+/* Counts rules->spared from *ref on, within the budget. Returns whether the count is complete. */
+bool tide__idle_count(const struct tenant *tenant, struct idle_rules *rules, uint32_t *ref,
+                      int64_t *budget);
+/* Decides whether a series is idle after a flush. Call it just before its samples are dropped.
+ * is_in_use: an item of the log is about to change the series, so it must stay. */
+TIDE_CHECK_RESULT enum tide_err tide__idle_decide(struct tenant *tenant,
+                                                  const struct idle_rules *rules, uint32_t ref,
+                                                  bool is_in_use);
+bool tide__is_idle(const struct tenant *tenant, uint32_t ref);
+/* Drops all samples before the cut at once, and the series that are not idle then. */
 TIDE_CHECK_RESULT enum tide_err tide__tenant_flush(struct tenant *tenant,
                                                    const struct tide_flush_commit *commit);
 /* Drops what tide_head_truncate() drops, and the idle series that have no later sample. */
@@ -197,7 +238,8 @@ TIDE_CHECK_RESULT enum tide_err tide__tenant_remove(struct tenant *tenant, const
 /* Returns whether a series is idle, and its newest sample is between these times. */
 bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t min_ms,
                             int64_t max_ms);
-enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some); /* expire */
+/* Continues a vacuum in VACUUM_EXPIRE, within the budget. Returns TIDE_END when it is complete. */
+TIDE_CHECK_RESULT enum tide_err tide__idle_expire(struct tenant *tenant, int64_t *budget);
 /* Makes a series idle that has just been created. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref,
                                                int64_t newest_ms, int64_t expires_ms);
@@ -254,7 +296,6 @@ TIDE_CHECK_RESULT enum tide_err tide__evicted_restore(struct tenant *tenant,
 /* ---- flush.c, backfill_progress.c, flush_deferred_samples.c ---- */
 
 enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag);
-enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit);
 void tide__unseal(void *head);
 uint64_t tide__count_full(void *head, int64_t before_ms, int64_t *last_ms);
 int64_t tide__ended_before(void *context, int64_t old_ms, uint64_t bytes_min);
@@ -264,17 +305,50 @@ TIDE_CHECK_RESULT enum tide_err tide__deferred_new(const struct ingest *ingest,
                                                    struct tide_head *head, struct deferred **out);
 struct deferred *tide__deferred_ref(struct deferred *deferred);
 void tide__deferred_unref(struct deferred *deferred); /* NULL is allowed. */
-/* Keeps a copy of those samples of a push that are older than the cut of the flush. The push has
- * just been applied. */
-TIDE_CHECK_RESULT enum tide_err tide__defer(struct applier *applier, struct tenant *tenant,
-                                            const struct tide_push *push, const uint32_t *refs,
-                                            const uint32_t *histogram_refs);
+
+/* An item of TABLE_DEFERRED. */
+struct deferred_series {
+    uint32_t count;    /* Its deferred samples, or some more; at least 1. */
+    uint32_t has_late; /* 1 if tenant.deferred has samples of the series, else 0. */
+    int64_t from_ms;   /* All samples of the series from this time on arrived after the seal. */
+};
+extern const struct series_table_type tide__deferred_type;
+
+/* Remember the samples of a push that are before the cut of a flush. Call the first before they are
+ * appended, and the second afterwards if the first has set *has_late. */
+TIDE_CHECK_RESULT enum tide_err tide__defer_begin(struct applier *applier, struct tenant *tenant,
+                                                  const struct tide_push *push,
+                                                  const struct tide__resolved *refs,
+                                                  bool *has_late);
+TIDE_CHECK_RESULT enum tide_err tide__defer_late(struct applier *applier, struct tenant *tenant,
+                                                 const struct tide_push *push,
+                                                 const struct tide__resolved *refs);
+/* Reads the late samples of a series into batch. Returns TIDE_END if it has none. */
+TIDE_CHECK_RESULT enum tide_err tide__deferred_read_late(struct tenant *tenant, uint32_t ref,
+                                                         struct tide_batch *batch);
+/* Appends all late samples to the head, and creates their series if necessary. */
+TIDE_CHECK_RESULT enum tide_err tide__deferred_put_back(struct tenant *tenant);
 /* Appends samples to the series with this reference, whatever their age. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,
                                                     const struct tide_series_samples *s);
 /* Returns whether a push has samples before the cut of a running flush. */
 bool tide__has_sealed(const struct applier *applier, const struct tide_push *push);
+
+/* ---- vacuum.c ---- */
+
+/* What a series costs of tide_vacuum_step.budget if it is removed or has deferred samples. Each of
+ * those costs 1 more. All replicas must count alike, so this belongs to the format of the log. */
+#define TIDE__VACUUM_CHANGE_COST 16
+
+enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit);
+enum tide_err tide__expire(void *head, int64_t now_ms, bool *removed);
+bool tide__is_vacuuming(void *head);
+enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step); /* vacuum */
+/* Truncates those of some series that the vacuum of a flush has not reached yet, so that they can
+ * be changed. They stay in the head. References may be unknown or repeated. */
+TIDE_CHECK_RESULT enum tide_err tide__vacuum_ahead(struct tenant *tenant, const uint32_t *refs,
+                                                   size_t count);
 
 /* ---- checkpoint.c ---- */
 

@@ -11,8 +11,9 @@ void tide__series_table_deinit(struct series_table *table)
 {
     void *item;
 
-    for (uint32_t ref = 0; (item = tide__series_table_next(table, &ref)) != NULL; ref++)
-        deinit_item(table, item);
+    if (table->type->deinit != NULL)
+        for (uint32_t ref = 0; (item = tide__series_table_next(table, &ref)) != NULL; ref++)
+            table->type->deinit(item);
     tide_sparse_deinit(&table->items);
 }
 

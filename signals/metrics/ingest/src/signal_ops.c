@@ -75,7 +75,7 @@ static bool is_empty(void *head, bool keeps_metadata)
 {
     struct tenant *tenant = head;
 
-    return tenant->deferred == NULL && tenant->evicted.count == 0 &&
+    return tenant->deferred == NULL && tenant->vacuum == NULL && tenant->evicted.count == 0 &&
            tide_head_series_count(tenant->head) == 0 &&
            tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0 &&
            (!keeps_metadata || tide_metadata_table_count(atomic_load(&tenant->metadata)) == 0);
@@ -135,14 +135,27 @@ static void invalidate(void *head, int64_t min_ms, int64_t max_ms)
 static enum tide_err truncate_before(void *head, int64_t before_ms)
 {
     struct tenant *tenant = head;
-    enum tide_err err = tide__tenant_truncate(tenant, before_ms);
+    enum tide_err err;
 
+    if (tide__is_truncating(tenant)) /* Retention asks again in ten minutes. */
+        return TIDE_OK;
+    err = tide__tenant_truncate(tenant, before_ms);
     if (err == TIDE_OK)
         err = tide_head_repack(tenant->head);
     if (err == TIDE_OK)
         err = tide_exemplars_delete(atomic_load(&tenant->exemplars), NULL, 0, INT64_MIN,
                                     before_ms - 1);
     return err;
+}
+
+static bool needs_repack(void *head)
+{
+    return tide_head_needs_compaction(((struct tenant *)head)->head);
+}
+
+static enum tide_err repack(void *head, const struct tide_applier_call *applier)
+{
+    return tide_head_compact_index(((struct tenant *)head)->head, applier);
 }
 
 /* ---- The head as the dictionary of pushes ---- */
@@ -258,7 +271,7 @@ const struct tide_signal tide_metrics_signal = {
     .digest = tide__tenant_digest,
     .split = tide__tenant_split,
     .truncate = truncate_before,
-    .expire = tide__idle_expire,
+    .expire = tide__expire,
     .delete_step = tide__delete_step,
     .delete_plan = tide__delete_plan,
     .freeze = tide__freeze,
@@ -270,6 +283,10 @@ const struct tide_signal tide_metrics_signal = {
     .flush = tide__flush,
     .flush_commit = tide__flush_commit,
     .unseal = tide__unseal,
+    .is_vacuuming = tide__is_vacuuming,
+    .vacuum = tide__vacuum_step,
+    .needs_repack = needs_repack,
+    .repack = repack,
     .count_full = tide__count_full,
     .ended_before = tide__ended_before,
     .blocks = &tide_metrics_block_ops,

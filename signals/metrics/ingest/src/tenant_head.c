@@ -12,6 +12,7 @@ struct tide_head_options tide__ingest_head_options(const struct ingest *ingest)
 
     options.series_max = UINT32_MAX; /* Each push with new series sets the limit. */
     options.chunk_file = ingest->chunk_file;
+    options.compacts_in_background = true;
     return options;
 }
 
@@ -29,6 +30,7 @@ struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
     tenant->tables[TABLE_EXEMPT].type = &tide__exempt_type;
+    tenant->tables[TABLE_DEFERRED].type = &tide__deferred_type;
     pthread_mutex_init(&tenant->exempt.lock, NULL);
     return tenant;
 }
@@ -55,6 +57,7 @@ void tide__tenant_free(void *head)
     tide_exemplars_free(atomic_load(&tenant->exemplars));
     tide_metadata_table_free(atomic_load(&tenant->metadata));
     tide__deferred_unref(tenant->deferred);
+    tide_mem_free(tenant->vacuum);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_deinit(&tenant->tables[i]);
     tide_map_clear(&tenant->evicted, tide_mem_free);

@@ -5,7 +5,8 @@
  *
  * Level 6 has the formats of 0.1.0. It is only read. Lower levels belonged to development builds.
  * Level 7 has those of 0.2.0, which docs/upgrading.md lists.
- * Level 8 adds manifests, the log items that edit deletion marks, and compressed pushes. */
+ * Level 8 adds manifests, the log items that edit deletion marks, vacuums, and compressed pushes.
+ */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
 
@@ -18,6 +19,7 @@
 #define TIDE_FORMAT_FIRST 6u
 #define TIDE_FORMAT_LAST 8u
 #define TIDE_FORMAT_MANIFESTS 8u
+#define TIDE_FORMAT_VACUUMS 8u
 #define TIDE_FORMAT_COMPRESSED_PUSHES 8u
 /* The lowest level that this program can write. A store with a lower one is raised to it before
  * anything is written, so no writer has to ask for this level. */

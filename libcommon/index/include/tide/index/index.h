@@ -250,6 +250,15 @@ TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_restrict(struct tide_index_s
 TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_next(struct tide_index_snapshot *snapshot,
                                                          struct tide_buf *buf);
 void tide_index_snapshot_free(struct tide_index_snapshot *snapshot); /* NULL is allowed. */
+/* [none] Does the work of tide_index_compact() for an unused snapshot, while the writer continues.
+ * Afterwards the snapshot can only be freed. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_index_snapshot_copy(struct tide_index_snapshot *snapshot,
+                                                         struct tide_index **out);
+/* [shared] Repeats in such a copy, which has no readers yet, up to changes_max of the removals and
+ * additions of the original. Returns TIDE_OK if some are left, and TIDE_END if both have the same
+ * series now. Errors: those of tide_index_add(), after which the copy can only be freed. */
+TIDE_CHECK_RESULT enum tide_err
+tide_index_catch_up(struct tide_index *copy, const struct tide_index *original, size_t changes_max);
 /* [shared] Appends all parts at once. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_index_write(const struct tide_index *index,
                                                  struct tide_buf *buf);

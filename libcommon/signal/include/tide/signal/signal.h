@@ -106,8 +106,26 @@ struct tide_flush_commit {
     int64_t cut_ms;
     int64_t now_ms; /* The time of the Raft log; INT64_MIN if it is unknown. */
     bool evicts;    /* Memory is short: series that have been idle for a while are removed. */
+    bool vacuums;   /* The shard has vacuums, to which the work on each series may be left. */
     int64_t active_since_ms; /* Series with an item from this time on stay, too. 0: none. */
     const struct tide_tenant_limits *limits; /* The tenant's limits on series. */
+};
+
+/* One step of a vacuum: a pass over the series of a head, between whose steps other items of the
+ * Raft log are applied (docs/design/vacuums.md). All heads of a shard share the step. */
+struct tide_vacuum_step {
+    /* The work that is left for this step, where looking at one series counts 1. The signal
+     * subtracts what it does, and stops soon after the budget has reached 0. */
+    int64_t budget;
+    bool has_removed; /* Set when a vacuum ends that may have left its head empty. */
+};
+
+/* Lets another thread use the applier. */
+struct tide_applier_call {
+    void *context;
+    /* Calls fn on the applier between two items, and waits for it. Errors: TIDE_ERR_UNAVAILABLE and
+     * TIDE_ERR_CANCELED, the head is no longer in use or the ingester stops; fn was not called. */
+    enum tide_err (*call)(void *context, void (*fn)(void *argument), void *argument);
 };
 
 /* ---- Deletions ---- */
@@ -227,7 +245,7 @@ struct tide_signal {
     /* Drops items before before_ms. It may keep some until a later call. */
     enum tide_err (*truncate)(void *head, int64_t before_ms);
     /* Drops state that expires by the time of the Raft log, and sets *removed if series are gone.
-     * Optional. */
+     * It may begin a vacuum for that. Optional. */
     enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
     enum tide_err (*delete_step)(void *head, const struct tide_deletion *deletion);
     /* Cuts a long deletion into steps of some milliseconds each, on the leader. A last step deletes
@@ -268,8 +286,8 @@ struct tide_signal {
     /* Writes blocks, on the leader, while pushes go on. Errors with diag: those of `upload` and of
      * writing files. */
     enum tide_err (*flush)(void *head, const struct tide_flush *flush, struct tide_diag *diag);
-    /* Drops the items before the cut, except those that were applied after the seal. On the
-     * applier. */
+    /* Drops the items before the cut, except those that were applied after the seal. It may begin a
+     * vacuum for that, if commit->vacuums is set. On the applier. */
     enum tide_err (*flush_commit)(void *head, const struct tide_flush_commit *commit);
     /* Forgets which items were applied after the seal, which has ended. On the applier. */
     void (*unseal)(void *head);
@@ -280,6 +298,23 @@ struct tide_signal {
      */
     uint64_t (*count_full)(void *head, int64_t before_ms, int64_t *last_ms);
     int64_t (*ended_before)(void *head, int64_t old_ms, uint64_t bytes_min);
+
+    /* -- Vacuums. On the applier. Optional, but only together. -- */
+
+    /* Returns whether `flush_commit` or `expire` has begun a vacuum that has not ended. Such a head
+     * is neither frozen nor split, and its signal is not sealed again. */
+    bool (*is_vacuuming)(void *head);
+    /* Continues the vacuum. How far it gets may depend only on the head's content and the budget.
+     */
+    enum tide_err (*vacuum)(void *head, struct tide_vacuum_step *step);
+
+    /* -- Repacking. On a background thread of each replica. Optional, but only together. -- */
+
+    /* Returns quickly whether `repack` would free memory. */
+    bool (*needs_repack)(void *head);
+    /* Frees memory by copying, which would take too long on the applier. The content of the head
+     * stays the same, also after an error. Errors: those of `applier`; TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*repack)(void *head, const struct tide_applier_call *applier);
 
     /* -- Outside of the ingester's shards -- */
 

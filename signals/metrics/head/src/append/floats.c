@@ -1,6 +1,7 @@
 /* Appends samples: decides to which chunk, and to which row of which column, a sample goes. */
 #include "head_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* Samples appended before the lock is released for readers: about a millisecond. */
@@ -330,8 +331,9 @@ static enum tide_err append_slow(struct tide_head *head, uint32_t ref, struct ti
         *outcome = bits == r->open.last ? TIDE__DUPLICATE : TIDE__CONFLICT;
         return TIDE_OK;
     }
-    /* The open chunk may have to be sealed now. */
-    if (!tide__slab_pool_accepts(&head->slab_pool)) {
+    /* The open chunk may have to be sealed now. A truncation must not lose the samples that it
+     * keeps, so it may use the reserve of slab numbers. */
+    if (!tide__slab_pool_accepts(&head->slab_pool) && head->truncation == NULL) {
         *outcome = TIDE__FULL;
         return TIDE_OK;
     }
@@ -517,6 +519,8 @@ static struct tracked track(struct tide_head *head, int64_t ts_ms)
     int64_t last_ms = from_ms + TIDE_CHANGES_BUCKET_MS - 1;
 
     tide__head_track_sample(head, ts_ms);
+    if (head->truncation != NULL) /* Its own time range must see each sample. */
+        return (struct tracked){0, 0};
     from_ms = from_ms > head->min_ms ? from_ms : head->min_ms;
     last_ms = last_ms < head->max_ms ? last_ms : head->max_ms;
     return (struct tracked){from_ms, (uint64_t)(last_ms - from_ms) + 1};
@@ -557,6 +561,7 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
             if (err != TIDE_OK)
                 break;
         }
+        TIDE_ASSERT(r->generation == head->generation);
         err = append_one(head, refs[i], r, times_ms[i], bits[i], &outcome);
         if (err != TIDE_OK)
             break;

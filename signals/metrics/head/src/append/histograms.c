@@ -360,6 +360,7 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
     arena = tide__histogram_arena(&head->histograms);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
+    TIDE_ASSERT(r->generation == head->generation);
     err = tide_histogram_decode(&reader, arena, &h);
     if (err == TIDE_OK && reader.rest.len > 0)
         err = TIDE_ERR_CORRUPT;
@@ -432,10 +433,9 @@ enum tide_err tide_head_append_histograms(
 
 /* ---- Truncate ---- */
 
-/* Drops the histograms of one series before cut_ms. Removes its entry if none are left. */
-static enum tide_err truncate_one(struct tide_head *head, uint32_t ref,
-                                  struct tide__histograms *series, int64_t cut_ms)
+enum tide_err tide__histograms_truncate(struct tide_head *head, uint32_t ref, int64_t cut_ms)
 {
+    struct tide__histograms *series = tide__histograms_find(&head->histograms, ref);
     size_t gone = 0;
     enum tide_err err;
 
@@ -457,25 +457,6 @@ static enum tide_err truncate_one(struct tide_head *head, uint32_t ref,
         TIDE_ASSERT(r != NULL);
         r->open.owner &= (uint8_t)~TIDE__HISTOGRAMS;
         tide__histograms_remove(&head->histograms, ref);
-    }
-    return TIDE_OK;
-}
-
-enum tide_err tide__histograms_clear(struct tide_head *head, uint32_t ref)
-{
-    return truncate_one(head, ref, tide__histograms_find(&head->histograms, ref), INT64_MAX);
-}
-
-enum tide_err tide__histograms_truncate(struct tide_head *head, int64_t cut_ms)
-{
-    struct tide__histograms *series;
-
-    for (uint32_t ref = 0; (series = tide__histograms_next(&head->histograms, &ref)) != NULL;
-         ref++) {
-        const enum tide_err err = truncate_one(head, ref, series, cut_ms);
-
-        if (err != TIDE_OK)
-            return err;
     }
     return TIDE_OK;
 }

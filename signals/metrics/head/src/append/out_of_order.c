@@ -6,8 +6,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-#define PREFETCH_AHEAD 8u
-
 /* The result of looking for a timestamp: a value, or the gap between two samples around it. */
 struct lookup {
     bool found;
@@ -90,7 +88,7 @@ static enum tide_err look_up(struct tide_head *head, const struct tide__record *
                             false, ts_ms, out);
     }
     out->gap_high_ms = first_ms;
-    for (uint32_t id = r->sealed; (chunk = tide__slab_pool_at(&head->slab_pool, id)) != NULL;
+    for (uint32_t id = r->sealed; (chunk = tide__chain_at(head, r, id)) != NULL;
          id = chunk->older) {
         tide__sealed_range(head, id, chunk, &first_ms, &last_ms);
         if (ts_ms > last_ms) {
@@ -383,56 +381,21 @@ enum tide_err tide__ooo_append(struct tide_head *head, uint32_t ref, struct tide
     return insert(head, ooo, ts_ms, bits);
 }
 
-/* Drops the out-of-order samples of one series before cut_ms. */
-static enum tide_err truncate_one(struct tide_head *head, struct tide__ooo *ooo, int64_t cut_ms)
+enum tide_err tide__ooo_truncate(struct tide_head *head, uint32_t ref, int64_t cut_ms)
 {
+    struct tide__ooo *ooo = tide__ooo_at(&head->ooo, ref);
     size_t chunks = 0;
+    enum tide_err err;
 
     while (chunks < ooo->chunk_count && ooo->chunks[chunks]->start_ms < cut_ms)
         chunks++;
     tide__ooo_take(&head->ooo, ooo, INT64_MIN, tide__ooo_count_between(ooo, INT64_MIN, cut_ms - 1));
-    return remove_chunks(head, ooo, 0, chunks);
-}
-
-/* Removes an entry that has no samples left. */
-static void remove_entry(struct tide_head *head, struct tide__ooo *ooo)
-{
-    tide__record(&head->records, ooo->ref)->open.owner &= (uint8_t)~TIDE__OOO;
-    tide__ooo_remove(&head->ooo, ooo);
-}
-
-enum tide_err tide__ooo_clear(struct tide_head *head, uint32_t ref)
-{
-    struct tide__ooo *ooo = tide__ooo_at(&head->ooo, ref);
-    enum tide_err err = truncate_one(head, ooo, INT64_MAX);
-
-    if (err != TIDE_OK)
-        return err;
-    remove_entry(head, ooo);
-    return TIDE_OK;
-}
-
-enum tide_err tide__ooo_truncate(struct tide_head *head, int64_t cut_ms)
-{
-    struct tide__ooo_table *table = &head->ooo;
-    struct tide__ooo *ooo;
-
-    for (uint32_t ref = 0; (ooo = tide__ooo_from(table, ref)) != NULL; ref++) {
-        const struct tide__ooo *later = tide__ooo_at(table, ooo->ref + PREFETCH_AHEAD);
-        enum tide_err err;
-
-        /* Readers wait meanwhile, and most of that time would pass in cache misses. */
-        __builtin_prefetch(tide__ooo_at(table, ooo->ref + 2 * PREFETCH_AHEAD));
-        if (later != NULL)
-            tide__ooo_prefetch(later);
-        ref = ooo->ref;
-        err = truncate_one(head, ooo, cut_ms);
-        if (err != TIDE_OK)
-            return err;
-        if (ooo->chunk_count == 0 && ooo->count == 0)
-            remove_entry(head, ooo);
+    err = remove_chunks(head, ooo, 0, chunks);
+    if (err == TIDE_OK && ooo->chunk_count == 0 && ooo->count == 0) {
+        tide__record(&head->records, ref)->open.owner &= (uint8_t)~TIDE__OOO;
+        tide__ooo_remove(&head->ooo, ooo);
     }
-    return TIDE_OK;
+    return err;
 }
 
 enum tide_err tide__sample_exists(struct tide_head *head, uint32_t ref,

@@ -214,6 +214,7 @@ enum tide_err tide_head_freeze(struct tide_head *head, struct tide_head_frozen *
         return TIDE_ERR_NO_MEMORY;
     tide__head_lock_write(head);
     TIDE_ASSERT(head->frozen == NULL);
+    TIDE_ASSERT(head->truncation == NULL);
     head->frozen = frozen;
     tide__head_unlock(head);
     /* A shared lock is enough, because the writer is the caller. */

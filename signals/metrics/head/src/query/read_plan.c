@@ -14,6 +14,7 @@ enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs, siz
 {
     const struct tide_head *head = rd->head;
     uint32_t at[TIDE__READ_SLICE_SERIES]; /* Indexes of the walks that are not at their end. */
+    const struct tide__record *records[TIDE__READ_SLICE_SERIES];
     size_t n = 0, links = 0, capacity;
     enum tide_err err = TIDE_OK;
 
@@ -29,6 +30,7 @@ enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs, siz
         if (r == NULL || r->count == 0 || r->sealed == 0)
             continue;
         rd->walks[i].next = r->sealed;
+        records[i] = r;
         at[n++] = (uint32_t)i;
     }
     rd->walk_count = count;
@@ -46,7 +48,7 @@ enum tide_err tide__read_walk(struct tide__reader *rd, const uint32_t *refs, siz
         }
         for (size_t k = 0; k < n; k++) {
             struct tide__read_walk *w = &rd->walks[at[k]];
-            const struct tide__sealed *chunk = tide__slab_pool_at(&head->slab_pool, w->next);
+            const struct tide__sealed *chunk = tide__chain_at(head, records[at[k]], w->next);
             int64_t start_ms;
 
             if (chunk == NULL)
@@ -210,7 +212,7 @@ static enum tide_err plan_sealed(struct tide__reader *rd, uint32_t ref,
         }
         return err;
     }
-    for (; !done && err == TIDE_OK && (chunk = tide__slab_pool_at(slab_pool, id)) != NULL;
+    for (; !done && err == TIDE_OK && (chunk = tide__chain_at(rd->head, plan->r, id)) != NULL;
          id = chunk->older)
         err = plan_chunk(rd, plan, id, chunk, &done);
     return err;

@@ -147,6 +147,12 @@ enum tide_err tide_head_read(struct tide_head *head, uint32_t ref, struct tide_b
     return tide__head_read(head, &ref, 1, INT64_MIN, INT64_MAX, head->flushes, NULL, batch);
 }
 
+enum tide_err tide_head_read_range(struct tide_head *head, const uint32_t *refs, size_t count,
+                                   int64_t min_ms, int64_t max_ms, struct tide_batch *batch)
+{
+    return tide__head_read(head, refs, count, min_ms, max_ms, head->flushes, NULL, batch);
+}
+
 uint32_t tide_head_set_ref(const struct tide_series_set *set, size_t i)
 {
     return ((const struct set *)set)->refs.refs[i];

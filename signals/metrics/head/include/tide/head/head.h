@@ -10,6 +10,7 @@
 #include "tide/model/source.h"
 #include "tide/signal/changes.h"
 
+struct tide_applier_call;
 struct tide_chunk_file;
 struct tide_head;
 
@@ -26,6 +27,8 @@ struct tide_head_options {
     /* Sealed chunks move from the heap into this file (chunk_file.h), which must outlive the head.
      * That changes no query result and no checkpoint. Default: NULL, they stay. */
     struct tide_chunk_file *chunk_file;
+    /* tide_head_repack() leaves a large index to tide_head_compact_index(). Default: false. */
+    bool compacts_in_background;
 };
 extern const struct tide_head_options tide_head_options_default;
 
@@ -110,11 +113,39 @@ TIDE_CHECK_RESULT enum tide_err tide_head_append_histograms(
 TIDE_CHECK_RESULT enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms);
 
 /* Does the same, but the series for which keeps() returns true stay without samples. They keep
- * their references and count as series, but selections omit them. keeps() is called under the lock
- * of the head. */
+ * their references and count as series, but selections omit them. */
 TIDE_CHECK_RESULT enum tide_err
 tide_head_truncate_keeping(struct tide_head *head, int64_t before_ms,
                            bool (*keeps)(void *context, uint32_t ref), void *context);
+
+/* ---- Truncation in steps ---- */
+
+/* These functions truncate one series after another, and the head can be used in between. A series
+ * has all its old samples until it is truncated, so readers may see some series with them and
+ * others without. Nothing may be appended to a series before it is truncated. The head cannot be
+ * frozen or truncated again until the end. Errors: TIDE_ERR_NO_MEMORY, after which the head is
+ * unusable. */
+
+/* Begins to drop the partitions that end at or before before_ms. */
+TIDE_CHECK_RESULT enum tide_err tide_head_truncate_begin(struct tide_head *head, int64_t before_ms);
+/* Returns whether a series exists, and a truncation has yet to reach it. Only for the writer. */
+bool tide_head_awaits_truncation(struct tide_head *head, uint32_t ref);
+
+struct tide_head_truncated {
+    uint32_t ref;
+    bool stays; /* The series stays even if it has no samples left. */
+    /* Samples of the dropped partitions that are appended again. Each is NULL, or has timestamps
+     * that the other has not. Readers never miss them. */
+    const struct tide_series_samples *kept[2];
+};
+/* Truncates series that await it. Pass some hundreds at a time, because readers wait meanwhile. */
+TIDE_CHECK_RESULT enum tide_err tide_head_truncate_series(struct tide_head *head,
+                                                          const struct tide_head_truncated *series,
+                                                          size_t count);
+/* Frees the dropped partitions. No series may await the truncation any more. */
+TIDE_CHECK_RESULT enum tide_err tide_head_truncate_end(struct tide_head *head);
+
+/* ---- Single series ---- */
 
 /* Announces that a new series may stay without samples, like one that a truncation has kept. */
 void tide_head_allow_empty(struct tide_head *head);
@@ -140,6 +171,10 @@ void tide_head_extent(struct tide_head *head, uint32_t ref, struct tide_head_ext
  * tide_head_flush_end(). Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_head_read(struct tide_head *head, uint32_t ref,
                                                struct tide_batch *batch);
+/* Does the same for the samples of several series from min_ms to max_ms. */
+TIDE_CHECK_RESULT enum tide_err tide_head_read_range(struct tide_head *head, const uint32_t *refs,
+                                                     size_t count, int64_t min_ms, int64_t max_ms,
+                                                     struct tide_batch *batch);
 /* The newest sample of a series. */
 struct tide_head_newest {
     bool is_there;  /* If not, the series has no samples, and nothing else is set. */
@@ -173,6 +208,13 @@ TIDE_CHECK_RESULT enum tide_err tide_head_replace(struct tide_head *head, uint32
  * good part is removed, so that the cost of copying follows the number of removals. Call it after
  * removals and truncations. Errors: TIDE_ERR_NO_MEMORY, and nothing is lost. */
 TIDE_CHECK_RESULT enum tide_err tide_head_repack(struct tide_head *head);
+/* Returns whether tide_head_repack() has left the index to the next function. Threads: any. */
+bool tide_head_needs_compaction(const struct tide_head *head);
+/* Frees the labels of removed series. The calling thread copies the index while the writer goes on.
+ * Then the writer adds what has changed, in steps of some milliseconds. Threads: one at a time, and
+ * not the writer. Errors: those of `writer`; TIDE_ERR_NO_MEMORY. Nothing is lost by them. */
+TIDE_CHECK_RESULT enum tide_err tide_head_compact_index(struct tide_head *head,
+                                                        const struct tide_applier_call *writer);
 /* Lets the index of a small head hibernate if it is not in use: its labels and postings take a
  * sixth of the memory then. The next reader rebuilds the index, which takes up to 50 us. Call it
  * after each push. */
@@ -249,7 +291,9 @@ uint32_t tide_head_ref_count(struct tide_head *head);
 
 struct tide_head_stats {
     uint64_t series;
-    uint64_t samples; /* Includes out-of-order samples and histograms. */
+    /* Includes out-of-order samples and histograms. During a truncation in steps, it also includes
+     * some that have been dropped. */
+    uint64_t samples;
     uint64_t chunks;  /* Sealed. */
     /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms may be as early as the
      * start of the oldest partition left. */

@@ -1,0 +1,362 @@
+/* Ends flushes and expires idle series, in steps between which pushes are applied
+ * (docs/design/vacuums.md).
+ *
+ * When the blocks of a flush are published, each series must drop its samples before the cut,
+ * except the deferred ones. The vacuum does that in the order of references. Until it reaches a
+ * series, that has samples which are in the blocks too, and queries count them once. A push or a
+ * deletion that changes a series has it truncated first, so that nothing is dropped that came after
+ * the blocks.
+ *
+ * Everything here depends only on the content of the head, not on its chunks, so all replicas take
+ * the same steps. */
+#include "ingest_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/compare.h"
+#include "tide/base/mem.h"
+
+/* Series that are truncated together, under the lock of the head. */
+#define GROUP_SERIES 256u
+/* The deferred samples of a group are read together, from the earliest time on that any of its
+ * series needs. So these times may differ only a little. */
+#define GROUP_SPREAD_MS UINT64_C(600000)
+
+/* ---- Truncating groups of series ---- */
+
+struct group {
+    struct tenant *tenant;
+    struct tide_head_truncated series[GROUP_SERIES];
+    size_t count;
+
+    /* The series that have deferred samples, and their places in the array above. */
+    uint32_t deferred_refs[GROUP_SERIES];
+    uint32_t places[GROUP_SERIES];
+    struct tide_series_samples deferred[GROUP_SERIES];
+    size_t deferred_count;
+    int64_t from_min_ms, from_max_ms;
+
+    struct tide_batch batch, late_batch;
+};
+
+static void group_free(struct group *group)
+{
+    if (group == NULL)
+        return;
+    tide_arena_free(group->batch.arena);
+    tide_arena_free(group->late_batch.arena);
+    tide_mem_free(group);
+}
+
+/* Returns an empty group, or NULL if there is no memory. */
+static struct group *group_new(struct tenant *tenant)
+{
+    struct group *group = tide_mem_new(sizeof(*group));
+
+    if (group == NULL)
+        return NULL;
+    group->tenant = tenant;
+    group->batch.arena = tide_arena_new(0);
+    group->late_batch.arena = tide_arena_new(0);
+    if (group->batch.arena != NULL && group->late_batch.arena != NULL)
+        return group;
+    group_free(group);
+    return NULL;
+}
+
+static const struct deferred_series *deferred_of(const struct tenant *tenant, uint32_t ref)
+{
+    return tide__series_table_find(&tenant->tables[TABLE_DEFERRED], ref);
+}
+
+/* Returns the samples from a time on. */
+static struct tide_series_samples samples_from(struct tide_series_samples samples, int64_t from_ms)
+{
+    size_t skipped = 0;
+
+    while (skipped < samples.count && samples.times_ms[skipped] < from_ms)
+        skipped++;
+    if (skipped == 0)
+        return samples;
+    samples.count -= skipped;
+    samples.times_ms += skipped;
+    samples.values += skipped;
+    samples.histograms = samples.histograms == NULL ? NULL : samples.histograms + skipped;
+    samples.starts_ms = samples.starts_ms == NULL ? NULL : samples.starts_ms + skipped;
+    return samples;
+}
+
+/* Reads the deferred samples of the group that are not late. */
+static enum tide_err read_deferred(struct group *group)
+{
+    const struct tenant *tenant = group->tenant;
+    const enum tide_err err =
+        tide_head_read_range(tenant->head, group->deferred_refs, group->deferred_count,
+                             group->from_min_ms, tenant->vacuum->rules.cut_ms - 1, &group->batch);
+
+    for (size_t i = 0; err == TIDE_OK && i < group->deferred_count; i++) {
+        const int64_t from_ms = deferred_of(tenant, group->deferred_refs[i])->from_ms;
+
+        group->deferred[i] = samples_from(group->batch.series[i], from_ms);
+        group->series[group->places[i]].kept[1] = &group->deferred[i];
+    }
+    return err;
+}
+
+/* Truncates the series of a group, and empties it. */
+static enum tide_err group_truncate(struct group *group, int64_t *budget)
+{
+    struct tenant *tenant = group->tenant;
+    enum tide_err err = group->deferred_count > 0 ? read_deferred(group) : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide_head_truncate_series(tenant->head, group->series, group->count);
+    for (size_t i = 0; i < group->deferred_count; i++)
+        tide__series_table_remove(&tenant->tables[TABLE_DEFERRED], group->deferred_refs[i]);
+    for (size_t i = 0; i < group->count; i++) {
+        if (tide_head_contains(tenant->head, group->series[i].ref))
+            continue;
+        *budget -= TIDE__VACUUM_CHANGE_COST;
+        for (size_t k = 0; k < TENANT_TABLES; k++)
+            tide__series_table_remove(&tenant->tables[k], group->series[i].ref);
+    }
+    group->count = group->deferred_count = 0;
+    return err;
+}
+
+/* Returns whether the deferred samples of a series can be read with those of the group. */
+static bool fits(const struct group *group, int64_t from_ms)
+{
+    const int64_t min_ms = from_ms < group->from_min_ms ? from_ms : group->from_min_ms;
+    const int64_t max_ms = from_ms > group->from_max_ms ? from_ms : group->from_max_ms;
+
+    return group->deferred_count == 0 || (uint64_t)max_ms - (uint64_t)min_ms <= GROUP_SPREAD_MS;
+}
+
+/* Notes that the last series of the group has deferred samples. */
+static void note_deferred(struct group *group, int64_t from_ms)
+{
+    if (group->deferred_count == 0 || from_ms < group->from_min_ms)
+        group->from_min_ms = from_ms;
+    if (group->deferred_count == 0 || from_ms > group->from_max_ms)
+        group->from_max_ms = from_ms;
+    group->deferred_refs[group->deferred_count] = group->series[group->count - 1].ref;
+    group->places[group->deferred_count++] = (uint32_t)group->count - 1;
+}
+
+/* Gives the last series of the group its late samples. Their batch has room for one series, so the
+ * group ends with it. */
+static enum tide_err truncate_with_late(struct group *group, int64_t *budget)
+{
+    struct tide_head_truncated *series = &group->series[group->count - 1];
+    const enum tide_err err =
+        tide__deferred_read_late(group->tenant, series->ref, &group->late_batch);
+
+    if (err == TIDE_OK)
+        series->kept[0] = &group->late_batch.series[0];
+    else if (err != TIDE_END)
+        return err;
+    return group_truncate(group, budget);
+}
+
+/* Adds a series that awaits the truncation, and is not in the group yet. */
+static enum tide_err group_add(struct group *group, uint32_t ref, bool is_in_use, int64_t *budget)
+{
+    struct tenant *tenant = group->tenant;
+    const struct deferred_series *item = deferred_of(tenant, ref);
+    /* A copy, because truncating the group moves the items. */
+    const struct deferred_series deferred = item != NULL ? *item : (struct deferred_series){0};
+    enum tide_err err = TIDE_OK;
+
+    if (group->count == GROUP_SERIES || (deferred.count > 0 && !fits(group, deferred.from_ms)))
+        err = group_truncate(group, budget);
+    if (err == TIDE_OK)
+        err = tide__idle_decide(tenant, &tenant->vacuum->rules, ref, is_in_use);
+    if (err != TIDE_OK)
+        return err;
+    group->series[group->count++] =
+        (struct tide_head_truncated){.ref = ref, .stays = is_in_use || tide__is_idle(tenant, ref)};
+    if (deferred.count == 0)
+        return TIDE_OK;
+    *budget -= TIDE__VACUUM_CHANGE_COST + (int64_t)deferred.count;
+    note_deferred(group, deferred.from_ms);
+    return deferred.has_late ? truncate_with_late(group, budget) : TIDE_OK;
+}
+
+/* Gets the distinct references among refs that await the truncation, in rising order. The caller
+ * frees *out. */
+static enum tide_err find_awaiting(struct tenant *tenant, const uint32_t *refs, size_t count,
+                                   uint32_t **out, size_t *out_count)
+{
+    uint32_t *found = tide_mem_array(count, sizeof(*found));
+    size_t found_count = 0;
+
+    if (found == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++)
+        if (tide_head_awaits_truncation(tenant->head, refs[i]))
+            found[found_count++] = refs[i];
+    tide_sort(found, found_count, sizeof(*found), tide_compare_u32);
+    *out = found;
+    *out_count = 0;
+    for (size_t i = 0; i < found_count; i++)
+        if (*out_count == 0 || found[i] != found[*out_count - 1])
+            found[(*out_count)++] = found[i];
+    return TIDE_OK;
+}
+
+enum tide_err tide__vacuum_ahead(struct tenant *tenant, const uint32_t *refs, size_t count)
+{
+    struct group *group;
+    uint32_t *awaiting = NULL;
+    size_t awaiting_count = 0;
+    int64_t ignored = 0;
+    enum tide_err err;
+
+    if (!tide__is_truncating(tenant) || count == 0)
+        return TIDE_OK;
+    err = find_awaiting(tenant, refs, count, &awaiting, &awaiting_count);
+    if (err != TIDE_OK || awaiting_count == 0) {
+        tide_mem_free(awaiting);
+        return err;
+    }
+    group = group_new(tenant);
+    err = group == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    for (size_t i = 0; err == TIDE_OK && i < awaiting_count; i++)
+        err = group_add(group, awaiting[i], true, &ignored);
+    if (err == TIDE_OK)
+        err = group_truncate(group, &ignored);
+    group_free(group);
+    tide_mem_free(awaiting);
+    return err;
+}
+
+/* Continues a vacuum in VACUUM_TRUNCATE, within the budget. Returns TIDE_END when it is complete.
+ */
+static enum tide_err truncate_some(struct tenant *tenant, int64_t *budget)
+{
+    uint32_t *ref = &tenant->vacuum->next_ref;
+    struct group *group = group_new(tenant);
+    enum tide_err err = group == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (; err == TIDE_OK && *budget > 0 && tide_head_next(tenant->head, ref); --*budget, ++*ref)
+        if (tide_head_awaits_truncation(tenant->head, *ref))
+            err = group_add(group, *ref, false, budget);
+    if (err == TIDE_OK)
+        err = group_truncate(group, budget);
+    group_free(group);
+    if (err != TIDE_OK || tide_head_next(tenant->head, ref))
+        return err;
+    err = tide_head_truncate_end(tenant->head);
+    return err == TIDE_OK ? TIDE_END : err;
+}
+
+/* ---- Vacuums ---- */
+
+/* Begins a vacuum. It replaces one that expires series, which the next minute begins again. */
+static enum tide_err vacuum_begin(struct tenant *tenant, enum vacuum_phase phase,
+                                  struct idle_rules rules)
+{
+    TIDE_ASSERT(!tide__is_truncating(tenant));
+    if (tenant->vacuum == NULL)
+        tenant->vacuum = tide_mem_new(sizeof(*tenant->vacuum));
+    if (tenant->vacuum == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *tenant->vacuum = (struct vacuum){.rules = rules, .phase = phase};
+    return TIDE_OK;
+}
+
+static enum tide_err vacuum_end(struct tenant *tenant, struct tide_vacuum_step *step)
+{
+    const bool was_flush = tide__is_truncating(tenant);
+    const bool has_removed = was_flush || tenant->vacuum->has_removed;
+
+    tide_mem_free(tenant->vacuum);
+    tenant->vacuum = NULL;
+    if (was_flush)
+        tide__unseal(tenant);
+    if (!has_removed)
+        return TIDE_OK;
+    step->has_removed = true;
+    return tide_head_repack(tenant->head);
+}
+
+bool tide__is_vacuuming(void *head)
+{
+    const struct tenant *tenant = head;
+
+    return tenant->vacuum != NULL;
+}
+
+enum tide_err tide__vacuum_step(void *head, struct tide_vacuum_step *step)
+{
+    struct tenant *tenant = head;
+    struct vacuum *vacuum = tenant->vacuum;
+    enum tide_err err = TIDE_OK;
+
+    step->budget -= TIDE__VACUUM_CHANGE_COST; /* Many small heads take their time, too. */
+    switch (vacuum->phase) {
+    case VACUUM_COUNT:
+        if (tide__idle_count(tenant, &vacuum->rules, &vacuum->next_ref, &step->budget)) {
+            vacuum->phase = VACUUM_TRUNCATE;
+            vacuum->next_ref = 0;
+        }
+        break;
+    case VACUUM_TRUNCATE:
+        err = truncate_some(tenant, &step->budget);
+        break;
+    case VACUUM_EXPIRE:
+        err = tide__idle_expire(tenant, &step->budget);
+        break;
+    }
+    return err == TIDE_END ? vacuum_end(tenant, step) : err;
+}
+
+/* ---- What begins a vacuum ---- */
+
+/* Ends a flush as 0.2.0 does, for a shard without vacuums. Readers wait meanwhile. */
+static enum tide_err commit_at_once(struct tenant *tenant, const struct tide_flush_commit *commit)
+{
+    enum tide_err err;
+
+    tide_head_flush_begin(tenant->head, commit->cut_ms);
+    err = tide__tenant_flush(tenant, commit);
+    if (err == TIDE_OK && tenant->deferred != NULL)
+        err = tide__deferred_put_back(tenant);
+    tide_head_flush_end(tenant->head);
+    return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
+}
+
+enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit)
+{
+    struct tenant *tenant = head;
+    enum tide_err err;
+
+    if (commit->evicts)
+        tide__evicted_count_flush(tenant);
+    if (!commit->vacuums)
+        return commit_at_once(tenant, commit);
+    /* Readers that have selected series before may lack the new blocks, and must begin again. */
+    tide_head_flush_begin(tenant->head, commit->cut_ms);
+    tide_head_flush_end(tenant->head);
+    err = tide_head_truncate_begin(tenant->head, commit->cut_ms);
+    if (err != TIDE_OK)
+        return err;
+    return vacuum_begin(tenant, commit->evicts ? VACUUM_COUNT : VACUUM_TRUNCATE,
+                        tide__idle_rules(commit));
+}
+
+enum tide_err tide__expire(void *head, int64_t now_ms, bool *removed)
+{
+    struct tenant *tenant = head;
+    uint32_t first = 0;
+
+    if (tide__evicted_expire(tenant, now_ms, INT64_MIN))
+        *removed = true;
+    if (tide__is_truncating(tenant) ||
+        tide__series_table_next(&tenant->tables[TABLE_IDLE], &first) == NULL)
+        return TIDE_OK;
+    if (tenant->vacuum == NULL)
+        return vacuum_begin(tenant, VACUUM_EXPIRE, (struct idle_rules){.now_ms = now_ms});
+    tenant->vacuum->rules.now_ms = now_ms;
+    return TIDE_OK;
+}
