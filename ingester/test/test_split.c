@@ -10,6 +10,8 @@
 #include "support_blocks.h"
 #include "support_samples.h"
 
+#include "tide/base/clock.h"
+
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -88,13 +90,18 @@ static struct tide_key_range keys_before(void)
     return tide_shard_range_initial(PARENT, CLUSTER_SHARDS).keys;
 }
 
+static struct tide_split middle(void)
+{
+    return (struct tide_split){PARENT,
+                               tide_position(tide_tenant_hash(TENANT), keys_before().last / 2)};
+}
+
 /* Cuts the tenant in the middle, and waits until the new shard has a leader. */
 static void split(void)
 {
     struct tide_cluster_shard *child = &shards[CHILD];
 
-    child->split = (struct tide_split){
-        PARENT, tide_position(tide_tenant_hash(TENANT), keys_before().last / 2)};
+    child->split = middle();
     child->replica_count = child->initial_count = 3;
     for (uint32_t i = 0; i < 3; i++) {
         child->initial[i] = TIDE_RAFT_REPLICA(i + 1, c->map.next_replica++);
@@ -104,6 +111,7 @@ static void split(void)
     c->map.shard_count++;
     c->map.split_count++;
     c->map.is_splitting = true;
+    c->map.planned_split = 0;
     cluster_map_next(c);
     (void)cluster_leader(c, CHILD);
 }
@@ -168,6 +176,78 @@ static void test_split__a_replica_reports_that_it_has_no_room(void **unused)
     assert_false(cluster_report(c, 2, PARENT)->too_large_to_split);
     free_memory = 100;
     assert_true(cluster_report(c, 2, PARENT)->too_large_to_split);
+}
+
+/* ---- Copies that are made ahead ---- */
+
+/* Writes a sample for each of the series from first to end that the parent has. */
+static void write_many(int first, int end, int64_t ts_ms)
+{
+    struct tide_push_builder builder = {.series_count = 0};
+    struct tide_buf item = {0};
+
+    for (int n = first; n < end; n++) {
+        char number[16];
+        struct tide_label pairs[] = {{TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("many")},
+                                     {TIDE_SLICE("n"), {NULL, 0}}};
+        const struct tide_labels labels = {pairs, 2};
+        struct tide_hash128 identity;
+
+        snprintf(number, sizeof(number), "%d", n);
+        pairs[1].value = tide_slice_str(number);
+        identity = tide_labels_identity(TENANT, labels, CLUSTER_SEED);
+        if (tide_keys_have(keys_before(), tide_identity_key(identity)))
+            tide_push_add_sample(&builder,
+                                 tide_push_add_series(&builder, identity, labels) | TIDE_PUSH_NEW,
+                                 ts_ms, tide_value_bits(n));
+    }
+    assert_int_equal(tide_push_encode(&builder, TENANT, ts_ms, &item), TIDE_OK);
+    cluster_push(c, PARENT, tide_buf_view(&item));
+    tide_push_builder_deinit(&builder);
+    tide_buf_deinit(&item);
+}
+
+static bool all_have_copied(struct cluster *unused, void *context)
+{
+    (void)unused, (void)context;
+    for (uint32_t node = 1; node <= 3; node++)
+        if (ingester_of(node)->replicas->splits.copied_plan != c->map.planned_split)
+            return false;
+    return true;
+}
+
+static enum tide_err flush_parent(void)
+{
+    return tide_ingester_flush(ingester_of(cluster_leader(c, PARENT)), PARENT, NULL);
+}
+
+/* Node 3 cannot copy ahead, so it shows what the halves must be. */
+static void test_split__copies_that_were_made_ahead_give_the_same_halves(void **unused)
+{
+    const int64_t now_ms = tide_clock_wall_ms();
+    struct tide_shard *shard;
+    char path[4096];
+
+    (void)unused;
+    write_many(0, 48000, now_ms);
+    while (flush_parent() != TIDE_OK) /* This makes the series idle. */
+        tide_clock_sleep_ms(10);
+    write_many(0, 24000, now_ms + 10);
+    cluster_digest(c, PARENT, (uint32_t[]){1, 2, 3}, 3);
+    shard = tide__shard_use(ingester_of(3), PARENT);
+    tide__shard_path(shard, TIDE__FETCHED_PREFIX "copy", path, sizeof(path));
+    tide__shard_release(shard);
+    assert_int_equal(mkdir(path, 0700), 0);
+
+    c->map.planned = middle();
+    c->map.planned_split = c->map.version + 1;
+    cluster_map_next(c);
+    cluster_wait(c, all_have_copied, NULL, "all replicas have copied what they can");
+    write_many(40000, 52000, now_ms + 20);
+    write_many(0, 1000, now_ms + 5);
+    split();
+    cluster_digest(c, PARENT, (uint32_t[]){1, 2, 3}, 3);
+    cluster_digest(c, CHILD, (uint32_t[]){1, 2, 3}, 3);
 }
 
 /* ---- Checkpoints ---- */
@@ -324,6 +404,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(test_split__##name, setup, teardown)
     const struct CMUnitTest tests[] = {TEST(a_compaction_is_rejected_only_if_it_was_not_made),
                                        TEST(a_leader_that_cannot_split_steps_down),
+                                       TEST(copies_that_were_made_ahead_give_the_same_halves),
                                        TEST(a_target_stays_unless_it_surely_has_no_link),
                                        TEST(a_replica_reports_that_it_has_no_room),
                                        TEST(the_parent_takes_a_checkpoint_when_it_is_complete)};

@@ -16,40 +16,6 @@ struct autovacuum {
 
 /* ---- Repacking ---- */
 
-/* A call on the applier, for a head of `state`. */
-struct call {
-    struct autovacuum *autovacuum;
-    struct tide_shard *shard;
-    struct shard_state *state;
-    void (*fn)(void *argument);
-    void *argument;
-    enum tide_err err;
-};
-
-static void call_if_current(void *context, uint64_t applied)
-{
-    struct call *call = context;
-
-    (void)applied;
-    if (call->shard->state != call->state || tide__state_is_retired(call->state))
-        call->err = TIDE_ERR_CANCELED;
-    else
-        call->fn(call->argument);
-}
-
-/* Implements tide_applier_call.call. */
-static enum tide_err call_applier(void *context, void (*fn)(void *argument), void *argument)
-{
-    struct call *call = context;
-    enum tide_err err = TIDE_ERR_CANCELED;
-
-    call->fn = fn;
-    call->argument = argument;
-    if (!tide_worker_stopping(call->autovacuum->worker))
-        err = tide_raft_group_call(call->shard->group, call_if_current, call);
-    return err == TIDE_OK ? call->err : err;
-}
-
 /* Returns a head that needs repacking, with a reference for the caller, or NULL. */
 static struct head *find_sparse_head(struct shard_state *state)
 {
@@ -67,20 +33,23 @@ static struct head *find_sparse_head(struct shard_state *state)
 /* Repacks one head of a shard. Returns false if none needs it. */
 static bool repack_one(struct autovacuum *autovacuum, struct tide_shard *shard)
 {
-    struct call call = {
-        .autovacuum = autovacuum, .shard = shard, .state = tide__shard_state(shard)};
-    struct head *head = find_sparse_head(call.state);
+    struct applier_use use = {.shard = shard,
+                              .state = tide__shard_state(shard),
+                              .worker = autovacuum->worker,
+                              .needs_live = true};
+    struct head *head = find_sparse_head(use.state);
     const bool is_found = head != NULL;
     enum tide_err err = TIDE_OK;
 
     if (is_found)
-        err = head->signal->repack(head->data, &(struct tide_applier_call){&call, call_applier});
+        err =
+            head->signal->repack(head->data, &(struct tide_applier_call){&use, tide__applier_call});
     if (err == TIDE_ERR_NO_MEMORY)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "failed to free the labels of removed series; they stay until the next flush",
                  "shard=%u error=%s", shard->id, tide_err_text(err));
     tide__state_head_unref(head);
-    tide__state_unref(call.state);
+    tide__state_unref(use.state);
     return is_found;
 }
 

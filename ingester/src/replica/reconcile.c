@@ -140,6 +140,7 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     replicas->map_version = map->version;
     pthread_mutex_unlock(&replicas->lock);
     tide_worker_wake(replicas->openers);
+    tide_worker_wake(ingester->splitter);
     tide_worker_wake(replicas->splits.proposer);
     return err;
 }

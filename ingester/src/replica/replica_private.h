@@ -56,8 +56,28 @@ struct transfer {
     uint32_t tries;   /* Consecutive. */
 };
 
-/* The leader's part of splits. */
+/* A large head, and its copies for the two halves of a split. */
+struct head_copies {
+    struct head *head; /* With a reference. */
+    void *halves[2];   /* From tide_signal.copy_new; NULL if the half has no keys of the tenant. */
+};
+
+/* What a replica has copied ahead of a split: see split_copies.c. A zeroed one has nothing. */
+struct split_copies {
+    struct shard_state *state; /* With a reference. */
+    uint64_t position;
+    struct head_copies *list;
+    size_t count, capacity;
+    uint32_t rounds;  /* In which heads were copied. */
+    bool is_complete; /* All large heads have copies. */
+};
+
 struct splits {
+    struct split_copies copies; /* For the splitter alone. */
+    /* The planned split for which the splitter has copied what it can. Relaxed: a hint. */
+    _Atomic uint64_t copied_plan;
+
+    /* The leader's part. */
     struct tide_worker *proposer;
     /* For the proposer alone: the hashes of the names of the blocks that it has copied for a new
      * shard, so that a retry copies only the others. */
@@ -125,6 +145,20 @@ TIDE_CHECK_RESULT enum tide_err tide__replicas_start(struct tide_ingester *inges
  * allowed. */
 void tide__replicas_stop(struct tide_ingester *ingester);
 void tide__replicas_free(struct tide_ingester *ingester);
+
+/* ---- split_copies.c; for the splitter ---- */
+
+/* Copies the large heads of a shard for a split at a position, or updates their copies. Returns
+ * false if it should be tried again before the split. */
+bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *shard,
+                             uint64_t position);
+/* Updates the copies of a retired state for the last time, and marks the heads that have some. */
+void tide__split_copies_finish(struct split_copies *copies, struct shard_state *whole);
+/* Then moves the copies for one half into its state. Errors: TIDE_ERR_NO_MEMORY. Threads: one for
+ * each half. */
+TIDE_CHECK_RESULT enum tide_err tide__split_copies_take(const struct split_copies *copies,
+                                                        bool upper, struct shard_state *half);
+void tide__split_copies_clear(struct split_copies *copies);
 
 /* ---- split.c ---- */
 

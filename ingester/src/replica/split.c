@@ -1,7 +1,8 @@
 /* Carries out the split that the cluster map has begun (docs/design/cluster.md). The leader of the
  * parent links the blocks while the split is planned, and proposes the entry once the map has
  * the new shard. Each replica that has applied
- * it builds the two new states (shard/split.c), and passes one to the opener of the new shard.
+ * it builds the two new states (shard/split.c), mostly from copies that it has made before
+ * (split_copies.c), and passes one to the opener of the new shard.
  *
  * None of this is durable. The parent takes no checkpoint until a quorum of the new shard has its
  * first state on disk, so a replica that restarts applies the entry again. */
@@ -227,7 +228,9 @@ static int64_t prepare(struct tide_ingester *ingester, uint32_t child, struct ti
 
     if (shard == NULL)
         return TIDE_WORKER_IDLE;
-    if (shard->prepared_split != splits->planned && shard->failed_split != splits->planned)
+    /* The other replicas have begun to copy their heads at the same time. */
+    if (shard->prepared_split != splits->planned && shard->failed_split != splits->planned &&
+        atomic_load_explicit(&splits->copied_plan, memory_order_relaxed) == splits->planned)
         ok = advance(shard, child, split.position, splits->planned);
     if (!ok && ++splits->failures >= FAILURES_MAX) {
         shard->split_after_ms = tide_clock_mono_ms() + BACKOFF_MS;
@@ -314,6 +317,8 @@ static int64_t propose_turn(void *context)
 struct halves {
     struct tide_shard *shard;
     struct shard_state *whole, *lower, *upper;
+    struct split_copies *copies;
+    size_t copied_heads;   /* Those that were copied ahead. */
     enum tide_err errs[2]; /* Of the lower and the upper half. */
     struct tide_diag diags[2];
 };
@@ -342,7 +347,7 @@ static void pass_upper(const struct halves *halves)
     tide_worker_wake(replicas->openers);
 }
 
-/* Copies one half of the state through a file, which is how heads can be copied. */
+/* Makes one half of the state. What has not been copied ahead goes through a checkpoint file. */
 static bool half_build(void *context, size_t upper)
 {
     struct halves *halves = context;
@@ -362,6 +367,8 @@ static bool half_build(void *context, size_t upper)
     if (err == TIDE_OK)
         err = tide__checkpoint_read(shard, whole->next_index, &manifest, path, half, diag);
     unlink(path);
+    if (err == TIDE_OK)
+        err = tide__split_copies_take(halves->copies, upper, *half);
     halves->errs[upper] = err == TIDE_OK ? tide__split_half(whole, shard->id, upper, *half) : err;
     return true;
 }
@@ -372,8 +379,12 @@ static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
 
     /* The shard is paused, so this does not wait. The split began because all replicas had room. */
     tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
-    tide_memory_reserve_wait(&memory, tide__split_memory_bytes(halves->whole), 0, NULL);
+    tide__split_copies_finish(halves->copies, halves->whole);
+    if (!halves->copies->is_complete)
+        tide_memory_reserve_wait(&memory, tide__split_memory_bytes(halves->whole), 0, NULL);
     tide_thread_parallel_for(&tide_thread_pool_default, 2, half_build, halves);
+    halves->copied_heads = halves->copies->count;
+    tide__split_copies_clear(halves->copies);
     tide_memory_consumer_end(&memory);
     for (unsigned i = 0; i < 2; i++)
         if (halves->errs[i] != TIDE_OK)
@@ -394,7 +405,9 @@ static void step_down(struct tide_shard *shard)
 static bool split_replica(struct tide_shard *shard)
 {
     const int64_t start_ns = tide_clock_mono_ns();
-    struct halves halves = {.shard = shard, .whole = tide__shard_state(shard)};
+    struct halves halves = {.shard = shard,
+                            .whole = tide__shard_state(shard),
+                            .copies = &shard->ingester->replicas->splits.copies};
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
@@ -415,8 +428,9 @@ static bool split_replica(struct tide_shard *shard)
         pthread_mutex_unlock(&shard->files_lock);
         tide__shard_changed(shard);
         tide_metric_observe(&split_seconds, seconds);
-        tide_log(TIDE_LOG_INFO, "ingester", "split a replica", "shard=%u new_shard=%u seconds=%.3f",
-                 shard->id, halves.whole->split_shard, seconds);
+        tide_log(TIDE_LOG_INFO, "ingester", "split a replica",
+                 "shard=%u new_shard=%u seconds=%.3f heads_copied_ahead=%zu", shard->id,
+                 halves.whole->split_shard, seconds, halves.copied_heads);
     } else {
         tide_log(TIDE_LOG_ERROR, "ingester", "failed to split a replica; retrying",
                  "shard=%u error=%s", shard->id,
@@ -427,6 +441,44 @@ static bool split_replica(struct tide_shard *shard)
     tide__state_unref(halves.lower);
     tide__state_unref(halves.whole);
     return err == TIDE_OK;
+}
+
+/* Gets the split that the map has planned or begun. Returns false if there is none. */
+static bool next_split(struct replicas *replicas, struct tide_split *split, uint64_t *planned)
+{
+    const struct tide_cluster_map *map;
+    bool is_found;
+
+    pthread_mutex_lock(&replicas->lock);
+    map = replicas->map;
+    is_found = map != NULL && (map->planned_split != 0 || map->is_splitting);
+    if (is_found) {
+        *planned = map->planned_split;
+        *split = *planned != 0 ? map->planned : map->shards[map->shard_count - 1].split;
+    }
+    pthread_mutex_unlock(&replicas->lock);
+    return is_found;
+}
+
+/* Keeps copies for the next split, if this node has its parent. Returns when to go on. */
+static int64_t copy_ahead(struct tide_ingester *ingester)
+{
+    struct splits *splits = &ingester->replicas->splits;
+    struct tide_split split = {0, 0};
+    struct tide_shard *shard = NULL;
+    uint64_t planned = 0;
+
+    if (next_split(ingester->replicas, &split, &planned))
+        shard = tide__shard_use(ingester, split.parent);
+    if (shard == NULL) {
+        tide__split_copies_clear(&splits->copies);
+        return TIDE_WORKER_IDLE;
+    }
+    if (tide__split_copies_keep(&splits->copies, shard, split.position) &&
+        atomic_exchange_explicit(&splits->copied_plan, planned, memory_order_relaxed) != planned)
+        tide_worker_wake(splits->proposer);
+    tide__shard_release(shard);
+    return POLL_MS;
 }
 
 static int64_t split_turn(void *context)
@@ -442,24 +494,24 @@ static int64_t split_turn(void *context)
         done = split_replica(shard) && done;
         tide__shard_release(shard);
     }
-    return done ? TIDE_WORKER_IDLE : RETRY_MS;
+    return done ? copy_ahead(ingester) : RETRY_MS;
 }
 
 /* ---- Life ---- */
 
 enum tide_err tide__splits_start(struct tide_ingester *ingester)
 {
-    const enum tide_err err = tide_worker_new(split_turn, ingester, 1, &ingester->splitter);
+    const enum tide_err err =
+        tide_worker_new(propose_turn, ingester, 1, &ingester->replicas->splits.proposer);
 
-    return err == TIDE_OK
-               ? tide_worker_new(propose_turn, ingester, 1, &ingester->replicas->splits.proposer)
-               : err;
+    return err == TIDE_OK ? tide_worker_new(split_turn, ingester, 1, &ingester->splitter) : err;
 }
 
 void tide__splits_stop(struct tide_ingester *ingester)
 {
     tide_worker_stop(ingester->replicas->splits.proposer);
     tide_worker_stop(ingester->splitter);
+    tide__split_copies_clear(&ingester->replicas->splits.copies);
 }
 
 void tide__splits_free(struct tide_ingester *ingester)

@@ -130,7 +130,7 @@ static enum tide_err freeze_head(struct frozen_shard *frozen, struct head *head)
     struct frozen_head *one;
     enum tide_err err;
 
-    if (tide_keys_count(keys) == 0)
+    if (tide_keys_count(keys) == 0 || (frozen->half != NULL && head->is_copied))
         return TIDE_OK;
     one = &frozen->heads[frozen->count++];
     one->head = tide__state_head_ref(head);

@@ -73,10 +73,11 @@ struct head *tide__state_head_use(struct shard_state *state, enum tide_signal_id
     return head;
 }
 
-/* Creates a head and adds it to the state. It is empty if checkpoint is NULL. */
+/* Creates a head and adds it to the state. It comes from a checkpoint or from a copy, and is
+ * empty if both are NULL. */
 static enum tide_err head_add(struct shard_state *state, const struct tide_signal *signal,
                               struct tide_slice tenant, uint32_t ref_base,
-                              struct tide_reader *checkpoint, struct head **out,
+                              struct tide_reader *checkpoint, void *copy, struct head **out,
                               struct tide_diag *diag)
 {
     struct head *head = tide_mem_new(sizeof(*head) + tenant.len);
@@ -92,8 +93,12 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
         return TIDE_ERR_NO_MEMORY;
     memcpy(head + 1, tenant.ptr, tenant.len);
     head->tenant = owner.tenant = (struct tide_slice){(const uint8_t *)(head + 1), tenant.len};
-    err = checkpoint == NULL ? signal->head_new(&owner, &head->data)
-                             : signal->checkpoint_read(&owner, checkpoint, &head->data, diag);
+    if (checkpoint != NULL)
+        err = signal->checkpoint_read(&owner, checkpoint, &head->data, diag);
+    else if (copy != NULL)
+        err = signal->copy_take(copy, &owner, &head->data);
+    else
+        err = signal->head_new(&owner, &head->data);
     if (err != TIDE_OK) {
         tide_mem_free(head);
         return err;
@@ -116,7 +121,8 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
 enum tide_err tide__state_head_new(struct shard_state *state, const struct tide_signal *signal,
                                    struct tide_slice tenant, struct head **out)
 {
-    return head_add(state, signal, tenant, state->ref_bases[bucket_of(tenant)], NULL, out, NULL);
+    return head_add(state, signal, tenant, state->ref_bases[bucket_of(tenant)], NULL, NULL, out,
+                    NULL);
 }
 
 enum tide_err tide__state_head_restore(struct shard_state *state, const struct tide_signal *signal,
@@ -125,7 +131,16 @@ enum tide_err tide__state_head_restore(struct shard_state *state, const struct t
 {
     struct head *head;
 
-    return head_add(state, signal, tenant, ref_base, checkpoint, &head, diag);
+    return head_add(state, signal, tenant, ref_base, checkpoint, NULL, &head, diag);
+}
+
+enum tide_err tide__state_head_take(struct shard_state *state, const struct head *original,
+                                    void *copy)
+{
+    struct head *head;
+
+    return head_add(state, original->signal, original->tenant, original->ref_base, NULL, copy,
+                    &head, NULL);
 }
 
 struct tide_head_usage tide__state_head_usage(const struct head *head)

@@ -106,3 +106,36 @@ void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state)
     tide__state_unref(before);
     tide__catalog_note_change(shard);
 }
+
+/* ---- Calls from other threads ---- */
+
+struct applier_call {
+    const struct applier_use *use;
+    void (*fn)(void *argument);
+    void *argument;
+    bool is_canceled;
+};
+
+static void call_if_fit(void *context, uint64_t applied)
+{
+    struct applier_call *call = context;
+    const struct applier_use *use = call->use;
+
+    (void)applied;
+    call->is_canceled = use->shard->state != use->state ||
+                        (use->needs_live && tide__state_is_retired(use->state)) ||
+                        (use->needs_freeze && use->state->is_vacuuming);
+    if (!call->is_canceled)
+        call->fn(call->argument);
+}
+
+enum tide_err tide__applier_call(void *context, void (*fn)(void *argument), void *argument)
+{
+    struct applier_call call = {.use = context, .fn = fn, .argument = argument};
+    enum tide_err err;
+
+    if (tide_worker_stopping(call.use->worker))
+        return TIDE_ERR_CANCELED;
+    err = tide_raft_group_call(call.use->shard->group, call_if_fit, &call);
+    return err == TIDE_OK && call.is_canceled ? TIDE_ERR_CANCELED : err;
+}

@@ -38,6 +38,7 @@ struct head {
     uint32_t ref_base; /* See struct tide_head_owner. */
     uint32_t bucket;
     struct head *next; /* In its bucket. */
+    bool is_copied;    /* In a retired state: the halves of the split do not need its checkpoint. */
     bool has_blocks;   /* For tide__state_prune(). */
     _Atomic uint64_t
         written_bytes; /* Of the pushes applied in this process. Relaxed: a statistic. */
@@ -588,6 +589,9 @@ TIDE_CHECK_RESULT enum tide_err
 tide__state_head_restore(struct shard_state *state, const struct tide_signal *signal,
                          struct tide_slice tenant, uint32_t ref_base,
                          struct tide_reader *checkpoint, struct tide_diag *diag);
+/* Adds the head that tide_signal.copy_take makes of a copy of `original`. */
+TIDE_CHECK_RESULT enum tide_err tide__state_head_take(struct shard_state *state,
+                                                      const struct head *original, void *copy);
 /* Returns a head, or NULL. For the applier, or under state->lock. */
 struct head *tide__state_head_find(const struct shard_state *state, enum tide_signal_id signal,
                                    struct tide_slice tenant);
@@ -641,6 +645,18 @@ struct shard_state *tide__shard_state(struct tide_shard *shard);
 bool tide__shard_is_empty(struct tide_shard *shard);
 /* Replaces the state and takes over the reference to the new one. For the applier. */
 void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state);
+
+/* The context of tide__applier_call(). */
+struct applier_use {
+    struct tide_shard *shard;
+    struct shard_state *state;
+    const struct tide_worker *worker; /* That of the calling thread. */
+    bool needs_live;                  /* The state must not be retired. */
+    bool needs_freeze;                /* The state must not be in a vacuum. */
+};
+/* Implements tide_applier_call.call. Returns TIDE_ERR_CANCELED if the shard has another state or
+ * the worker is stopping, and if the state is not as needed. */
+enum tide_err tide__applier_call(void *context, void (*fn)(void *argument), void *argument);
 
 /* ---- apply.c ---- */
 
@@ -991,7 +1007,8 @@ uint64_t tide__split_memory_bytes(struct shard_state *state);
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
                        struct tide_slice history, struct tide_buf *out);
 /* Writes a checkpoint file of a state that does not change meanwhile, and fills its manifest.
- * half is NULL, or one half of a split. The file may then lack other keys, and is not synced. */
+ * half is NULL, or one half of a split. The file then lacks the heads that are marked as copied,
+ * may lack other keys, and is not synced. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard,
                                                       uint64_t index,
                                                       const struct tide_shard_range *half,

@@ -3,6 +3,9 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
+/* That is four million floats, which a copy takes less than a second to append. */
+#define JOURNAL_BYTES_MAX ((size_t)128 << 20)
+
 const struct tide_head_options tide_head_options_default = {
     .partition_ms = TIDE_HEAD_PARTITION_MS,
     .chunk_samples = 60,
@@ -105,6 +108,7 @@ void tide_head_free(struct tide_head *head)
     if (head == NULL)
         return;
     TIDE_ASSERT(head->frozen == NULL);
+    TIDE_ASSERT(head->journals == NULL);
     tide__mapping_stop(head);
     tide__ooo_deinit(&head->ooo, &head->mapping);
     tide__histograms_deinit(&head->histograms, &head->mapping);
@@ -135,6 +139,20 @@ void tide__head_track_sample(struct tide_head *head, int64_t ts_ms)
 
         truncation->min_ms = ts_ms < truncation->min_ms ? ts_ms : truncation->min_ms;
         truncation->max_ms = ts_ms > truncation->max_ms ? ts_ms : truncation->max_ms;
+    }
+}
+
+void tide__journals_add(struct tide_head *head, const struct tide__journal_entry *entry,
+                        const uint8_t *histogram)
+{
+    for (struct tide__journal *journal = head->journals; journal != NULL; journal = journal->next) {
+        if (journal->entries.len > JOURNAL_BYTES_MAX)
+            journal->entries.failed = true;
+        if (journal->entries.failed)
+            continue;
+        tide_buf_add(&journal->entries, entry, sizeof(*entry));
+        if (entry->histogram_bytes > 0)
+            tide_buf_add(&journal->entries, histogram, entry->histogram_bytes);
     }
 }
 

@@ -76,6 +76,21 @@ struct tide__truncation {
     bool recycles;          /* Chains are cut, so that dead slab numbers can be used again. */
 };
 
+/* A sample in a journal. The encoding of a histogram follows it. */
+struct tide__journal_entry {
+    uint32_t ref;
+    uint32_t histogram_bytes; /* 0 for a float. */
+    int64_t ts_ms;
+    int64_t start_ms;
+    uint64_t bits;
+};
+
+/* The samples that a copy of the head lacks: see checkpoint/copy.c. */
+struct tide__journal {
+    struct tide_buf entries; /* It fails if it grows too long. */
+    struct tide__journal *next;
+};
+
 struct tide_head {
     struct tide_head_options options;
     /* Level 4 in docs/LOCKS.md. Prefers writers. Guards all fields below. Only the writer changes
@@ -108,6 +123,8 @@ struct tide_head {
     bool has_empty;              /* The index may have series without samples. */
     int64_t min_ms, max_ms;      /* INT64_MAX and INT64_MIN if there are no samples. */
     struct tide_changes changes; /* Also of the tenant's blocks: see tide_head_mark_changed(). */
+
+    struct tide__journal *journals; /* A list. Other threads change it, and empty its items. */
 
     /* While this is set, freeing memory that the view may read is deferred. */
     struct tide_head_frozen *frozen;
@@ -159,6 +176,10 @@ static inline bool tide__head_has_flushed(const struct tide_head *head, uint64_t
     return (flushes != head->flushes || tide__head_is_flushing(head)) &&
            (flushes < head->flushed_all || mint_ms < head->flushed_ms);
 }
+
+/* Adds a sample that was stored to all journals. The caller holds the lock. */
+void tide__journals_add(struct tide_head *head, const struct tide__journal_entry *entry,
+                        const uint8_t *histogram);
 
 /* Updates the time range and the changes for a sample that was stored. The caller holds the
  * lock. */

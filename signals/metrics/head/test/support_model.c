@@ -3,6 +3,7 @@
 #include "head_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/signal/signal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -844,4 +845,40 @@ void model_restart(struct model *m)
     assert_memory_equal(after.ptr, before.ptr, before.len);
     tide_buf_deinit(&before);
     tide_buf_deinit(&after);
+}
+
+/* Implements tide_applier_call.call for a test that is the writer itself. */
+static enum tide_err call_here(void *context, void (*fn)(void *argument), void *argument)
+{
+    (void)context;
+    fn(argument);
+    return TIDE_OK;
+}
+
+void model_copy(struct model *m)
+{
+    char path[4096];
+    const struct tide_copy_request request = {
+        .keys = TIDE_KEYS_ALL, .path = path, .applier = {NULL, call_here}};
+    const bool truncates = below(m, 4) == 0;
+    struct tide_head *original = m->head;
+    struct tide_head_copy *copy;
+
+    snprintf(path, sizeof(path), "%s/tidemark-head-copy-%d", model_folder(), (int)getpid());
+    assert_int_equal(tide_head_copy_new(original, &request, &copy, NULL), TIDE_OK);
+    for (int i = 0; i < 3; i++) {
+        model_scrape(m);
+        model_backfill(m);
+        assert_int_equal(tide_head_copy_update(copy), TIDE_OK);
+    }
+    if (truncates) {
+        model_truncate(m, m->now_ms - m->options.partition_ms);
+        assert_int_equal(tide_head_copy_update(copy), TIDE_ERR_CONFLICT);
+    } else {
+        m->head = tide_head_copy_take(copy);
+    }
+    tide_head_copy_free(copy);
+    if (!truncates)
+        tide_head_free(original);
+    model_compare(m);
 }

@@ -86,6 +86,8 @@ struct tide_buf model_checkpoint(struct tide_head *head);
 /* Replaces the head by one restored from its checkpoint; that one's checkpoint has the same bytes.
  */
 void model_restart(struct model *m);
+/* Copies the head while it gets samples, and goes on with the copy unless that became useless. */
+void model_copy(struct model *m);
 /* Writes a frozen view to a file and reads the file. */
 struct tide_buf model_write(struct tide_head_frozen *frozen);
 

@@ -22,6 +22,8 @@ static void work(struct model *m, int steps, bool restarts)
         else if (choice == 63)
             model_truncate_in_steps(m, m->now_ms - ((int64_t)(model_random(&m->random) % 6) - 1) *
                                                        m->options.partition_ms);
+        else if (choice == 62)
+            model_copy(m);
         else if (choice < 3)
             model_backfill(m);
         else if (choice < 4 && restarts)

@@ -1,6 +1,8 @@
-/* Writes and reads the section of a head in a checkpoint: docs/format/checkpoint.md. */
+/* Writes and reads the section of a head in a checkpoint: docs/format/checkpoint.md. Also
+ * copies heads ahead of a split. */
 #include "ingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* Bits that say which parts follow the samples. */
@@ -198,6 +200,123 @@ enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct t
         err = restore_parts(tenant, r, diag);
     if (err == TIDE_OK)
         err = restore_stores(tenant, exemplars, metadata);
+    if (err == TIDE_OK)
+        *out = tenant;
+    else
+        tide__tenant_free(tenant);
+    return err;
+}
+
+/* ---- Copies ---- */
+
+/* A split copies a head with fewer series and samples in some milliseconds. */
+#define COPIED_SERIES_MIN 10000u
+#define COPIED_SAMPLES_MIN 10000000u
+
+/* Only the series and samples are copied ahead. The rest of a tenant takes little time. */
+struct copy {
+    struct tenant *original;
+    struct tide_head_copy *head;
+};
+
+enum tide_err tide__copy_new(void *head, const struct tide_copy_request *request, void **out,
+                             struct tide_diag *diag)
+{
+    struct tenant *tenant = head;
+    struct copy *copy;
+    enum tide_err err;
+
+    if (tide_head_series_count(tenant->head) < COPIED_SERIES_MIN &&
+        tide_head_sample_count(tenant->head) < COPIED_SAMPLES_MIN)
+        return TIDE_END;
+    copy = tide_mem_new(sizeof(*copy));
+    if (copy == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    copy->original = tenant;
+    err = tide_head_copy_new(tenant->head, request, &copy->head, diag);
+    if (err == TIDE_OK)
+        *out = copy;
+    else
+        tide_mem_free(copy);
+    return err;
+}
+
+enum tide_err tide__copy_update(void *context)
+{
+    const struct copy *copy = context;
+
+    return tide_head_copy_update(copy->head);
+}
+
+void tide__copy_free(void *context)
+{
+    struct copy *copy = context;
+
+    tide_head_copy_free(copy->head);
+    tide_mem_free(copy);
+}
+
+/* Copies the items of the series that a head has. */
+static enum tide_err copy_table(const struct series_table *from, struct tide_head *head,
+                                struct series_table *to)
+{
+    struct tide_buf bytes = {0};
+    const void *item;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t ref = 0; err == TIDE_OK && (item = tide__series_table_next(from, &ref)) != NULL;
+         ref++) {
+        struct tide_reader r;
+
+        if (!tide_head_contains(head, ref))
+            continue;
+        tide_buf_reset(&bytes);
+        from->type->write(item, &bytes);
+        r = tide_reader(tide_buf_view(&bytes));
+        err = tide_buf_ok(&bytes);
+        if (err == TIDE_OK)
+            err = tide__series_table_read_item(to, ref, &r);
+    }
+    tide_buf_deinit(&bytes);
+    return err;
+}
+
+static enum tide_err copy_stores(struct tenant *from, struct tenant *to)
+{
+    struct tide_buf exemplars = {0}, metadata = {0}, evicted = {0};
+    enum tide_err err;
+
+    tide_exemplars_write(atomic_load(&from->exemplars), &exemplars);
+    tide_metadata_table_write(atomic_load(&from->metadata), &metadata);
+    tide__evicted_write(from, &evicted);
+    err = exemplars.failed || metadata.failed || evicted.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    if (err == TIDE_OK)
+        err = restore_stores(to, tide_buf_view(&exemplars), tide_buf_view(&metadata));
+    if (err == TIDE_OK)
+        err = tide__evicted_restore(to, tide_buf_view(&evicted));
+    tide_buf_deinit(&exemplars);
+    tide_buf_deinit(&metadata);
+    tide_buf_deinit(&evicted);
+    return err;
+}
+
+enum tide_err tide__copy_take(void *context, const struct tide_head_owner *owner, void **out)
+{
+    const struct copy *copy = context;
+    struct tenant *tenant = tide__tenant_alloc(owner);
+    enum tide_err err = TIDE_OK;
+
+    TIDE_ASSERT(copy->original->deferred == NULL); /* A split ends a flush. */
+    if (tenant == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tenant->head = tide_head_copy_take(copy->head);
+    TIDE_ASSERT(tide_head_ref_count(tenant->head) == tide_head_ref_count(copy->original->head));
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        err = copy_table(&copy->original->tables[i], tenant->head, &tenant->tables[i]);
+    if (err == TIDE_OK)
+        err = tide__exempt_count_restored(tenant);
+    if (err == TIDE_OK)
+        err = copy_stores(copy->original, tenant);
     if (err == TIDE_OK)
         *out = tenant;
     else

@@ -360,6 +360,12 @@ enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *w
 enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct tide_reader *r,
                                    void **out, struct tide_diag *diag); /* checkpoint_read */
 
+enum tide_err tide__copy_new(void *head, const struct tide_copy_request *request, void **out,
+                             struct tide_diag *diag);
+enum tide_err tide__copy_update(void *context);
+enum tide_err tide__copy_take(void *context, const struct tide_head_owner *owner, void **out);
+void tide__copy_free(void *context);
+
 /* ---- delete.c, delete_regex.c ---- */
 
 /* Limit for the cost of one part of a deletion, in samples that are read and written again: some

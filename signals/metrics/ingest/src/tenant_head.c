@@ -1,10 +1,7 @@
 /* All that one tenant has in the memory of one shard: what the ingester knows as a head. */
 #include "ingest_private.h"
 
-#include "tide/base/compare.h"
 #include "tide/base/mem.h"
-
-#include <stdlib.h>
 
 struct tide_head_options tide__ingest_head_options(const struct ingest *ingest)
 {
@@ -108,24 +105,17 @@ static bool owns_series(void *context, struct tide_labels series)
  * rejected. HA deduplication, sums of deltas and idle series go with them. */
 static enum tide_err keep_series(struct tenant *tenant)
 {
-    const struct tide_tombstone all = {
-        .tenant = tenant->name, .min_ms = INT64_MIN, .max_ms = INT64_MAX};
-    struct tide_series_set *set;
-    uint32_t *refs;
-    size_t count = 0;
-    enum tide_err err = tide__delete_select(tenant->head, &all, NULL, &set);
+    struct tide_buf others = {0}; /* uint32_t */
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err;
-    refs = tide_mem_array(set->count, sizeof(*refs));
-    for (size_t i = 0; refs != NULL && i < set->count; i++)
-        if (!tide_keys_have(tenant->keys, set->ops->order_key(set, i)))
-            refs[count++] = tide_head_set_ref(set, i);
-    set->ops->free(set);
-    /* In the order of the index, which saves many cache misses. */
-    tide_sort(refs, count, sizeof(*refs), tide_compare_u32);
-    err = refs == NULL ? TIDE_ERR_NO_MEMORY : tide__tenant_remove(tenant, refs, count);
-    tide_mem_free(refs);
+    for (uint32_t ref = 0; tide_head_next(tenant->head, &ref); ref++)
+        if (!tide_keys_have(tenant->keys, tide_head_order_key(tenant->head, ref)))
+            tide_buf_add(&others, &ref, sizeof(ref));
+    err = tide_buf_ok(&others);
+    if (err == TIDE_OK)
+        err = tide__tenant_remove(tenant, (const uint32_t *)(const void *)others.ptr,
+                                  others.len / sizeof(uint32_t));
+    tide_buf_deinit(&others);
     /* A restricted snapshot has left out series, but not their items in the tables. */
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_prune(&tenant->tables[i], tenant->head);

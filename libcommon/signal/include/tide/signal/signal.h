@@ -128,6 +128,13 @@ struct tide_applier_call {
     enum tide_err (*call)(void *context, void (*fn)(void *argument), void *argument);
 };
 
+/* A request to copy the part of a head that has some keys, while pushes go on. */
+struct tide_copy_request {
+    struct tide_key_range keys;
+    const char *path; /* A file that may be used meanwhile. */
+    struct tide_applier_call applier;
+};
+
 /* ---- Deletions ---- */
 
 /* A deletion in a head, or one step of it. */
@@ -307,6 +314,23 @@ struct tide_signal {
     /* Continues the vacuum. How far it gets may depend only on the head's content and the budget.
      */
     enum tide_err (*vacuum)(void *head, struct tide_vacuum_step *step);
+
+    /* -- Copies that are made ahead of a split, and follow their head. On one background thread of
+     * each replica. Optional, but only together. -- */
+
+    /* Makes a copy, which the head must outlive. It freezes the head for a while. Returns TIDE_END
+     * if the head is so small that the split can copy it. Errors with diag: those of writing files.
+     * Without: those of the applier; TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*copy_new)(void *head, const struct tide_copy_request *request, void **copy,
+                              struct tide_diag *diag);
+    /* Adds what the head has got since. Errors, after which the copy can only be freed:
+     * TIDE_ERR_CONFLICT, the head has changed too much; TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*copy_update)(void *copy);
+    /* Makes what `checkpoint_read` would make of a restricted snapshot. The head must not have
+     * changed since the last update. Afterwards the copy can only be freed. Errors:
+     * TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*copy_take)(void *copy, const struct tide_head_owner *owner, void **head);
+    void (*copy_free)(void *copy);
 
     /* -- Repacking. On a background thread of each replica. Optional, but only together. -- */
 

@@ -566,6 +566,15 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
         if (err != TIDE_OK)
             break;
         if (outcome == TIDE__STORED) {
+            if (head->journals != NULL) {
+                const struct tide__journal_entry entry = {.ref = refs[i],
+                                                          .ts_ms = times_ms[i],
+                                                          .start_ms =
+                                                              starts_ms == NULL ? 0 : starts_ms[i],
+                                                          .bits = bits[i]};
+
+                tide__journals_add(head, &entry, NULL);
+            }
             if ((uint64_t)times_ms[i] - (uint64_t)tracked.from_ms >= tracked.length_ms)
                 tracked = track(head, times_ms[i]);
             if (starts_ms != NULL || (r->open.owner & TIDE__STARTS) != 0)

@@ -373,6 +373,12 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
     if (outcome == TIDE__DUPLICATE)
         *why = TIDE_ERR_EXISTS;
     if (outcome == TIDE__STORED) {
+        const struct tide__journal_entry entry = {.ref = ref,
+                                                  .histogram_bytes = (uint32_t)bytes.len,
+                                                  .ts_ms = ts_ms,
+                                                  .start_ms = start_ms};
+
+        tide__journals_add(head, &entry, bytes.ptr);
         tide__head_track_sample(head, ts_ms);
         return tide__start_store(head, ref, r, ts_ms, start_ms);
     }

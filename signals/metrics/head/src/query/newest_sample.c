@@ -45,6 +45,11 @@ bool tide_head_next(struct tide_head *head, uint32_t *ref)
     return tide__record_next(&head->records, ref) != NULL;
 }
 
+uint32_t tide_head_order_key(struct tide_head *head, uint32_t ref)
+{
+    return tide_index_order_key(tide__head_index(head), ref);
+}
+
 bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms)
 {
     return tide_head_contains(head, ref) &&

@@ -12,6 +12,7 @@
 
 struct tide_applier_call;
 struct tide_chunk_file;
+struct tide_copy_request;
 struct tide_head;
 
 /* The default length of a time partition: two hours. */
@@ -155,6 +156,8 @@ bool tide_head_contains(struct tide_head *head, uint32_t ref);
 /* Sets *ref to the lowest reference from *ref on that has a series. Returns false if there is none.
  * Only for the writer. */
 bool tide_head_next(struct tide_head *head, uint32_t *ref);
+/* Returns the order key of an existing series: the top of its identity. Only for the writer. */
+uint32_t tide_head_order_key(struct tide_head *head, uint32_t ref);
 /* Gets the time of the newest sample of a series. Returns false if it has none, or does not exist.
  * Only for the writer. */
 bool tide_head_newest_ms(struct tide_head *head, uint32_t ref, int64_t *ts_ms);
@@ -294,7 +297,7 @@ struct tide_head_stats {
     /* Includes out-of-order samples and histograms. During a truncation in steps, it also includes
      * some that have been dropped. */
     uint64_t samples;
-    uint64_t chunks;  /* Sealed. */
+    uint64_t chunks; /* Sealed. */
     /* INT64_MAX and INT64_MIN if empty. After tide_head_truncate(), min_ms may be as early as the
      * start of the oldest partition left. */
     int64_t min_ms, max_ms;
@@ -353,5 +356,26 @@ void tide_head_frozen_free(struct tide_head_frozen *frozen);
 TIDE_CHECK_RESULT enum tide_err tide_head_restore(const struct tide_head_options *options,
                                                   struct tide_reader *reader,
                                                   struct tide_head **out, struct tide_diag *diag);
+
+/* ---- Copies ---- */
+
+/* A copy of the series with some order keys, which is made and kept up to date while the writer
+ * continues. Threads: one at a time, and not the writer. */
+struct tide_head_copy;
+/* Makes a copy. The head is frozen for a while, so it may have no other frozen view, and no
+ * truncation in steps. A small head is copied whole. Errors with diag: those of writing files.
+ * Without: those of the applier; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_copy_new(struct tide_head *head,
+                                                   const struct tide_copy_request *request,
+                                                   struct tide_head_copy **out,
+                                                   struct tide_diag *diag);
+/* Adds the series and samples that the original has got since the last call. Errors, after which
+ * the copy can only be freed: TIDE_ERR_CONFLICT, the original has changed in another way, or has
+ * got millions of samples; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_head_copy_update(struct tide_head_copy *copy);
+/* Returns the copied head, which the caller then owns. The copy can only be freed afterwards. */
+struct tide_head *tide_head_copy_take(struct tide_head_copy *copy);
+/* Call it before the original is freed. NULL is allowed. */
+void tide_head_copy_free(struct tide_head_copy *copy);
 
 #endif
