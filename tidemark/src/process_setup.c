@@ -20,10 +20,10 @@
 
 /* Returns the number of threads for the Raft groups. These do about half of an ingester's work, and
  * each of them sends frames of its own. With a thread for each core, a sample of a cluster cost a
- * tenth more CPU time. */
+ * tenth more CPU time. The Raft node has at most 16. */
 static uint32_t loop_threads(uint32_t cores)
 {
-    return cores < 8 ? (cores + 1) / 2 : 4;
+    return cores < 32 ? (cores + 1) / 2 : 16;
 }
 
 struct tide_ingester_options process_ingester_options(const struct tide_config *config,

@@ -1,6 +1,6 @@
-/* Flushes heads to blocks, for the shards that this node leads. One
- * worker does it, one shard after another; requests and bulk signals flush several at once. It
- * costs a few percent of the CPU time that ingesting the samples has cost. */
+/* Flushes heads to blocks, for the shards that this node leads. One worker finds those that are
+ * due, and flushes them in rounds of several at once; so do requests. It costs a few percent of the
+ * CPU time that ingesting the samples has cost. */
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"
@@ -195,30 +195,65 @@ static enum tide_err report_flush(uint32_t shard, enum tide_err err, const struc
     return err;
 }
 
-/* Flushes the signals of a shard that are due, except for bulk signals. Sets *soon if some may be
- * due before the shard changes. */
-static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *shard, bool *soon,
-                                   struct tide_diag *diag)
+/* Flushes that run at the same time, each in another shard. */
+struct round {
+    struct flusher *flusher;
+    struct flush_job jobs[TIDE_THREAD_PARALLEL_MAX];
+    enum tide_err results[TIDE_THREAD_PARALLEL_MAX];
+    unsigned count;
+};
+
+/* A round has one flush for each loop thread, since those follow the number of cores. */
+static bool round_is_full(const struct round *round)
+{
+    return round->count == TIDE_THREAD_PARALLEL_MAX ||
+           round->count >= round->flusher->ingester->options.loop_threads;
+}
+
+static bool run_job(void *context, size_t i)
+{
+    struct round *round = context;
+    struct tide_diag cause = {{0}};
+
+    round->results[i] = flush_shard(round->flusher, round->jobs[i], &cause);
+    round->results[i] = report_flush(round->jobs[i].shard->id, round->results[i], &cause);
+    tide__shard_release(round->jobs[i].shard);
+    return true;
+}
+
+/* Runs the flushes of a round, releases their shards, and empties it. Returns the first error. */
+static enum tide_err round_run(struct round *round)
 {
     enum tide_err err = TIDE_OK;
 
+    tide_thread_parallel_for(&tide_thread_pool_default, round->count, run_job, round);
+    for (unsigned i = 0; i < round->count; i++)
+        err = err != TIDE_OK ? err : round->results[i];
+    round->count = 0;
+    return err;
+}
+
+/* Gets the flush of the first signal that is due in a shard, except for bulk signals. Returns false
+ * if there is none. Sets *soon if some may be due before the shard changes. */
+static bool find_due(struct tide_shard *shard, struct flush_job *job, bool *soon)
+{
     if (tide__seal_is_abandoned(shard))
         end_seal(shard);
     *soon = tide__shard_is_vacuuming(shard);
     if (*soon) /* The heads may still have samples that are in blocks already. */
-        return TIDE_OK;
-    for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
-        struct flush_job job = {.shard = shard, .signal = tide__signal(flusher->ingester, id)};
+        return false;
+    for (uint32_t id = 0; id < TIDE_SIGNALS; id++) {
         bool own_soon = false;
 
-        if (job.signal == NULL || tide__is_bulk(job.signal))
+        *job = (struct flush_job){.shard = shard, .signal = tide__signal(shard->ingester, id)};
+        if (job->signal == NULL || tide__is_bulk(job->signal))
             continue;
-        job.cut_ms = tide__flush_cut(shard, job.signal, &own_soon, &job.evicts);
-        *soon = *soon || own_soon;
-        if (job.cut_ms != INT64_MIN)
-            err = flush_shard(flusher, job, diag);
+        job->cut_ms = tide__flush_cut(shard, job->signal, &own_soon, &job->evicts);
+        *soon = *soon || own_soon || job->cut_ms != INT64_MIN;
+        if (job->cut_ms != INT64_MIN)
+            return true;
     }
-    return err;
+    return false;
 }
 
 /* Flushes the shards that are due. Stops at the first failure, since its cause is mostly the
@@ -228,14 +263,14 @@ static enum tide_err flush_due(struct flusher *flusher, bool *more)
     struct tide_ingester *ingester = flusher->ingester;
     const uint32_t count = ingester->shard_count, first = flusher->next;
     const int64_t until_ms = tide_clock_mono_ms() + TURN_MS;
+    struct round round = {.flusher = flusher};
     enum tide_err err = TIDE_OK;
 
     tide__dirty_begin(&flusher->dirty);
     for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
         const uint32_t id = (first + i) % count;
         struct tide_shard *shard = tide__dirty_use(&flusher->dirty, ingester, id);
-        struct tide_diag cause = {{0}};
-        bool soon;
+        bool soon, is_due = false;
 
         if (shard == NULL)
             continue;
@@ -248,55 +283,36 @@ static enum tide_err flush_due(struct flusher *flusher, bool *more)
         soon = tide__shard_proposes(shard);
         if (soon && !atomic_load_explicit(&flusher->stop, memory_order_relaxed) &&
             tide_raft_node_health(ingester->node) == TIDE_OK)
-            err = flush_signals(flusher, shard, &soon, &cause);
+            is_due = find_due(shard, &round.jobs[round.count], &soon);
         /* Look at this shard again in the next turn, even if it is quiescent. */
         if (soon && !tide__shard_is_empty(shard))
             flusher->dirty.seen[id] = 0;
-        tide__shard_release(shard);
-        err = report_flush(id, err, &cause);
+        if (is_due)
+            round.count++;
+        else
+            tide__shard_release(shard);
+        if (round_is_full(&round))
+            err = round_run(&round);
         *more = tide_clock_mono_ms() >= until_ms;
     }
-    return err;
+    return err == TIDE_OK ? round_run(&round) : err;
 }
 
 /* ---- Bulk signals ---- */
 
-/* Flushes that run at the same time, each in another shard. */
-struct bulk_round {
-    struct flusher *flusher;
-    struct flush_job jobs[REQUESTS_MAX];
-    enum tide_err results[REQUESTS_MAX];
-    unsigned count;
-};
-
-static bool flush_bulk_job(void *context, size_t i)
-{
-    struct bulk_round *round = context;
-    struct tide_diag cause = {{0}};
-
-    round->results[i] = flush_shard(round->flusher, round->jobs[i], &cause);
-    round->results[i] = report_flush(round->jobs[i].shard->id, round->results[i], &cause);
-    tide__shard_release(round->jobs[i].shard);
-    return true;
-}
-
-/* Flushes the next few shards in which a bulk signal is due: one for each loop thread, since those
- * follow the number of cores. Sets *flushed if there were any. */
+/* Flushes the next few shards in which a bulk signal is due. Sets *flushed if there were any. */
 static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signal *signal,
                                 bool *flushed)
 {
     struct tide_ingester *ingester = flusher->ingester;
     const uint32_t count = ingester->shard_count, first = flusher->next_bulk[signal->id];
-    struct bulk_round round = {.flusher = flusher};
-    enum tide_err err = TIDE_OK;
+    struct round round = {.flusher = flusher};
 
     if (signal->bulk_bytes(ingester->contexts[signal->id]) == 0 ||
         atomic_load_explicit(&flusher->stop, memory_order_relaxed) ||
         tide_raft_node_health(ingester->node) != TIDE_OK)
         return TIDE_OK;
-    for (uint32_t i = 0;
-         i < count && round.count < REQUESTS_MAX && round.count < ingester->options.loop_threads;
-         i++) {
+    for (uint32_t i = 0; i < count && !round_is_full(&round); i++) {
         struct flush_job job = {.shard = tide__shard_use(ingester, (first + i) % count),
                                 .signal = signal,
                                 .cut_ms = INT64_MAX};
@@ -310,11 +326,8 @@ static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signa
         else
             tide__shard_release(job.shard);
     }
-    tide_thread_parallel_for(&tide_thread_pool_default, round.count, flush_bulk_job, &round);
-    for (unsigned i = 0; i < round.count; i++)
-        err = err != TIDE_OK ? err : round.results[i];
     *flushed = *flushed || round.count > 0;
-    return err;
+    return round_run(&round);
 }
 
 /* ---- The thread ---- */
