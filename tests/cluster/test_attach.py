@@ -71,6 +71,13 @@ def await_local_manifests(cluster):
     wait_until(lambda: all(map(are_equal, cluster.wait_settled()["shards"])))
 
 
+def await_leaders(cluster, numbers):
+    """Waits until these nodes lead all shards for good. A deletion does not wait for its manifest during a transfer."""
+    cluster.wait_status(
+        lambda status: all(s["leader"] == s["preferred"] and str(s["leader"]) in numbers for s in status["shards"])
+    )
+
+
 class Attach(unittest.TestCase):
     def folder(self):
         return self.enterContext(tempfile.TemporaryDirectory())
@@ -184,6 +191,7 @@ class Attach(unittest.TestCase):
             lost = [str(cluster.number_of(node)) for node in others]
             cluster.wait_settled()
             survivor.kill()
+            await_leaders(cluster, lost)
             history.fill(others[0])
             for node in others:
                 node.kill()
@@ -284,6 +292,7 @@ class Attach(unittest.TestCase):
             lost = [str(cluster.number_of(node)) for node in others]
             cluster.wait_settled()
             survivor.kill()
+            await_leaders(cluster, lost)
             history.fill(others[0])
             for node in others:
                 node.kill()

@@ -78,7 +78,7 @@ class GrayFailures(unittest.TestCase):
             streams = [({"app": str(n)}, [(time.time_ns(), "line")]) for n in range(50)]
             self.assertEqual(answered(lambda: logs.push(other, streams)).status, 204)
             self.assertEqual(answered(lambda: other.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
-            wait_until(lambda: not copies.differences(cluster), lambda: copies.differences(cluster))
+            copies.wait_complete(cluster, only_missing=True)
             gray.set_fault(victim, "reads")
 
             def search(node):

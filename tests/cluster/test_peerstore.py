@@ -100,7 +100,8 @@ class OwnDisks(unittest.TestCase):
         self.assertEqual(
             (storage["compactor"], failures), ({"pendingCompactions": 0, "pendingBytes": 0, "running": []}, [])
         )
-        self.assertEqual(self.cluster.wait_settled()["alarms"], [])
+        # A settled cluster may have a node that was slow a moment ago.
+        wait_until(lambda: self.cluster.wait_settled()["alarms"] == [], self.cluster.alarms)
 
     def test_2_replaced_blocks_leave_the_disks(self):
         listed = self.listed()

@@ -46,6 +46,7 @@ class SharedBlocks(unittest.TestCase):
             wait_until(
                 lambda: traces.push(node, [Span(n + 1, 1, OLD_MS * MS) for n in range(COUNT)], tenant).status == 200
             )
+        self.cluster.wait_settled()  # A flush that loses its leader leaves files, which stay for an hour.
         self.compact()
         self.cluster.wait_settled()
 

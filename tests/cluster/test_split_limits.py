@@ -246,7 +246,7 @@ class Blocks(SplitTest):
             open(path, "w").close()
         self.begin_split(0)
         self.node.wait_for_log("failed to open a replica")
-        self.assertEqual([node.get("/-/ready").status for node in self.cluster.ingesters], [200] * 3)
+        wait_until(lambda: [node.get("/-/ready").status for node in self.cluster.ingesters] == [200] * 3)
         self.cluster.cli(
             "set", "blocks.store=s3://blocks/split", "blocks.s3.endpoint=http://127.0.0.1:%d" % server.port
         )

@@ -23,6 +23,8 @@ class Tiering(unittest.TestCase):
 
     def split(self, shard):
         wait_until(lambda: self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
+        # The new shard soon gets another leader. An upload that this interrupts would stay for an hour.
+        self.cluster.wait_status(lambda status: all(s["leader"] == s["preferred"] != 0 for s in status["shards"]))
 
     def await_each_block_once(self, cold):
         admin(self.node, "compact?wait=true")
@@ -34,6 +36,7 @@ class Tiering(unittest.TestCase):
         cold, hot, backup = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(3))
         self.cluster = cluster = self.enterContext(Cluster(0, 0, 0, 3, more=ONLY_LOAD_OF_TEST + tiers.SETTINGS))
         self.node, other, _ = cluster.nodes.values()
+        cluster.wait_settled()
         for tenant in TENANTS:
             write(self.node, OLD_MS, tenant)
         flush(self.node)

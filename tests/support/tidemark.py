@@ -199,6 +199,10 @@ def block_paths(store):
     return sorted(path for path in glob.glob(store + "/*/*/*.block") if path.split("/")[-3] != OWN_TENANT)
 
 
+class Unavailable(RuntimeError, AssertionError):
+    """A query got 503. eventually() repeats it, and elsewhere it fails the test."""
+
+
 class Reply:
     def __init__(self, status, headers, body):
         self.status, self.headers, self.body = status, headers, body
@@ -248,7 +252,7 @@ class Client:
         """Returns the result of an instant query. Raises on an error."""
         reply = self.get("/api/v1/query", tenant=tenant, query=query, time=at, **params)
         if reply.status != 200:
-            raise RuntimeError("%s: %r" % (query, reply))
+            raise (Unavailable if reply.status == 503 else RuntimeError)("%s: %r" % (query, reply))
         return reply.json()["data"]["result"]
 
     def head_stats(self, tenant=None):
