@@ -10,6 +10,9 @@
 #define PAGE_WORDS TIDE_SPARSE_PAGE_WORDS
 /* A page is packed when more than one in so many of its items have been removed. */
 #define PACK_RATIO 16u
+/* An empty array keeps a longer table of pages. Otherwise a caller that adds and removes one item
+ * with a high index again and again would build the whole table each time. */
+#define FREED_PAGES_MAX 512u
 
 /* ---- Pages ---- */
 
@@ -195,6 +198,8 @@ void *tide_sparse_next(const struct tide_sparse_array *array, uint32_t *index, s
 {
     uint32_t from = *index % PAGE_ITEMS;
 
+    if (array->count == 0)
+        return NULL;
     for (size_t number = *index / PAGE_ITEMS; number < array->page_count; number++) {
         const struct tide_sparse_page *page = array->pages[number];
         const uint32_t offset = page == NULL ? PAGE_ITEMS : next_offset(page, from);
@@ -351,7 +356,7 @@ void tide_sparse_remove(struct tide_sparse_array *array, uint32_t index, size_t 
         page->removals++;
     if (page->removals * PACK_RATIO > page->count)
         pack(array, index / PAGE_ITEMS, item_bytes);
-    if (array->count == 0)
+    if (array->count == 0 && array->page_count <= FREED_PAGES_MAX)
         tide_sparse_deinit(array);
 }
 

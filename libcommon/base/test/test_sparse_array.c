@@ -154,12 +154,30 @@ static void test_sparse__finds_items_that_are_far_apart(void **state)
     tide_sparse_deinit(&array);
 }
 
+static void test_sparse__does_not_rebuild_a_long_table_for_each_item(void **state)
+{
+    struct tide_sparse_array array = {0};
+    const uint32_t high = 100000000;
+    uint32_t index = 0;
+
+    (void)state;
+    assert_int_equal(add(&array, high), TIDE_OK);
+    tide_sparse_remove(&array, high, ITEM);
+    assert_int_equal(array.page_count, high / PAGE + 1);
+    assert_null(tide_sparse_next(&array, &index, ITEM));
+    assert_int_equal(add(&array, high + 1), TIDE_OK);
+    assert_non_null(tide_sparse_next(&array, &index, ITEM));
+    assert_int_equal(index, high + 1);
+    tide_sparse_deinit(&array);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_sparse__behaves_like_a_plain_array),
         cmocka_unit_test(test_sparse__takes_memory_for_the_items_in_use),
         cmocka_unit_test(test_sparse__finds_items_that_are_far_apart),
+        cmocka_unit_test(test_sparse__does_not_rebuild_a_long_table_for_each_item),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
