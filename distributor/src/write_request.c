@@ -527,7 +527,7 @@ static void push_done(void *context, const struct tide_push_result *result)
     bool last;
 
     tide__push_span_end(&push->span, push->shard, result->err);
-    for (uint32_t i = 0; i < result->new_ref_count; i++) {
+    for (uint32_t i = 0; i < result->new_ref_count && i < push->series_count; i++) {
         if (result->new_refs[i] != TIDE_PUSH_NEW && !request->body.is_exempt)
             tide__ref_cache_put(request->base.distributor->cache, push->keys[i], push->shard,
                                 result->new_refs[i]);

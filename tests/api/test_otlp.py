@@ -565,6 +565,17 @@ class Deltas(unittest.TestCase):
         self.assertEqual(self.export_ones(7000, 8000), 4)  # These have been overtaken.
         self.assert_ones(2053)
 
+    def test_points_of_one_series_count_once_after_its_reference_is_lost(self):
+        def one(second, pid):
+            """The resource gives no label, so all points belong to one series."""
+            return request(metric("lost", 7, [number(1.0, second)], "", DELTA, True), resource={"pid": pid})
+
+        self.assertEqual(self.export(one(NOW - 2, "known")), b"")
+        reply = self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=lost_total")
+        self.assertEqual(reply.status, 204)
+        self.assertEqual(self.export(one(NOW - 1, "known") + one(NOW - 1, "new")), b"")
+        self.assertEqual([s["value"][1] for s in self.tide.query("lost_total", NOW)], ["2"])
+
     def test_a_sum_begins_anew(self):
         """After a stale marker, and before a histogram has too many buckets."""
         stale = fixed(3, (NOW - 3) * 10**9)

@@ -144,7 +144,8 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
 
     if (!tide__time_is_ordinary(sample->ts_ms) && rejects_time(otlp, sample))
         return TIDE_END;
-    if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
+    if (!sample->is_delta &&
+        tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
     if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused) {
         s->outcome->client_errors.rejected[TIDE__CLIENT_ERROR_LABELS_INVALID] +=

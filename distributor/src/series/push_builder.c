@@ -320,6 +320,22 @@ bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bo
            (s->added != NULL && tide__ref_cache_get(s->added, added_key(s, key), shard, ref));
 }
 
+/* Finds a series of deltas by its identity, and gives the same answer for the whole request.
+ *
+ * Data points with different keys may belong to one series, for example if a label is dropped.
+ * Their shard must get all their deltas or none, because it recognizes a retry only by the whole
+ * group. If each key had its own reference, one could be lost while another is not. */
+static bool delta_series_find(struct tide__stager *s, struct tide_hash128 identity, uint32_t *shard,
+                              uint32_t *ref)
+{
+    if (tide__ref_cache_get(s->added, added_key(s, identity), shard, ref))
+        return true;
+    if (s->body->with_labels || !tide__stager_cached(s, identity, shard, ref))
+        return false;
+    tide__ref_cache_put(s->added, added_key(s, identity), *shard, *ref);
+    return true;
+}
+
 enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash128 key,
                                       struct tide_hash128 identity, struct tide_labels labels,
                                       uint32_t *shard, uint32_t *ref, struct tide_diag *diag)
@@ -340,6 +356,11 @@ enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash12
         if (err != TIDE_OK)
             return err;
         identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
+    }
+    if (s->adds_deltas) {
+        if (delta_series_find(s, identity, shard, ref))
+            return TIDE_OK;
+        key = identity;
     }
     *shard = shard_of(s, identity);
     stage = tide__stager_stage(s, *shard);

@@ -104,7 +104,8 @@ static inline enum tide_err tide__stager_known(uint32_t ref)
  * ask_cache  Whether to look into the cache. */
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref);
-/* Adds a series, which tide__stager_find() does not know under this key. Applies the tenant's
+/* Adds a series, which tide__stager_find() does not know under this key. Call it for each delta
+ * without asking that: their series are found here, by identity. Applies the tenant's
  * relabeling rules first. Sets the shard, and the reference for its samples. labels must have been
  * checked. Returns TIDE_END if a rule drops the series; the cache will know that. Errors:
  * TIDE_ERR_INVALID, the rules make labels that cannot be stored, as diag says; TIDE_ERR_NO_MEMORY.

@@ -5,10 +5,13 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
 TIDE_COUNTER(applied_pushes, "tide_ingester_pushes_applied_total", "",
              "Pushes applied from the Raft log.");
+TIDE_COUNTER(skipped_pushes, "tide_ingester_compressed_pushes_skipped_total", "",
+             "Compressed pushes that had no effect, because a series that they name was gone.");
 
 /* ---- What decides about a push ---- */
 
@@ -114,6 +117,10 @@ static enum tide_err apply_compressed(struct tide_shard *shard, uint64_t index,
     const enum tide_err err = tide__push_decompress(shard, apply->push, push);
 
     if (err == TIDE_ERR_NOT_FOUND) {
+        tide_metric_add(&skipped_pushes, 1);
+        tide_log(TIDE_LOG_INFO, "ingester",
+                 "skipped a push that names a removed series; its sender repeats it",
+                 "shard=%u index=%llu", shard->id, (unsigned long long)index);
         apply->result.err = err;
         return TIDE_OK;
     }
