@@ -172,6 +172,39 @@ static void test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones(void 
     merge_deinit(&merge, &own, &foreign);
 }
 
+/* Returns how many tombstones stay of one with index 6, which the manifest does not have. */
+static size_t tombstones_after_merge(uint64_t recovered_index, uint64_t foreign_last)
+{
+    struct history own = {.live.last = 6}, foreign = {.live.last = foreign_last};
+    struct merge merge = {.own = &own,
+                          .foreign = &foreign,
+                          .published_index = 4,
+                          .recovered_index = recovered_index,
+                          .exists = exists};
+    Store__Tombstone message;
+    size_t count;
+
+    store__tombstone__init(&message);
+    message.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    message.max_ms = 1000;
+    put(&own.live, "block", 2, live);
+    put(&foreign.live, "block", 2, live);
+    assert_int_equal(tide__tombstones_add(&own.live, &message, 0, 6), TIDE_OK);
+    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    count = merge.merged.live.tombstone_count;
+    merge_deinit(&merge, &own, &foreign);
+    return count;
+}
+
+static void test_merge__a_survivor_does_not_repeat_a_deletion_that_was_reverted(void **state)
+{
+    (void)state;
+    assert_int_equal(tombstones_after_merge(6, 20), 0);
+    /* The deletion is newer than the manifest, or than the recovery. */
+    assert_int_equal(tombstones_after_merge(6, 4), 1);
+    assert_int_equal(tombstones_after_merge(4, 20), 1);
+}
+
 static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
@@ -240,6 +273,7 @@ int main(void)
         cmocka_unit_test(test_conflict__a_process_that_starts_takes_over),
         cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),
         cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
+        cmocka_unit_test(test_merge__a_survivor_does_not_repeat_a_deletion_that_was_reverted),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
         cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),

@@ -294,8 +294,14 @@ static enum tide_err merge_tombstones(struct merge *merge)
 enum tide_err tide__merge(struct merge *merge)
 {
     const uint64_t own_last = merge->own->live.last, foreign_last = merge->foreign->live.last;
+    const uint64_t common_index =
+        merge->recovered_index < foreign_last ? merge->recovered_index : foreign_last;
     enum tide_err err;
 
+    /* A survivor may have applied a deletion, and missed both its manifest and its undelete. If it
+     * took the deletion for its own, it would delete the data again. */
+    if (common_index > merge->published_index)
+        merge->published_index = common_index;
     merge->merged.live.last = own_last > foreign_last ? own_last : foreign_last;
     merge->merged.live.uptime_ms = merge->foreign->live.uptime_ms;
     err = merge_blocks(merge);
