@@ -21,10 +21,17 @@
 
 /* ---- The log ---- */
 
+/* Opens the store without the threads that propose steps. The item with the time takes one, too. */
 static void open_without_autovacuum(struct store *store)
 {
+    uint64_t index;
+
     store_open(store);
     tide__autovacuum_stop(store->ingester);
+    tide_worker_stop(store->ingester->background);
+    /* What they have proposed is applied before a digest. */
+    for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
+        assert_int_equal(tide_ingester_digest_request(store->ingester, shard, &index), TIDE_OK);
 }
 
 static void propose(struct store *store, uint32_t shard, uint8_t kind, const void *message)
@@ -303,6 +310,7 @@ static void test_vacuum__keeps_exactly_what_came_after_the_seal(void **state)
 
     m = (struct model){.store = *state, .random = 1};
     open_without_autovacuum(m.store);
+    store_clock_set(m.store, NOW_MS); /* So no idle series expires at a restart. */
     step(m.store, 0);
     for (int round = 0; round < 8; round++) {
         awaiting += flush_round(&m, round);
