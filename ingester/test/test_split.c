@@ -243,6 +243,9 @@ static void test_split__copies_that_were_made_ahead_give_the_same_halves(void **
     c->map.planned_split = c->map.version + 1;
     cluster_map_next(c);
     cluster_wait(c, all_have_copied, NULL, "all replicas have copied what they can");
+    free_memory = 100; /* The copies have taken the room, which must not cancel their split. */
+    assert_false(cluster_report(c, 1, PARENT)->too_large_to_split);
+    free_memory = UINT64_MAX;
     write_many(40000, 52000, now_ms + 20);
     write_many(0, 1000, now_ms + 5);
     split();

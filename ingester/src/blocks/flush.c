@@ -8,6 +8,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/metrics.h"
 #include "tide/base/thread.h"
 
@@ -203,11 +204,16 @@ struct round {
     unsigned count;
 };
 
-/* A round has one flush for each loop thread, since those follow the number of cores. */
+/* A round has one flush for each loop thread, since those follow the number of cores. While memory
+ * is short, it has one flush, because each takes memory before it frees any. */
 static bool round_is_full(const struct round *round)
 {
-    return round->count == TIDE_THREAD_PARALLEL_MAX ||
-           round->count >= round->flusher->ingester->options.loop_threads;
+    const struct tide_ingester_options *options = &round->flusher->ingester->options;
+
+    if (round->count == TIDE_THREAD_PARALLEL_MAX || round->count >= options->loop_threads)
+        return true;
+    return round->count > 0 && options->memory_percent != NULL &&
+           options->memory_percent() >= TIDE_MEMORY_FLUSH_PERCENT;
 }
 
 static bool run_job(void *context, size_t i)

@@ -152,8 +152,9 @@ void tide__replicas_free(struct tide_ingester *ingester);
  * false if it should be tried again before the split. */
 bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *shard,
                              uint64_t position);
-/* Updates the copies of a retired state for the last time, and marks the heads that have some. */
-void tide__split_copies_finish(struct split_copies *copies, struct shard_state *whole);
+/* Updates the copies of a retired state for the last time, and marks the heads that have some.
+ * Returns the size of those heads. */
+uint64_t tide__split_copies_finish(struct split_copies *copies, struct shard_state *whole);
 /* Then moves the copies for one half into its state. Errors: TIDE_ERR_NO_MEMORY. Threads: one for
  * each half. */
 TIDE_CHECK_RESULT enum tide_err tide__split_copies_take(const struct split_copies *copies,

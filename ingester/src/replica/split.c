@@ -375,13 +375,15 @@ static bool half_build(void *context, size_t upper)
 
 static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
 {
+    const uint64_t all_bytes = tide__split_memory_bytes(halves->whole);
     struct tide_memory_consumer memory;
+    uint64_t copied_bytes;
 
     /* The shard is paused, so this does not wait. The split began because all replicas had room. */
     tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
-    tide__split_copies_finish(halves->copies, halves->whole);
-    if (!halves->copies->is_complete)
-        tide_memory_reserve_wait(&memory, tide__split_memory_bytes(halves->whole), 0, NULL);
+    copied_bytes = tide__split_copies_finish(halves->copies, halves->whole);
+    tide_memory_reserve_wait(&memory, all_bytes > copied_bytes ? all_bytes - copied_bytes : 0, 0,
+                             NULL);
     tide_thread_parallel_for(&tide_thread_pool_default, 2, half_build, halves);
     halves->copied_heads = halves->copies->count;
     tide__split_copies_clear(halves->copies);

@@ -27,6 +27,8 @@ void tide__split_copies_clear(struct split_copies *copies)
     for (size_t i = 0; i < copies->count; i++)
         head_copies_deinit(&copies->list[i]);
     tide_mem_free(copies->list);
+    if (copies->state != NULL)
+        atomic_store_explicit(&copies->state->is_copied_ahead, false, memory_order_relaxed);
     tide__state_unref(copies->state);
     *copies = (struct split_copies){0};
 }
@@ -117,7 +119,8 @@ static void copy_round(struct split_copies *copies, struct tide_shard *shard)
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    /* This does not wait. The split was planned because all replicas had room. */
+    /* This does not wait, because there was room before the first round. */
+    atomic_store_explicit(&copies->state->is_copied_ahead, true, memory_order_relaxed);
     tide_memory_consumer_begin(&memory, TIDE_MEMORY_FLUSH, NULL);
     tide_memory_reserve_wait(&memory, tide__split_memory_bytes(copies->state), 0, NULL);
     err = copy_heads(copies, shard, &diag);
@@ -165,6 +168,7 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
                              uint64_t position)
 {
     struct shard_state *state = tide__shard_state(shard);
+    const struct tide_ingester_options *options = &shard->ingester->options;
     const bool is_within = position > state->range.first && position <= state->range.last;
 
     if (copies->state != state || copies->position != position) {
@@ -176,6 +180,10 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
     if (!is_within) /* This replica has not applied an earlier split yet, or has applied this one.
                      */
         return true;
+    /* Without room this replica copies nothing, and its reports cancel the split. */
+    if (copies->rounds == 0 && options->memory_room != NULL &&
+        options->memory_room() < tide__split_memory_bytes(copies->state))
+        return true;
     if (!copies->is_complete && copies->rounds < ROUNDS_MAX && !copies->state->is_vacuuming)
         copy_round(copies, shard);
     update_all(copies);
@@ -184,13 +192,18 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
 
 /* ---- The split ---- */
 
-void tide__split_copies_finish(struct split_copies *copies, struct shard_state *whole)
+uint64_t tide__split_copies_finish(struct split_copies *copies, struct shard_state *whole)
 {
+    uint64_t bytes = 0;
+
     if (copies->state != whole || copies->position != whole->split_position)
         tide__split_copies_clear(copies);
     update_all(copies);
-    for (size_t i = 0; i < copies->count; i++)
+    for (size_t i = 0; i < copies->count; i++) {
         copies->list[i].head->is_copied = true;
+        bytes += tide__state_head_usage(copies->list[i].head).bytes;
+    }
+    return bytes;
 }
 
 enum tide_err tide__split_copies_take(const struct split_copies *copies, bool upper,

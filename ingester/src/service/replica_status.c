@@ -48,6 +48,9 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         state->blocks.hot_bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.hot_bytes - out->blocks_under_replicated_bytes;
     pthread_rwlock_unlock(&state->lock);
+    /* Copies that are made ahead of a split take the room that was needed for it. */
+    if (atomic_load_explicit(&state->is_copied_ahead, memory_order_relaxed))
+        memory_bytes = 0;
     tide__state_unref(state);
     pthread_mutex_lock(&shard->files_lock);
     file_bytes = out->log_bytes + shard->checkpoint_bytes;

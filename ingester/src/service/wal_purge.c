@@ -12,7 +12,8 @@
 /* No further checkpoint begins after this part of a turn, so that the worker's other duties go on.
  */
 #define TURN_MS 200
-/* A round waits so long for vacuums, which allow no checkpoint. One without a leader never ends. */
+/* A round waits so long for a vacuum, which allows no checkpoint. One without a leader never ends.
+ */
 #define VACUUM_WAIT_MS 120000
 
 TIDE_COUNTER(purges, "tide_ingester_wal_purges_total", "",
@@ -55,10 +56,13 @@ void tide__wal_purge_turn(struct tide_ingester *ingester)
         shard = tide__shard_use(ingester, ingester->purge_shard);
         if (shard == NULL)
             continue;
-        is_purged = purge_shard(shard, now_ms - ingester->purge_ms < VACUUM_WAIT_MS);
+        if (ingester->purge_busy_ms == 0)
+            ingester->purge_busy_ms = now_ms;
+        is_purged = purge_shard(shard, now_ms - ingester->purge_busy_ms < VACUUM_WAIT_MS);
         tide__shard_release(shard);
         if (!is_purged)
             return;
+        ingester->purge_busy_ms = 0;
     }
     tide_raft_purge(ingester->node);
     ingester->purge_shard = 0;

@@ -112,6 +112,7 @@ struct shard_state {
     uint32_t split_shard;
     uint64_t split_position;
     bool split_links;
+    _Atomic bool is_copied_ahead; /* The splitter has begun to copy heads. Relaxed: for reports. */
 
     pthread_rwlock_t lock; /* Level 3 in docs/LOCKS.md. The applier writes, readers read. */
     struct head *heads[TIDE__HEAD_BUCKETS];
@@ -442,8 +443,9 @@ struct tide_ingester {
     struct tide_forecast fill; /* Worker only: of memory. */
     _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
     struct disk disk;
-    int64_t purge_ms;     /* Worker only: when wal_purge.c is due, monotonic. 0: not set yet. */
-    uint32_t purge_shard; /* Worker only: its next shard. */
+    int64_t purge_ms;      /* Worker only: when wal_purge.c is due, monotonic. 0: not set yet. */
+    int64_t purge_busy_ms; /* Worker only: since when it waits for a vacuum. 0: it does not. */
+    uint32_t purge_shard;  /* Worker only: its next shard. */
 
     struct quota_demand *quota_demand;
     struct quota_rounds *quota_rounds;
