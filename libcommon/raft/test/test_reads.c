@@ -73,6 +73,27 @@ static int stop(void **state)
     return 0;
 }
 
+static void test_reads__do_not_borrow_a_loop_that_writes(void **state)
+{
+    struct tide__loop *loop = &cluster.nodes[READER]->loops[0];
+    const int64_t begun_ms = tide_clock_mono_ms();
+    struct reads reads = {0};
+
+    (void)state;
+    while (cluster_write(&cluster, cluster_leader(&cluster, 0, CLUSTER_NONE), 0, 1) != TIDE_OK)
+        cluster_sleep_ms(5);
+    do { /* After a read, this node has the entry, too. */
+        reads.failed = 0;
+        read_all(&reads, 5000);
+    } while (reads.failed > 0);
+    while (!tide__loop_borrow(loop)) {
+        assert_true(tide_clock_mono_ms() - begun_ms < WAIT_MS);
+        cluster_sleep_ms(5);
+    }
+    tide__loop_give_back(loop);
+    assert_true(tide_clock_mono_ms() - begun_ms >= 1000);
+}
+
 /* A peer with two loops responds with two frames, so asking both peers takes five. On a busy
  * machine a read may need more, so this waits for a series of cheap ones. */
 static void test_reads__of_all_groups_take_one_exchange_and_wake_no_loop(void **state)
@@ -122,6 +143,7 @@ static void test_reads__fail_without_a_majority(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_reads__do_not_borrow_a_loop_that_writes),
         cmocka_unit_test(test_reads__of_all_groups_take_one_exchange_and_wake_no_loop),
         cmocka_unit_test(test_reads__ask_another_voter_if_the_fast_one_is_gone),
         cmocka_unit_test(test_reads__fail_without_a_majority),

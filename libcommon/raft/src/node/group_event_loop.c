@@ -6,7 +6,10 @@
  * Waking a thread costs more CPU time than all else that the confirmation of a read takes. So a
  * thread that starts reads or receives their messages borrows a loop that sleeps, and does these
  * steps itself. They change neither the log nor the term, and apply nothing. If the loop's thread
- * wakes meanwhile, it waits. If it is awake already, it gets the work as usual. */
+ * wakes meanwhile, it waits. If it is awake already, it gets the work as usual.
+ *
+ * Queries run at a lower priority, so on a busy machine one may hold the loop for long. Writes must
+ * not wait for that. So a thread that starts reads borrows no loop that has written lately. */
 #include "node_private.h"
 
 #include "tide/base/assert.h"
@@ -42,6 +45,8 @@
 #define WORK_MS_MAX 50
 /* A thread that has borrowed a loop empties its queue at most so often, since it has other work. */
 #define BORROWED_TURNS_MAX 4
+/* For so long after an operation of the log, a loop expects more writes. */
+#define WRITING_MS 2000
 
 TIDE_COUNTER(received_total, "tide_raft_received_messages_total", "",
              "Raft messages received for replicas on this node.");
@@ -391,6 +396,7 @@ static void dispatch(struct tide__loop *loop)
         last = last->next;
     loop->out = NULL;
     loop->out_next = &loop->out;
+    loop->writing_until_ms = tide__now_ms() + WRITING_MS;
     tide__wal_submit(loop->node->wal, first, last);
 }
 
@@ -645,10 +651,13 @@ static bool borrow_locked(struct tide__loop *loop)
 
 bool tide__loop_borrow(struct tide__loop *loop)
 {
+    const uint64_t now_ms = tide__now_ms();
     bool is_borrowed;
 
     pthread_mutex_lock(&loop->lock);
-    is_borrowed = borrow_locked(loop);
+    /* The loop's thread sets the time without the lock, so it may be read only while that sleeps.
+     */
+    is_borrowed = loop->sleep_ms != 0 && now_ms >= loop->writing_until_ms && borrow_locked(loop);
     pthread_mutex_unlock(&loop->lock);
     return is_borrowed;
 }

@@ -226,7 +226,8 @@ struct tide__loop {
     struct tide__op **out_next;
     uint64_t seq;
     uint64_t durable_seq;
-    uint64_t unsynced_bytes;           /* Size of received entries that are not durable yet. */
+    uint64_t writing_until_ms; /* Until then no thread that starts reads borrows the loop. */
+    uint64_t unsynced_bytes;   /* Size of received entries that are not durable yet. */
     struct tide_raft_group *work_next; /* The group that continues its backlog next. */
     struct tide__outbox *outboxes;
     size_t outbox_count, outbox_capacity;
@@ -310,8 +311,9 @@ enum tide_err tide__loop_call(struct tide__loop *loop, struct tide__call *call);
 void tide__loop_call_end(struct tide__loop *loop, struct tide__call *call, enum tide_err err);
 /* Takes over a list of received messages. Drops those for which there is no room. */
 void tide__loop_receive(struct tide__loop *loop, struct tide__received *received);
-/* Lets the calling thread start reads in place of a loop thread that sleeps and has nothing to do.
- * Returns false if that is not so. Otherwise the caller must soon give the loop back. */
+/* Lets the calling thread start reads in place of a loop thread that sleeps, has nothing to do,
+ * and has not written lately. Returns false if that is not so. Otherwise the caller must soon give
+ * the loop back. */
 TIDE_CHECK_RESULT bool tide__loop_borrow(struct tide__loop *loop);
 /* Sends the messages of the borrower, and handles those of reads that have arrived meanwhile. */
 void tide__loop_give_back(struct tide__loop *loop);
