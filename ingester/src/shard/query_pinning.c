@@ -156,9 +156,11 @@ static bool any_is_stuck(const struct confirmations *confirmations)
     return false;
 }
 
-/* Waits for the proofs. Their loop threads end them in time, unless they are stuck. */
-static void await_proofs(struct confirmations *confirmations)
+/* Waits for the proofs. Their loop threads end them within timeout_ms, unless they are stuck. The
+ * watchdog may not say so, or this replica may still lead, so the wait has that limit, too. */
+static void await_proofs(struct confirmations *confirmations, int64_t timeout_ms)
 {
+    const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
     bool is_stuck = false;
 
     pthread_mutex_lock(&confirmations->lock);
@@ -166,7 +168,7 @@ static void await_proofs(struct confirmations *confirmations)
         if (tide_cond_wait_ms(&confirmations->all, &confirmations->lock, STUCK_POLL_MS))
             continue;
         pthread_mutex_unlock(&confirmations->lock);
-        is_stuck = any_is_stuck(confirmations);
+        is_stuck = tide_clock_mono_ms() >= until_ms || any_is_stuck(confirmations);
         pthread_mutex_lock(&confirmations->lock);
     }
     confirmations->is_closed = true;
@@ -257,7 +259,7 @@ static enum tide_err pin_confirmed(struct tide_ingester *ingester,
             .confirmations = confirmations, .id = shard_of(select, i), .err = TIDE_ERR_UNAVAILABLE};
     start_proofs(ingester, confirmations, limits, timeout_ms, requests);
     tide_mem_free(requests);
-    await_proofs(confirmations);
+    await_proofs(confirmations, timeout_ms);
     err = take(confirmations, limits, out, diag);
     pthread_mutex_lock(&confirmations->lock);
     confirmations_unref_locked(confirmations);
