@@ -49,6 +49,13 @@ static inline bool tide__rpc_count_in(struct tide__rpc_method *method)
     return atomic_fetch_add_explicit(&method->in_flight, 1, memory_order_relaxed) < method->max;
 }
 
+/* Returns the error for a call or a stream beyond the bound. Multiplexed streams are short, so
+ * there is soon room again, and their clients should retry. */
+static inline enum tide_err tide__rpc_full_err(const struct tide__rpc_method *method)
+{
+    return method->streaming.multiplexed ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_LIMIT;
+}
+
 static inline void tide__rpc_count_out(struct tide__rpc_method *method)
 {
     atomic_fetch_sub_explicit(&method->in_flight, 1, memory_order_relaxed);

@@ -146,7 +146,7 @@ static bool enter(struct tide_rpc_call *call)
     tide__rpc_count_refused();
     snprintf(text, sizeof(text), "more than %u concurrent calls of %s", (unsigned)call->method->max,
              call->method->name);
-    tide_rpc_reply(call, TIDE_ERR_LIMIT, text, NULL);
+    tide_rpc_reply(call, tide__rpc_full_err(call->method), text, NULL);
     return false;
 }
 

@@ -121,11 +121,29 @@ static void test_multiplexer__keeps_to_the_bound_of_the_method(void **state)
     start(&rig, SINK);
     for (size_t i = 0; i < 3; i++)
         rig_client_open(&clients[i], &rig, SINK, 0);
-    assert_ends_with(&clients[2], TIDE_ERR_LIMIT);
+    assert_ends_with(&clients[2], TIDE_ERR_UNAVAILABLE);
     for (size_t i = 0; i < 2; i++) {
         finish(&clients[i]);
         assert_ends_with(&clients[i], TIDE_OK);
     }
+    rig_stop(&rig);
+}
+
+static void test_multiplexer__finished_streams_make_room_for_new_ones(void **state)
+{
+    struct rig_client clients[10];
+    struct rig rig;
+
+    (void)state;
+    start(&rig, SINK);
+    pthread_mutex_lock(&rig.gate.lock); /* The server waits, and then finds all frames at once. */
+    for (size_t i = 0; i < 10; i++) {
+        rig_client_open(&clients[i], &rig, SINK, 0);
+        finish(&clients[i]);
+    }
+    pthread_mutex_unlock(&rig.gate.lock);
+    for (size_t i = 0; i < 10; i++)
+        assert_ends_with(&clients[i], TIDE_OK);
     rig_stop(&rig);
 }
 
@@ -315,6 +333,7 @@ int main(void)
         cmocka_unit_test(test_multiplexer__keeps_streams_apart),
         cmocka_unit_test(test_multiplexer__a_stream_fails_alone),
         cmocka_unit_test(test_multiplexer__keeps_to_the_bound_of_the_method),
+        cmocka_unit_test(test_multiplexer__finished_streams_make_room_for_new_ones),
         cmocka_unit_test(test_multiplexer__a_receiver_that_does_not_read_slows_the_sender),
         cmocka_unit_test(test_multiplexer__a_short_response_overtakes_a_long_one),
         cmocka_unit_test(test_multiplexer__a_refusal_leaves_other_tcp_streams_alone),

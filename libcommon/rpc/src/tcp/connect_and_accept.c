@@ -301,7 +301,9 @@ bool tide__tcp_admit(struct tide__tcp_stream *stream, const uint8_t greeting[TID
     tide__rpc_count_refused();
     stream->handler = NULL;
     stream->drops = true;
-    tide_rpc_stream_finish(&stream->base, TIDE_ERR_LIMIT, "refused");
+    tide_rpc_stream_finish(&stream->base,
+                           stream->method == NULL ? tide__rpc_full_err(method) : TIDE_ERR_LIMIT,
+                           "refused");
     return true;
 }
 

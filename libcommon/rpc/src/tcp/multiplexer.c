@@ -26,7 +26,7 @@
 #define CLIENT_STREAMS_MAX 2048u
 /* A server closes a carrier with more. It also counts refused streams until the refusal has left,
  * so this bounds the memory for a client that does not read. */
-#define SERVER_STREAMS_MAX (4 * CLIENT_STREAMS_MAX)
+#define SERVER_STREAMS_MAX ((size_t)4 * CLIENT_STREAMS_MAX)
 /* A client closes a carrier that has had no stream for this long, because it costs keepalives. */
 #define IDLE_MS 30000
 /* The pauses before a new carrier: after the last one has broken, and after an attempt that has
@@ -198,6 +198,11 @@ static void end_locked(struct stream *stream, enum tide_err err, const char *det
 
 /* ---- Sending ---- */
 
+static bool is_half_full(const struct tide__rpc_method *method)
+{
+    return atomic_load_explicit(&method->in_flight, memory_order_relaxed) > method->max / 2;
+}
+
 static void frame_sent_locked(struct stream *stream)
 {
     const bool is_empty = stream->frames.first == NULL;
@@ -207,10 +212,14 @@ static void frame_sent_locked(struct stream *stream)
         if (stream->is_closed && is_empty)
             stream_free_locked(stream);
     } else if (stream->is_finishing) {
-        /* Waking the loop only for closed() would cost as much as receiving the request. */
-        stream->has_ended = is_empty && is_server(stream->mux);
-        if (stream->has_ended)
-            make_due_locked(stream);
+        if (!is_empty || !is_server(stream->mux))
+            return;
+        stream->has_ended = true;
+        make_due_locked(stream);
+        /* Waking the loop only for closed() costs as much as receiving the request. But until then
+         * the stream counts against the bound of its method. */
+        if (is_half_full(stream->mux->method))
+            wake_loop_locked(stream->mux);
     } else if (stream->wants_drained && stream->queued_bytes <= stream->queue_bytes_max / 2) {
         stream->wants_drained = false;
         make_due_locked(stream);
@@ -360,6 +369,42 @@ static const struct tide__rpc_stream_kind stream_kind = {.send = stream_send,
                                                          .finish = stream_finish,
                                                          .cancel = stream_cancel};
 
+/* ---- Notifying; on the loop's thread ---- */
+
+static void notify_closed(const struct stream *stream)
+{
+    const struct tide__mux *mux = stream->mux;
+
+    if (stream->handler == NULL)
+        return;
+    tide__rpc_count_stream(is_server(mux) ? TIDE__RPC_SERVER : TIDE__RPC_CLIENT, -1);
+    stream->handler->closed(stream->context, stream->err, stream->detail);
+    if (is_server(mux))
+        tide__rpc_method_end(mux->method);
+}
+
+/* Calls the handlers of the streams that are due. Releases the lock meanwhile. */
+static void notify_locked(struct tide__mux *mux)
+{
+    while (mux->due.first != NULL) {
+        struct stream *stream = TIDE_CONTAINER_OF(mux->due.first, struct stream, due_node);
+        const bool closes = stream->has_ended;
+
+        TIDE_ASSERT(!stream->is_closed);
+        tide_list_remove(&mux->due, &stream->due_node);
+        stream->is_due = false;
+        pthread_mutex_unlock(&mux->lock);
+        if (closes)
+            notify_closed(stream);
+        else if (stream->handler->drained != NULL)
+            stream->handler->drained(stream->context, &stream->base);
+        pthread_mutex_lock(&mux->lock);
+        stream->is_closed = closes;
+        if (closes && stream->frames.first == NULL)
+            stream_free_locked(stream);
+    }
+}
+
 /* ---- Receiving; on the loop's thread ---- */
 
 /* Returns whether a server takes no more streams on its carrier. The ticket was issued for the node
@@ -383,7 +428,7 @@ static void admit(struct stream *stream)
         return;
     }
     if (!tide__rpc_method_begin(method)) {
-        stream_finish(&stream->base, TIDE_ERR_LIMIT, "too many concurrent streams");
+        stream_finish(&stream->base, tide__rpc_full_err(method), "too many concurrent streams");
         return;
     }
     stream->context = method->streaming.open(method->streaming.context, &stream->base, &handler);
@@ -403,6 +448,7 @@ static bool take_open(struct tide__mux *mux, uint64_t id)
     struct stream *stream = NULL;
 
     pthread_mutex_lock(&mux->lock);
+    notify_locked(mux); /* Streams that have ended make room for this one. */
     if (is_server(mux) && mux->streams.count < SERVER_STREAMS_MAX &&
         tide_map_get(&mux->streams, TIDE_MAP_KEY(id)) == NULL)
         stream = stream_new_locked(mux, id);
@@ -501,40 +547,6 @@ static bool take_frame(struct tide__mux *mux, struct tide_buf *frame)
 }
 
 /* ---- Events of the carrier; on the loop's thread ---- */
-
-static void notify_closed(const struct stream *stream)
-{
-    const struct tide__mux *mux = stream->mux;
-
-    if (stream->handler == NULL)
-        return;
-    tide__rpc_count_stream(is_server(mux) ? TIDE__RPC_SERVER : TIDE__RPC_CLIENT, -1);
-    stream->handler->closed(stream->context, stream->err, stream->detail);
-    if (is_server(mux))
-        tide__rpc_method_end(mux->method);
-}
-
-/* Calls the handlers of the streams that are due. Releases the lock meanwhile. */
-static void notify_locked(struct tide__mux *mux)
-{
-    while (mux->due.first != NULL) {
-        struct stream *stream = TIDE_CONTAINER_OF(mux->due.first, struct stream, due_node);
-        const bool closes = stream->has_ended;
-
-        TIDE_ASSERT(!stream->is_closed);
-        tide_list_remove(&mux->due, &stream->due_node);
-        stream->is_due = false;
-        pthread_mutex_unlock(&mux->lock);
-        if (closes)
-            notify_closed(stream);
-        else if (stream->handler->drained != NULL)
-            stream->handler->drained(stream->context, &stream->base);
-        pthread_mutex_lock(&mux->lock);
-        stream->is_closed = closes;
-        if (closes && stream->frames.first == NULL)
-            stream_free_locked(stream);
-    }
-}
 
 /* Returns a stream whose deadline has passed, or NULL. */
 static struct stream *find_expired_locked(const struct tide__mux *mux, int64_t now_ms)
