@@ -534,7 +534,7 @@ static int64_t join_batch(struct evaluation *e)
 
     tide__rule_batch_advance(&e->batch, rule_index(e), e->waiting_metrics, e->waiting_count,
                              e->read_begun_ns);
-    e->batch_source = tide__rule_batch_source(&e->batch, rule_index(e));
+    e->batch_source = tide__rule_batch_source(&e->batch);
     return (e->batch_source != NULL ? (int64_t)e->batch.share_ns : 0) -
            (tide_clock_mono_ns() - start_ns);
 }

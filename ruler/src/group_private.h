@@ -91,6 +91,7 @@ struct tide__group_state {
     /* Times in which senders may not have reached the store, the newest first. */
     struct tide__time_range outages[TIDE__OUTAGES_MAX];
     size_t outage_count;
+    int64_t batch_retry_ms; /* A batch has failed. There is no other before this time of data. */
     struct tide__backfill backfill; /* Of a new objective, or of deferred results. */
     bool has_deferred;              /* The last evaluation has left results to the backfill. */
 };

@@ -1,7 +1,8 @@
 /* In a cluster, the request of a small rule costs more than its evaluation. So consecutive rules
  * send their requests together, before the first of them is evaluated. A batch ends before a rule
- * that may read results which are not stored by then. It leaves out the rules that were slow or
- * failed last time, because these would delay or fail all others. */
+ * that may read results which are not stored by then. It also ends before a rule that was slow or
+ * failed last time. That one would delay or fail all others, and may need the memory of their
+ * responses. */
 #include "rule_batch_private.h"
 
 #include "tide/base/clock.h"
@@ -15,6 +16,8 @@
  */
 #define TIMEOUT_MS_MAX 2000
 #define TIMEOUT_PARTS 4
+/* The cause of a failure may last, so a group then has no batches for so many intervals. */
+#define PAUSE_INTERVALS 10
 
 TIDE_COUNTER(batched_queries, "tide_ruler_batched_queries_total", "",
              "Queries of rules whose requests were sent to the ingesters together.");
@@ -56,7 +59,7 @@ static bool begin_limits(struct tide__rule_batch *batch, int64_t read_begun_ns)
     return true;
 }
 
-/* Sends the requests of the small rules from `first` to the end of the batch. Returns whether they
+/* Sends the requests of the rules from `first` to the end of the batch. Returns whether they
  * have responses. */
 static bool send_requests(struct tide__rule_batch *batch, size_t first)
 {
@@ -65,14 +68,14 @@ static bool send_requests(struct tide__rule_batch *batch, size_t first)
     size_t count;
 
     for (size_t i = first; i < batch->end; i++)
-        if (is_small(batch->state, i))
-            tide_pushdown_batch_add(batch->requests, tide__rule_params(group, i, batch->data_ms));
+        tide_pushdown_batch_add(batch->requests, tide__rule_params(group, i, batch->data_ms));
     count = tide_pushdown_batch_count(batch->requests);
     if (count < 2)
         return false;
-    batch->has_failed = tide_pushdown_batch_send(batch->requests) != TIDE_OK;
-    if (batch->has_failed)
+    if (tide_pushdown_batch_send(batch->requests) != TIDE_OK) {
+        batch->state->batch_retry_ms = batch->data_ms + PAUSE_INTERVALS * group->interval_ms;
         return false;
+    }
     batch->share_ns = (uint64_t)(tide_clock_mono_ns() - start_ns) / count;
     tide_metric_add(&batched_queries, (int64_t)count);
     return true;
@@ -90,10 +93,12 @@ void tide__rule_batch_advance(struct tide__rule_batch *batch, size_t first,
         return;
     tide__rule_batch_end(batch);
     batch->end = first + 1;
-    /* A group that goes on without shards would wait for them twice. */
-    if (batch->has_failed || env->lacks_shards != NULL || !is_small(batch->state, first))
+    if (env->lacks_shards != NULL) /* The group would wait for missing shards twice. */
+        return;
+    if (batch->data_ms < batch->state->batch_retry_ms || !is_small(batch->state, first))
         return;
     while (batch->end < group->rule_count && batch->end - first < TIDE_PUSHDOWN_BATCH_MAX &&
+           is_small(batch->state, batch->end) &&
            !reads_unstored(group, first, batch->end, unstored, unstored_count))
         batch->end++;
     if (batch->end == first + 1)
@@ -108,11 +113,9 @@ void tide__rule_batch_advance(struct tide__rule_batch *batch, size_t first,
     tide_memory_work_for(outer_consumer);
 }
 
-const struct tide_source *tide__rule_batch_source(const struct tide__rule_batch *batch, size_t rule)
+const struct tide_source *tide__rule_batch_source(const struct tide__rule_batch *batch)
 {
-    if (batch->requests == NULL || !is_small(batch->state, rule))
-        return NULL;
-    return tide_pushdown_batch_source(batch->requests);
+    return batch->requests == NULL ? NULL : tide_pushdown_batch_source(batch->requests);
 }
 
 void tide__rule_batch_end(struct tide__rule_batch *batch)

@@ -7,14 +7,13 @@
 /* The current batch of an evaluation. Set the members up to the blank line, and zero the rest. */
 struct tide__rule_batch {
     const struct tide__eval_context *env;
-    const struct tide__group_state *state;
+    struct tide__group_state *state;
     int64_t data_ms;
 
     struct tide_pushdown_batch *requests; /* NULL: there are no responses. */
     struct tide_query_limits limits;
     size_t end;        /* The first rule after the batch. */
     uint64_t share_ns; /* The time that it has taken for each of its rules. */
-    bool has_failed;   /* The evaluation tries no further batch. */
 };
 
 /* Begins the next batch with rule `first`, unless the current one has that rule. unstored: the
@@ -24,10 +23,9 @@ struct tide__rule_batch {
 void tide__rule_batch_advance(struct tide__rule_batch *batch, size_t first,
                               const uint64_t *unstored, size_t unstored_count,
                               int64_t read_begun_ns);
-/* Returns the source for the first query of a rule of the current batch, or NULL if the batch has
- * left it out. Call it before the rule's state changes. */
-const struct tide_source *tide__rule_batch_source(const struct tide__rule_batch *batch,
-                                                  size_t rule);
+/* Returns the source for the first query of each rule of the current batch, or NULL if there are no
+ * responses. */
+const struct tide_source *tide__rule_batch_source(const struct tide__rule_batch *batch);
 void tide__rule_batch_end(struct tide__rule_batch *batch);
 
 #endif

@@ -120,7 +120,24 @@ static void test_rule_batch__minds_the_results_of_rules_before_it(void **state)
     world_deinit(&w);
 }
 
-static void test_rule_batch__leaves_out_slow_and_failing_rules(void **state)
+static void test_rule_batch__ends_before_a_slow_or_failing_rule(void **state)
+{
+    struct world w;
+
+    (void)state;
+    world_init(&w, "groups: [{name: g, rules: [{record: a, expr: sum(m)},"
+                   "{record: b, expr: count(m)}, {record: c, expr: max(m)},"
+                   "{record: d, expr: min(m)}, {record: e, expr: avg(m)}]}]");
+    evaluate(&w, TIDE_OK);
+    w.state.rules[2].took_ns = 1000000000;
+    assert_int_equal(evaluate(&w, TIDE_OK), 3);
+    w.state.rules[2].error[0] = 'x';
+    assert_int_equal(evaluate(&w, TIDE_OK), 3);
+    assert_int_equal(evaluate(&w, TIDE_OK), 1);
+    world_deinit(&w);
+}
+
+static void test_rule_batch__pauses_after_a_failure(void **state)
 {
     struct world w;
 
@@ -128,12 +145,11 @@ static void test_rule_batch__leaves_out_slow_and_failing_rules(void **state)
     world_init(&w, "groups: [{name: g, rules: [{record: a, expr: sum(m)},"
                    "{record: b, expr: count(m)}, {record: c, expr: max(m)}]}]");
     evaluate(&w, TIDE_OK);
-    w.state.rules[1].took_ns = 1000000000;
-    assert_int_equal(evaluate(&w, TIDE_OK), 2);
     w.sharded.last = TIDE_ERR_UNAVAILABLE;
     assert_int_equal(evaluate(&w, TIDE_ERR_UNAVAILABLE), 1 + 3);
     w.sharded.last = TIDE_OK;
-    assert_int_equal(evaluate(&w, TIDE_OK), 3);
+    for (int i = 1; i < 10; i++)
+        assert_int_equal(evaluate(&w, TIDE_OK), 3);
     assert_int_equal(evaluate(&w, TIDE_OK), 1);
     world_deinit(&w);
 }
@@ -156,7 +172,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rule_batch__ends_before_a_rule_that_reads_unstored_results),
         cmocka_unit_test(test_rule_batch__minds_the_results_of_rules_before_it),
-        cmocka_unit_test(test_rule_batch__leaves_out_slow_and_failing_rules),
+        cmocka_unit_test(test_rule_batch__ends_before_a_slow_or_failing_rule),
+        cmocka_unit_test(test_rule_batch__pauses_after_a_failure),
         cmocka_unit_test(test_rule_batch__does_not_confirm_the_change_of_an_alert),
     };
 
