@@ -2,8 +2,9 @@
 
 Pods with long labels are scraped at the real pace, while rules, a dashboard and small queries run. The phases follow
 one another: the first fill, an undisturbed time, a backup, the restart of the distributor, a rollout of a third of the
-pods, and a split. Each takes two intervals, or as long as its event. A store skips the events that it does not have,
-and VictoriaMetrics evaluates no rules. The run fails unless all acknowledged samples are there at its end.
+pods, and a split. Each takes two intervals, or until its event is over and the sender has caught up. A store skips the
+events that it does not have, and VictoriaMetrics evaluates no rules. The run fails unless all acknowledged samples are
+there at its end.
 
 The time of a write includes its retries, but not the time in which the distributor is down. Bytes are those of one
 copy, and CPU time is that of all processes."""
@@ -24,11 +25,13 @@ from harness.bench import Size
 from harness.client import REMOTE_WRITE, WRITE_PATH, Client, successful
 from harness.probe import Probe
 from harness.stores import METRICS_STORES, Tidemark, TidemarkCluster, VictoriaMetrics
+from waiting import wait_until
 
 STORES, SUPPORTS = "cluster", METRICS_STORES
 PODS_PER_REQUEST = 20  # Prometheus sends 2,000 samples at a time.
 CONNECTIONS = 16
 RETRY_S = 0.1
+BACKLOG_MAX_S = 0.5
 RECORDED, RECORDED_SERVICES = "service:request_duration:p99", 25
 P99 = 'histogram_quantile(0.99, sum by (le) (rate(%s{service="%s"}[5m])))'
 
@@ -50,6 +53,7 @@ class Clients:
         self.begun_s, self.over, self.phase = time.time(), threading.Event(), Phase()
         self.is_rolled_out = False
         self.acknowledged = [0] * CONNECTIONS  # Samples, for each connection.
+        self.backlogs_s = [0] * CONNECTIONS  # How late the last request of each has begun.
 
     def loops(self):
         return [lambda n=n: self.write(n) for n in range(CONNECTIONS)] + [self.small_queries, self.dashboard]
@@ -82,7 +86,8 @@ class Clients:
                 due_s = self.begun_s + (scrape + first / self.pod_count) * self.interval_s
                 if self.over.wait(max(0, due_s - time.time())):
                     return
-                self.phase.seconds["backlog"].append(time.time() - due_s)
+                self.backlogs_s[connection] = time.time() - due_s
+                self.phase.seconds["backlog"].append(self.backlogs_s[connection])
                 batch = [self.pod_at(place) for place in range(first, min(first + PODS_PER_REQUEST, self.pod_count))]
                 body = pods.request(batch, scrape, int(due_s * 1000))
                 self.send(client, "write", "POST", WRITE_PATH, body, REMOTE_WRITE)
@@ -142,6 +147,8 @@ def run_phase(store, clients, event):
     cpu_s = {node.process.pid: Probe([node]).cpu_s() for node in store.nodes}
     event()
     time.sleep(max(0, began_s + 2 * clients.interval_s - time.monotonic()))
+    # A backlog is a cost of this event, and must not count for the next one.
+    wait_until(lambda: max(clients.backlogs_s) < BACKLOG_MAX_S, "the sender stays behind")
     phase.duration_s = time.monotonic() - began_s
     phase.written_bytes = (storage.written_bytes() - written_bytes) / min(3, len(storage.pids))
     phase.cpu_s = sum(Probe([node]).cpu_s() - cpu_s.get(node.process.pid, 0) for node in store.nodes)
