@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #define SEEDS 12
-#define DIGEST 0x335772abfc7c55b4u
+#define DIGEST 0x6bf7ff33cfc8225eu
 
 static uint64_t digest;
 static uint64_t live_blocks; /* Of libraft's heap. Their number shows who frees what. */
