@@ -1,4 +1,4 @@
-/* The replicated part of vacuums (docs/design/vacuums.md).
+/* The replicated part of vacuums (docs/design/vacuum.md).
  *
  * Ending a flush and expiring idle series are passes over all series of a head, which would keep
  * the applier from other items for seconds. So their items only begin a vacuum and take its first

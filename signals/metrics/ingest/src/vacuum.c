@@ -1,5 +1,5 @@
 /* Ends flushes and expires idle series, in steps between which pushes are applied
- * (docs/design/vacuums.md).
+ * (docs/design/vacuum.md).
  *
  * When the blocks of a flush are published, each series must drop its samples before the cut,
  * except the deferred ones. The vacuum does that in the order of references. Until it reaches a

@@ -112,7 +112,7 @@ struct tide_flush_commit {
 };
 
 /* One step of a vacuum: a pass over the series of a head, between whose steps other items of the
- * Raft log are applied (docs/design/vacuums.md). All heads of a shard share the step. */
+ * Raft log are applied (docs/design/vacuum.md). All heads of a shard share the step. */
 struct tide_vacuum_step {
     /* The work that is left for this step, where looking at one series counts 1. The signal
      * subtracts what it does, and stops soon after the budget has reached 0. */
