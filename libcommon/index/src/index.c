@@ -297,7 +297,7 @@ enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32
 
 static enum tide_err add(struct tide_index *index, uint32_t key, struct tide_labels labels)
 {
-    struct scratch scratch;
+    struct scratch scratch = {0};
     uint32_t shape;
     enum tide_err err = scratch_init(&scratch, labels.count);
 

@@ -324,14 +324,17 @@ static void move_open(const struct tide_head *head, struct tide__record *r, stru
     uint32_t *link = &r->open.newest;
 
     for (uint32_t id = r->open.newest; id != 0;) {
-        struct tide_segment *copy = tide_segment_at(&to->segments, ++to->segment_count);
+        struct tide_segment *copy;
 
+        TIDE_ASSERT(to->segment_count < to->segments.pages.count);
+        copy = tide_segment_at(&to->segments, ++to->segment_count);
         *copy = *tide_segment_at(&head->segments, id);
         id = copy->next;
         *link = to->segment_count;
         link = &copy->next;
     }
     if (r->open.owner & TIDE__TIMED) {
+        TIDE_ASSERT(to->clock_count < to->clocks.count);
         *tide__clock(&to->clocks, to->clock_count) = *tide__clock(&head->clocks, r->column);
         r->column = to->clock_count++;
     }
