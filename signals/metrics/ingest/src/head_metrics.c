@@ -69,9 +69,9 @@ void tide__ingest_collect(void *context, struct tide_buf *out)
     tide__ha_counters_print(&ingest->ha_counters, out);
     tide_metrics_family(out, "tide_head_series", "gauge", "Series in the heads.");
     tide_metrics_sample(out, "tide_head_series", "", (double)sum.series);
-    tide_metrics_family(out, "tide_head_series_references_max", "gauge",
+    tide_metrics_family(out, "tide_head_references_max", "gauge",
                         "The most series references that one head has given out.");
-    tide_metrics_sample(out, "tide_head_series_references_max", "", (double)sum.references_max);
+    tide_metrics_sample(out, "tide_head_references_max", "", (double)sum.references_max);
     tide_metrics_family(out, "tide_head_samples", "gauge", "Samples in the heads.");
     tide_metrics_sample(out, "tide_head_samples", "", (double)sum.samples);
     tide_metrics_family(out, "tide_head_chunks", "gauge", "Sealed chunks in the heads.");
