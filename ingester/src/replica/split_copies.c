@@ -177,8 +177,8 @@ bool tide__split_copies_keep(struct split_copies *copies, struct tide_shard *sha
         copies->position = position;
     }
     tide__state_unref(state);
-    if (!is_within) /* This replica has not applied an earlier split yet, or has applied this one.
-                     */
+    /* This replica has not applied an earlier split yet, or has applied this one. */
+    if (!is_within)
         return true;
     /* Without room this replica copies nothing, and its reports cancel the split. */
     if (copies->rounds == 0 && options->memory_room != NULL &&

@@ -4,8 +4,8 @@
  *            the cut that still arrive, which are called deferred. So blocks can be built from the
  *            live heads, however long that takes.
  *   PUBLISH  has the new blocks. They join the catalog, and the heads drop all items before the cut
- *            except the deferred ones, at once or in a vacuum (vacuum.c). An item that is in a
- * block too counts once.
+ *            except the deferred ones, at once or in a vacuum (vacuum.c). An item that is in
+ *            a block too counts once.
  *
  * A SEAL replaces the one before, and a PUBLISH is valid only for the last SEAL. So a new leader
  * can start over, whatever the old one has done. The SEAL reserves a catalog index for the blocks,

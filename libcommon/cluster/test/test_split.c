@@ -163,7 +163,7 @@ static void a_burst_of_writes_splits_no_shard(void **state)
     assert_true(step());
 }
 
-/* The halves of a split begin to measure anew, which must not cause the next split. */
+/* The halves of a split restart their measurements, which must not cause the next split. */
 static void a_shard_without_a_write_rate_makes_no_other_seem_large(void **state)
 {
     (void)state;

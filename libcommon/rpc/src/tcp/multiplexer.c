@@ -567,7 +567,7 @@ static void client_work_locked(struct tide__mux *mux, int64_t now_ms)
     if (now_ms - mux->checked_ms < DEADLINE_CHECK_MS)
         return;
     mux->checked_ms = now_ms;
-    /* Each search begins anew, because aborting one stream may free others. */
+    /* The search restarts each time, because aborting one stream may free others. */
     for (struct stream *stream; (stream = find_expired_locked(mux, now_ms)) != NULL;)
         abort_locked(stream, TIDE_ERR_TIMEOUT, "deadline exceeded");
 }
