@@ -172,37 +172,83 @@ static void test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones(void 
     merge_deinit(&merge, &own, &foreign);
 }
 
-/* Returns how many tombstones stay of one with index 6, which the manifest does not have. */
-static size_t tombstones_after_merge(uint64_t recovered_index, uint64_t foreign_last)
+/* What the other copy has done with a deletion. */
+enum fate { UNKNOWN, APPLIED, REVERTED, FORGOTTEN };
+
+/* Sends the marks of a history through a manifest's message. */
+static void transfer_marks(const struct catalog *from, struct catalog *to)
 {
-    struct history own = {.live.last = 6}, foreign = {.live.last = foreign_last};
-    struct merge merge = {.own = &own,
-                          .foreign = &foreign,
-                          .published_index = 4,
-                          .recovered_index = recovered_index,
-                          .exists = exists};
+    struct tide_buf changes = {0};
+
+    (void)tide__catalog_diff(to, from, &changes);
+    assert_int_equal(tide__catalog_apply(to, 0, tide_buf_view(&changes), true), TIDE_OK);
+    tide_buf_deinit(&changes);
+}
+
+/* Merges a copy with an unpublished tombstone of index 6, which the manifest does not have. Returns
+ * the index that the tombstone has afterwards, or 0 if it is gone. */
+static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
+{
+    struct history own = {.live.last = 6}, foreign = {.live.last = 5000};
+    struct merge merge = {.own = &own, .foreign = &foreign, .published_index = 4, .exists = exists};
+    struct catalog marked = {.count = 0};
+    const struct catalog *merged = &merge.merged.live;
     Store__Tombstone message;
-    size_t count;
+    uint64_t index;
 
     store__tombstone__init(&message);
     message.tenant = tide_proto_bytes(TIDE_SLICE("t"));
     message.max_ms = 1000;
     put(&own.live, "block", 2, live);
+    if (has_unlisted_block)
+        put(&own.live, "unlisted", 4, live);
     put(&foreign.live, "block", 2, live);
     assert_int_equal(tide__tombstones_add(&own.live, &message, 0, 6), TIDE_OK);
+    if (fate != UNKNOWN)
+        assert_int_equal(tide__tombstone_note_end(&marked, own.live.tombstones[0], false), TIDE_OK);
+    transfer_marks(&marked, &foreign.marked);
+    if (fate == REVERTED)
+        assert_int_equal(tide__tombstone_note_end(&marked, own.live.tombstones[0], true), TIDE_OK);
+    for (uint64_t i = 0; fate == FORGOTTEN && i < TIDE__ENDED_TOMBSTONES_MAX; i++)
+        assert_int_equal(tide__ended_put(&marked.ended, (struct ended_tombstone){8 + i, i, false}),
+                         TIDE_OK);
+    transfer_marks(&marked, &foreign.marked);
+    assert_int_equal(foreign.marked.ended.count, marked.ended.count);
     assert_int_equal(tide__merge(&merge), TIDE_OK);
-    count = merge.merged.live.tombstone_count;
+    index = merged->tombstone_count == 0 ? 0 : merged->tombstones[0]->tombstone.index;
+    tide__catalog_deinit(&marked);
     merge_deinit(&merge, &own, &foreign);
-    return count;
+    return index;
 }
 
-static void test_merge__a_survivor_does_not_repeat_a_deletion_that_was_reverted(void **state)
+static void test_merge__an_older_copy_does_not_repeat_a_deletion(void **state)
 {
     (void)state;
-    assert_int_equal(tombstones_after_merge(6, 20), 0);
-    /* The deletion is newer than the manifest, or than the recovery. */
-    assert_int_equal(tombstones_after_merge(6, 4), 1);
-    assert_int_equal(tombstones_after_merge(4, 20), 1);
+    assert_int_equal(tombstone_after_merge(UNKNOWN, false), 5006);
+    assert_int_equal(tombstone_after_merge(APPLIED, false), 0);
+    assert_int_equal(tombstone_after_merge(REVERTED, false), 0);
+    assert_int_equal(tombstone_after_merge(FORGOTTEN, false), 0);
+    /* The other copy has not erased the data of a block that it does not list. */
+    assert_int_equal(tombstone_after_merge(APPLIED, true), 6);
+    assert_int_equal(tombstone_after_merge(REVERTED, true), 0);
+}
+
+static void test_tombstones__one_that_no_block_needs_is_remembered(void **state)
+{
+    struct catalog marked = {.count = 0}, blocks = {.marked = &marked};
+    Store__Tombstone message;
+    uint64_t id;
+
+    (void)state;
+    store__tombstone__init(&message);
+    message.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    assert_int_equal(tide__tombstones_add(&blocks, &message, 0, 6), TIDE_OK);
+    id = blocks.tombstones[0]->id;
+    tide__tombstones_expire(&blocks);
+    assert_int_equal(blocks.tombstone_count, 0);
+    assert_non_null(tide__ended_find(&marked.ended, 6, id));
+    tide__catalog_deinit(&blocks);
+    tide__catalog_deinit(&marked);
 }
 
 static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **state)
@@ -273,7 +319,8 @@ int main(void)
         cmocka_unit_test(test_conflict__a_process_that_starts_takes_over),
         cmocka_unit_test(test_manifest__a_delta_is_as_large_as_its_change),
         cmocka_unit_test(test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones),
-        cmocka_unit_test(test_merge__a_survivor_does_not_repeat_a_deletion_that_was_reverted),
+        cmocka_unit_test(test_merge__an_older_copy_does_not_repeat_a_deletion),
+        cmocka_unit_test(test_tombstones__one_that_no_block_needs_is_remembered),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
         cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),

@@ -161,6 +161,27 @@ class History(unittest.TestCase):
                 self.assertEqual(counts(later, tenant="b"), (0, COUNT, COUNT))
                 self.assertEqual(later.get("/config/v1/rules/n/g", "a").status, 404)
 
+    def test_a_volume_from_between_a_deletion_and_its_manifest_does_not_repeat_it(self):
+        text = config(self.store, shards=1)
+        tide = self.start(text)
+        write(tide, OLD_MS)
+        flush(tide)
+        folder = manifests(self.store)[0].parent
+        aside = folder.rename(self.folder() + "/manifests")
+        folder.symlink_to(folder)  # Its listing fails, so the next manifest is not even logged.
+        admin(tide, "tsdb/delete_series?match[]=m")
+        tide.kill()
+        copy = shutil.copytree(tide.data_dir, self.folder() + "/data")
+        folder.unlink()
+        aside.rename(folder)
+        flush(tide.start().wait_for("/-/ready"))
+        self.assertEqual(counts(tide), (0, COUNT, COUNT))
+        self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
+        tide.kill()
+        older = self.start(text, data_dir=copy)
+        older.wait_for_log("adopted the blocks")
+        self.assertEqual(counts(older), ALL)
+
     def test_an_original_that_returns_keeps_what_its_replacement_has_done(self):
         original = self.start()
         write(original, OLD_MS)

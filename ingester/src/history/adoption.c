@@ -205,7 +205,6 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
     merge.published_index = state->manifests[adoption->tier].id.number == 0
                                 ? adoption->first_index
                                 : state->manifests[adoption->tier].catalog_index;
-    merge.recovered_index = state->recovered_index;
     pthread_rwlock_unlock(&state->lock);
     if (err == TIDE_OK)
         err = tide__merge(&merge);

@@ -155,8 +155,6 @@ struct merge {
     const struct history *own, *foreign;
     enum tier tier;           /* The store that has the foreign manifest. */
     uint64_t published_index; /* The other copy has known all own changes up to this index. */
-    /* Up to this index, the own catalog comes from the same Raft log as the other copy's. */
-    uint64_t recovered_index;
     bool is_read_only; /* The shard only follows the manifests, and has no blocks of its own. */
     /* Sets *exists to whether the object of a block is there. */
     enum tide_err (*exists)(void *context, struct tide_slice name, bool *exists);

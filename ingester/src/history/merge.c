@@ -248,35 +248,64 @@ static bool hides_unlisted(const struct merge *merge, const struct tombstone *st
     return false;
 }
 
+/* Returns whether the other copy has undeleted what a tombstone hides. */
+static bool is_reverted(const struct merge *merge, const struct tombstone *stone)
+{
+    const struct ended_tombstone *ended =
+        tide__ended_find(&merge->foreign->marked.ended, stone->tombstone.index, stone->id);
+
+    return ended != NULL && ended->is_reverted;
+}
+
+/* Returns whether the other copy has had a tombstone that it lacks now. The last manifest of this
+ * copy does not tell: a volume may have been copied between a deletion and its manifest. In doubt
+ * the answer is yes, because to repeat a deletion can lose data. */
+static bool was_known(const struct merge *merge, const struct tombstone *stone)
+{
+    const struct ended_tombstones *ended = &merge->foreign->marked.ended;
+    const uint64_t index = stone->tombstone.index;
+
+    return index <= merge->published_index || tide__ended_find(ended, index, stone->id) != NULL ||
+           tide__ended_may_have_forgotten(ended, index);
+}
+
 /* Keeps a tombstone for marked blocks, and also makes it live if a live block needs it. */
 static enum tide_err keep_retained(struct merge *merge, const struct tombstone *stone)
 {
     struct history *merged = &merge->merged;
+    const bool is_live = hides_unlisted(merge, stone) && !is_reverted(merge, stone);
 
     if (has_tombstone(merged, stone))
         return TIDE_OK;
-    return tide__tombstones_copy(hides_unlisted(merge, stone) ? &merged->live : &merged->marked,
-                                 stone, stone->tombstone.index);
+    return tide__tombstones_copy(is_live ? &merged->live : &merged->marked, stone,
+                                 stone->tombstone.index);
 }
 
 static enum tide_err keep_tombstone(struct merge *merge, const struct tombstone *stone)
 {
+    struct history *merged = &merge->merged;
     const uint64_t index = stone->tombstone.index;
+    enum tide_err err;
 
-    if (has_tombstone(&merge->merged, stone))
+    if (has_tombstone(merged, stone) || is_reverted(merge, stone))
         return TIDE_OK;
-    if (index > merge->published_index)
-        return tide__tombstones_copy(&merge->merged.live, stone, shifted(merge, index));
-    /* The other copy knew it, and has applied or reverted it. */
-    return hides_unlisted(merge, stone) ? tide__tombstones_copy(&merge->merged.live, stone, index)
-                                        : TIDE_OK;
+    if (was_known(merge, stone))
+        return hides_unlisted(merge, stone) ? tide__tombstones_copy(&merged->live, stone, index)
+                                            : TIDE_OK;
+    /* A new index gives it a new id. The same volume may be restored once more, with the old one.
+     */
+    err = tide__tombstone_note_end(&merged->marked, stone, false);
+    return err != TIDE_OK ? err
+                          : tide__tombstones_copy(&merged->live, stone, shifted(merge, index));
 }
 
 static enum tide_err merge_tombstones(struct merge *merge)
 {
     const struct history *own = merge->own, *foreign = merge->foreign;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = tide__ended_put_all(&merge->merged.marked.ended, &own->marked.ended);
 
+    if (err == TIDE_OK)
+        err = tide__ended_put_all(&merge->merged.marked.ended, &foreign->marked.ended);
     for (size_t i = 0; err == TIDE_OK && i < foreign->live.tombstone_count; i++)
         err = tide__tombstones_copy(&merge->merged.live, foreign->live.tombstones[i],
                                     foreign->live.tombstones[i]->tombstone.index);
@@ -294,14 +323,8 @@ static enum tide_err merge_tombstones(struct merge *merge)
 enum tide_err tide__merge(struct merge *merge)
 {
     const uint64_t own_last = merge->own->live.last, foreign_last = merge->foreign->live.last;
-    const uint64_t common_index =
-        merge->recovered_index < foreign_last ? merge->recovered_index : foreign_last;
     enum tide_err err;
 
-    /* A survivor may have applied a deletion, and missed both its manifest and its undelete. If it
-     * took the deletion for its own, it would delete the data again. */
-    if (common_index > merge->published_index)
-        merge->published_index = common_index;
     merge->merged.live.last = own_last > foreign_last ? own_last : foreign_last;
     merge->merged.live.uptime_ms = merge->foreign->live.uptime_ms;
     err = merge_blocks(merge);

@@ -98,14 +98,18 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
     return err;
 }
 
-static void drop_reverted(struct attempt *attempt, struct catalog *list)
+static enum tide_err drop_reverted(struct attempt *attempt, struct catalog *list)
 {
-    for (size_t i = list->tombstone_count; i-- > 0;) {
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = list->tombstone_count; err == TIDE_OK && i-- > 0;) {
         if (!is_reverted(attempt, list->tombstones[i]))
             continue;
+        err = tide__tombstone_note_end(&attempt->after->marked, list->tombstones[i], true);
         tide__tombstones_remove(list, i);
         attempt->result.tombstones++;
     }
+    return err;
 }
 
 /* Makes the tombstones live again that hide data of the restored blocks. */
@@ -140,8 +144,10 @@ static enum tide_err undelete(struct attempt *attempt)
     }
     attempt->result.blocks = restored.count;
     attempt->result.bytes = restored.bytes;
-    drop_reverted(attempt, &after->live);
-    drop_reverted(attempt, &after->marked);
+    if (err == TIDE_OK)
+        err = drop_reverted(attempt, &after->live);
+    if (err == TIDE_OK)
+        err = drop_reverted(attempt, &after->marked);
     if (err == TIDE_OK)
         err = revive_tombstones(after, &restored);
     tide__catalog_deinit(&restored);

@@ -172,7 +172,6 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index)
     tide__state_invalidate_refs(state);
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
-    state->recovered_index = state->blocks.last;
     memset(state->witnessed_ms, 0, sizeof(state->witnessed_ms));
     state->manifests[TIER_HOT].writer_age_ms = 0;
     tide__uploads_doubt(&state->uploads);

@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/integer.h"
+#include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/signal/block_name.h"
@@ -702,6 +703,14 @@ static bool has_room_to_retain(const struct catalog *marked)
            bytes < TIDE__TOMBSTONES_BYTES_MAX;
 }
 
+enum tide_err tide__tombstone_note_end(struct catalog *marked, const struct tombstone *stone,
+                                       bool is_reverted)
+{
+    const struct ended_tombstone ended = {stone->tombstone.index, stone->id, is_reverted};
+
+    return tide__ended_put(&marked->ended, ended);
+}
+
 /* Takes over a tombstone that no live block needs. It stays if a marked block does, so that an
  * undelete brings back no data that was deleted on purpose. marked may be NULL. */
 static void retain(struct catalog *marked, struct tombstone *stone)
@@ -783,10 +792,16 @@ void tide__tombstones_expire(struct catalog *blocks)
         const struct tide_tombstone *t = &blocks->tombstones[i]->tombstone;
 
         if (runs == NULL ? tide__tombstone_needed(blocks, t)
-                         : is_needed(blocks, runs, run_count, t))
+                         : is_needed(blocks, runs, run_count, t)) {
             blocks->tombstones[kept++] = blocks->tombstones[i];
-        else
-            retain(blocks->marked, blocks->tombstones[i]);
+            continue;
+        }
+        /* All replicas must have the same live tombstones, so a lack of memory cannot keep one. */
+        if (blocks->marked != NULL &&
+            tide__tombstone_note_end(blocks->marked, blocks->tombstones[i], false) != TIDE_OK)
+            tide_log(TIDE_LOG_WARN, "ingester", "no memory to record the end of a tombstone",
+                     "shard=%u", t->shard);
+        retain(blocks->marked, blocks->tombstones[i]);
     }
     blocks->tombstone_count = kept;
     tide_mem_free(runs);
@@ -957,6 +972,7 @@ void tide__catalog_deinit(struct catalog *blocks)
         tombstone_free(blocks->tombstones[i]);
     tide_mem_free(blocks->list);
     tide_mem_free(blocks->tombstones);
+    tide_mem_free(blocks->ended.list);
     *blocks = (struct catalog){0};
 }
 
@@ -966,6 +982,7 @@ void tide__catalog_clear(struct catalog *blocks)
         block_free(blocks, blocks->list[--blocks->count]);
     while (blocks->tombstone_count > 0)
         tombstone_free(blocks->tombstones[--blocks->tombstone_count]);
+    blocks->ended.count = 0;
 }
 
 bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_signal_id signal,

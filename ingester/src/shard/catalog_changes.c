@@ -67,6 +67,19 @@ static void remove_tombstone(struct tide_buf *out, uint64_t id)
     tide_proto_write(&changes, out);
 }
 
+static void put_ended(struct tide_buf *out, const struct ended_tombstone *ended)
+{
+    History__Changes changes = HISTORY__CHANGES__INIT;
+    History__EndedTombstone message = HISTORY__ENDED_TOMBSTONE__INIT, *list = &message;
+
+    message.id = ended->id;
+    message.index = ended->index;
+    message.is_reverted = ended->is_reverted;
+    changes.n_ended_tombstones = 1;
+    changes.ended_tombstones = &list;
+    tide_proto_write(&changes, out);
+}
+
 /* ---- Comparing ---- */
 
 /* Compares two blocks with the same name. The other fields describe the file, which never changes.
@@ -138,9 +151,23 @@ static bool diff_tombstones(const struct catalog *from, const struct catalog *to
     return removes;
 }
 
+/* Removals need no change, because whoever applies the additions forgets the same entries. */
+static void diff_ended(const struct ended_tombstones *from, const struct ended_tombstones *to,
+                       struct tide_buf *out)
+{
+    for (size_t i = 0; i < to->count; i++) {
+        const struct ended_tombstone *new = &to->list[i];
+        const struct ended_tombstone *old = tide__ended_find(from, new->index, new->id);
+
+        if (old == NULL || old->is_reverted != new->is_reverted)
+            put_ended(out, new);
+    }
+}
+
 bool tide__catalog_diff(const struct catalog *from, const struct catalog *to, struct tide_buf *out)
 {
     diff_blocks(from, to, out);
+    diff_ended(&from->ended, &to->ended, out);
     return diff_tombstones(from, to, out);
 }
 
@@ -190,6 +217,12 @@ static enum tide_err apply(struct catalog *blocks, uint32_t shard, History__Chan
     }
     for (size_t i = 0; err == TIDE_OK && i < changes->n_blocks; i++)
         err = put_block(blocks, shard, changes->blocks[i]);
+    for (size_t i = 0; err == TIDE_OK && i < changes->n_ended_tombstones; i++) {
+        const History__EndedTombstone *ended = changes->ended_tombstones[i];
+
+        err = tide__ended_put(
+            &blocks->ended, (struct ended_tombstone){ended->index, ended->id, ended->is_reverted});
+    }
     if (err != TIDE_OK)
         return err;
     /* They are sorted by name. Going backwards moves the fewest entries of the list. */

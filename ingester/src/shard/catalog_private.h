@@ -18,6 +18,9 @@
 #define TIDE__TOMBSTONES_BYTES_MAX (32u << 20)
 #define TIDE__TOMBSTONES_TENANT_BYTES_MAX (8u << 20)
 
+/* Most ended tombstones that a shard remembers. Manifests depend on this number. */
+#define TIDE__ENDED_TOMBSTONES_MAX 1024u
+
 /* Above so many deletion marks in one shard, the oldest ones end early. A wrong retention may mark
  * a whole catalog, so there is room for one beside as many earlier marks. */
 #define TIDE__MARKS_KEPT_MAX (2 * (size_t)TIDE__BLOCKS_MAX)
@@ -61,6 +64,18 @@ struct tombstone {
     size_t bytes;             /* Size of its matchers. */
 };
 
+/* See ended_tombstones.c. */
+struct ended_tombstone {
+    uint64_t index, id;
+    bool is_reverted; /* An undelete has ended it. Otherwise no live block needed it any more. */
+};
+
+/* All zeros is an empty list. */
+struct ended_tombstones {
+    struct ended_tombstone *list; /* By rising index, and then id. */
+    size_t count, capacity;
+};
+
 /* All zeros but the callback is an empty list. Guarded by shard_state.lock. A shard has two: that
  * of its live blocks, and that of the marked ones with the tombstones that only these need. */
 struct catalog {
@@ -70,6 +85,7 @@ struct catalog {
     uint64_t hot_bytes; /* The same without the blocks in the cold store. */
     struct tombstone **tombstones;
     size_t tombstone_count, tombstone_capacity;
+    struct ended_tombstones ended; /* Only in the list of marked blocks. */
     /* Index for the blocks that are being built from a seal; 0: none are. Tombstones with a higher
      * index apply to these blocks, too. */
     uint64_t reserved_index;
@@ -201,6 +217,9 @@ tide__tombstones_copy(struct catalog *blocks, const struct tombstone *stone, uin
 void tide__tombstones_add_for_marked(struct catalog *blocks, const Store__Tombstone *message,
                                      uint32_t shard);
 bool tide__tombstones_have(const struct catalog *blocks, uint64_t id);
+/* Records in the list of marked blocks that a tombstone has ended. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide__tombstone_note_end(struct catalog *marked, const struct tombstone *stone, bool is_reverted);
 /* Removes the tombstone at position i, whatever it hides. */
 void tide__tombstones_remove(struct catalog *blocks, size_t i);
 
@@ -231,6 +250,19 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_read_end(const struct catalog *blo
                                                        const struct catalog_filter *filter,
                                                        const struct tide_catalog_sink *sink,
                                                        const struct catalog_read *read);
+
+/* ---- ended_tombstones.c ---- */
+
+/* Returns the entry of a tombstone, or NULL. */
+const struct ended_tombstone *tide__ended_find(const struct ended_tombstones *all, uint64_t index,
+                                               uint64_t id);
+/* Returns whether the entry of a tombstone with this index may have made room for newer ones. */
+bool tide__ended_may_have_forgotten(const struct ended_tombstones *all, uint64_t index);
+/* These add entries, or replace those with the same ids. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ended_put(struct ended_tombstones *all,
+                                                struct ended_tombstone ended);
+TIDE_CHECK_RESULT enum tide_err tide__ended_put_all(struct ended_tombstones *all,
+                                                    const struct ended_tombstones *more);
 
 /* ---- catalog_replace.c ---- */
 

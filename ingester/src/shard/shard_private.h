@@ -127,9 +127,6 @@ struct shard_state {
     int64_t witnessed_ms[TIERS];
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
-    /* The last index of the catalog at the last recovery that this replica has applied, or 0. Only
-     * the adoption that follows a recovery needs it, so it is not in checkpoints. */
-    uint64_t recovered_index;
     _Atomic bool is_attaching; /* It has not adopted its first manifest yet, and serves no reads. */
     int64_t selectors_ms; /* The reference time of retention by selector; INT64_MIN: not known. */
     struct kv kv;
