@@ -1,15 +1,28 @@
+/* Regular expressions that match as Go's regexp does. RE2 does the work, and this file makes up for
+ * the three ways in which the results of RE2 (2022) differ:
+ *
+ * 1. It merges alternatives that are, after a common prefix, one character each into a class. If
+ *    such a character stands for both of its cases, as [Ee] and (?i)e do, the class comes out
+ *    wrong: `[a-z]|[Ee]` lacks E, and `a|[Kk]` gains the Kelvin sign. translate() ends those
+ *    alternatives with an empty group, so that they are not merged.
+ * 2. Nothing matches a byte that is not valid UTF-8. Go reads each as U+FFFD. So RE2 gets a
+ *    repaired copy of such a text: see struct subject.
+ * 3. It finds \B between the bytes of one character. find() skips those matches. */
 #include "tide/base/regex.h"
 
 #include "tide/base/ascii.h"
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/regex_groups.h"
 #include "tide/base/utf8.h"
 
 #include "cxx_shim_private.h"
+#include "utf8_private.h"
 
 struct tide_regex {
     void *re2;
     int group_count; /* Without group 0. */
+    bool may_split;  /* The pattern may have \B, and so match inside a character. */
 };
 
 /* ---- From Go's syntax to RE2's ---- */
@@ -73,46 +86,198 @@ static bool opens_named_group(struct tide_slice pattern, size_t at)
            rest.ptr[3] != '!';
 }
 
-/* Translates Go's syntax to that of this version of RE2: (?<name> becomes (?P<name>, and \C is an
- * error. *closed is set if all groups, classes and escapes of the pattern are closed within it:
- * only then can anchors be put around it. */
+/* Returns the index behind the flags of a group that opens at pattern.ptr[at], such as `(?i-s`. */
+static size_t flags_end(struct tide_slice pattern, size_t at)
+{
+    at++;
+    if (at == pattern.len || pattern.ptr[at] != '?')
+        return at;
+    do
+        at++;
+    while (at < pattern.len && tide_is_one_of(pattern.ptr[at], "imsU-"));
+    return at;
+}
+
+struct translation {
+    struct tide_buf *out;
+    /* A byte for the pattern and for each open group in it: whether it has had a `|`. */
+    struct tide_buf alternations;
+    bool closed;       /* See translate(). */
+    bool may_fold;     /* The flag i has been mentioned. */
+    bool ends_in_char; /* The last piece is a character, an operator or a class such as \d. */
+};
+
+/* Ends an alternative. Unless its end is known to stand for one case only, an empty group keeps RE2
+ * from merging it with others. Long lists of names get none. */
+static void end_alternative(struct translation *t)
+{
+    const bool has_others = t->alternations.ptr[t->alternations.len - 1] != 0;
+
+    if (has_others && (t->may_fold || !t->ends_in_char))
+        tide_buf_str(t->out, "(?:)");
+}
+
+/* Translates what opens a group, or sets flags, and returns the index behind it. */
+static size_t translate_opening(struct translation *t, struct tide_slice pattern, size_t at)
+{
+    size_t next = flags_end(pattern, at);
+
+    if (opens_named_group(pattern, at)) {
+        tide_buf_byte(&t->alternations, 0);
+        tide_buf_str(t->out, "(?P<");
+        return at + 3;
+    }
+    t->may_fold = t->may_fold || memchr(pattern.ptr + at, 'i', next - at) != NULL;
+    if (next > at + 1 && next < pattern.len && pattern.ptr[next] == ')')
+        next++; /* Only flags, which open no group. */
+    else
+        tide_buf_byte(&t->alternations, 0);
+    tide_buf_add(t->out, pattern.ptr + at, next - at);
+    return next;
+}
+
+/* Translates the character, escape, class or parenthesis at pattern.ptr[at], and returns the index
+ * behind it. */
+static size_t translate_piece(struct translation *t, struct tide_slice pattern, size_t at)
+{
+    const uint8_t first = pattern.ptr[at];
+    const bool is_quote = first == '\\' && at + 1 < pattern.len && pattern.ptr[at + 1] == 'Q';
+    size_t next = at + 1;
+
+    if (first == '(')
+        return translate_opening(t, pattern, at);
+    if (first == '\\') {
+        next = escape_end(pattern, at);
+    } else if (first == '[') {
+        next = class_end(pattern, at);
+    } else if (first == '|') {
+        t->alternations.ptr[t->alternations.len - 1] = 1;
+        end_alternative(t);
+    } else if (first == ')' && t->alternations.len > 1) {
+        end_alternative(t);
+        t->alternations.len--;
+    } else if (first == ')') {
+        t->closed = false;
+    }
+    t->ends_in_char = first != '[' && first != ')' && !is_quote;
+    tide_buf_add(t->out, pattern.ptr + at, (next == SIZE_MAX ? pattern.len : next) - at);
+    if (next != SIZE_MAX)
+        return next;
+    if (is_quote)
+        tide_buf_str(t->out, "\\E"); /* A quote may last until the end of the pattern. */
+    else
+        t->closed = false;
+    return pattern.len;
+}
+
+/* Translates Go's syntax to that of this version of RE2: (?<name> becomes (?P<name>, \C is an
+ * error, and alternatives are kept apart. *closed is set if all groups, classes and escapes of the
+ * pattern are closed within it: only then can anchors be put around it. */
 static enum tide_err translate(struct tide_slice pattern, struct tide_buf *out, bool *closed,
                                struct tide_diag *diag)
 {
-    size_t depth = 0;
-    size_t at = 0;
+    struct translation t = {.out = out, .closed = true, .ends_in_char = true};
+    enum tide_err err = TIDE_OK;
 
-    *closed = true;
-
-    while (at < pattern.len) {
-        size_t next = at + 1;
-
-        if (pattern.ptr[at] == '\\') {
-            if (at + 1 < pattern.len && pattern.ptr[at + 1] == 'C')
-                return tide_diag_err(diag, TIDE_ERR_INVALID, "invalid escape sequence: \\C");
-            next = escape_end(pattern, at);
-        } else if (pattern.ptr[at] == '[') {
-            next = class_end(pattern, at);
-        } else if (pattern.ptr[at] == ')') {
-            *closed = *closed && depth > 0;
-            depth -= depth > 0;
-        } else if (pattern.ptr[at] == '(') {
-            depth++;
-            if (opens_named_group(pattern, at)) {
-                tide_buf_str(out, "(?P<");
-                at += 3;
-                continue;
-            }
-        }
-        if (next == SIZE_MAX) {
-            *closed = false;
-            next = pattern.len;
-        }
-        tide_buf_add(out, pattern.ptr + at, next - at);
-        at = next;
+    tide_buf_byte(&t.alternations, 0);
+    for (size_t at = 0; err == TIDE_OK && at < pattern.len && !t.alternations.failed;) {
+        if (pattern.ptr[at] == '\\' && at + 1 < pattern.len && pattern.ptr[at + 1] == 'C')
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "invalid escape sequence: \\C");
+        at = translate_piece(&t, pattern, at);
     }
-    *closed = *closed && depth == 0;
-    return tide_buf_ok(out);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&t.alternations);
+    *closed = err == TIDE_OK && t.closed && t.alternations.len == 1;
+    if (*closed)
+        end_alternative(&t);
+    tide_buf_deinit(&t.alternations);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+/* ---- Texts that are not UTF-8 ---- */
+
+#define REPLACEMENT "\xef\xbf\xbd" /* U+FFFD. */
+#define REPLACEMENT_GROWTH (sizeof(REPLACEMENT) - 2)
+
+/* A text in which RE2 searches. Most are valid UTF-8, and need no memory. */
+struct subject {
+    struct tide_slice original;
+    struct tide_slice text;   /* What RE2 reads: the original or the repaired copy. */
+    struct tide_buf repaired; /* The original with U+FFFD in the place of each invalid byte. */
+    struct tide_buf ends;     /* size_t, rising: the offset in `repaired` behind each of those. */
+};
+
+static void subject_repair(struct subject *s)
+{
+    for (size_t at = 0; at < s->original.len;) {
+        const size_t valid = tide__utf8_run(s->original.ptr + at, s->original.len - at);
+
+        tide_buf_add(&s->repaired, s->original.ptr + at, valid);
+        at += valid;
+        if (at == s->original.len)
+            break;
+        tide_buf_str(&s->repaired, REPLACEMENT);
+        tide_buf_add(&s->ends, &s->repaired.len, sizeof(size_t));
+        at++;
+    }
+    s->text = tide_buf_view(&s->repaired);
+}
+
+/* Returns false if there is no memory. Call subject_deinit() in any case. */
+static bool subject_init(struct subject *s, struct tide_slice text)
+{
+    if (text.len == 0)
+        text = TIDE_SLICE(""); /* It may be a null pointer, to which nothing can be added. */
+    *s = (struct subject){.original = text, .text = text};
+    if (!tide_slice_is_utf8(text))
+        subject_repair(s);
+    return !s->repaired.failed && !s->ends.failed;
+}
+
+static void subject_deinit(struct subject *s)
+{
+    if (s->text.ptr == s->original.ptr) /* Nothing was repaired. */
+        return;
+    tide_buf_deinit(&s->repaired);
+    tide_buf_deinit(&s->ends);
+}
+
+/* Returns the offset in the original that corresponds to the start of a character in s->text. */
+static size_t original_offset(const struct subject *s, size_t offset)
+{
+    const size_t *ends = (const size_t *)(const void *)s->ends.ptr;
+    size_t low = 0, high = s->ends.len / sizeof(size_t);
+
+    while (low < high) { /* Counts the replacements before the offset. */
+        const size_t middle = low + (high - low) / 2;
+
+        if (ends[middle] <= offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    TIDE_ASSERT(offset - low * REPLACEMENT_GROWTH <= s->original.len);
+    return offset - low * REPLACEMENT_GROWTH;
+}
+
+/* Returns the offset in s->text at which a group begins. */
+static size_t group_start(const struct subject *s, struct tide__re2_text group)
+{
+    return (size_t)(group.ptr - (const char *)s->text.ptr);
+}
+
+/* Makes the groups of a match in s->text refer to the original. */
+static void groups_to_original(const struct subject *s, struct tide__re2_text *groups, int count)
+{
+    for (int i = 0; s->ends.len > 0 && i < count; i++) {
+        size_t start, end;
+
+        if (groups[i].ptr == NULL)
+            continue;
+        start = original_offset(s, group_start(s, groups[i]));
+        end = original_offset(s, group_start(s, groups[i]) + groups[i].len);
+        groups[i] = (struct tide__re2_text){(const char *)s->original.ptr + start, end - start};
+    }
 }
 
 /* ---- Compiling and matching ---- */
@@ -130,6 +295,7 @@ static enum tide_err compile(struct tide_slice text, struct tide_regex **out,
     switch (tide__re2_new((const char *)text.ptr, text.len, &regex->re2, reason)) {
     case TIDE__RE2_OK:
         regex->group_count = tide__re2_group_count(regex->re2);
+        regex->may_split = tide_slice_find(text, TIDE_SLICE("\\B")) != SIZE_MAX;
         *out = regex;
         return TIDE_OK;
     case TIDE__RE2_BAD_PATTERN:
@@ -178,7 +344,7 @@ enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,
         err = tide_buf_ok(&translated);
     text = tide_buf_view(&translated);
     if (err == TIDE_OK && !closed) {
-        /* Without anchors, RE2 reports the error, or accepts the pattern but knows no bounds. */
+        /* Without anchors, RE2 reports the error. */
         text.ptr += strlen(ANCHOR_START);
         text.len -= strlen(ANCHOR_START);
     }
@@ -219,7 +385,12 @@ size_t tide_regex_instructions(const struct tide_regex *regex)
 
 bool tide_regex_match(const struct tide_regex *regex, struct tide_slice text)
 {
-    return tide__re2_match(regex->re2, (const char *)text.ptr, text.len);
+    struct subject s;
+    const bool matches =
+        subject_init(&s, text) && tide__re2_match(regex->re2, (const char *)s.text.ptr, s.text.len);
+
+    subject_deinit(&s);
+    return matches;
 }
 
 /* ---- Templates ---- */
@@ -318,23 +489,52 @@ bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
     size_t count = (size_t)regex->group_count + 1;
     struct tide__re2_text few[TIDE__RE2_GROUPS_FEW];
     struct tide__re2_text *groups = groups_new(regex, few, out);
-    bool matched;
+    struct subject s;
+    bool matched = false;
 
     if (groups == NULL)
         return false;
-    matched =
-        tide__re2_match_groups(regex->re2, (const char *)text.ptr, text.len, groups, (int)count);
-    if (matched)
+    if (subject_init(&s, text))
+        matched = tide__re2_match_groups(regex->re2, (const char *)s.text.ptr, s.text.len, groups,
+                                         (int)count);
+    else
+        out->failed = true;
+    if (matched) {
+        groups_to_original(&s, groups, (int)count);
         expand(regex, groups, template_text, len_max, out);
+    }
+    subject_deinit(&s);
     groups_free(groups, few);
     return matched;
 }
 
 /* ---- Searching ---- */
 
+/* Finds the leftmost match from an offset on. Its groups, at least one, refer to s->text. */
+static bool find(const struct tide_regex *regex, const struct subject *s, size_t at,
+                 struct tide__re2_text *groups, int count)
+{
+    while (tide__re2_find(regex->re2, (const char *)s->text.ptr, s->text.len, at, groups, count)) {
+        at = group_start(s, groups[0]);
+        if (at == s->text.len || !tide_utf8_is_continuation(s->text.ptr[at]))
+            return true;
+        at++;
+    }
+    return false;
+}
+
 bool tide_regex_found(const struct tide_regex *regex, struct tide_slice text)
 {
-    return tide__re2_find(regex->re2, (const char *)text.ptr, text.len, 0, NULL, 0);
+    struct tide__re2_text match;
+    struct subject s;
+    bool found = subject_init(&s, text);
+
+    /* RE2 is faster if it need not say where the match is. */
+    found = found && tide__re2_find(regex->re2, (const char *)s.text.ptr, s.text.len, 0, NULL, 0);
+    if (found && regex->may_split)
+        found = find(regex, &s, 0, &match, 1);
+    subject_deinit(&s);
+    return found;
 }
 
 size_t tide_regex_group_count(const struct tide_regex *regex)
@@ -355,16 +555,21 @@ enum tide_err tide_regex_find_groups(const struct tide_regex *regex, struct tide
     struct tide__re2_text few[TIDE__RE2_GROUPS_FEW];
     struct tide_buf status = {0};
     struct tide__re2_text *groups = groups_new(regex, few, &status);
-    bool found;
+    const int count = regex->group_count + 1;
+    struct subject s;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     if (groups == NULL)
         return TIDE_ERR_NO_MEMORY;
-    found = tide__re2_find(regex->re2, (const char *)text.ptr, text.len, 0, groups,
-                           regex->group_count + 1);
-    for (int i = 0; found && i <= regex->group_count; i++)
+    if (subject_init(&s, text))
+        err = find(regex, &s, 0, groups, count) ? TIDE_OK : TIDE_END;
+    if (err == TIDE_OK)
+        groups_to_original(&s, groups, count);
+    for (int i = 0; err == TIDE_OK && i < count; i++)
         out[i] = (struct tide_slice){(const uint8_t *)groups[i].ptr, groups[i].len};
+    subject_deinit(&s);
     groups_free(groups, few);
-    return found ? TIDE_OK : TIDE_END;
+    return err;
 }
 
 /* Returns the position where the next search begins, after a match that ended at `end`. An empty
@@ -393,31 +598,34 @@ void tide_regex_replace(const struct tide_regex *regex, struct tide_slice text,
     struct tide__re2_text few[TIDE__RE2_GROUPS_FEW];
     struct tide__re2_text *groups = groups_new(regex, few, out);
     const size_t len_max = out->len + limits->bytes_max;
-    size_t copied = 0; /* The text up to here has been appended. */
-    size_t at = 0;
+    const int count = regex->group_count + 1;
+    struct subject s;
+    size_t copied = 0; /* The original text up to here has been appended. */
+    size_t at = 0;     /* Where the next search begins in s.text. */
 
     if (groups == NULL)
         return;
-    if (text.len == 0)
-        text = TIDE_SLICE(""); /* It may be a null pointer, to which nothing can be added. */
-    while (at <= text.len && !out->failed) {
+    if (!subject_init(&s, text))
+        out->failed = true;
+    while (at <= s.text.len && !out->failed) {
         size_t start, end;
 
-        out->failed = !limits->may_search(limits->context, text.len - at + template_text.len);
-        if (out->failed || !tide__re2_find(regex->re2, (const char *)text.ptr, text.len, at, groups,
-                                           regex->group_count + 1))
+        out->failed = !limits->may_search(limits->context, s.text.len - at + template_text.len);
+        if (out->failed || !find(regex, &s, at, groups, count))
             break;
-        start = (size_t)(groups[0].ptr - (const char *)text.ptr);
+        at = next_search(s.text, at, group_start(&s, groups[0]) + groups[0].len);
+        groups_to_original(&s, groups, count);
+        start = (size_t)(groups[0].ptr - (const char *)s.original.ptr);
         end = start + groups[0].len;
-        tide_buf_add(out, text.ptr + copied, start - copied);
+        tide_buf_add(out, s.original.ptr + copied, start - copied);
         /* An empty match right behind another one does not count. */
         if (end > copied || start == 0)
             expand(regex, groups, template_text, len_max, out);
         copied = end;
-        at = next_search(text, at, end);
         out->failed = out->failed || out->len > len_max;
     }
-    tide_buf_add(out, text.ptr + copied, text.len - copied);
+    tide_buf_add(out, s.original.ptr + copied, s.original.len - copied);
+    subject_deinit(&s);
     groups_free(groups, few);
 }
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "tide/base/mem.h"
-#include "tide/base/regex.h"
+#include "tide/base/regex_groups.h"
 
 static struct tide_regex *compile(const char *pattern)
 {
@@ -57,7 +57,80 @@ static void test_regex__takes_text_that_is_not_utf8(void **state)
     (void)state;
     assert_false(matches("ab", "\xff\xfe"));
     assert_true(matches("(?:\\x00|.*)b", "ab"));
-    (void)matches(".*", "\xff\xfe\x80"); /* Either result, but no crash. */
+    assert_true(matches(".{3}", "\xff\xfe\x80"));
+    assert_true(matches(".{3}", "\xed\xa0\x80")); /* A surrogate is three invalid bytes. */
+}
+
+static bool always(void *context, size_t bytes)
+{
+    (void)context;
+    (void)bytes;
+    return true;
+}
+
+/* RE2 alone gets each of these wrong. The results are those of ReplaceAllString() in Go 1.26. */
+static void test_regex__matches_as_in_go(void **state)
+{
+    static const struct {
+        const char *pattern, *text, *replaced;
+    } cases[] = {
+        {"[a-z]|[Ee]", "E", "<E>"},
+        {"K|[Kk]", "k", "<k>"},
+        {"(?:[a-z]|[Ee])[0-9]", "E1", "<E1>"},
+        {"warn|war(?i)n", "warN", "<warN>"},
+        {"[a-z]|(?:E|e)", "E", "<E>"},
+        {"[a-z]|[Ee](?s)", "E", "<E>"},
+        {"[a-z]|[Ee]\\Q\\E", "E", "<E>"},
+        {"[a-z]|(?i)\\Qe", "E", "<E>"},
+        {"(?<x>[a-z]|(?i:\\x65))", "E", "<E>"},
+        {"a|[Kk]", "\u212a", "\u212a"},
+        {"a|[Ss]", "\u017f", "\u017f"},
+        {"\\B", "s\u00e9s", "s\u00e9s"},
+        {"\\B", "s\u212a", "s\u212a<>"},
+        {"x.*z", "x\xffy\xc3z", "<x\xffy\xc3z>"},
+        {"[^x]", "\xe9x\xa9\u00e9", "<\xe9>x<\xa9><\u00e9>"},
+        {"\\x{fffd}+", "x\xff\ufffd\x80y", "x<\xff\ufffd\x80>y"},
+        {"", "\xff\x80", "<>\xff<>\x80<>"},
+    };
+    const struct tide_regex_limits limits = {.bytes_max = 100, .may_search = always};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct tide_slice text = tide_slice_str(cases[i].text);
+        const struct tide_slice want = tide_slice_str(cases[i].replaced);
+        const bool is_whole = want.len == text.len + 2 && want.ptr[0] == '<';
+        struct tide_regex *regex = NULL;
+        struct tide_buf got = {0};
+
+        assert_int_equal(tide_regex_new_search(tide_slice_str(cases[i].pattern), &regex, NULL),
+                         TIDE_OK);
+        tide_regex_replace(regex, text, TIDE_SLICE("<$0>"), &limits, &got);
+        if (!tide_slice_eq(tide_buf_view(&got), want) ||
+            tide_regex_found(regex, text) != (want.len > text.len) ||
+            matches(cases[i].pattern, cases[i].text) != is_whole)
+            fail_msg("case %zu, %s", i, cases[i].pattern);
+        tide_buf_deinit(&got);
+        tide_regex_free(regex);
+    }
+}
+
+static void test_regex__gives_groups_of_the_text_itself_if_it_is_not_utf8(void **state)
+{
+    const struct tide_slice text = TIDE_SLICE("\xff\xff k=\xe9t\xe9 \x80");
+    struct tide_regex *regex = compile(".*=(\\S+) .*"), *search = NULL;
+    struct tide_slice groups[2];
+    struct tide_buf out = {0};
+
+    (void)state;
+    assert_true(tide_regex_expand(regex, text, TIDE_SLICE("$1"), 100, &out));
+    assert_true(tide_slice_eq(tide_buf_view(&out), TIDE_SLICE("\xe9t\xe9")));
+    assert_int_equal(tide_regex_new_search(TIDE_SLICE("=(\\S+)"), &search, NULL), TIDE_OK);
+    assert_int_equal(tide_regex_find_groups(search, text, groups), TIDE_OK);
+    assert_ptr_equal(groups[1].ptr, text.ptr + 5);
+    assert_int_equal(groups[1].len, 3);
+    tide_buf_deinit(&out);
+    tide_regex_free(search);
+    tide_regex_free(regex);
 }
 
 static void test_regex__knows_both_forms_of_named_groups(void **state)
@@ -259,6 +332,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_regex__is_anchored_and_dot_matches_newline),
         cmocka_unit_test(test_regex__takes_text_that_is_not_utf8),
+        cmocka_unit_test(test_regex__matches_as_in_go),
+        cmocka_unit_test(test_regex__gives_groups_of_the_text_itself_if_it_is_not_utf8),
         cmocka_unit_test(test_regex__knows_both_forms_of_named_groups),
         cmocka_unit_test(test_regex__refuses_with_a_reason),
         cmocka_unit_test(test_regex__refuses_patterns_over_the_bound),

@@ -38,7 +38,6 @@ struct analysis {
     struct tide_reader pattern; /* It fails at what is not understood. */
     bool fold;                  /* (?i) is in effect. */
     bool folds_k, folds_s;
-    bool has_alternation, has_folded, has_unfolded;
     struct level levels[DEPTH_MAX];
     struct words result;
 };
@@ -141,7 +140,6 @@ static void add_ascii(struct analysis *a, uint8_t c, struct words *set)
     if (is_letter && (a->fold || word->bytes[0] != c)) { /* The latter as in [Ee]. */
         word->bytes[0] |= 0x20;
         word->folded = 1;
-        a->has_folded = true;
         a->folds_k = a->folds_k || word->bytes[0] == 'k';
         a->folds_s = a->folds_s || word->bytes[0] == 's';
     }
@@ -195,7 +193,8 @@ static void read_class(struct analysis *a, struct words *out)
         set_unknown(out);
 }
 
-/* Reads a character that is not ASCII. Its other cases are left to RE2. */
+/* Reads a character that is not ASCII. Its other cases are left to RE2, and so is U+FFFD, which
+ * also matches each byte that is not valid UTF-8. */
 static void read_rune(struct analysis *a, struct words *out)
 {
     const size_t len = tide_utf8_sequence_len(a->pattern.rest);
@@ -205,7 +204,8 @@ static void read_rune(struct analysis *a, struct words *out)
     tide_get_copy(&a->pattern, out->items[0].bytes, len);
     if (len == 0)
         tide_get_fail(&a->pattern);
-    if (a->fold)
+    if (a->fold ||
+        tide_slice_eq((struct tide_slice){out->items[0].bytes, len}, TIDE_SLICE("\ufffd")))
         set_unknown(out);
 }
 
@@ -259,7 +259,6 @@ static void read_atom(struct analysis *a, size_t depth, struct words *out)
 
     out->exact = true;
     out->count = 0;
-    a->has_unfolded = a->has_unfolded || (!a->fold && c != '(');
     if (c >= 0x80) {
         read_rune(a, out);
     } else if (take(a, '(')) {
@@ -375,7 +374,6 @@ static void read_alternation(struct analysis *a, size_t depth, struct words *out
     out->count = 0;
     do {
         read_branch(a, depth);
-        a->has_alternation = a->has_alternation || peek(a, 0) == '|';
         fits = fits && out->count + branch->count <= LITERALS_MAX;
         for (size_t i = 0; fits && i < branch->count; i++)
             out->items[out->count++] = branch->items[i];
@@ -393,11 +391,6 @@ static enum tide_err to_prefilter(struct analysis *a, struct tide_arena *arena,
     struct words *set = &a->result;
     const bool is_useful = a->pattern.rest.len == 0 && !a->pattern.failed && score(set) > 0;
 
-    /* RE2 2022 loses a case when it merges alternatives such as a|[aA]. It then decides, so that a
-     * result does not depend on whether the pattern has a prefilter. */
-    for (size_t i = 0;
-         i < set->count && is_useful && a->has_alternation && a->has_folded && a->has_unfolded; i++)
-        set->items[i].sufficient = false;
     if (!is_useful)
         set_empty(set, a->pattern.rest.len == 0 && !a->pattern.failed && is_optional(set), false);
     out->literals = tide_arena_new_array(arena, set->count + 2, sizeof(*out->literals));
@@ -434,7 +427,6 @@ enum tide_err tide__prefilter_of_regex(struct tide_slice pattern, struct tide_ar
         return TIDE_ERR_NO_MEMORY;
     a->pattern = tide_reader(pattern);
     a->fold = a->folds_k = a->folds_s = false;
-    a->has_alternation = a->has_folded = a->has_unfolded = false;
     read_alternation(a, 0, &a->result);
     err = to_prefilter(a, arena, out);
     tide_mem_free(a);
